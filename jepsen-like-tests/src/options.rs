@@ -52,7 +52,7 @@ pub struct RunOptions {
     pub calm_max: Duration,
     /// The binary to run; the default is the result of [`isotherm_testkit::isotherm_binary`].
     pub binary: Option<PathBuf>,
-    /// Environment variables of the data nodes, such as the switches of the build with faults.
+    /// Environment variables of the data nodes, such as fault switches.
     pub node_env: BTreeMap<String, String>,
 }
 

@@ -1,4 +1,4 @@
-//! Negative controls: runs on a build with switchable defects, which the checks must reject.
+//! Negative controls: runs with a fault switch, which the checks must reject.
 
 use std::collections::BTreeMap;
 

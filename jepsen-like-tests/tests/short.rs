@@ -61,7 +61,7 @@ async fn registers_are_linearizable_while_links_are_cut_and_clocks_jump() {
 }
 
 /// Negative control of the two tests above: reading one range after the other, each at its newest state,
-/// gives no snapshot, and the checks must find that. It needs no build with defects.
+/// gives no snapshot, and the checks must find that. It needs no fault switch.
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_of_ranges_at_different_times_are_rejected() {
     let mut options = RunOptions::new(Workload::Comments, &[], 2, 6);

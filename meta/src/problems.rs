@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 /// A connection to another member that is down for longer is reported as a problem.
 const LINK_DOWN_AFTER: Duration = Duration::from_secs(2);
-/// Age in hours above which a timestamp that a setting protects is reported. That of an interrupted backup expires at
-/// this age by default.
+/// Age in full hours above which a timestamp that a setting protects is reported. That of an interrupted backup
+/// expires at this age by default.
 const PROTECTED_HOURS: u64 = 24;
 
 /// Finds problems of the nodes and of this member.

@@ -59,7 +59,7 @@ pub struct CreateBackup {
     /// Discard an interrupted copy in this directory and begin again
     #[arg(long)]
     pub restart: bool,
-    /// Keep the history with which an interrupted copy can be continued for this long, from 1m to 30days
+    /// How long the cluster keeps the history that an interrupted copy needs, from 1m to 30days
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration(60 * S..=30 * DAY))]
     pub keep_history: Duration,
 }

@@ -48,7 +48,7 @@ pub enum CertCommand {
         /// Directory, which is searched three levels deep
         dir: PathBuf,
     },
-    /// Make every process of the cluster read its certificates again now, and not within ten seconds
+    /// Make every process of the cluster read its certificates again now, instead of within ten seconds
     Reload,
 }
 

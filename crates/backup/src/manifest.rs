@@ -61,7 +61,7 @@ impl Base {
     }
 }
 
-/// Whether a file or directory with this name is in the place of a backup, or beside it, and not elsewhere.
+/// Whether `name` is a plain name: one with a path would lead out of the place of the backup.
 pub(crate) fn is_name(name: &str) -> bool {
     !name.contains('/') && !name.starts_with('.')
 }

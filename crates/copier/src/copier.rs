@@ -22,8 +22,8 @@ impl Copier {
         Self { client, backup, pause_max: Duration::ZERO }
     }
 
-    /// Makes it pause after each page of rows for as long as the page took, but at most for `max`. So a copy uses about half
-    /// of a processor.
+    /// Makes it pause after each page of rows for as long as the page took, but at most for `max`. So clients get a
+    /// part of the processor while a node copies.
     pub fn with_pauses(self, max: Duration) -> Self {
         Self { pause_max: max, ..self }
     }

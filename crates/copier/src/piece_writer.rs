@@ -50,7 +50,7 @@ impl PieceWriter {
         })
     }
 
-    /// Adds the next rows of the cluster. Those that the base has, too, only count.
+    /// Adds the next rows of the cluster. Rows that the base has as well are counted, but not written.
     pub fn add(mut self, rows: &[(Key, Row)]) -> Result<Self> {
         let prefix_len = self.backup.prefix_len();
         for (key, row) in rows {

@@ -68,8 +68,8 @@ pub(crate) struct Settings {
     pub client: Arc<ClientConfig>,
 }
 
-/// What changes with the files, whatever time the program that replaces them gives them: number, time of the last change of
-/// the entry, and size.
+/// Tells whether a file was replaced: its inode, when this was last changed (seconds and nanoseconds), and its size.
+/// The time of the last modification is not sufficient, because programs that replace files can set it.
 pub(crate) type Stamp = [Option<(u64, i64, i64, u64)>; 4];
 
 /// The current stamp of the files in `dir`.

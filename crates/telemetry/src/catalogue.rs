@@ -126,7 +126,11 @@ const METRICS: &[(Kind, &str, &str)] = &[
     (Gauge, "isotherm_aggregates_active", "Aggregates that are running"),
     (Gauge, "isotherm_index_bytes", "Memory of the indexes of this node"),
     (Counter, "isotherm_index_samples_total", "Parts of indexes that were compared with the rows"),
-    (Counter, "isotherm_index_mismatches_total", "Parts of indexes that differed from the rows"),
+    (
+        Counter,
+        "isotherm_index_mismatches_total",
+        "Parts of indexes, and row counts of ranges, that differed from the rows",
+    ),
     (Counter, "isotherm_scanned_rows_total", "Rows read by aggregates"),
     (Counter, "isotherm_scanned_bytes_total", "Bytes of keys and values read by aggregates"),
     (Counter, "isotherm_timestamp_requests_total", "Requests for timestamps to the meta service"),

@@ -22,8 +22,8 @@ pub struct Coalescer {
 }
 
 impl Coalescer {
-    /// Lets the tasks run that are ready. Returns `false` at once if
-    /// this pause is left out. Otherwise call [`Self::note`] afterwards.
+    /// Lets the tasks run that are ready. Returns `false` at once if this pause is left out. Otherwise call
+    /// [`Self::note`] afterwards.
     pub async fn pause(&mut self) -> bool {
         if self.left > 0 {
             self.left -= 1;

@@ -10,8 +10,8 @@
 //! them.
 //!
 //! The safe point cannot pass a timestamp while its setting is proposed, because the timestamp is registered first, as
-//! for a read. That is refused if the leader may have proposed a higher safe point. Then the registration, or the pause
-//! of a new leader, lasts for a minute, and the proposal only for a few seconds.
+//! for a read. The registration is refused if the leader may have proposed a higher safe point. It lasts for a minute,
+//! as does the pause of a new leader; the proposal takes only a few seconds.
 
 use super::protected_timestamps::{LIFETIME, ProtectRefusal, ProtectedTimestamps};
 use crate::member::Meta;

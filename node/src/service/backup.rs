@@ -16,8 +16,8 @@ use isotherm_task::blocking;
 use isotherm_types::limits::PLACE_BYTES_MAX;
 use parking_lot::Mutex;
 use prost::Message;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::MissedTickBehavior;
@@ -37,8 +37,8 @@ const REPORT_EVERY: Duration = Duration::from_millis(500);
 pub struct PieceCopies {
     client: Client,
     slots: Arc<Semaphore>,
-    /// The backup that was copied last: the next piece is mostly one of it.
-    last: Arc<Mutex<Option<Arc<BegunBackup>>>>,
+    /// The backup whose pieces are copied now: the next one is mostly another piece of it.
+    last: Arc<Mutex<Weak<BegunBackup>>>,
 }
 
 impl PieceCopies {
@@ -93,7 +93,7 @@ fn check_place(place: &str) -> Result<(), RangeError> {
 /// as a copy. Otherwise a file system that does not respond would block more and more threads.
 async fn copy(
     client: Client,
-    last: &Mutex<Option<Arc<BegunBackup>>>,
+    last: &Mutex<Weak<BegunBackup>>,
     request: pb::CopyPieceRequest,
     responses: &ResponseSender<pb::CopyPieceResponse>,
 ) -> Result<Piece, CopyError> {
@@ -122,14 +122,14 @@ async fn copy(
 
 async fn copy_piece(
     client: Client,
-    last: &Mutex<Option<Arc<BegunBackup>>>,
+    last: &Mutex<Weak<BegunBackup>>,
     request: pb::CopyPieceRequest,
     on_page: &(dyn Fn(u64) -> bool + Sync),
 ) -> Result<Piece, CopyError> {
     let pb::CopyPieceRequest { place, plan, piece, .. } = request;
-    let known = last.lock().clone();
+    let known = last.lock().upgrade();
     let backup = blocking(move || BegunBackup::open(&place, plan, known)).await??;
-    *last.lock() = Some(backup.clone());
+    *last.lock() = Arc::downgrade(&backup);
     let copier = Copier::new(client, backup).with_pauses(PAUSE_MAX);
     copier.piece(piece as usize, on_page).await
 }

@@ -114,6 +114,44 @@ struct Running {
     scans: Arc<Semaphore>,
 }
 
+impl Running {
+    /// Adds other completed operations to `first`, up to the limits of one message. Returns all responses, their memory
+    /// budget, and the operations to start once they were sent.
+    async fn collect(
+        &mut self,
+        first: Completed,
+        coalescer: &mut Coalescer,
+    ) -> (Vec<RangeResponse>, Option<BytesHeld>, Vec<Operation>) {
+        let mut bytes = bytes_of(&first.responses);
+        let (mut responses, mut rest) = (first.responses, Vec::from_iter(first.rest));
+        let mut held = first.held;
+        let mut before_pause = None;
+        while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
+            let Some(Some(more)) = self.operations.next().now_or_never() else {
+                // Entries of several ranges are often committed by one message.
+                let may_pause = before_pause.is_none() && !self.operations.is_empty();
+                if !may_pause || !coalescer.pause().await {
+                    break;
+                }
+                before_pause = Some(responses.len());
+                continue;
+            };
+            bytes += bytes_of(&more.responses);
+            responses.extend(more.responses);
+            rest.extend(more.rest);
+            match (&mut held, more.held) {
+                (Some(held), Some(more)) => held.absorb(more),
+                (held, more) => *held = held.take().or(more),
+            }
+        }
+        if let Some(count) = before_pause {
+            coalescer.note(responses.len() > count);
+        }
+        self.unanswered -= responses.len();
+        (responses, held, rest)
+    }
+}
+
 pub(super) fn response(id: u64, body: Result<range_response::Body, RangeError>) -> RangeResponse {
     let body = match body {
         Ok(body) => body,
@@ -193,32 +231,7 @@ pub async fn serve(
                 Err(_) => return,
             },
             Some(first) = running.operations.next(), if !running.operations.is_empty() => {
-                let mut bytes = bytes_of(&first.responses);
-                let (mut responses, mut rest) = (first.responses, Vec::from_iter(first.rest));
-                let mut held = first.held;
-                let mut before_pause = None;
-                while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
-                    let Some(Some(more)) = running.operations.next().now_or_never() else {
-                        // Entries of several ranges are often committed by one message.
-                        let may_pause = before_pause.is_none() && !running.operations.is_empty();
-                        if !may_pause || !coalescer.pause().await {
-                            break;
-                        }
-                        before_pause = Some(responses.len());
-                        continue;
-                    };
-                    bytes += bytes_of(&more.responses);
-                    responses.extend(more.responses);
-                    rest.extend(more.rest);
-                    match (&mut held, more.held) {
-                        (Some(held), Some(more)) => held.absorb(more),
-                        (held, more) => *held = held.take().or(more),
-                    }
-                }
-                if let Some(count) = before_pause {
-                    coalescer.note(responses.len() > count);
-                }
-                running.unanswered -= responses.len();
+                let (responses, held, rest) = running.collect(first, &mut coalescer).await;
                 if !send(&outbound, responses, held).await {
                     return;
                 }

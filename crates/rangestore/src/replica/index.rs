@@ -77,7 +77,7 @@ impl Replica {
             // A merge could not be published: the state is about to be loaded again.
             return None;
         }
-        // On an error as well.
+        // After an error the state is loaded again, and the rows are counted then.
         let snapshot = self.rows.begin_count(&state).ok()??;
         let (span, at) = (state.descriptor.span.clone(), state.applied.last_ts);
         Some(IndexWork { span, snapshot, at, rows: WorkRows::Count(0) })

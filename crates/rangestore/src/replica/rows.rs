@@ -124,7 +124,7 @@ impl Rows {
             Some(_) => None,
             None => {
                 buffer.write()?;
-                buffer.parts().0.count().iter_mut().for_each(RowCount::begin);
+                buffer.parts().0.count_mut().iter_mut().for_each(RowCount::begin);
                 Some(self.data.snapshot())
             }
         };
@@ -141,7 +141,7 @@ impl Rows {
         let mut buffer = self.buffer.lock();
         // The number is stored with the progress that the engine has.
         buffer.write()?;
-        if let Some(count) = buffer.parts().0.count() {
+        if let Some(count) = buffer.parts().0.count_mut() {
             update(count);
         }
         self.note(&buffer);
@@ -155,14 +155,14 @@ impl Rows {
 
     /// Whether the rows are being counted. Not any more if another state was loaded, or the range has other keys.
     pub fn is_counting(&self) -> bool {
-        self.buffer.lock().parts().0.count().as_ref().is_some_and(RowCount::is_counting)
+        self.buffer.lock().parts().0.count_mut().as_ref().is_some_and(RowCount::is_counting)
     }
 
     /// The number of rows at the timestamp `at`, if it is known.
     pub fn count_at(&self, at: Timestamp) -> Option<u64> {
         let mut buffer = self.buffer.lock();
         buffer.check().ok()?;
-        buffer.parts().0.count().as_ref()?.at(at)
+        buffer.parts().0.count_mut().as_ref()?.at(at)
     }
 
     /// Writes everything to the engine.
@@ -277,7 +277,7 @@ impl Rows {
     /// Replaces the number of rows by a wrong one.
     pub fn set_wrong_count(&self, rows: u64) {
         let mut buffer = self.buffer.lock();
-        let count = buffer.parts().0.count().as_mut().expect("it was counted");
+        let count = buffer.parts().0.count_mut().as_mut().expect("it was counted");
         count.begin();
         count.finish(rows);
     }

@@ -116,7 +116,7 @@ impl ReplicaState {
             Body::Split(split) => {
                 let (reply, children) = self.apply_split(split, ts, batch);
                 if children.is_some() {
-                    *overlay.count() = Some(RowCount::new(None, ts));
+                    *overlay.count_mut() = Some(RowCount::new(None, ts));
                 }
                 return Ok((reply, children.map(Structural::Split)));
             }
@@ -127,7 +127,7 @@ impl ReplicaState {
                 let (reply, absorbed) = self.apply_absorb(absorb, ts, right.take(), batch)?;
                 if absorbed.is_some() {
                     let known = overlay.row_count().zip(right_rows);
-                    *overlay.count() =
+                    *overlay.count_mut() =
                         Some(RowCount::new(known.map(|(own, right)| own + right), ts));
                 }
                 return Ok((reply, absorbed.map(Structural::Absorbed)));

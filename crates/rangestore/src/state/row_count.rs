@@ -20,11 +20,11 @@ pub struct CountedRows {
 impl ReplicaState {
     /// Ensures that `rows` count the changes from now on, beginning with the stored number of rows, if there is one.
     pub fn load_row_count(&self, rows: &mut RowBuffer) -> Result<(), StorageError> {
-        if rows.parts().0.count().is_some() {
+        if rows.parts().0.count_mut().is_some() {
             return Ok(());
         }
         let count = RowCount::new(self.stored_row_count(rows)?, self.applied.last_ts);
-        *rows.parts().0.count() = Some(count);
+        *rows.parts().0.count_mut() = Some(count);
         Ok(())
     }
 

@@ -69,8 +69,8 @@ async fn compare(cluster: &Cluster, range: &RangeDescriptor) -> Result<u64, Rang
     compare_totals(cluster, range, &query("count,sum,min,max")).await
 }
 
-/// Compares the result of `query`. Returns the number of rows that the index knew; an error
-/// if the range cannot be read now.
+/// Compares the result of `query`. Returns the number of rows that the index knew; an error if the range cannot be read
+/// now.
 async fn compare_totals(
     cluster: &Cluster,
     range: &RangeDescriptor,

@@ -24,7 +24,7 @@ pub struct QuietCluster<'a> {
 
 impl<'a> QuietCluster<'a> {
     /// The cluster of `client`, with the hosts of the meta service and of the nodes. From now on nothing waits for a
-    /// disk, which would move the moments that matter. `hibernates`: ranges fall asleep soon, which is switched off.
+    /// disk, which could change the order of the events. `hibernates`: ranges fall asleep soon, which is switched off.
     pub async fn new(
         client: Client,
         control: &'a Control,

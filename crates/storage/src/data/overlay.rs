@@ -115,7 +115,7 @@ impl Overlay {
     }
 
     /// The number of rows, which learns of every change. `None` until the state of the range is known.
-    pub fn count(&mut self) -> &mut Option<RowCount> {
+    pub fn count_mut(&mut self) -> &mut Option<RowCount> {
         &mut self.count
     }
 

@@ -105,7 +105,7 @@ impl RowBuffer {
         self.write()?;
         if !std::mem::take(&mut self.is_busy) {
             self.overlay.forget();
-            self.overlay.count().iter_mut().for_each(RowCount::forget_changes);
+            self.overlay.count_mut().iter_mut().for_each(RowCount::forget_changes);
         }
         Ok(())
     }

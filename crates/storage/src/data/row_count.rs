@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 /// How long changes are kept, in milliseconds: the number of rows is known at every timestamp since then.
 const CHANGES_KEPT_MS: u64 = 5_000;
-/// Most changes that are kept.
+/// Most changes that are kept, of 16 bytes each.
 const CHANGES_MAX: usize = 50_000;
 
 /// The number of rows of a range, now and at the timestamps of the last seconds.
