@@ -69,6 +69,10 @@ pub struct NodeTuning {
     pub stream_idle_ms: u64,
     /// Memory for requests in progress and their responses; requests beyond it are refused as busy.
     pub request_memory_bytes: usize,
+    /// Memory of all indexes; beyond it the coldest ones are evicted.
+    pub index_memory_bytes: usize,
+    /// Compare every answer of an index with the rows before it is given.
+    pub verify_indexes: bool,
 }
 
 impl Default for NodeTuning {
@@ -88,6 +92,8 @@ impl Default for NodeTuning {
             read_quorum: store.read_quorum,
             stream_idle_ms: 60_000,
             request_memory_bytes: 256 << 20,
+            index_memory_bytes: store.index_memory_bytes,
+            verify_indexes: store.verify_indexes,
         }
     }
 }
@@ -103,6 +109,8 @@ impl NodeTuning {
             snapshot_bytes_per_second: self.snapshot_bytes_per_second,
             stall_limit: Duration::from_millis(self.disk_stall_limit_ms),
             read_quorum: self.read_quorum,
+            index_memory_bytes: self.index_memory_bytes,
+            verify_indexes: self.verify_indexes,
             ..StoreTuning::default()
         }
     }

@@ -20,7 +20,7 @@ pub enum Workload {
     Incr,
     /// Short scans, of --scan-rows rows each
     Scan,
-    /// Aggregates (count,sum,avg,min,max) over all keys, whose values are decimal numbers
+    /// Aggregates (--fn) over all keys, whose values are decimal numbers
     Aggregate,
     /// Writes of new keys in ascending order
     Append,
@@ -120,6 +120,9 @@ pub struct LoadOptions {
     /// Size of a value in bytes, from 0 to 1048576
     #[arg(long, default_value_t = 128, value_parser = number(0..=limits::VALUE_BYTES_MAX))]
     pub value_size: usize,
+    /// Write random decimal numbers, which aggregates can add up, instead of random bytes
+    #[arg(long, conflicts_with = "value_size")]
+    pub numbers: bool,
     /// Time after which hotspot-shift changes its hot keys, from 1ms to 1day
     #[arg(long, default_value = "20s", value_parser = duration(MS..=DAY))]
     pub shift: Duration,
@@ -144,4 +147,13 @@ pub struct LoadOptions {
     /// Do not write the keys first: they exist already
     #[arg(long)]
     pub no_load: bool,
+    /// Functions to compute, as for `isotherm aggregate`
+    #[arg(long = "fn", default_value = "count,sum,avg,min,max", help_heading = "Aggregates")]
+    pub functions: String,
+    /// Group the rows, as for `isotherm aggregate`
+    #[arg(long, value_name = "GROUP", help_heading = "Aggregates")]
+    pub group_by: Option<String>,
+    /// Read all rows, even if an index has the result
+    #[arg(long, help_heading = "Aggregates")]
+    pub no_index: bool,
 }

@@ -130,4 +130,10 @@ pub struct Node {
     /// Memory for requests and responses, in bytes; requests beyond it are refused as busy [default: 256 MiB]
     #[arg(long, env = "ISOTHERM_REQUEST_MEMORY_BYTES", help_heading = "Tuning")]
     pub request_memory_bytes: Option<usize>,
+    /// Memory for indexes, in bytes; beyond it those that were not read for the longest time are evicted [default: 256 MiB]
+    #[arg(long, env = "ISOTHERM_INDEX_MEMORY_BYTES", help_heading = "Tuning")]
+    pub index_memory_bytes: Option<usize>,
+    /// Compare every answer of an index with the rows, which is as slow as a scan; for tests
+    #[arg(long, env = "ISOTHERM_VERIFY_INDEXES", help_heading = "Tuning")]
+    pub verify_indexes: bool,
 }

@@ -83,7 +83,7 @@ pub struct Aggregate {
     /// Print the results in JSON as strings: common parsers round numbers above 2⁵³
     #[arg(long)]
     pub number_strings: bool,
-    /// Also print the rows, bytes and time of each range
+    /// Also print for each range whether an index or a scan answered and why, and the rows, bytes and time
     #[arg(long)]
     pub explain: bool,
     /// Print where the time went, with the slowest ranges, to stderr; in JSON as the field `trace`

@@ -175,17 +175,14 @@ fn json(
                 "leader": work.node.get(),
                 "by": way(work),
                 "why": work.why,
-                "rows": work.rows,
+                "rows_read": work.rows,
                 "bytes": work.bytes,
                 "ms": work.took.as_secs_f64() * 1000.0,
             })
         });
-        let explain = serde_json::json!({
-            "ms": took.as_secs_f64() * 1000.0,
-            "repeated": done.repeated,
-            "ranges": work.collect::<Vec<_>>(),
-        });
-        object.set("explain", explain)?;
+        object.set("parts", work.collect::<Vec<_>>())?;
+        object.set("ms", took.as_secs_f64() * 1000.0)?;
+        object.set("repeated", done.repeated)?;
     }
     if let Some(trace) = trace {
         object.set("trace", trace)?;
@@ -200,7 +197,7 @@ fn way(work: &isotherm_client::RangeWork) -> &'static str {
         (false, _) => "scan",
         (true, 0) => "index",
         // The rows at the ends of the span, mostly.
-        (true, _) => "index and scan",
+        (true, _) => "edge",
     }
 }
 

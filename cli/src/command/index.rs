@@ -81,6 +81,7 @@ async fn show(global: &Global, name: &str) -> Result<(), Failure> {
                     "range": range.range.get(),
                     "leader": range.node.get(),
                     "state": range.state.as_str(),
+                    "percent": range.percent,
                     "rows": range.rows,
                     "bytes": range.bytes,
                 })
@@ -91,7 +92,7 @@ async fn show(global: &Global, name: &str) -> Result<(), Failure> {
             let row = |range: RangeIndex| {
                 let (rows, bytes) = (range.rows.to_string(), output::bytes(range.bytes));
                 let (id, node) = (range.range.to_string(), range.node.to_string());
-                vec![id, node, range.state.to_string(), rows, bytes]
+                vec![id, node, RangeIndex::summary(&[range]), rows, bytes]
             };
             let header = ["RANGE", "LEADER", "STATE", "ROWS", "MEMORY"];
             output::table(&header, ranges.map(row).collect())

@@ -153,6 +153,8 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
             .map_or(defaults.disk_stall_limit_ms, |d| d.as_millis() as u64),
         read_quorum: args.read_quorum,
         stream_idle_ms: args.stream_idle.map_or(defaults.stream_idle_ms, |d| d.as_millis() as u64),
+        index_memory_bytes: args.index_memory_bytes.unwrap_or(defaults.index_memory_bytes),
+        verify_indexes: args.verify_indexes,
         request_memory_bytes: args.request_memory_bytes.unwrap_or(defaults.request_memory_bytes),
     };
     let config = NodeConfig {

@@ -31,6 +31,8 @@ words! {
         Ready = "ready",
         /// There are too many groups; rows are scanned.
         TooManyGroups = "too-many-groups",
+        /// The node needed its memory for other indexes; rows are scanned until it is rebuilt.
+        Evicted = "evicted",
     }
 }
 
@@ -45,6 +47,8 @@ pub struct RangeIndex {
     pub state: IndexState,
     /// Number of rows in it.
     pub rows: u64,
+    /// How far it is built, from 0 to 100.
+    pub percent: u32,
     /// Its memory in bytes.
     pub bytes: u64,
 }
@@ -58,16 +62,23 @@ impl Index {
 }
 
 impl RangeIndex {
-    /// The state of an index in all of its `ranges`.
+    /// The state of an index in all of its `ranges`, for a user: `ready`, `building 40 %`, or `scan: ` and the reason.
     pub fn summary(ranges: &[Self]) -> String {
-        let ready = ranges.iter().filter(|range| range.state == IndexState::Ready).count();
-        if ranges.iter().any(|range| range.state == IndexState::TooManyGroups) {
-            return IndexState::TooManyGroups.to_string();
-        }
-        match (ready, ranges.len()) {
-            (_, 0) => IndexState::Building.to_string(),
-            (ready, all) if ready == all => IndexState::Ready.to_string(),
-            (ready, all) => format!("building {} %", ready * 100 / all),
+        let has = |state: IndexState| ranges.iter().any(|range| range.state == state);
+        let is_ready = |range: &Self| range.state == IndexState::Ready;
+        if has(IndexState::TooManyGroups) {
+            "scan: too many groups".to_owned()
+        } else if has(IndexState::Evicted) {
+            "scan: evicted from memory".to_owned()
+        } else if !ranges.is_empty() && ranges.iter().all(is_ready) {
+            IndexState::Ready.to_string()
+        } else {
+            // Older nodes do not say how far they are.
+            let percent = |range| if is_ready(range) { 100 } else { range.percent as usize };
+            format!(
+                "building {} %",
+                ranges.iter().map(percent).sum::<usize>() / ranges.len().max(1)
+            )
         }
     }
 }
@@ -98,13 +109,18 @@ impl Admin<'_> {
                         continue;
                     }
                     // The leader learns about a new index with its next heartbeat.
-                    let (state, rows, bytes) = built
+                    let (state, rows, percent, bytes) = built
                         .iter()
                         .find(|built| built.definition == *definition)
-                        .map_or((IndexState::Building, 0, 0), |built| {
-                            (built.state.clone().into(), built.rows, built.bytes)
+                        .map_or((IndexState::Building, 0, 0, 0), |built| {
+                            (
+                                built.state.clone().into(),
+                                built.rows,
+                                built.percent.min(100),
+                                built.bytes,
+                            )
                         });
-                    ranges.insert(range, RangeIndex { range, node, state, rows, bytes });
+                    ranges.insert(range, RangeIndex { range, node, state, rows, percent, bytes });
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 use super::Admin;
 use crate::call_error::{CallError, NoResponse};
+use crate::retry::Attempts;
 use crate::router::Route;
 use crate::{ClientError, ErrorKind};
 use isotherm_proto::internal as pb;
@@ -77,7 +78,7 @@ impl Admin<'_> {
         loop {
             let mut splits: Vec<(Arc<Route>, Vec<Key>)> = Vec::new();
             for key in &keys {
-                let route = connection.locate(&attempts, key).await?;
+                let route = self.route_after_splits(&mut attempts, key).await?;
                 if *route.descriptor.span.start() == *key {
                     continue;
                 }
@@ -118,6 +119,22 @@ impl Admin<'_> {
                 && !attempts.pause(Duration::ZERO).await
             {
                 return Err(error);
+            }
+        }
+    }
+
+    /// The route of `key`. Waits while the map of the meta service lacks the newest ranges.
+    async fn route_after_splits(
+        &self,
+        attempts: &mut Attempts<'_>,
+        key: &Key,
+    ) -> Result<Arc<Route>, ClientError> {
+        loop {
+            match self.connection.locate(attempts, key).await {
+                Err(error)
+                    if error.kind == ErrorKind::Unavailable
+                        && attempts.pause(Duration::ZERO).await => {}
+                located => return located,
             }
         }
     }

@@ -71,6 +71,8 @@ pub struct AggregatedGroups {
     pub rows: u64,
     /// Number of these rows whose value is not a number although a function needs one.
     pub skipped: u64,
+    /// Number of rows that were read because no index had their result.
+    pub rows_read: u64,
     groups: Finishing,
     /// The memory of the groups, released with the iterator.
     _memory: Option<OwnedSemaphorePermit>,
@@ -99,7 +101,10 @@ impl Client {
     ) -> Result<Aggregated, ClientError> {
         let sum = self.coordinate(options, None, &mut progress).await?;
         let (partial, query) = (sum.partial, sum.query);
-        let response = off_thread(move || partial.finish(&query)).await?;
+        let response = match partial.is_small() {
+            true => partial.finish(&query),
+            false => off_thread(move || partial.finish(&query)).await?,
+        };
         self.mark(TracePart::Result);
         Ok(Aggregated { at: sum.at, response, work: sum.work, repeated: sum.repeated })
     }
@@ -114,11 +119,19 @@ impl Client {
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<AggregatedGroups, ClientError> {
         let sum = self.coordinate(options, Some(memory), &mut progress).await?;
-        let ranges = ranges(&sum.work);
+        let (ranges, rows_read) = (ranges(&sum.work), sum.work.iter().map(|work| work.rows).sum());
         let (partial, query) = (sum.partial, sum.query);
         let groups = off_thread(move || partial.finish_by_group(&query)).await?;
         let (rows, skipped) = (groups.rows, groups.skipped);
-        Ok(AggregatedGroups { at: sum.at, ranges, rows, skipped, groups, _memory: sum.memory })
+        Ok(AggregatedGroups {
+            at: sum.at,
+            ranges,
+            rows,
+            skipped,
+            rows_read,
+            groups,
+            _memory: sum.memory,
+        })
     }
 
     fn coordinate<'a>(

@@ -21,7 +21,7 @@ use isotherm_proto::internal::{
 };
 use isotherm_proto::{Retry, WireError};
 use isotherm_types::limits::PARTS_BYTES_MAX;
-use isotherm_types::{KeyRange, NodeId, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ pub(super) struct Request {
     node: NodeId,
     routes: HashMap<RangeId, Arc<Route>>,
     /// The spans without a result yet.
-    open: Vec<KeyRange>,
+    open: OpenSpans,
     /// The first parts of a response of several messages.
     begun: Partial,
     /// When to request the open spans again.
@@ -112,6 +112,12 @@ impl Coordinator {
         while !self.is_complete() {
             self.keeper.keep(self.at).await?;
             let wait_until = send_at.unwrap_or(attempts.deadline).min(attempts.deadline);
+            let is_due = async {
+                // A timer fires at the next millisecond, even if its time has passed.
+                if wait_until > Instant::now() {
+                    tokio::time::sleep_until(wait_until.into()).await;
+                }
+            };
             tokio::select! {
                 event = incoming.recv() => {
                     let Some((id, event)) = event else { return Err(unexpected_response()) };
@@ -132,7 +138,7 @@ impl Coordinator {
                         }
                     }
                 }
-                () = tokio::time::sleep_until(wait_until.into()) => {
+                () = is_due => {
                     if send_at.take().is_none() || attempts.left().is_zero() {
                         break;
                     }
@@ -259,7 +265,7 @@ impl Coordinator {
         };
         let routes = parts.iter().map(|(route, _)| (route.descriptor.id, route.clone()));
         let routes = routes.collect();
-        let open = parts.iter().map(|(_, span)| span.clone()).collect();
+        let open = parts.iter().map(|(_, span)| by_start(span.clone())).collect();
         let request_state = Request {
             node,
             routes,
@@ -368,7 +374,7 @@ impl Coordinator {
                 });
             }
         }
-        self.open.extend(request.open);
+        self.open.extend(request.open.into_values());
         Ok(Some((shown, next)))
     }
 
@@ -441,17 +447,24 @@ fn fitting<T>(parts: &[(T, KeyRange)]) -> usize {
     parts.iter().take(PARTS_MAX).take_while(fits).count().max(1)
 }
 
+/// Open spans by their first key.
+type OpenSpans = BTreeMap<Key, KeyRange>;
+
+fn by_start(span: KeyRange) -> (Key, KeyRange) {
+    (span.start().clone(), span)
+}
+
 /// Removes `covered` from the open spans; it must lie within one of them.
-fn take(open: &mut Vec<KeyRange>, covered: &KeyRange) -> Result<(), ClientError> {
-    let at = open.iter().position(|span| span.covers(covered)).ok_or_else(unexpected_response)?;
-    let span = open.swap_remove(at);
-    if span.start() < covered.start() {
-        let before = KeyRange::new(span.start().clone(), covered.start().clone());
-        open.push(before.map_err(|_| unexpected_response())?);
-    }
-    if !covered.end().is_empty() && span.end() != covered.end() {
-        let after = KeyRange::new(covered.end().clone(), span.end().clone());
-        open.push(after.map_err(|_| unexpected_response())?);
+fn take(open: &mut OpenSpans, covered: &KeyRange) -> Result<(), ClientError> {
+    let span = open.range::<Key, _>(..=covered.start()).next_back().map(|(_, span)| span.clone());
+    let span = span.filter(|span| span.covers(covered)).ok_or_else(unexpected_response)?;
+    open.remove(span.start());
+    for (start, end) in [(span.start(), covered.start()), (covered.end(), span.end())] {
+        if start != end {
+            let rest =
+                KeyRange::new(start.clone(), end.clone()).map_err(|_| unexpected_response())?;
+            open.extend([by_start(rest)]);
+        }
     }
     Ok(())
 }
@@ -469,7 +482,7 @@ mod tests {
     #[test]
     fn request_parts_are_limited_in_number_and_bytes() {
         let parts = |count: usize, bytes: usize| {
-            let span = KeyRange::new(vec![b'k'; bytes], isotherm_types::Key::new()).unwrap();
+            let span = KeyRange::new(vec![b'k'; bytes], Key::new()).unwrap();
             fitting(&vec![((), span); count])
         };
         let bytes = PARTS_BYTES_MAX / 1024;
@@ -482,7 +495,7 @@ mod tests {
 
     #[test]
     fn covered_span_is_accepted_once_and_only_if_it_is_open() {
-        let mut open = vec![span("b", "m"), span("p", "")];
+        let mut open = OpenSpans::from([span("b", "m"), span("p", "")].map(by_start));
         take(&mut open, &span("d", "f")).unwrap();
         assert!(take(&mut open, &span("d", "f")).is_err(), "twice");
         assert!(take(&mut open, &span("a", "c")).is_err(), "more than requested");
@@ -490,7 +503,7 @@ mod tests {
         take(&mut open, &span("b", "d")).unwrap();
         take(&mut open, &span("f", "m")).unwrap();
         take(&mut open, &span("q", "")).unwrap();
-        assert_eq!(open, [span("p", "q")]);
+        assert_eq!(open, [by_start(span("p", "q"))].into());
         take(&mut open, &span("p", "q")).unwrap();
         assert!(open.is_empty());
     }

@@ -56,3 +56,18 @@ async fn split_at_an_existing_boundary_fails_with_condition() {
     let refused = cluster.client.admin().split("m").await.unwrap_err();
     assert_eq!(refused.kind, ErrorKind::Condition);
 }
+
+#[tokio::test]
+async fn split_at_many_keys_waits_for_a_map_that_lags_behind() {
+    // The client learns only the parent of a split. The map has neither, and is older than that parent.
+    let descriptors = vec![range(1, "", "m", 2)];
+    let cluster = cluster(vec![Ok(pb::SplitRangeResponse { descriptors })]).await;
+    let state = cluster.state.clone();
+    tokio::spawn(async move {
+        while state.lookups.load(Ordering::SeqCst) < 3 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        state.set_ranges(vec![range(1, "", "m", 2), range(2, "m", "", 2)]);
+    });
+    assert!(cluster.client.admin().split_at(vec!["m".into()]).await.unwrap());
+}

@@ -10,6 +10,8 @@ use std::collections::HashMap;
 const BYTES_MAX: usize = 64 << 20;
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
+/// Most groups of a small partial.
+const GROUPS_SMALL: usize = 4;
 
 /// The result over some rows. Partials merge in any order.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -19,6 +21,10 @@ pub struct Partial {
     index: HashMap<Vec<u8>, usize>,
     #[serde(skip)]
     null: Option<usize>,
+    /// Number of the first groups that `index` and `null` know. Others are entered when a group is looked up: most partials
+    /// of indexes are only merged into another one.
+    #[serde(skip)]
+    indexed: usize,
     #[serde(skip)]
     bytes: usize,
 }
@@ -108,6 +114,11 @@ impl Partial {
         self.groups.len() > GROUPS_INLINE_MAX
     }
 
+    /// Whether encoding it, or computing its result, takes less time than handing it to another thread.
+    pub fn is_small(&self) -> bool {
+        self.groups.len() <= GROUPS_SMALL
+    }
+
     /// Memory of the groups in bytes; at least their encoded size.
     pub fn size_bytes(&self) -> usize {
         self.bytes
@@ -115,13 +126,23 @@ impl Partial {
 
     /// Returns the position of the group `name`. Creates the group unless there are `max` already.
     pub(crate) fn find(&mut self, name: Option<&[u8]>, needs: Needs, max: usize) -> Result<usize> {
-        let known = match name {
-            Some(name) => self.index.get(name).copied(),
-            None => self.null,
-        };
-        match known {
+        match self.position(name) {
             Some(at) => Ok(at),
             None => self.insert(Group::new(name.map(<[u8]>::to_vec), needs), max),
+        }
+    }
+
+    fn position(&mut self, name: Option<&[u8]>) -> Option<usize> {
+        for (at, group) in self.groups.iter().enumerate().skip(self.indexed) {
+            match &group.name {
+                Some(name) => drop(self.index.insert(name.clone(), at)),
+                None => self.null = Some(at),
+            }
+        }
+        self.indexed = self.groups.len();
+        match name {
+            Some(name) => self.index.get(name).copied(),
+            None => self.null,
         }
     }
 
@@ -130,12 +151,6 @@ impl Partial {
             return Err(AggregateError::TooManyGroups { max });
         }
         let at = self.groups.len();
-        match &group.name {
-            Some(name) => {
-                self.index.insert(name.clone(), at);
-            }
-            None => self.null = Some(at),
-        }
         self.grew(group.size_bytes())?;
         self.groups.push(group);
         Ok(at)
@@ -155,14 +170,15 @@ impl Partial {
         self.merge_groups(other.groups, query)
     }
 
-    /// Adds the groups of other rows under the same query.
+    /// Adds the groups of other rows under the same query. No two of them may have the same name.
     pub(crate) fn merge_groups(&mut self, groups: Vec<Group>, query: &Query) -> Result<()> {
+        if self.groups.is_empty() && groups.len() <= query.groups_max {
+            self.grew(groups.iter().map(Group::size_bytes).sum())?;
+            self.groups = groups;
+            return Ok(());
+        }
         for group in groups {
-            let known = match &group.name {
-                Some(name) => self.index.get(name).copied(),
-                None => self.null,
-            };
-            match known {
+            match self.position(group.name.as_deref()) {
                 Some(at) => {
                     let before = self.groups[at].size_bytes();
                     self.groups[at].merge(&group).map_err(AggregateError::Partial)?;

@@ -4,7 +4,7 @@ use isotherm_aggregate::{LiveResults, Partial};
 use std::ops::Range;
 
 /// Leaves of a block. Tests have few leaves.
-const BLOCK: usize = if cfg!(test) { 4 } else { 64 };
+const BLOCK: usize = if cfg!(test) { 4 } else { 16 };
 /// Results of so many kinds of queries are kept at the same time.
 const KINDS_MAX: usize = 4;
 
@@ -23,9 +23,11 @@ struct Kind {
 }
 
 impl BlockTotals {
-    /// The leaves of the block that begins with `leaf`, if one does and ends before `end`.
-    pub fn block_at(leaf: usize, end: usize) -> Option<Range<usize>> {
-        (leaf.is_multiple_of(BLOCK) && leaf + BLOCK <= end).then(|| leaf..leaf + BLOCK)
+    /// The leaves of the block that begins with `leaf`, if one does and ends before `end`. The last block of an index with
+    /// so many `leaves` is shorter.
+    pub fn block_at(leaf: usize, end: usize, leaves: usize) -> Option<Range<usize>> {
+        let block = leaf..leaves.min(leaf + BLOCK);
+        (leaf.is_multiple_of(BLOCK) && block.end <= end && block.len() > 1).then_some(block)
     }
 
     /// Forgets the result of the block of a leaf.

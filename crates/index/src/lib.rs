@@ -17,27 +17,42 @@
 //! all of their smallest or largest values were removed, for example. An index therefore never answers by an
 //! approximation: it answers exactly, or names the spans that have to be read.
 //!
+//! A split divides the leaves and changes between its ranges, and a merge joins them. A [`BudgetPlan`] says which indexes
+//! of a node stay in memory.
+//!
 //! No I/O, no clock.
 
+mod answer;
 mod block_totals;
+mod budget;
 mod build;
 mod builder;
+mod change_ring;
 mod definition;
+mod fault;
 mod item_change;
 mod leaf;
 mod limits;
 mod no_answer;
+mod range_index;
 mod range_indexes;
+mod repair;
 mod sample;
 mod span_index;
+mod status;
 #[cfg(test)]
 mod tests;
 
+pub use answer::Answer;
+pub use budget::BudgetPlan;
 pub use build::Build;
 pub use builder::IndexBuilder;
 pub use definition::{DefinitionError, IndexDefinition};
+pub use fault::IndexFault;
 pub use isotherm_aggregate::LiveAggregate;
 pub use no_answer::NoAnswer;
-pub use range_indexes::{IndexState, IndexStatus, RangeIndexes, Repair, WaitingChanges};
+pub use range_indexes::{RangeIndexes, WaitingChanges};
+pub use repair::Repair;
 pub use sample::Sample;
-pub use span_index::{Answer, SpanIndex};
+pub use span_index::SpanIndex;
+pub use status::{IndexState, IndexStatus};

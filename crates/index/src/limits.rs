@@ -3,8 +3,12 @@
 /// Fewest rows of a leaf when an index is built. Smaller leaves need more memory, larger ones more reading at both
 /// ends of a span.
 pub const LEAF_ROWS_MIN: u64 = 1024;
-/// The aggregate of a leaf may take so many bytes for each row.
-pub const LEAF_BYTES_PER_ROW: f64 = 0.4;
+/// Most rows of a leaf when an index is built, however long its keys are.
+pub const LEAF_ROWS_MAX: u64 = 8192;
+/// In between, a leaf may take so many bytes for each row,
+pub const LEAF_BYTES_PER_ROW: f64 = 0.165;
+/// or so many with the smallest and largest values.
+pub const LEAF_BYTES_PER_ROW_WITH_EXTREMES: f64 = 0.45;
 /// A leaf that has become so many times larger is divided as soon as a build pays off,
 pub const LARGE_LEAF: u64 = 4;
 /// and one that has become so many times larger at once.

@@ -1,99 +1,31 @@
 //! All indexes of one range.
 
+use crate::answer::Answer;
 use crate::build::Build;
 use crate::definition::IndexDefinition;
+use crate::fault::IndexFault;
 use crate::item_change::ItemChange;
-use crate::limits::{WAITING_BYTES_MAX, WAITING_FEW};
+use crate::limits::WAITING_FEW;
 use crate::no_answer::NoAnswer;
+use crate::range_index::{Building, RangeIndex, State};
+use crate::repair::Repair;
 use crate::sample::Sample;
-use crate::span_index::{Answer, SpanIndex};
+use crate::span_index::SpanIndex;
+use crate::status::IndexStatus;
+use fastrand::Rng;
 use isotherm_aggregate::{AggregateError, LiveAggregate, Query};
-use isotherm_types::{KeyRange, RowChange, Timestamp};
+use isotherm_types::{Key, KeyRange, RowChange, Timestamp};
 use std::sync::Arc;
 
-/// The indexes of a range that a replica keeps. The owner gives it every change of a row, calls [`Self::set_span`] when
-/// the range gets other keys, and builds what [`Self::next_build`] names.
-#[derive(Debug, Default)]
+/// The indexes of a range that a replica keeps. The owner gives it every change of a row, every split and every merge,
+/// and reads the rows that [`Self::next_build`] and [`Self::next_repair`] name.
+#[derive(Debug)]
 pub struct RangeIndexes {
     span: KeyRange,
     indexes: Vec<RangeIndex>,
-    /// Number of the last build.
-    builds: u64,
-}
-
-#[derive(Debug)]
-struct RangeIndex {
-    definition: Arc<IndexDefinition>,
-    /// The keys of the range that the definition covers.
-    span: KeyRange,
-    state: State,
-}
-
-#[derive(Debug)]
-enum State {
-    /// It is to be built.
-    Missing,
-    /// The rows are being read. The changes since then wait. Until the end, an earlier index is used.
-    Building {
-        number: u64,
-        waiting: Vec<ItemChange>,
-        bytes: usize,
-        earlier: Option<Box<SpanIndex>>,
-    },
-    Ready(Box<SpanIndex>),
-    /// The rows have too many groups.
-    Refused,
-}
-
-impl State {
-    /// The state after a build that was given up.
-    fn before_build(earlier: Option<Box<SpanIndex>>) -> Self {
-        earlier.map_or(Self::Missing, Self::Ready)
-    }
-}
-
-impl RangeIndex {
-    fn ready(&self) -> Option<&SpanIndex> {
-        match &self.state {
-            State::Ready(ready) => Some(ready),
-            State::Missing | State::Building { .. } | State::Refused => None,
-        }
-    }
-}
-
-/// Whether an index can be used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum IndexState {
-    /// It is being built: rows are scanned.
-    Building,
-    /// It answers reads.
-    Ready,
-    /// There are too many groups: rows are scanned.
-    TooManyGroups,
-}
-
-/// What an index of a range has and needs.
-#[derive(Debug, Clone, PartialEq)]
-pub struct IndexStatus {
-    /// What the index covers and aggregates.
-    pub definition: Arc<IndexDefinition>,
-    /// Whether it can be used.
-    pub state: IndexState,
-    /// Number of rows in it.
-    pub rows: u64,
-    /// Memory in bytes.
-    pub bytes: usize,
-}
-
-/// A leaf whose rows are to be read again.
-#[derive(Debug)]
-pub struct Repair {
-    definition: Arc<IndexDefinition>,
-    /// Number of the build of the index.
-    built: u64,
-    leaf: usize,
-    /// Keys of the leaf.
-    pub span: KeyRange,
+    /// The last number that a build or an index got. Work for a number that no index has any more is ignored.
+    last_number: u64,
+    fault: Option<IndexFault>,
 }
 
 /// Changes that waited for the end of a build.
@@ -107,189 +39,200 @@ impl WaitingChanges {
     }
 }
 
-impl Repair {
-    /// Whether the whole range is read, because its rows are grouped.
-    pub fn is_large(&self) -> bool {
-        self.definition.query().is_grouped()
-    }
-
-    /// The aggregate of no rows.
-    pub fn begin(&self) -> LiveAggregate {
-        LiveAggregate::new(self.definition.query())
-    }
-
-    /// Adds a row.
-    pub fn add(&self, aggregate: &mut LiveAggregate, key: &[u8], value: &[u8]) {
-        aggregate.add(&self.definition.query().item(key, value));
-    }
-}
-
 impl RangeIndexes {
-    /// Whether changes of rows are needed.
+    /// No indexes, for a range with the keys of `span`.
+    pub fn new(span: KeyRange) -> Self {
+        Self { span, indexes: Vec::new(), last_number: 0, fault: None }
+    }
+
+    /// Breaks a rule. Only for tests.
+    pub fn set_fault(&mut self, fault: IndexFault) {
+        self.fault = Some(fault);
+    }
+
+    /// Whether there is no index, so that changes of rows are not needed.
     pub fn is_empty(&self) -> bool {
         self.indexes.is_empty()
     }
 
-    /// Whether another set of definitions, a build or a repair is due.
-    pub fn is_work_due(&self, definitions: &[Arc<IndexDefinition>]) -> bool {
+    /// Whether [`Self::set_definitions`] would change nothing.
+    pub fn has_definitions(&self, definitions: &[Arc<IndexDefinition>]) -> bool {
         let covering = definitions.iter().filter(|d| d.span().overlaps(&self.span));
-        let is_due = |index: &RangeIndex| match &index.state {
-            State::Missing => true,
-            State::Ready(ready) => ready.is_build_due() || ready.leaf_to_repair().is_some(),
-            State::Building { .. } | State::Refused => false,
-        };
-        self.indexes.iter().any(is_due) || !covering.eq(self.indexes.iter().map(|i| &i.definition))
+        covering.eq(self.indexes.iter().map(|index| &index.definition))
     }
 
-    /// Keeps the indexes that `definitions` name, as far as they cover keys of the range. New ones are to be built.
+    /// Whether a build or a repair is due.
+    pub fn is_work_due(&self) -> bool {
+        self.indexes.iter().any(RangeIndex::is_build_due) || self.next_repair().is_some()
+    }
+
+    /// Keeps the indexes that `definitions` name, as far as they cover keys of the range. New ones are to be built. No
+    /// definition may occur twice.
     pub fn set_definitions(&mut self, definitions: &[Arc<IndexDefinition>]) {
         let mut before = std::mem::take(&mut self.indexes);
         for definition in definitions {
             let Some(span) = self.span.intersect(definition.span()) else { continue };
             let known = before.iter().position(|index| index.definition == *definition);
             let index = known.map(|at| before.swap_remove(at));
-            let new = || RangeIndex { definition: definition.clone(), span, state: State::Missing };
-            self.indexes.push(index.unwrap_or_else(new));
+            self.indexes.push(index.unwrap_or_else(|| RangeIndex::new(definition.clone(), span)));
         }
     }
 
-    /// The range has the keys of `span` now. Indexes of other spans are to be rebuilt.
-    pub fn set_span(&mut self, span: &KeyRange) {
-        self.span = span.clone();
+    /// Frees all indexes: they are to be rebuilt, for a range with the keys of `span`.
+    pub fn reset(&mut self, span: &KeyRange) {
+        self.indexes.iter_mut().for_each(|index| index.state = State::Missing);
+        self.set_span(span.clone());
+    }
+
+    /// Returns the indexes of the keys from `key` on, which leave the range at the timestamp `at`.
+    ///
+    /// # Panics
+    /// If `key` is not strictly inside of the range.
+    pub fn split_off(&mut self, key: &Key, at: Timestamp) -> Self {
+        let spans =
+            self.span.split_at(std::slice::from_ref(key)).expect("a key inside of the range");
+        let mut right = Self::new(spans[1].clone());
+        for mut index in std::mem::take(&mut self.indexes) {
+            right.indexes.extend(index.split_off(key, at, self.fault));
+            let side = if index.span.start() < key { &mut *self } else { &mut right };
+            side.indexes.push(index);
+        }
+        self.set_span(spans[0].clone());
+        right.set_span(spans[1].clone());
+        right
+    }
+
+    /// Takes over the indexes of the right neighbour; `span` has the keys of both ranges. The definitions of both remain.
+    /// An index that one of them lacks is to be rebuilt.
+    pub fn absorb(&mut self, right: &mut Self, span: &KeyRange) {
+        for index in std::mem::take(&mut right.indexes) {
+            match self.find(&index.definition) {
+                Some(own) => own.append(index),
+                None => self.indexes.push(index),
+            }
+        }
+        self.set_span(span.clone());
+    }
+
+    /// Sets the keys of the range. Indexes of other keys are to be rebuilt, and running work is not needed any more.
+    fn set_span(&mut self, span: KeyRange) {
         self.indexes.retain_mut(|index| {
             let Some(span) = span.intersect(index.definition.span()) else { return false };
             if span != index.span {
                 (index.span, index.state) = (span, State::Missing);
             }
+            index.abandon_build();
+            if let Some(ready) = index.usable() {
+                self.last_number += 1;
+                ready.number = self.last_number;
+            }
             true
         });
+        self.span = span;
     }
 
-    /// All rows were replaced: every index is to be rebuilt.
-    pub fn reset(&mut self) {
-        self.indexes.iter_mut().for_each(|index| index.state = State::Missing);
+    fn find(&mut self, definition: &IndexDefinition) -> Option<&mut RangeIndex> {
+        self.indexes.iter_mut().find(|index| *index.definition == *definition)
     }
 
     /// Applies changes, in the order in which they were applied to the rows.
-    pub fn apply(&mut self, changes: &[RowChange]) {
-        for index in &mut self.indexes {
-            let query = index.definition.query();
-            let inside = changes.iter().filter(|change| index.span.contains(&change.key));
-            let inside = inside.filter_map(|change| ItemChange::of(change, query));
-            match &mut index.state {
-                State::Missing | State::Refused => {}
-                State::Ready(ready) => {
-                    inside.for_each(|change| ready.apply(change));
-                    if ready.has_too_many_groups() {
-                        index.state = State::Refused;
-                    }
-                }
-                State::Building { waiting, bytes, earlier, .. } => {
-                    for change in inside {
-                        if let Some(earlier) = earlier {
-                            earlier.apply(change.clone());
-                        }
-                        let change = change.detached();
-                        *bytes += change.size_bytes();
-                        waiting.push(change);
-                    }
-                    if *bytes > WAITING_BYTES_MAX {
-                        // Too much was written meanwhile: another build begins later.
-                        index.state = State::before_build(earlier.take());
-                    }
-                }
+    pub fn apply(&mut self, mut changes: Vec<RowChange>) {
+        match (self.fault, changes.last().map(|last| last.ts)) {
+            (Some(IndexFault::StampByEntry), Some(ts)) => {
+                changes.iter_mut().for_each(|change| change.ts = ts)
             }
+            (Some(IndexFault::MissChange), Some(_)) => {
+                changes.pop();
+                self.fault = None;
+            }
+            _ => {}
         }
+        self.indexes.iter_mut().for_each(|index| index.apply(&changes));
     }
 
-    /// Frees the memory of changes that are too old to be needed. To be called five seconds or less often.
+    /// Frees the memory of changes that are too old to be needed. To be called every five seconds, or less often.
     pub fn forget_idle_changes(&mut self) {
-        for index in &mut self.indexes {
-            if let State::Ready(ready) = &mut index.state {
-                ready.forget_idle_changes();
-            }
+        self.indexes
+            .iter_mut()
+            .filter_map(RangeIndex::usable)
+            .for_each(SpanIndex::forget_idle_changes);
+    }
+
+    /// Frees the memory of an index until [`Self::rebuild`].
+    pub fn evict(&mut self, definition: &IndexDefinition) {
+        if let Some(index) = self.find(definition) {
+            index.state = State::Evicted { bytes: index.status().bytes, is_wanted: false };
         }
     }
 
-    /// Frees the memory of all indexes. They are to be rebuilt.
-    pub fn discard(&mut self) {
-        self.indexes.iter_mut().for_each(|index| index.state = State::Missing);
+    /// Makes the build of an index due, and frees what it has.
+    pub fn rebuild(&mut self, definition: &IndexDefinition) {
+        if let Some(index) = self.find(definition) {
+            index.state = State::Missing;
+        }
     }
 
     /// Begins the next build that is due. The caller reads the rows from a snapshot that has all changes which were
-    /// applied until now, and no others.
-    pub fn next_build(&mut self) -> Option<Build> {
-        let is_due = |index: &&mut RangeIndex| match &index.state {
-            State::Missing => true,
-            State::Ready(ready) => ready.is_build_due(),
-            State::Building { .. } | State::Refused => false,
-        };
-        let index = self.indexes.iter_mut().find(is_due)?;
-        self.builds += 1;
-        let number = self.builds;
-        let earlier = match std::mem::replace(&mut index.state, State::Missing) {
+    /// applied until now, and no others. `range_rows`: the number of rows of the range, to compute the progress.
+    pub fn next_build(&mut self, range_rows: Option<u64>) -> Option<Build> {
+        let index = self.indexes.iter_mut().find(|index| index.is_build_due())?;
+        self.last_number += 1;
+        let number = self.last_number;
+        let earlier = match std::mem::take(&mut index.state) {
             State::Ready(ready) => Some(ready),
             _ => None,
         };
-        index.state = State::Building { number, waiting: Vec::new(), bytes: 0, earlier };
+        index.state =
+            State::Building(Building { number, range_rows, earlier, ..Building::default() });
         Some(Build { number, definition: index.definition.clone(), span: index.span.clone() })
     }
 
-    fn build(&mut self, number: u64) -> Option<&mut RangeIndex> {
-        // It may have been dropped meanwhile, or its span has changed.
-        self.indexes.iter_mut().find(
-            |index| matches!(&index.state, State::Building { number: of, .. } if *of == number),
-        )
+    /// The state of the index of a build. `None` if it was dropped meanwhile, or has other keys.
+    fn state_of_build(&mut self, number: u64) -> Option<&mut State> {
+        let mut states = self.indexes.iter_mut().map(|index| &mut index.state);
+        states.find(|state| matches!(state, State::Building(building) if building.number == number))
     }
 
-    /// Whether the result of a build is still needed.
-    pub fn is_building(&mut self, number: u64) -> bool {
-        self.build(number).is_some()
+    /// Notes how many rows a build has read. Returns whether its result is still needed.
+    pub fn note_progress(&mut self, number: u64, rows: u64) -> bool {
+        let Some(State::Building(building)) = self.state_of_build(number) else { return false };
+        building.rows = rows;
+        true
     }
 
     /// Takes the changes that wait for the end of a build if there are many, so that they can be applied to its result
     /// while writes go on.
     pub fn take_waiting(&mut self, number: u64) -> Option<WaitingChanges> {
-        let State::Building { waiting, bytes, .. } = &mut self.build(number)?.state else {
-            return None;
-        };
-        if waiting.len() < WAITING_FEW {
-            return None;
-        }
-        *bytes = 0;
-        Some(WaitingChanges(std::mem::take(waiting)))
+        let State::Building(building) = self.state_of_build(number)? else { return None };
+        (building.waiting.len() >= WAITING_FEW).then(|| {
+            building.bytes = 0;
+            WaitingChanges(std::mem::take(&mut building.waiting))
+        })
     }
 
     /// Ends a build. `None`: the rows have too many groups. Returns whether its result was still needed.
     pub fn finish_build(&mut self, number: u64, built: Option<SpanIndex>) -> bool {
-        let Some(index) = self.build(number) else { return false };
-        let State::Building { waiting, .. } = std::mem::replace(&mut index.state, State::Refused)
-        else {
-            return false;
-        };
-        if let Some(mut built) = built {
-            waiting.into_iter().for_each(|change| built.apply(change));
-            index.state = State::Ready(Box::new(built));
+        let Some(state) = self.state_of_build(number) else { return false };
+        if let (State::Building(building), Some(mut built)) =
+            (std::mem::replace(state, State::Refused), built)
+        {
+            WaitingChanges(building.waiting).apply_to(&mut built);
+            *state = State::Ready(Box::new(built));
         }
         true
     }
 
     /// Running builds were given up: they are due again.
     pub fn abandon_builds(&mut self) {
-        for index in &mut self.indexes {
-            if let State::Building { earlier, .. } = &mut index.state {
-                index.state = State::before_build(earlier.take());
-            }
-        }
+        self.indexes.iter_mut().for_each(RangeIndex::abandon_build);
     }
 
-    /// The next leaf whose result was unknown to a reader. The caller reads its rows again.
+    /// The next leaf whose result is unknown. The caller reads its rows again.
     pub fn next_repair(&self) -> Option<Repair> {
         self.indexes.iter().find_map(|index| {
             let State::Ready(ready) = &index.state else { return None };
             let (leaf, span) = ready.leaf_to_repair()?;
-            let (definition, built) = (index.definition.clone(), ready.number());
-            Some(Repair { definition, built, leaf, span })
+            Some(Repair { definition: index.definition.clone(), built: ready.number, leaf, span })
         })
     }
 
@@ -301,61 +244,41 @@ impl RangeIndexes {
         aggregate: LiveAggregate,
         at: Timestamp,
     ) -> bool {
-        for index in &mut self.indexes {
-            if let State::Ready(ready) = &mut index.state
-                && index.definition == repair.definition
-                && ready.number() == repair.built
-            {
-                return ready.repair(repair.leaf, aggregate, at);
+        let mut all = self.indexes.iter_mut().filter_map(RangeIndex::usable);
+        let index = all.find(|index| index.number == repair.built);
+        index.is_some_and(|index| index.repair(repair.leaf, aggregate, at))
+    }
+
+    /// A random answer of one of the indexes. `now` is the timestamp of the last applied entry. `None`: the chosen part
+    /// has no answer, or too many rows.
+    pub fn sample(&mut self, now: Timestamp, rng: &mut Rng) -> Option<Sample> {
+        let all: Vec<_> = self.indexes.iter_mut().filter_map(RangeIndex::usable).collect();
+        rng.choice(all)?.sample(now, rng)
+    }
+
+    /// Notes that a read at `at` needs an index for `query` over `span`. The error says why none can be used.
+    pub fn request(
+        &mut self,
+        span: &KeyRange,
+        at: Timestamp,
+        query: &Query,
+    ) -> Result<(), NoAnswer> {
+        let index = self.index_for(span, query).ok_or(NoAnswer::NoIndex)?;
+        index.read_at = index.read_at.max(at);
+        match &mut index.state {
+            State::Refused => Err(NoAnswer::TooManyGroups),
+            State::Evicted { is_wanted, .. } => {
+                *is_wanted = true;
+                Err(NoAnswer::Evicted)
             }
-        }
-        false
-    }
-
-    /// A part of one of the indexes, chosen by `random`. `None`: there is none that can be read at once.
-    pub fn sample(&self, random: u64) -> Option<Sample> {
-        let ready: Vec<_> = self.indexes.iter().filter_map(RangeIndex::ready).collect();
-        let count = ready.len() as u64;
-        let index = ready.get(usize::try_from(random.checked_rem(count)?).ok()?)?;
-        index.sample(random / count)
-    }
-
-    /// Discards the index that `sample` is a part of: it is to be rebuilt.
-    pub fn discard_sampled(&mut self, sample: &Sample) {
-        let is_sampled = |index: &&mut RangeIndex| {
-            index.ready().is_some_and(|ready| ready.number() == sample.built)
-        };
-        if let Some(index) = self.indexes.iter_mut().find(is_sampled) {
-            index.state = State::Missing;
+            _ => index.usable().map(drop).ok_or(NoAnswer::Building),
         }
     }
 
-    /// Why no index can be used for `query` over `span`. `None`: there is one.
-    pub fn why_not(&mut self, span: &KeyRange, query: &Query) -> Option<NoAnswer> {
-        if self.index_for(span, query).is_some() {
-            return None;
-        }
-        let fits = |index: &&RangeIndex| {
-            index.span.covers(span) && query.is_answered_by(index.definition.query())
-        };
-        let state = self.indexes.iter().find(fits).map(|index| &index.state);
-        Some(match state {
-            None => NoAnswer::NoIndex,
-            Some(State::Refused) => NoAnswer::TooManyGroups,
-            Some(State::Missing | State::Building { .. } | State::Ready(_)) => NoAnswer::Building,
-        })
-    }
-
-    /// The index that has all that `query` needs for `span`.
-    fn index_for(&mut self, span: &KeyRange, query: &Query) -> Option<&mut SpanIndex> {
-        self.indexes.iter_mut().find_map(|index| match &mut index.state {
-            State::Ready(ready) | State::Building { earlier: Some(ready), .. }
-                if index.span.covers(span) && query.is_answered_by(index.definition.query()) =>
-            {
-                Some(&mut **ready)
-            }
-            _ => None,
-        })
+    /// An index that has all that `query` needs for `span`; if possible one that can be used.
+    fn index_for(&mut self, span: &KeyRange, query: &Query) -> Option<&mut RangeIndex> {
+        let fitting = self.indexes.iter_mut().filter(|index| index.fits(span, query));
+        fitting.reduce(|best, next| if best.usable().is_some() { best } else { next })
     }
 
     /// The state of `span` at the timestamp `at`, as far as an index has it. All changes up to `at` must have been
@@ -366,7 +289,7 @@ impl RangeIndexes {
         at: Timestamp,
         query: &Query,
     ) -> Result<Result<Answer, NoAnswer>, AggregateError> {
-        match self.index_for(span, query) {
+        match self.index_for(span, query).and_then(RangeIndex::usable) {
             Some(index) => index.read(span, at, query),
             None => Ok(Err(NoAnswer::NoIndex)),
         }
@@ -374,17 +297,6 @@ impl RangeIndexes {
 
     /// What the indexes have and need.
     pub fn status(&self) -> Vec<IndexStatus> {
-        let status = |index: &RangeIndex| {
-            let (state, rows, bytes) = match &index.state {
-                State::Missing => (IndexState::Building, 0, 0),
-                State::Ready(ready) | State::Building { earlier: Some(ready), .. } => {
-                    (IndexState::Ready, ready.rows(), ready.size_bytes())
-                }
-                State::Building { bytes, .. } => (IndexState::Building, 0, *bytes),
-                State::Refused => (IndexState::TooManyGroups, 0, 0),
-            };
-            IndexStatus { definition: index.definition.clone(), state, rows, bytes }
-        };
-        self.indexes.iter().map(status).collect()
+        self.indexes.iter().map(RangeIndex::status).collect()
     }
 }

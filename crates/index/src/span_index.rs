@@ -1,84 +1,54 @@
 //! The index of one span.
 
+use crate::answer::{Answer, span_of};
 use crate::block_totals::BlockTotals;
 use crate::build::Build;
+use crate::change_ring::{Change, ChangeRing};
+use crate::fault::IndexFault;
 use crate::item_change::ItemChange;
 use crate::leaf::Leaf;
 use crate::limits::{
-    CHANGES_BYTES_MAX, CHANGES_KEPT_MS, GROUPS_MAX, LARGE_LEAF, LARGEST_LEAF, LEAVES_FEW,
-    SAMPLE_ROWS_MAX, UNDONE_MAX, UNKNOWN_MAX,
+    GROUPS_MAX, LARGE_LEAF, LARGEST_LEAF, LEAVES_FEW, SAMPLE_ROWS_MAX, UNDONE_MAX, UNKNOWN_MAX,
 };
 use crate::no_answer::NoAnswer;
 use crate::sample::Sample;
-use isotherm_aggregate::{
-    AggregateError, Item, LiveAggregate, LiveResults, Partial, Query, Undone,
-};
+use fastrand::Rng;
+use isotherm_aggregate::{AggregateError, LiveAggregate, LiveResults, Partial, Query, Undone};
 use isotherm_types::{Key, KeyRange, Timestamp};
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 /// The aggregates of a span, in leaves, and the last changes.
 ///
 /// Invariants:
-/// * the leaves are the state after all changes; `changes` has all changes after `since`, in the order of their
-///   timestamps. The state at any T ≥ `since` follows from both;
-/// * a leaf keeps its place while the index exists. Leaves are divided only by another build.
+/// * the leaves are the state after all changes. The state at an earlier timestamp follows from them and `changes`;
+/// * a leaf keeps its number as long as the index keeps its own. Leaves are divided only by a split or another build.
 #[derive(Debug)]
 pub struct SpanIndex {
-    /// Number of its build.
-    number: u64,
+    /// Number of its build, or of the last split or merge.
+    pub(crate) number: u64,
     query: Arc<Query>,
     span: KeyRange,
     leaves: Vec<Leaf>,
     /// Results of blocks of leaves; not used if rows are grouped.
     totals: BlockTotals,
-    changes: VecDeque<Change>,
-    /// Memory of `changes`.
-    changes_bytes: usize,
-    /// The lowest timestamp that can be answered.
-    since: Timestamp,
-    /// The largest key of the last leaf.
+    changes: ChangeRing,
+    /// The highest `valid_from` of all leaves.
+    valid_from: Timestamp,
+    /// No row that the leaves or the changes know has a larger key.
     last_key: Key,
-    /// There was a change since the last call of [`Self::forget_idle_changes`].
-    has_changed: bool,
-    /// Number of rows.
+    /// Number of rows, without those of leaves that are cut.
     rows: u64,
     /// Rows that were inserted since the build, and rows at the build.
     inserted: u64,
     built: u64,
     /// Rows of a leaf at the build.
     leaf_rows: u64,
-    /// A leaf is so large that another build is due.
+    /// The leaves are so large, or so many, that another build is due.
     is_build_due: bool,
-    /// Leaves whose result was unknown to a reader.
+    /// Leaves that are cut, or whose result was unknown to a reader.
     unknown: BTreeSet<usize>,
-}
-
-/// A change of a row, as far as the aggregate is concerned.
-#[derive(Debug)]
-struct Change {
-    ts: Timestamp,
-    /// Number of the leaf.
-    leaf: usize,
-    old: Option<Item>,
-    new: Option<Item>,
-}
-
-impl Change {
-    fn size_bytes(&self) -> usize {
-        let item = |item: &Option<Item>| item.as_ref().map_or(0, Item::size_bytes);
-        size_of::<Self>() + item(&self.old) + item(&self.new)
-    }
-}
-
-/// What an index knows about a span at one timestamp.
-#[derive(Default)]
-pub struct Answer {
-    /// Aggregates of disjoint spans.
-    pub known: Vec<(KeyRange, Partial)>,
-    /// The rest of the span, which has to be read.
-    pub unknown: Vec<KeyRange>,
 }
 
 impl SpanIndex {
@@ -90,40 +60,98 @@ impl SpanIndex {
         last_key: Key,
         at: Timestamp,
     ) -> Self {
-        let built = leaves.iter().map(|leaf| leaf.aggregate.rows()).sum();
-        Self {
+        let mut index = Self {
             number: build.number,
             query: build.definition.query().clone(),
             span: build.span.clone(),
             leaves,
             totals: BlockTotals::default(),
-            changes: VecDeque::new(),
-            changes_bytes: 0,
-            has_changed: false,
-            rows: built,
-            since: at,
+            changes: ChangeRing::new(at),
+            valid_from: Timestamp::ZERO,
+            rows: 0,
             last_key,
             inserted: 0,
-            built,
+            built: 0,
             leaf_rows,
             is_build_due: false,
             unknown: BTreeSet::new(),
+        };
+        index.adopt_leaves();
+        index
+    }
+
+    /// Computes everything that follows from the leaves, after they were replaced.
+    fn adopt_leaves(&mut self) {
+        self.leaves.shrink_to_fit();
+        self.totals = BlockTotals::default();
+        self.rows = self.leaves.iter().map(Leaf::rows).sum();
+        self.built = self.rows;
+        self.valid_from = self.leaves.iter().map(|leaf| leaf.valid_from).max().unwrap_or_default();
+        let is_cut = |leaf: &usize| self.leaves[*leaf].aggregate.is_none();
+        self.unknown = (0..self.leaves.len()).filter(is_cut).collect();
+    }
+
+    /// Returns the index of the keys from `key` on, which is strictly inside of the span. The rows of the leaf with this
+    /// key have to be read again, on both sides. `at` is the timestamp of the split.
+    pub(crate) fn split_off(
+        &mut self,
+        key: &Key,
+        at: Timestamp,
+        fault: Option<IndexFault>,
+    ) -> Self {
+        let first = self.leaf_of(key);
+        let mut leaves = self.leaves.split_off(first);
+        let is_cut = leaves[0].start != *key;
+        if is_cut {
+            let whole = std::mem::replace(&mut leaves[0], Leaf::cut(key, at));
+            self.leaves.push(Leaf::cut(&whole.start, at));
+            if fault == Some(IndexFault::InheritCutLeaf) {
+                leaves[0].aggregate = whole.aggregate;
+            }
         }
+        let mut right = Self {
+            query: self.query.clone(),
+            span: span_of(key, self.span.end()),
+            leaves,
+            totals: BlockTotals::default(),
+            changes: self.changes.split_off(first, is_cut),
+            last_key: std::mem::replace(&mut self.last_key, key.clone()),
+            unknown: BTreeSet::new(),
+            ..*self
+        };
+        self.span = span_of(self.span.start(), key);
+        self.adopt_leaves();
+        right.adopt_leaves();
+        right
     }
 
-    /// Number of its build.
-    pub fn number(&self) -> u64 {
-        self.number
+    /// Adds the index of the keys that follow.
+    pub(crate) fn append(&mut self, right: Self) {
+        self.changes.append(right.changes, self.leaves.len());
+        self.leaves.extend(right.leaves);
+        self.last_key = right.last_key.max(right.span.start().clone());
+        self.span = span_of(self.span.start(), right.span.end());
+        self.inserted += right.inserted;
+        self.adopt_leaves();
+        self.is_build_due |= right.is_build_due || self.has_too_many_leaves();
     }
 
-    /// Whether the index should be rebuilt, because a leaf is too large.
+    fn has_too_many_leaves(&self) -> bool {
+        let leaves_max = match self.query.is_grouped() {
+            true => 1,
+            false => LEAVES_FEW + LARGE_LEAF * (self.rows / self.leaf_rows),
+        };
+        self.leaves.len() as u64 > leaves_max
+    }
+
+    /// Whether the index should be rebuilt, because its leaves are too large or too many.
     pub fn is_build_due(&self) -> bool {
         self.is_build_due
     }
 
     /// Whether there are more groups than an index may have.
     pub fn has_too_many_groups(&self) -> bool {
-        self.query.is_grouped() && self.leaves.iter().any(|l| l.aggregate.groups() > GROUPS_MAX)
+        self.query.is_grouped() && self.leaves.iter().any(|l| l.groups() > GROUPS_MAX)
     }
 
     /// Applies a change of a row inside of the span. Changes must arrive in the order in which they were applied to the
@@ -132,7 +160,10 @@ impl SpanIndex {
         let ItemChange { key, ts, old, new } = change;
         let leaf = self.leaf_for(&key, old.is_none());
         self.totals.forget(leaf);
-        let aggregate = &mut self.leaves[leaf].aggregate;
+        let Some(aggregate) = &mut self.leaves[leaf].aggregate else {
+            // Its repair needs the change.
+            return self.changes.push(Change { ts, leaf, old, new });
+        };
         if let Some(old) = &old {
             aggregate.remove(old);
             self.rows -= 1;
@@ -149,41 +180,33 @@ impl SpanIndex {
             self.is_build_due |= !self.query.is_grouped()
                 && (pays_off || rows > self.leaf_rows.saturating_mul(LARGEST_LEAF));
         }
-        self.remember(Change { ts, leaf, old, new });
+        self.changes.push(Change { ts, leaf, old, new });
     }
 
-    /// The number of the leaf for `key`. A key after all others starts a new leaf if the last one is full, so that
-    /// rows that are inserted in the order of their keys fill one leaf after the other.
+    /// The number of the leaf that contains `key`.
+    fn leaf_of(&self, key: &Key) -> usize {
+        self.leaves.partition_point(|leaf| leaf.start <= *key).saturating_sub(1)
+    }
+
+    /// The number of the leaf for a change of `key`. A key after all others starts a new leaf if the last one is full,
+    /// so that rows that are inserted in the order of their keys fill one leaf after the other.
     fn leaf_for(&mut self, key: &Key, is_new: bool) -> usize {
-        let at = self.leaves.partition_point(|leaf| leaf.start <= *key).saturating_sub(1);
+        let at = self.leaf_of(key);
         if !is_new || at + 1 < self.leaves.len() || *key <= self.last_key {
             return at;
         }
         self.last_key = Key::copy_from_slice(key);
-        if self.query.is_grouped() || self.leaves[at].aggregate.rows() < self.leaf_rows {
+        if self.query.is_grouped() || self.leaves[at].rows() < self.leaf_rows {
             return at;
+        }
+        if self.leaves.len() == self.leaves.capacity() {
+            // Doubling the capacity would double the memory of the index.
+            self.leaves.reserve_exact(1 + self.leaves.len() / 32);
         }
         self.leaves.push(Leaf::new(key, &self.query));
         // If rows are deleted at the start meanwhile, as in a queue, leaves without rows are left there.
-        let leaves_max = LEAVES_FEW + LARGE_LEAF * (self.rows / self.leaf_rows);
-        self.is_build_due |= self.leaves.len() as u64 > leaves_max;
+        self.is_build_due |= self.has_too_many_leaves();
         at + 1
-    }
-
-    fn remember(&mut self, change: Change) {
-        let newest = change.ts;
-        self.has_changed = true;
-        self.changes_bytes += change.size_bytes();
-        self.changes.push_back(change);
-        while let Some(oldest) = self.changes.front()
-            && (self.changes_bytes > CHANGES_BYTES_MAX
-                || oldest.ts < newest.minus_ms(CHANGES_KEPT_MS))
-        {
-            // The other changes of its timestamp may follow.
-            self.since = self.since.max(oldest.ts);
-            self.changes_bytes -= oldest.size_bytes();
-            self.changes.pop_front();
-        }
     }
 
     /// The state of `span` at the timestamp `at`, as far as it is known. The index must have what `query` needs, and all
@@ -194,11 +217,11 @@ impl SpanIndex {
         at: Timestamp,
         query: &Query,
     ) -> Result<Result<Answer, NoAnswer>, AggregateError> {
-        let is_too_large = |leaf: &Leaf| leaf.aggregate.groups() > query.groups_max();
+        let is_too_large = |leaf: &Leaf| leaf.groups() > query.groups_max();
         if !self.span.covers(span) {
             return Ok(Err(NoAnswer::NoIndex));
         }
-        if at < self.since {
+        if at < self.changes.since() {
             return Ok(Err(NoAnswer::TooOld));
         }
         if self.query.is_grouped() && self.leaves.iter().any(is_too_large) {
@@ -206,51 +229,88 @@ impl SpanIndex {
         }
         let inside = self.leaves_inside(span);
         if inside.is_empty() {
-            return Ok(Err(NoAnswer::TooSmall));
+            return Ok(Err(if self.query.is_grouped() {
+                NoAnswer::GroupedEdge
+            } else {
+                NoAnswer::Edge
+            }));
         }
         let Some(undone) = self.undone(&inside, at) else { return Ok(Err(NoAnswer::Changing)) };
-        let (mut answer, mut repairable) = (Answer::default(), Vec::new());
+        let mut answer = Answer::default();
         let first = &self.leaves[inside.start].start;
         if span.start() != first {
-            answer.add_unknown(span.start(), first);
+            answer.add_unknown(span.start(), first, NoAnswer::Edge);
         }
-        let (results, mut next) = (LiveResults::of(query), inside.start);
+        let mut next = inside.start;
         while next < inside.end {
-            let number = next;
-            if let Some(block) = BlockTotals::block_at(number, inside.end)
-                && !self.query.is_grouped()
-                && !undone.keys().any(|leaf| block.contains(leaf))
+            if let Some(block) = BlockTotals::block_at(next, inside.end, self.leaves.len())
+                && at >= self.valid_from
+                && undone.range(block.clone()).next().is_none()
+                && self.read_block(block.clone(), query, &mut answer)?
             {
-                let leaves = &self.leaves[block.clone()];
-                let total = self.totals.get_or_compute(results, number, || total(leaves, query))?;
-                if let Some(total) = total {
-                    let (start, end) =
-                        (&leaves[0].start, end_of(&self.leaves, &self.span, block.end - 1));
-                    let merge =
-                        |partial: &mut Partial| partial.merge(total.clone(), query).map(|()| true);
-                    answer.add_known(start, end, merge)?;
-                    next = block.end;
-                    continue;
-                }
+                next = block.end;
+            } else {
+                self.read_leaf(next, at, undone.get(&next), query, &mut answer)?;
+                next += 1;
             }
-            let Leaf { start, aggregate } = &self.leaves[number];
-            let (end, undone) = (self.end_of(number), undone.get(&number));
-            let merge = |partial: &mut Partial| aggregate.merge_into(partial, query, undone);
-            if !answer.add_known(start, end, merge)? {
-                answer.add_unknown(start, end);
-                if aggregate.is_repairable() {
-                    repairable.push(number);
-                }
-            }
-            next += 1;
         }
         let end = self.end_of(inside.end - 1);
         if end != span.end() {
-            answer.add_unknown(end, span.end());
+            answer.add_unknown(end, span.end(), NoAnswer::Edge);
         }
-        self.unknown.extend(repairable);
         let has_gaps = answer.unknown.len() > UNKNOWN_MAX;
-        Ok(if has_gaps { Err(NoAnswer::Changing) } else { Ok(answer) })
+        Ok(if has_gaps { Err(answer.why.unwrap_or(NoAnswer::Changing)) } else { Ok(answer) })
+    }
+
+    /// Adds the newest result of a block of leaves to `answer`. Returns whether it is known.
+    fn read_block(
+        &mut self,
+        block: Range<usize>,
+        query: &Query,
+        answer: &mut Answer,
+    ) -> Result<bool, AggregateError> {
+        if self.query.is_grouped() {
+            return Ok(false);
+        }
+        let leaves = &self.leaves[block.clone()];
+        let total = self
+            .totals
+            .get_or_compute(LiveResults::of(query), block.start, || total(leaves, query))?;
+        let Some(total) = total else { return Ok(false) };
+        let merge = |partial: &mut Partial| partial.merge(total.clone(), query).map(|()| true);
+        answer.add_known(&leaves[0].start, end_of(&self.leaves, &self.span, block.end - 1), merge)
+    }
+
+    /// Adds the result of a leaf at the timestamp `at` to `answer`, or its span if the result is unknown.
+    fn read_leaf(
+        &mut self,
+        number: usize,
+        at: Timestamp,
+        undone: Option<&Undone>,
+        query: &Query,
+        answer: &mut Answer,
+    ) -> Result<(), AggregateError> {
+        let Leaf { start, aggregate, valid_from } = &self.leaves[number];
+        let end = end_of(&self.leaves, &self.span, number);
+        let (why, is_repairable) = match aggregate {
+            Some(aggregate) if at >= *valid_from => {
+                if answer
+                    .add_known(start, end, |partial| aggregate.merge_into(partial, query, undone))?
+                {
+                    return Ok(());
+                }
+                match aggregate.is_repairable() {
+                    true => (NoAnswer::ExtremesRemoved, true),
+                    false => (NoAnswer::TooManyDigits, false),
+                }
+            }
+            _ => (NoAnswer::Split, aggregate.is_none()),
+        };
+        answer.add_unknown(start, end, why);
+        if is_repairable {
+            self.unknown.insert(number);
+        }
+        Ok(())
     }
 
     /// The leaves that lie completely inside of `span`.
@@ -271,33 +331,27 @@ impl SpanIndex {
     }
 
     /// The changes after `at`, taken back, for those of the leaves `inside` that have some. `None`: there are too many.
-    fn undone(&self, inside: &Range<usize>, at: Timestamp) -> Option<HashMap<usize, Undone>> {
-        let mut all = HashMap::<usize, Undone>::new();
-        for (count, change) in self.changes.iter().rev().take_while(|c| c.ts > at).enumerate() {
-            if count == UNDONE_MAX {
-                return None;
-            }
-            if inside.contains(&change.leaf) {
+    fn undone(&self, inside: &Range<usize>, at: Timestamp) -> Option<BTreeMap<usize, Undone>> {
+        let changes = self.changes.after(at);
+        if changes.len() > UNDONE_MAX {
+            return None;
+        }
+        let mut all = BTreeMap::<usize, Undone>::new();
+        for change in changes.rev().filter(|change| inside.contains(&change.leaf)) {
+            if let Some(aggregate) = &self.leaves[change.leaf].aggregate {
                 let undone = all.entry(change.leaf).or_default();
-                let aggregate = &self.leaves[change.leaf].aggregate;
                 aggregate.undo(undone, change.old.as_ref(), change.new.as_ref());
             }
         }
         Some(all)
     }
 
-    /// Forgets the changes if there were none since the last call: later ones would remove them otherwise.
+    /// Forgets the changes if there were none since the last call.
     pub fn forget_idle_changes(&mut self) {
-        if !std::mem::take(&mut self.has_changed)
-            && let Some(last) = self.changes.back()
-        {
-            self.since = self.since.max(last.ts);
-            self.changes = VecDeque::new();
-            self.changes_bytes = 0;
-        }
+        self.changes.forget_if_idle();
     }
 
-    /// A leaf whose result was unknown to a reader: its number and its span.
+    /// A leaf whose rows have to be read again: its number and its span.
     pub fn leaf_to_repair(&self) -> Option<(usize, KeyRange)> {
         let number = *self.unknown.first()?;
         Some((number, span_of(&self.leaves[number].start, self.end_of(number))))
@@ -306,29 +360,35 @@ impl SpanIndex {
     /// Replaces a leaf by the aggregate of its rows at the timestamp `at`. Returns whether that was possible.
     pub fn repair(&mut self, leaf: usize, mut aggregate: LiveAggregate, at: Timestamp) -> bool {
         self.unknown.remove(&leaf);
-        if at < self.since {
+        if at < self.changes.since() {
             return false;
         }
-        for change in self.changes.iter().filter(|c| c.ts > at && c.leaf == leaf) {
+        for change in self.changes.after(at).filter(|change| change.leaf == leaf) {
             change.old.iter().for_each(|old| aggregate.remove(old));
             change.new.iter().for_each(|new| aggregate.add(new));
         }
-        self.leaves[leaf].aggregate = aggregate;
+        self.rows = self.rows - self.leaves[leaf].rows() + aggregate.rows();
+        self.leaves[leaf].aggregate = Some(aggregate);
         self.totals.forget(leaf);
         true
     }
 
-    /// One leaf, chosen by `random`. `None` if its result is unknown, or if it has too many rows to be read at once.
-    pub fn sample(&self, random: u64) -> Option<Sample> {
-        let number = usize::try_from(random % self.leaves.len() as u64).ok()?;
-        let leaf = &self.leaves[number];
-        if leaf.aggregate.rows() > SAMPLE_ROWS_MAX {
-            return None;
-        }
+    /// The answer for some neighbouring leaves with few rows, at `now` or before one of the last changes. `None` if there
+    /// is no answer, or if the first leaf has too many rows.
+    pub fn sample(&mut self, now: Timestamp, rng: &mut Rng) -> Option<Sample> {
+        let (first, mut rows) = (rng.usize(..self.leaves.len()), 0);
+        let fits = |leaf: &&Leaf| {
+            rows += leaf.rows();
+            rows <= SAMPLE_ROWS_MAX
+        };
+        let last = first + rng.choice(0..self.leaves[first..].iter().take_while(fits).count())?;
+        let span = span_of(&self.leaves[first].start, self.end_of(last));
+        let change = rng.choice(self.changes.after(self.changes.since()).rev().take(UNDONE_MAX));
+        let at = change.filter(|_| rng.bool()).map_or(now, |change| Timestamp(change.ts.get() - 1));
+        let query = self.query.clone();
         // An error, such as too many groups, is that of a reader as well.
-        let total = total(std::slice::from_ref(leaf), &self.query).ok()??;
-        let span = span_of(&leaf.start, self.end_of(number));
-        Some(Sample { span, query: self.query.clone(), total, built: self.number })
+        let known = self.read(&span, at, &query).ok()?.ok()?.known;
+        Some(Sample { query, at, known })
     }
 
     /// Number of rows.
@@ -339,7 +399,7 @@ impl SpanIndex {
     /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         let leaves = self.leaves.iter().map(Leaf::size_bytes).sum::<usize>();
-        leaves + self.totals.size_bytes() + self.changes_bytes
+        leaves + self.totals.size_bytes() + self.changes.size_bytes()
     }
 }
 
@@ -351,46 +411,10 @@ fn end_of<'a>(leaves: &'a [Leaf], span: &'a KeyRange, leaf: usize) -> &'a Key {
 fn total(leaves: &[Leaf], query: &Query) -> Result<Option<Partial>, AggregateError> {
     let mut total = Partial::new();
     for leaf in leaves {
-        if !leaf.aggregate.merge_into(&mut total, query, None)? {
+        let Some(aggregate) = &leaf.aggregate else { return Ok(None) };
+        if !aggregate.merge_into(&mut total, query, None)? {
             return Ok(None);
         }
     }
     Ok(Some(total))
-}
-
-fn span_of(start: &Key, end: &Key) -> KeyRange {
-    KeyRange::new(start.clone(), end.clone()).expect("leaves ascend")
-}
-
-impl Answer {
-    /// Adds the span from `start` to `end`, which has to be read.
-    fn add_unknown(&mut self, start: &Key, end: &Key) {
-        let before = self.unknown.pop_if(|last| last.end() == start);
-        let start = before.as_ref().map_or(start, KeyRange::start);
-        self.unknown.push(span_of(start, end));
-    }
-
-    /// Extends the last known span by the next leaf, or begins another one. Returns whether the leaf is known.
-    fn add_known(
-        &mut self,
-        start: &Key,
-        end: &Key,
-        merge: impl FnOnce(&mut Partial) -> Result<bool, AggregateError>,
-    ) -> Result<bool, AggregateError> {
-        if let Some((span, partial)) = self.known.last_mut()
-            && span.end() == start
-        {
-            let is_known = merge(partial)?;
-            if is_known {
-                *span = span_of(span.start(), end);
-            }
-            return Ok(is_known);
-        }
-        let mut partial = Partial::new();
-        let is_known = merge(&mut partial)?;
-        if is_known {
-            self.known.push((span_of(start, end), partial));
-        }
-        Ok(is_known)
-    }
 }

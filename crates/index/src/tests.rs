@@ -35,8 +35,7 @@ struct Model {
 
 impl Model {
     fn new(definition: &Arc<IndexDefinition>) -> Self {
-        let mut indexes = RangeIndexes::default();
-        indexes.set_span(&KeyRange::all());
+        let mut indexes = RangeIndexes::new(KeyRange::all());
         indexes.set_definitions(std::slice::from_ref(definition));
         Self { indexes, versions: vec![Rows::new()] }
     }
@@ -59,16 +58,15 @@ impl Model {
         };
         self.versions.push(rows);
         let change = RowChange { key: key.clone(), ts: self.now(), old, new: value };
-        self.indexes.apply(&[change]);
+        self.indexes.apply(vec![change]);
     }
 
     /// Builds what is due, with leaves of `leaf_rows`. The rows are read at the beginning; `during` happens meanwhile.
     fn build(&mut self, leaf_rows: u64, during: impl FnOnce(&mut Self)) {
-        let Some(build) = self.indexes.next_build() else { return during(self) };
+        let Some(build) = self.indexes.next_build(None) else { return during(self) };
         let (rows, at) = (self.versions.last().unwrap().clone(), self.now());
         during(self);
-        let mut builder = IndexBuilder::new(build.clone(), at);
-        builder.leaf_rows = leaf_rows;
+        let mut builder = IndexBuilder::new(build.clone(), at).with_leaf_rows(leaf_rows);
         let fits = rows.iter().all(|(key, value)| builder.add(key, value));
         self.indexes.finish_build(build.number, fits.then(|| builder.finish()));
     }
@@ -130,7 +128,6 @@ proptest! {
             value.map(|v| if v == 1 { Key::from_static(b"-0") } else { Key::from(v.to_string()) })
         };
         before.into_iter().for_each(|(k, v)| model.write(&key(k), value(v)));
-        let leaf_rows = if is_grouped { u64::MAX } else { leaf_rows };
         model.build(leaf_rows, |model| during.into_iter().for_each(|(k, v)| model.write(&key(k), value(v))));
         after.into_iter().for_each(|(k, v)| model.write(&key(k), value(v)));
         let mut known = 0;
@@ -183,26 +180,24 @@ fn rows_in_the_order_of_their_keys_fill_one_leaf_after_the_other() {
     let span = KeyRange::new(key(35), key(75)).unwrap();
     let answer = model.indexes.read(&span, model.now(), &query("count", "")).unwrap().unwrap();
     assert_eq!(answer.known[0].1.rows(), 30, "three leaves of ten rows");
-    assert!(model.indexes.next_build().is_none());
+    assert!(model.indexes.next_build(None).is_none());
 }
 
 #[test]
 fn queue_needs_only_as_many_leaves_as_it_has_rows() {
-    let mut indexes = RangeIndexes::default();
-    indexes.set_span(&KeyRange::all());
+    let mut indexes = RangeIndexes::new(KeyRange::all());
     indexes.set_definitions(&[definition("sum", "")]);
     let (mut rows, mut builds, mut largest) = (BTreeMap::new(), 0, 0);
     for n in 0..5_000_u64 {
         let (key, ts) = (Key::from(format!("{n:09}")), Timestamp::from_physical_ms(n));
         rows.insert(key.clone(), Key::from_static(b"1"));
-        indexes.apply(&[RowChange { key, ts, old: None, new: Some(Key::from_static(b"1")) }]);
+        indexes.apply(vec![RowChange { key, ts, old: None, new: Some(Key::from_static(b"1")) }]);
         if n >= 50 {
             let (key, old) = rows.pop_first().unwrap();
-            indexes.apply(&[RowChange { key, ts, old: Some(old), new: None }]);
+            indexes.apply(vec![RowChange { key, ts, old: Some(old), new: None }]);
         }
-        if let Some(build) = indexes.next_build() {
-            let mut builder = IndexBuilder::new(build.clone(), ts);
-            builder.leaf_rows = 10;
+        if let Some(build) = indexes.next_build(None) {
+            let mut builder = IndexBuilder::new(build.clone(), ts).with_leaf_rows(10);
             assert!(rows.iter().all(|(key, value)| builder.add(key, value)));
             assert!(indexes.finish_build(build.number, Some(builder.finish())));
             builds += 1;
@@ -234,29 +229,80 @@ fn leaf_that_has_become_large_is_divided_by_another_build() {
 
 #[test]
 fn index_with_too_many_groups_is_refused() {
-    let mut indexes = RangeIndexes::default();
-    indexes.set_span(&KeyRange::all());
+    let mut indexes = RangeIndexes::new(KeyRange::all());
     indexes.set_definitions(&[definition("count", "prefix:9")]);
-    let build = indexes.next_build().unwrap();
+    let build = indexes.next_build(None).unwrap();
     let mut builder = IndexBuilder::new(build.clone(), Timestamp(1));
     let fits = (0..=100_000).all(|n: u32| builder.add(format!("{n:09}").as_bytes(), b""));
     assert!(!fits);
     indexes.finish_build(build.number, None);
     assert_eq!(indexes.status()[0].state, IndexState::TooManyGroups);
-    assert!(indexes.next_build().is_none());
+    assert!(indexes.next_build(None).is_none());
 }
 
 #[test]
-fn index_is_built_again_when_the_range_gets_other_keys() {
-    let mut model = Model::new(&definition("count", ""));
+fn split_and_merge_keep_all_leaves_but_the_one_that_is_cut() {
+    let (mut model, sum) = (Model::new(&definition("sum", "")), query("sum", ""));
+    (0..100).for_each(|n| model.write(&key(n), Some(key(n))));
     model.build(10, |_| {});
-    assert_eq!(model.indexes.status()[0].state, IndexState::Ready);
-    model.indexes.set_span(&KeyRange::all());
-    assert_eq!(model.indexes.status()[0].state, IndexState::Ready, "nothing has changed");
-    let left = KeyRange::new(Key::new(), key(50)).unwrap();
-    model.indexes.set_span(&left);
-    assert_eq!(model.indexes.status()[0].state, IndexState::Building);
-    assert_eq!(model.indexes.next_build().unwrap().span, left);
+    let span = |from, to| KeyRange::new(bound(from), bound(to)).unwrap();
+    let (now, mut left) = (model.now(), model.indexes);
+    let unknown = |indexes: &mut RangeIndexes, span| {
+        assert!(indexes.next_build(None).is_none());
+        indexes.read(&span, now, &sum).unwrap().unwrap().unknown
+    };
+    let mut right = left.split_off(&key(55), now);
+    assert_eq!(unknown(&mut left, span(0, 55)), [span(50, 55)]);
+    assert_eq!(unknown(&mut right, span(55, 0)), [span(55, 60)]);
+    left.absorb(&mut right, &KeyRange::all());
+    assert_eq!(unknown(&mut left, KeyRange::all()), [span(50, 60)]);
+}
+
+#[test]
+fn merged_range_has_the_definitions_of_both_and_builds_what_one_lacked() {
+    let (sum, max) = (definition("sum", ""), definition("max", ""));
+    let mut model = Model::new(&sum);
+    model.build(10, |_| {});
+    let mut right = model.indexes.split_off(&key(50), model.now());
+    right.set_definitions(&[sum.clone(), max.clone()]);
+    model.indexes.absorb(&mut right, &KeyRange::all());
+    let states: Vec<_> =
+        model.indexes.status().into_iter().map(|s| (s.definition, s.state)).collect();
+    assert_eq!(states, [(sum, IndexState::Ready), (max, IndexState::Building)]);
+}
+
+#[test]
+fn build_reports_its_progress() {
+    let mut indexes = Model::new(&definition("sum", "")).indexes;
+    let build = indexes.next_build(Some(500)).unwrap();
+    assert!(indexes.note_progress(build.number, 200));
+    assert_eq!(indexes.status()[0].percent, 40);
+    indexes.set_definitions(&[]);
+    assert!(!indexes.note_progress(build.number, 300), "a dropped index is built");
+}
+
+#[test]
+fn index_allocates_a_fraction_of_a_byte_for_each_row() {
+    const ROWS: u32 = 500_000;
+    for (functions, bytes_max) in
+        [("count,sum,avg,stddev", 0.2), ("count,sum,avg,stddev,min,max", 0.5)]
+    {
+        let mut indexes = Model::new(&definition(functions, "")).indexes;
+        let allocated = allocation_counter::measure(|| {
+            let build = indexes.next_build(None).unwrap();
+            let mut builder = IndexBuilder::new(build.clone(), Timestamp(1));
+            assert!((0..ROWS).all(|n| builder.add(format!("orders/{n:017}").as_bytes(), b"1.5")));
+            indexes.finish_build(build.number, Some(builder.finish()));
+            indexes.read(&KeyRange::all(), Timestamp(1), &query(functions, "")).unwrap().unwrap();
+        });
+        let per_row = |bytes| bytes as f64 / f64::from(ROWS);
+        let (allocated, reported) =
+            (per_row(allocated.bytes_current as usize), per_row(indexes.status()[0].bytes));
+        assert!(
+            allocated <= reported && reported < bytes_max,
+            "{functions}: {allocated} and {reported} bytes"
+        );
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Sends results: pieces that are complete at about the same time are merged into one.
 
-use crate::limits::{GATHER, PIECES_BYTES_MAX};
+use crate::limits::{GATHER, INLINE_BYTES_MAX, PIECES_BYTES_MAX};
 use crate::results::{Folded, Piece};
 use crate::{QueryError, ResultSink, Results};
 use isotherm_aggregate::Query;
@@ -25,7 +25,9 @@ pub async fn send_all<E: Send + 'static>(
             gathered.push(more);
         }
         let aggregate = aggregate.clone();
-        let is_connected = match blocking(move || Results::merge(gathered, &aggregate)).await {
+        let merge = move || Results::merge(gathered, &aggregate);
+        let merged = if bytes > INLINE_BYTES_MAX { blocking(merge).await } else { merge() };
+        let is_connected = match merged {
             Ok(results) => sink.send(results).await,
             Err(error) => {
                 sink.fail(error).await;

@@ -12,6 +12,8 @@ pub const BUSY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Number of parts that are read from indexes at the same time. Each mostly waits for a check of the leadership.
 pub const INDEX_READS: usize = 512;
+/// With groups, only so many parts that they have at most this number of groups together.
+pub const INDEX_GROUPS: usize = 40_000;
 /// Time limit of a slice. It is reached when the range has no quorum, for example.
 pub const SLICE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A span with more bytes on disk is read by several threads.
@@ -26,3 +28,5 @@ pub const PIECES_WAITING_MAX: usize = 4;
 
 /// Pieces that are complete within this time are sent together, up to [`PIECES_BYTES_MAX`].
 pub const GATHER: Duration = Duration::from_millis(20);
+/// Pieces with more bytes together are not merged on the async threads.
+pub const INLINE_BYTES_MAX: usize = 256 << 10;

@@ -4,3 +4,4 @@ pub const AGGREGATES: &str = "isotherm_aggregates_total";
 pub const AGGREGATES_ACTIVE: &str = "isotherm_aggregates_active";
 pub const SCANNED_ROWS: &str = "isotherm_scanned_rows_total";
 pub const SCANNED_BYTES: &str = "isotherm_scanned_bytes_total";
+pub const PARTS: &str = "isotherm_aggregate_parts_total";

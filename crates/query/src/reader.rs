@@ -1,7 +1,9 @@
 //! Reads the parts of a query slice by slice.
 
 use crate::gather::blocking;
-use crate::limits::{INDEX_READS, PARALLEL_BYTES, PIECE_BYTES, SEND_EVERY, SLICE_TIMEOUT};
+use crate::limits::{
+    INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, PIECE_BYTES, SEND_EVERY, SLICE_TIMEOUT,
+};
 use crate::metrics as names;
 use crate::results::{Folded, Piece, Work};
 use crate::{Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
@@ -29,18 +31,22 @@ impl<S: RowSource> Reader<S> {
         let threads = source.threads().max(1);
         let reader = Self { source, aggregate, at, pieces, reads: Semaphore::new(threads) };
         // Reads from indexes mostly wait for a check of the leadership. Groups take memory until they are sent.
-        let is_light = !no_index && !reader.aggregate.is_grouped();
-        let at_once = if is_light { INDEX_READS.max(threads) } else { threads };
+        let groups = if reader.aggregate.is_grouped() { reader.aggregate.groups_max() } else { 1 };
+        let at_once =
+            if no_index { threads } else { (INDEX_GROUPS / groups).min(INDEX_READS).max(threads) };
         let work = stream::iter(parts).map(|part| reader.read_part(part, no_index));
         work.buffer_unordered(at_once).for_each(|()| std::future::ready(())).await;
     }
 
-    /// Reads what indexes have of a part. Returns the rest, whose rows have to be read, and why if that is all of it.
-    async fn read_index(&self, part: Part) -> (Vec<Part>, Option<ScanReason>) {
-        let indexed = self.source.read_index(&part, self.at, &self.aggregate, SLICE_TIMEOUT).await;
+    /// Reads what indexes have of a part. Returns the rest, whose rows have to be read, and why.
+    async fn read_index(&self, part: Part, no_index: bool) -> (Vec<Part>, Option<ScanReason>) {
+        let indexed = match no_index {
+            true => Ok(Err("a scan was requested")),
+            false => self.source.read_index(&part, self.at, &self.aggregate, SLICE_TIMEOUT).await,
+        };
         let Part { range, version, span } = part;
-        let Indexed { known, rest } = match indexed {
-            Ok(Err(why)) => return (vec![Part { range, version, span }], Some(why)),
+        let Indexed { known, rest, why } = match indexed {
+            Ok(Err(why)) => Indexed { known: Vec::new(), rest: vec![span], why: Some(why) },
             Ok(Ok(indexed)) => indexed,
             Err(error) => {
                 let result = Err(QueryError::Read(error));
@@ -48,6 +54,11 @@ impl<S: RowSource> Reader<S> {
                 return (Vec::new(), None);
             }
         };
+        match (known.is_empty(), rest.is_empty()) {
+            (true, _) => metrics::counter!(names::PARTS, "by" => "scan").increment(1),
+            (false, true) => metrics::counter!(names::PARTS, "by" => "index").increment(1),
+            (false, false) => metrics::counter!(names::PARTS, "by" => "edge").increment(1),
+        }
         for (covered, partial) in known {
             let work = Work { indexed: true, ..Work::default() };
             let folded = Folded { covered, partial, work };
@@ -55,12 +66,12 @@ impl<S: RowSource> Reader<S> {
                 return (Vec::new(), None);
             }
         }
-        (rest.into_iter().map(|span| Part { range, version, span }).collect(), None)
+        (rest.into_iter().map(|span| Part { range, version, span }).collect(), why)
     }
 
     /// Reads a part of one range: what an index has, and then the rows of the rest.
     async fn read_part(&self, part: Part, no_index: bool) {
-        let (rest, why) = if no_index { (vec![part], None) } else { self.read_index(part).await };
+        let (rest, why) = self.read_index(part, no_index).await;
         join_all(rest.into_iter().map(|part| self.read_all_rows(part, why))).await;
     }
 

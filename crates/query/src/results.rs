@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;
 use std::time::Duration;
 
-/// Why all rows of a part have to be read, for the user.
+/// Why rows of a part have to be read, for the user.
 pub type ScanReason = &'static str;
 
 /// Work that was done for a result.
@@ -22,7 +22,7 @@ pub struct Work {
     pub took: Duration,
     /// Whether an index had a part of the result.
     pub indexed: bool,
-    /// Why all rows of a part were read, if an index could have been used.
+    /// Why rows were read.
     pub why: Option<ScanReason>,
 }
 

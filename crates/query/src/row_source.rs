@@ -11,6 +11,8 @@ pub struct Indexed {
     pub known: Vec<(KeyRange, Partial)>,
     /// The spans whose rows have to be read.
     pub rest: Vec<KeyRange>,
+    /// Why they have to be read.
+    pub why: Option<ScanReason>,
 }
 
 /// The ranges that can be read on this node.

@@ -20,3 +20,7 @@ pub const WRITES_REFUSED: &str = "isotherm_writes_refused_total";
 pub const INDEX_BYTES: &str = "isotherm_index_bytes";
 pub const INDEX_SAMPLES: &str = "isotherm_index_samples_total";
 pub const INDEX_MISMATCHES: &str = "isotherm_index_mismatches_total";
+pub const INDEXES: &str = "isotherm_indexes";
+pub const INDEX_BUILDS: &str = "isotherm_index_builds_total";
+pub const INDEX_REPAIRS: &str = "isotherm_index_repairs_total";
+pub const INDEX_EVICTIONS: &str = "isotherm_index_evictions_total";

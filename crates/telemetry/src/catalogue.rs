@@ -125,6 +125,19 @@ const METRICS: &[(Kind, &str, &str)] = &[
     (Counter, "isotherm_aggregates_total", "Aggregates started"),
     (Gauge, "isotherm_aggregates_active", "Aggregates that are running"),
     (Gauge, "isotherm_index_bytes", "Memory of the indexes of this node"),
+    (Gauge, "isotherm_indexes", "Indexes of the replicas of this node, by state"),
+    (Counter, "isotherm_index_builds_total", "Indexes of replicas whose rows were all read"),
+    (Counter, "isotherm_index_repairs_total", "Leaves of indexes whose rows were read again"),
+    (
+        Counter,
+        "isotherm_index_evictions_total",
+        "Indexes of replicas that were evicted from memory",
+    ),
+    (
+        Counter,
+        "isotherm_aggregate_parts_total",
+        "Ranges that aggregates have read, by index, edge or scan",
+    ),
     (Counter, "isotherm_index_samples_total", "Parts of indexes that were compared with the rows"),
     (
         Counter,

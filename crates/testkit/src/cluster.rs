@@ -317,7 +317,8 @@ impl ProcessCluster {
             args.push("--insecure".into());
         }
         args.extend(options.member_args.get(&member).into_iter().flatten().cloned());
-        let mut env = options.env.clone();
+        let mut env = BTreeMap::from([("ISOTHERM_VERIFY_INDEXES".to_owned(), "true".to_owned())]);
+        env.extend(options.env.clone());
         env.extend(options.member_env.get(&member).cloned().unwrap_or_default());
         env.extend(self.clocks.get(&member).map(FakeClock::env).into_iter().flatten());
         let log = self.dir.path().join(format!("{member}.log"));

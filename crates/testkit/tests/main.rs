@@ -21,6 +21,7 @@ mod healing;
 mod hot_node;
 mod import;
 mod imports;
+mod indexes;
 mod large_reads;
 mod memory;
 mod metrics;

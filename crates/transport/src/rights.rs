@@ -18,6 +18,10 @@ use tower::Service;
 const RIGHTS: &[(&str, &[(&str, Role)])] = &[
     ("isotherm.v1.Kv", &[("*", Role::Client)]),
     (
+        "isotherm.v1.Indexes",
+        &[("CreateIndex", Role::Admin), ("ListIndexes", Role::Admin), ("DropIndex", Role::Admin)],
+    ),
+    (
         "isotherm.internal.v1.RangeService",
         &[
             ("Stream", Role::Client),
@@ -76,6 +80,8 @@ const CHANGES: &[&str] = &[
     "SplitRange",
     "TransferLeader",
     "SetSetting",
+    "CreateIndex",
+    "DropIndex",
     "MoveRange",
     "MergeRanges",
     "CancelOperation",

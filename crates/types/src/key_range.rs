@@ -94,6 +94,12 @@ impl KeyRange {
         self.is_before_end(&other.start) && other.is_before_end(&self.start)
     }
 
+    /// The keys of the span that follow `key`, which is one of them. `None` if there are none.
+    pub fn after(&self, key: &[u8]) -> Option<Self> {
+        let start = Self::point(key).end;
+        self.is_before_end(&start).then(|| Self { start, end: self.end.clone() })
+    }
+
     /// The keys that lie in both, if any.
     pub fn intersect(&self, other: &KeyRange) -> Option<KeyRange> {
         if !self.overlaps(other) {

@@ -5,13 +5,14 @@ use crate::NodeError;
 use crate::oracle::Oracle;
 use crate::registration::{NodeStart, Registration};
 use crate::service::{
-    KvGateway, MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, RequestMemory,
+    IndexGateway, KvGateway, MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, RequestMemory,
 };
 use isotherm_client::{Client, ClientOptions};
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::merge_service_server::MergeServiceServer;
 use isotherm_proto::internal::range_service_server::RangeServiceServer;
 use isotherm_proto::internal::replica_service_server::ReplicaServiceServer;
+use isotherm_proto::v1::indexes_server::IndexesServer;
 use isotherm_proto::v1::kv_server::KvServer;
 use isotherm_query::Executor;
 use isotherm_raft_transport::Inbox;
@@ -78,6 +79,9 @@ impl Services {
         let health = health_service(SERVICES, move || health.ready().is_ok(), stop.clone());
         let memory = RequestMemory::new(tuning.request_memory_bytes);
         let routes = routes(Routes::new(raft), &range_rpc, gateway, &memory)?.add_service(health);
+        let indexes = IndexesServer::new(IndexGateway::new(client.clone()));
+        let routes =
+            routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
         Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
     }
 

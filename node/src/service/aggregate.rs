@@ -3,7 +3,7 @@
 
 use super::convert::{invalid, key_range, status, wire_error};
 use super::responses::ResponseSender;
-use isotherm_aggregate::{AggregateError, QueryText, Rules};
+use isotherm_aggregate::{AggregateError, Partial, QueryText, Rules};
 use isotherm_proto::internal as pb;
 use isotherm_query::{Part, Query, QueryError, ResultSink, Results, Work};
 use isotherm_rangestore::RangeError;
@@ -75,11 +75,13 @@ impl ResultSink<RangeError> for AggregateSink {
     async fn send(&self, mut results: Results<RangeError>) -> bool {
         loop {
             let aggregate = self.aggregate.clone();
-            // Not on the async threads, because encoding takes long with many groups.
-            let encoded = isotherm_task::blocking(move || {
-                next_message(&mut results, &aggregate).map(|message| (message, results))
-            });
-            let encoded = encoded.await.map_err(|e| QueryError::Internal(e.to_string()));
+            let is_small = results.partial.iter().all(Partial::is_small);
+            let encode =
+                move || next_message(&mut results, &aggregate).map(|message| (message, results));
+            // Encoding many groups takes too long for the async threads.
+            let encoded =
+                if is_small { Ok(encode()) } else { isotherm_task::blocking(encode).await };
+            let encoded = encoded.map_err(|e| QueryError::Internal(e.to_string()));
             let message = match encoded.flatten() {
                 Ok((message, rest)) => {
                     results = rest;
@@ -160,7 +162,7 @@ mod tests {
     use super::super::responses::{StreamLimits, response_channel};
     use super::*;
     use futures::StreamExt;
-    use isotherm_aggregate::{Fold, Partial};
+    use isotherm_aggregate::Fold;
     use isotherm_types::{KeyRange, RangeDescriptor};
     use std::collections::HashMap;
     use std::time::Duration;

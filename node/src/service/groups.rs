@@ -30,8 +30,8 @@ impl Groups {
     fn compute(mut self) -> (pb::AggregateResponse, Option<Self>) {
         let groups = take(&mut self.0);
         let (part, left) = if groups.is_empty() {
-            let AggregatedGroups { ranges, rows, skipped, .. } = self.0;
-            (Part::Totals(pb::AggregateTotals { ranges, rows, skipped }), None)
+            let AggregatedGroups { ranges, rows, skipped, rows_read, .. } = self.0;
+            (Part::Totals(pb::AggregateTotals { ranges, rows, skipped, rows_read }), None)
         } else {
             (Part::Groups(pb::AggregateGroups { groups }), Some(self))
         };

@@ -182,7 +182,7 @@ pub(super) fn aggregate_options(request: pb::AggregateRequest) -> Result<Aggrega
     // Validated here, so that the call itself fails instead of its response stream.
     Query::parse(&query).map_err(|e| invalid(e.to_string()))?;
     let at = request.at.map(Timestamp);
-    Ok(AggregateOptions { span, query, at, no_index: false })
+    Ok(AggregateOptions { span, query, at, no_index: request.no_index })
 }
 
 pub(super) fn key_range(start: Bytes, end: Bytes) -> Result<KeyRange, Status> {

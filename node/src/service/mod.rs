@@ -6,7 +6,7 @@
 //! * `replica`: membership changes, requested from the leader by the meta service;
 //! * `merge`: the steps of merges, requested from the leader by the meta service;
 //! * `backup`: pieces of backups, which this node copies;
-//! * `kv`, `kv_convert`, `groups`: `isotherm.v1`, in which any node accepts any key and routes it;
+//! * `kv`, `kv_convert`, `groups`, `indexes`: `isotherm.v1`, in which any node accepts any key and routes it;
 //! * `rights`: which data the sender of a request may use;
 //! * `refusal`: errors of `isotherm.v1` with their details;
 //! * `responses`: response streams that are bounded in bytes, and end when the client does not read;
@@ -19,6 +19,7 @@ mod aggregate;
 mod backup;
 mod convert;
 mod groups;
+mod indexes;
 mod kv;
 mod kv_convert;
 mod merge;
@@ -36,6 +37,7 @@ mod routes;
 mod size_tests;
 
 pub use backup::PieceCopies;
+pub use indexes::IndexGateway;
 pub use kv::KvGateway;
 pub use merge::MergeRpc;
 pub use range::RangeRpc;

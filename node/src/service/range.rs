@@ -7,7 +7,7 @@ use super::ready::Ready;
 use super::responses::{ResponseStream, response_channel};
 use super::rights::{Access, Rights};
 use crate::message_budget::MessageBudget;
-use isotherm_index::{IndexState, IndexStatus};
+use isotherm_index::IndexStatus;
 use isotherm_proto::internal::range_service_server::RangeService;
 use isotherm_proto::internal::{self as pb};
 use isotherm_query::Part;
@@ -40,14 +40,10 @@ impl RangeRpc {
 }
 
 fn index_info(index: IndexStatus) -> pb::IndexInfo {
-    let state = match index.state {
-        IndexState::Building => "building",
-        IndexState::Ready => "ready",
-        IndexState::TooManyGroups => "too-many-groups",
-    };
     pb::IndexInfo {
         definition: index.definition.to_string(),
-        state: state.to_owned(),
+        state: index.state.as_str().to_owned(),
+        percent: index.percent.into(),
         rows: index.rows,
         bytes: index.bytes as u64,
     }

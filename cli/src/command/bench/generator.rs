@@ -145,11 +145,10 @@ impl Shared {
                 _ => self.keys.pick(&mut rng),
             };
             let value = match kind.needs_value() {
-                true => load::value(options.value_size, &mut rng),
+                true => load::value(options, &mut rng),
                 false => bytes::Bytes::new(),
             };
-            let (prefix, rows) = (options.prefix.as_str(), options.scan_rows);
-            let outcome = load::execute(&self.client, kind, key, value, prefix, rows).await;
+            let outcome = load::execute(&self.client, kind, key, value, options).await;
             if scheduled >= self.started {
                 let timing = Timing { response: scheduled.elapsed(), service: now.elapsed() };
                 self.recorders.with(number, |recorder| {

@@ -1,7 +1,7 @@
 //! The operations of a load.
 
 use super::keys::Keys;
-use crate::args::Workload;
+use crate::args::{LoadOptions, Workload};
 use crate::command::import;
 use crate::failure::{Failure, INTERRUPTED};
 use bytes::Bytes;
@@ -60,9 +60,12 @@ pub fn pick(workload: Workload, read_percent: u8, rng: &mut SmallRng) -> Kind {
     }
 }
 
-/// A value of random bytes, which cannot be compressed.
-pub fn value(size: usize, rng: &mut SmallRng) -> Bytes {
-    let mut value = vec![0; size];
+/// A value of random bytes, which cannot be compressed, or a random number.
+pub fn value(options: &LoadOptions, rng: &mut SmallRng) -> Bytes {
+    if options.numbers {
+        return format!("{:.2}", rng.random_range(0.0..100_000.0_f64)).into();
+    }
+    let mut value = vec![0; options.value_size];
     rng.fill_bytes(&mut value);
     value.into()
 }
@@ -74,16 +77,16 @@ pub enum Lookup {
     Miss,
 }
 
-/// Runs one operation. Scans and aggregates read only keys with `prefix`. Their large futures are boxed, so that those
+/// Runs one operation. Scans and aggregates read only keys with the prefix. Their large futures are boxed, so that those
 /// of the other operations are small.
 pub async fn execute(
     client: &Client,
     kind: Kind,
     key: Key,
     value: Bytes,
-    prefix: &str,
-    scan_rows: u64,
+    load: &LoadOptions,
 ) -> Result<Lookup, ClientError> {
+    let prefix = &load.prefix;
     let lookup = |found: bool| if found { Lookup::Hit } else { Lookup::Miss };
     match kind {
         Kind::Put | Kind::Insert => client.put(key, value).await.map(|_| Lookup::Hit),
@@ -97,15 +100,19 @@ pub async fn execute(
         Kind::Scan => {
             let all = KeyRange::prefix(prefix.as_bytes());
             let span = KeyRange::new(key, all.end().clone()).unwrap_or(all);
-            let options = ScanOptions { span, limit: Some(scan_rows), ..ScanOptions::default() };
+            let options =
+                ScanOptions { span, limit: Some(load.scan_rows), ..ScanOptions::default() };
             let rows = Box::pin(client.scan(options).collect()).await?;
             Ok(lookup(!rows.is_empty()))
         }
         Kind::Aggregate => {
-            let query =
-                QueryText { functions: "count,sum,avg,min,max".to_owned(), ..QueryText::default() };
+            let query = QueryText {
+                functions: load.functions.clone(),
+                group_by: load.group_by.clone().unwrap_or_default(),
+                ..QueryText::default()
+            };
             let span = KeyRange::prefix(prefix.as_bytes());
-            let options = AggregateOptions { span, query, ..AggregateOptions::default() };
+            let options = AggregateOptions { span, query, at: None, no_index: load.no_index };
             let done = Box::pin(client.aggregate(options)).await?;
             Ok(lookup(done.response.rows > 0))
         }

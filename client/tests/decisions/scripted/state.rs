@@ -41,14 +41,17 @@ pub struct State {
     ts: AtomicU64,
 }
 
+fn located(descriptor: pb::Descriptor) -> pb::RangeLocation {
+    pb::RangeLocation {
+        descriptor: Some(descriptor),
+        leader_node: 1,
+        ..pb::RangeLocation::default()
+    }
+}
+
 impl State {
     /// The state of a cluster with `ranges`; in the map of the meta service node 1 leads all of them.
     pub(super) fn new(ranges: Vec<pb::Descriptor>, script: Script) -> Self {
-        let located = |d| pb::RangeLocation {
-            descriptor: Some(d),
-            leader_node: 1,
-            ..pb::RangeLocation::default()
-        };
         Self {
             aggregate_script: Mutex::default(),
             aggregates: Mutex::default(),
@@ -87,6 +90,11 @@ impl State {
     /// All aggregate requests, with the id of the node that received them.
     pub fn aggregates(&self) -> Vec<(u64, pb::AggregateRequest)> {
         self.aggregates.lock().unwrap().clone()
+    }
+
+    /// Replaces the map of the meta service.
+    pub fn set_ranges(&self, ranges: Vec<pb::Descriptor>) {
+        *self.ranges.lock().unwrap() = ranges.into_iter().map(located).collect();
     }
 
     /// Removes the last node from the list of the meta service.

@@ -154,7 +154,12 @@ impl LiveAggregate {
                 let unchanged = groups.iter().filter(|(name, _)| is_unchanged(name));
                 let changed = undone.iter().flat_map(|undone| undone.iter());
                 let all = unchanged.chain(changed.filter(|(_, tally)| tally.rows > 0));
-                all.map(|(name, tally)| group(name, tally)).collect()
+                let mut found = Vec::with_capacity(groups.len());
+                for (name, tally) in all {
+                    let Some(group) = group(name, tally) else { return Ok(false) };
+                    found.push(group);
+                }
+                Some(found)
             }
         };
         let Some(found) = found else { return Ok(false) };
@@ -162,10 +167,15 @@ impl LiveAggregate {
         Ok(true)
     }
 
-    /// Memory in bytes.
-    pub fn size_bytes(&self) -> usize {
+    /// Whether it keeps the smallest and the largest values.
+    pub fn has_extremes(&self) -> bool {
+        self.kept.extremes
+    }
+
+    /// Memory in bytes, without that of `Self`.
+    pub fn heap_bytes(&self) -> usize {
         match &self.groups {
-            Groups::One(tally) => tally.size_bytes(),
+            Groups::One(tally) => tally.size_bytes() - size_of::<Tally>(),
             Groups::Many { bytes, .. } => *bytes,
         }
     }

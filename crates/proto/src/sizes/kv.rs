@@ -5,8 +5,9 @@ use super::bound::{FieldLimit, MessageLimit};
 use super::common::{ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
 use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, FUNCTIONS_MAX, GET_MANY_BYTES_MAX,
-    GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, KEY_BYTES_MAX, OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX,
-    QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_KEYS_MAX, VALUE_BYTES_MAX,
+    GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, OUTCOME_BYTES_MAX,
+    OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_KEYS_MAX,
+    SETTING_BYTES_MAX, VALUE_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -98,6 +99,19 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.v1.AggregateFigure.name", Bytes(WORD), "crates/aggregate/src/function.rs"),
     ("isotherm.v1.AggregateFigure.digits", Bytes(1024), "the digits of a sum"),
+    ("isotherm.v1.Index.name", Bytes(SETTING_BYTES_MAX), "crates/index/src/definition.rs"),
+    ("isotherm.v1.Index.start_key", Bytes(SETTING_BYTES_MAX), "crates/index/src/definition.rs"),
+    ("isotherm.v1.Index.end_key", Bytes(SETTING_BYTES_MAX), "crates/index/src/definition.rs"),
+    ("isotherm.v1.Index.value", Bytes(SETTING_BYTES_MAX), "crates/index/src/definition.rs"),
+    ("isotherm.v1.Index.group_by", Bytes(SETTING_BYTES_MAX), "crates/index/src/definition.rs"),
+    (
+        "isotherm.v1.DropIndexRequest.name",
+        Bytes(SETTING_BYTES_MAX),
+        "crates/index/src/definition.rs",
+    ),
+    ("isotherm.v1.Index.figures", Within(3 * SETTING_BYTES_MAX), "crates/index/src/definition.rs"),
+    ("isotherm.v1.ListIndexesResponse.indexes", Items(INDEXES_MAX), "meta/src/settings.rs"),
+    ("isotherm.v1.IndexStatus.state", Bytes(2 * WORD), "client/src/admin/indexes.rs"),
 ];
 
 pub(super) const WHOLE: &[MessageLimit] = &[

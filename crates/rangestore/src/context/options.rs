@@ -84,6 +84,10 @@ pub struct StoreTuning {
     pub hibernate_after: Duration,
     /// Timeout of a timestamp request.
     pub oracle_timeout: Duration,
+    /// Memory of all indexes in bytes. Beyond that, the coldest ones are evicted.
+    pub index_memory_bytes: usize,
+    /// Every answer of an index is compared with the rows before it is given.
+    pub verify_indexes: bool,
 }
 
 impl Default for StoreTuning {
@@ -114,6 +118,8 @@ impl Default for StoreTuning {
             read_quorum: false,
             hibernate_after: Duration::from_secs(5),
             oracle_timeout: Duration::from_secs(2),
+            index_memory_bytes: 256 << 20,
+            verify_indexes: false,
         }
     }
 }

@@ -15,6 +15,7 @@
 //! | `vote_quorum.rs` | confirms a sleeping leader without waking it |
 //! | `rows.rs` | the rows, of which the last changes wait in memory |
 //! | `read_slice.rs`, `index.rs` | reads for the executor of queries; the indexes that shorten them |
+//! | `index_work.rs`, `index_check.rs` | building and repairing indexes; comparing them with the rows |
 //! | `request_span.rs` | spans of requests, at level DEBUG |
 //! | `membership_change.rs`, `merge.rs` | changes of the members; merges with a neighbour |
 //! | `hibernation.rs`, `sleep.rs`, `wake.rs` | stops the Raft clock of idle replicas |
@@ -29,6 +30,8 @@ mod end;
 mod hibernation;
 mod host;
 mod index;
+mod index_check;
+mod index_work;
 mod leadership;
 mod lossy;
 mod membership_change;
@@ -61,7 +64,7 @@ mod wake;
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use hibernation::{Hibernation, Phase, WakeReason};
 pub use host::{AppliedSplit, Host};
-pub use index::{IndexWork, WorkEnd};
+pub use index_work::{IndexWork, WorkEnd};
 pub use membership_change::{CurrentMembers, MembershipChange};
 pub use merge::FrozenRange;
 pub use pending::{BatchNumber, Pending};
@@ -119,7 +122,7 @@ pub struct Replica {
     state: Mutex<ReplicaState>,
     /// The rows, which everything reads through this.
     rows: Rows,
-    /// Aggregates of the rows. Locked after `state`, and only for moments, because reads wait for it.
+    /// The indexes of `state`. Locked after `state`, and only for moments, because reads wait for it.
     indexes: Arc<Mutex<RangeIndexes>>,
     /// Increased before a new consensus instance is built; the work of older ones is refused.
     generation: Arc<AtomicU64>,
@@ -181,8 +184,6 @@ impl Replica {
     ) -> (Arc<Self>, ProposalQueue) {
         let (proposals, queue) = mpsc::channel(ctx.tuning.queue_writes_max);
         let applied = watch::Sender::new(state.applied.index());
-        let mut indexes = RangeIndexes::default();
-        indexes.set_span(&state.descriptor.span);
         let replica = Arc::new(Self {
             range: state.descriptor.id,
             id,
@@ -198,8 +199,8 @@ impl Replica {
             retired: AtomicBool::new(false),
             durable: AtomicU64::new(state.applied.index()),
             remembered: AtomicUsize::new(state.sessions.count()),
+            indexes: state.indexes.clone(),
             state: Mutex::new(state),
-            indexes: Arc::new(Mutex::new(indexes)),
             applied,
             pending: Pending::default(),
             load: LoadCounters::default(),
@@ -278,7 +279,6 @@ impl Replica {
     fn publish(&self, state: &ReplicaState) {
         self.version.store(state.applied.apply_version.0, Ordering::Release);
         self.frozen.store(state.applied.frozen.map(Arc::new));
-        self.indexes.lock().set_span(&state.descriptor.span);
         self.descriptor.store(state.descriptor.clone());
     }
 
@@ -286,9 +286,8 @@ impl Replica {
     fn reload(&self, loaded: Option<ReplicaState>) {
         let mut state = self.state.lock();
         let descriptor = state.descriptor.clone();
-        *state = loaded.unwrap_or_else(|| ReplicaState::empty((*descriptor).clone()));
+        state.replace(loaded.unwrap_or_else(|| ReplicaState::empty((*descriptor).clone())));
         self.rows.reset();
-        self.indexes.lock().reset();
         self.publish(&state);
         self.applied.send_replace(state.applied.index());
     }

@@ -30,7 +30,7 @@ impl Replica {
     pub fn miscount_index(&self, key: &'static str) {
         let (key, row) = (Key::from_static(key.as_bytes()), Some(Key::from_static(b"1")));
         let ts = self.state.lock().applied.last_ts;
-        self.indexes.lock().apply(&[RowChange { key, ts, old: None, new: row }]);
+        self.indexes.lock().apply(vec![RowChange { key, ts, old: None, new: row }]);
     }
 
     /// Applies another entry without content, as the newest consensus instance would.

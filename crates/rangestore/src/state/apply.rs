@@ -5,9 +5,11 @@ use super::members::descriptor_after;
 use super::{ApplyRules, ReplicaState, Step, Structural, Work};
 use crate::command::{Body, Envelope, NotApplied, RangeReply};
 use isotherm_codec as codec;
+use isotherm_index::RangeIndexes;
 use isotherm_raft::types::StoredMembership;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, RowBuffer, RowCount, StorageError};
 use isotherm_types::Timestamp;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -34,7 +36,8 @@ impl ReplicaState {
         let mut replies = Vec::with_capacity(steps.len());
         let mut structural = None;
         self.load_row_count(rows)?;
-        rows.parts().0.record_changes(self.indexes.is_some());
+        rows.parts().0.record_changes(!self.indexes.lock().is_empty());
+        let right_indexes = right.as_ref().map(|right| right.indexes.clone());
         let mut steps = VecDeque::from(steps);
         // Number of next steps whose values were read ahead.
         let mut prefetched = 0;
@@ -60,7 +63,28 @@ impl ReplicaState {
             }
         }
         self.end_entries(rows);
+        if let Some(structural) = &structural {
+            self.reshape_indexes(structural, right_indexes.as_deref());
+        }
         Ok((replies, structural))
+    }
+
+    /// Gives the children of a split their parts of the indexes, or takes those of the absorbed range. The indexes must
+    /// have the changes of all earlier entries.
+    fn reshape_indexes(&self, structural: &Structural, right: Option<&Mutex<RangeIndexes>>) {
+        let mut indexes = self.indexes.lock();
+        match structural {
+            Structural::Split(children) => {
+                for (child, state) in children.iter().rev() {
+                    *state.indexes.lock() =
+                        indexes.split_off(child.span.start(), self.applied.last_ts);
+                }
+            }
+            Structural::Absorbed(_) => {
+                let right = right.expect("an absorbed range has a state");
+                indexes.absorb(&mut right.lock(), &self.descriptor.span);
+            }
+        }
     }
 
     /// Adds the progress to the changes, and gives the indexes the changes. Reads do not see them before the replica
@@ -68,8 +92,9 @@ impl ReplicaState {
     fn end_entries(&self, rows: &mut RowBuffer) {
         let applied = (LocalKey::Applied(self.descriptor.id), codec::encode(&self.applied));
         rows.end_entries([applied].into_iter().chain(self.row_count_row(rows)).collect());
-        if let Some(indexes) = &self.indexes {
-            indexes.lock().apply(&rows.parts().0.take_changes());
+        let changes = rows.parts().0.take_changes();
+        if !changes.is_empty() {
+            self.indexes.lock().apply(changes);
         }
     }
 

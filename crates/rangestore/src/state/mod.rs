@@ -23,6 +23,8 @@ mod apply_split;
 mod apply_writes;
 mod bounds;
 mod evaluate;
+#[cfg(test)]
+mod index_tests;
 mod members;
 #[cfg(test)]
 mod model_tests;

@@ -18,7 +18,7 @@ use isotherm_types::{
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-const RULES: ApplyRules = ApplyRules {
+pub(super) const RULES: ApplyRules = ApplyRules {
     retention_ms: 60_000,
     results_max: 1_000_000,
     no_dedup: false,

@@ -21,8 +21,9 @@ pub struct ReplicaState {
     pub applied: AppliedState,
     /// Results of writes that took effect.
     pub sessions: Sessions,
-    /// The indexes of the replica, which learn of every change of a row; `None`: there are none.
-    pub indexes: Option<Arc<Mutex<RangeIndexes>>>,
+    /// The indexes of the replica, which learn of every change of a row. Their definitions change only between two
+    /// applies.
+    pub indexes: Arc<Mutex<RangeIndexes>>,
 }
 
 impl ReplicaState {
@@ -55,9 +56,18 @@ impl ReplicaState {
             frozen: None,
             absorbed: VecDeque::new(),
         };
-        let descriptor = Arc::new(descriptor);
-        let sessions = Sessions::default();
-        Self { generation: 0, descriptor, applied, sessions, indexes: None }
+        Self::new(descriptor, applied, Sessions::default())
+    }
+
+    fn new(descriptor: RangeDescriptor, applied: AppliedState, sessions: Sessions) -> Self {
+        let indexes = Arc::new(Mutex::new(RangeIndexes::new(descriptor.span.clone())));
+        Self { generation: 0, descriptor: Arc::new(descriptor), applied, sessions, indexes }
+    }
+
+    /// Replaces the state by one with other rows. The indexes keep their definitions, and are to be rebuilt.
+    pub fn replace(&mut self, other: Self) {
+        *self = Self { indexes: self.indexes.clone(), ..other };
+        self.indexes.lock().reset(&self.descriptor.span);
     }
 
     /// Loads the state from disk; `None` if the range is not there.
@@ -79,8 +89,7 @@ impl ReplicaState {
                 sessions.insert(ts, codec::decode::<DedupRow, _>(&bytes)?);
             }
         }
-        let descriptor = Arc::new(descriptor);
-        Ok(Some(Self { generation: 0, descriptor, applied, sessions, indexes: None }))
+        Ok(Some(Self::new(descriptor, applied, sessions)))
     }
 
     /// Adds the rows of descriptor and applied state to `batch`.

@@ -4,8 +4,8 @@
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::PageRead;
 use crate::store::Store;
-use crate::store::index_verifier::verify;
 use crate::testing::{Cluster, put};
+use fastrand::Rng;
 use isotherm_aggregate::{Fold, Partial, Query, QueryText};
 use isotherm_index::{IndexDefinition, IndexState};
 use isotherm_query::{Indexed, Part, RowSource};
@@ -80,7 +80,7 @@ async fn compare_totals(
     let store = leader(cluster, range)?;
     let span = range.span.clone();
     let part = Part { range: range.id, version: range.epoch.version, span: span.clone() };
-    let Ok(Indexed { known, rest }) = store.read_index(&part, at, query, TIMEOUT).await? else {
+    let Ok(Indexed { known, rest, .. }) = store.read_index(&part, at, query, TIMEOUT).await? else {
         return Ok(0);
     };
     let mut total = Partial::new();
@@ -216,7 +216,8 @@ async fn index_is_built_for_existing_rows_and_dropped_with_its_definition() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn index_that_differs_from_the_rows_is_found_and_built_again() {
-    let cluster = Cluster::start(1, StoreTuning::default()).await;
+    let cluster =
+        Cluster::start(1, StoreTuning { verify_indexes: true, ..StoreTuning::default() }).await;
     let range = cluster.seed(&[("", "")]).await.remove(0);
     cluster.write((0..100).map(|n| put(&format!("{n:05}"), "1")).collect()).await;
     create_index(&cluster);
@@ -224,11 +225,36 @@ async fn index_that_differs_from_the_rows_is_found_and_built_again() {
     let replica = store.replica(range.id).unwrap();
     let is_ready = || replica.index_status().iter().any(|index| index.state == IndexState::Ready);
     cluster.wait_for("the index", is_ready).await;
-    assert_eq!(verify(&store.ctx, &replica, 0).await.unwrap(), Some(true));
+    assert_eq!(replica.verify_sample(Rng::new()).await.unwrap(), Some(true));
     replica.miscount_index("00007");
-    assert_eq!(verify(&store.ctx, &replica, 0).await.unwrap(), Some(false));
+    assert_eq!(replica.verify_sample(Rng::new()).await.unwrap(), Some(false));
     cluster.wait_for("another index", is_ready).await;
-    assert_eq!(verify(&store.ctx, &replica, 0).await.unwrap(), Some(true));
+    assert_eq!(replica.verify_sample(Rng::new()).await.unwrap(), Some(true));
     assert_eq!(compare(&cluster, &range).await.unwrap(), 100);
+    replica.miscount_index("00007");
+    assert_eq!(compare(&cluster, &range).await.unwrap(), 0, "a wrong answer was given");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn evicted_index_is_rebuilt_for_a_read_in_place_of_one_that_is_not_read() {
+    // For one index of one leaf.
+    let tuning = StoreTuning { index_memory_bytes: 600, ..StoreTuning::default() };
+    let cluster = Cluster::start(1, tuning).await;
+    let ranges = cluster.seed(&[("", "m"), ("m", "")]).await;
+    for key in ["a", "z"] {
+        cluster.write(vec![put(key, "1")]).await;
+    }
+    create_index(&cluster);
+    let is = |at: usize, state| {
+        cluster.store(1).index_status(ranges[at].id).iter().any(|index| index.state == state)
+    };
+    let evicted = || (0..2).find(|at| is(*at, IndexState::Evicted));
+    cluster.wait_for("an eviction", || evicted().is_some()).await;
+    let read = evicted().unwrap();
+    assert_eq!(compare(&cluster, &ranges[read]).await.unwrap(), 0);
+    cluster.wait_for("another build", || is(read, IndexState::Ready)).await;
+    assert_eq!(compare(&cluster, &ranges[read]).await.unwrap(), 1);
+    assert_eq!(evicted(), Some(1 - read));
     cluster.stop().await;
 }

@@ -5,13 +5,12 @@
 //! milliseconds. After each slice the indexer pauses for as long as the slice took, so that it uses half of one thread
 //! at most. Until an index is built, its rows are scanned.
 
+use super::index_memory::IndexMemory;
 use super::replica_table::ReplicaTable;
 use crate::context::{RangeError, StoreContext};
-use crate::metrics as names;
 use crate::replica::{IndexWork, Replica, WorkEnd};
 use isotherm_index::IndexDefinition;
-use isotherm_types::{KeyRange, RangeId};
-use std::cmp::Reverse;
+use isotherm_types::RangeId;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -28,11 +27,8 @@ const COUNT_TIME: Duration = Duration::from_secs(1);
 const REST: Duration = Duration::from_secs(5);
 /// Most pieces of work for one replica before the next one has its turn.
 const PIECES_MAX: usize = 64;
-/// Interval at which memory is measured, and old changes are forgotten.
-const MEMORY_INTERVAL: Duration = Duration::from_secs(5);
-/// Largest memory of all indexes of a node, in bytes. Beyond that, the largest ones are discarded, and others are built
-/// only when half of it is free.
-const BYTES_MAX: usize = 256 << 20;
+/// Interval at which the memory of the indexes is measured.
+const MEMORY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Definitions of all indexes of the cluster.
 pub type Definitions = Arc<[Arc<IndexDefinition>]>;
@@ -44,8 +40,8 @@ pub struct Indexer {
     definitions: watch::Receiver<Definitions>,
     /// Replicas that get no work until the given time.
     resting: HashMap<RangeId, Instant>,
-    /// Whether the limit of memory was reached.
-    is_full: bool,
+    memory: IndexMemory,
+    measured_at: Instant,
 }
 
 impl Indexer {
@@ -56,28 +52,27 @@ impl Indexer {
         definitions: watch::Receiver<Definitions>,
     ) -> Self {
         let (ctx, replicas) = (ctx.clone(), replicas.clone());
-        Self { ctx, replicas, definitions, resting: HashMap::new(), is_full: false }
+        let memory = IndexMemory::new(ctx.tuning.index_memory_bytes);
+        Self {
+            ctx,
+            replicas,
+            definitions,
+            resting: HashMap::new(),
+            memory,
+            measured_at: Instant::now(),
+        }
     }
 
     /// Runs until the store stops.
     pub async fn run(mut self) {
         let stop = self.ctx.stop.clone();
         stop.run_until_cancelled(async {
-            let mut measured_at = Instant::now();
-            let mut known = Definitions::default();
             loop {
-                let definitions = self.definitions.borrow_and_update().clone();
-                if !Arc::ptr_eq(&definitions, &std::mem::replace(&mut known, definitions.clone())) {
-                    // Dropped indexes are removed at once.
-                    self.resting.clear();
-                }
-                if measured_at.elapsed() >= MEMORY_INTERVAL {
-                    measured_at = Instant::now();
-                    self.limit_memory(BYTES_MAX);
-                }
-                self.update_all(&definitions).await;
+                self.update_definitions().await;
+                self.limit_memory();
+                self.update_all().await;
                 let has_more = self.count_some().await;
-                let is_busy = has_more || !definitions.is_empty();
+                let is_busy = has_more || !self.definitions.borrow().is_empty();
                 let interval = if is_busy { INTERVAL } else { LONG_INTERVAL };
                 // Fails when the store is dropped, which cancels `stop` as well.
                 let _ = tokio::time::timeout(interval, self.definitions.changed()).await;
@@ -86,50 +81,44 @@ impl Indexer {
         .await;
     }
 
-    /// Discards the largest indexes if all of them need more than `bytes_max`.
-    fn limit_memory(&mut self, bytes_max: usize) {
-        let replicas = self.replicas.all();
-        let bytes = |replica: &Arc<Replica>| {
-            replica.forget_idle_changes();
-            replica.index_status().iter().map(|index| index.bytes).sum::<usize>()
-        };
-        let mut sizes: Vec<_> = replicas.iter().map(|replica| (bytes(replica), replica)).collect();
-        let mut all: usize = sizes.iter().map(|(bytes, _)| bytes).sum();
-        metrics::gauge!(names::INDEX_BYTES).set(all as f64);
-        if all <= bytes_max {
-            self.is_full &= all > bytes_max / 2;
+    /// Gives all replicas the current definitions. This frees the memory of dropped indexes, and ends their builds.
+    async fn update_definitions(&mut self) {
+        let definitions = self.definitions.borrow_and_update().clone();
+        let mut replicas = self.replicas.all();
+        replicas.retain(|replica| !replica.indexes().has_definitions(&definitions));
+        if replicas.is_empty() {
             return;
         }
-        if !self.is_full {
-            tracing::warn!(
-                bytes = all,
-                bytes_max,
-                "the indexes of this node need too much memory: the rows of some ranges are scanned"
-            );
+        for replica in &replicas {
+            self.resting.remove(&replica.range);
         }
-        self.is_full = true;
-        sizes.sort_unstable_by_key(|(bytes, _)| Reverse(*bytes));
-        for (bytes, replica) in sizes {
-            if all <= bytes_max {
-                return;
-            }
-            replica.discard_indexes();
-            all -= bytes;
+        let update =
+            move || replicas.iter().for_each(|replica| replica.set_index_definitions(&definitions));
+        // An error means that the process is ending.
+        let _ = blocking(update).await;
+    }
+
+    fn limit_memory(&mut self) {
+        if self.measured_at.elapsed() >= MEMORY_INTERVAL {
+            self.measured_at = Instant::now();
+            self.memory.enforce(&self.replicas.all());
         }
     }
 
-    async fn update_all(&mut self, definitions: &Definitions) {
+    async fn update_all(&mut self) {
         let now = Instant::now();
         self.resting.retain(|_, until| *until > now);
-        for replica in self.replicas.all() {
-            let is_resting = self.resting.contains_key(&replica.range);
-            if is_resting || !replica.is_index_work_due(definitions) {
-                continue;
-            }
-            let end = self.update(&replica, definitions).await.unwrap_or_else(|error| {
+        let mut due = self.replicas.all();
+        due.retain(|replica| {
+            !self.resting.contains_key(&replica.range) && replica.indexes().is_work_due()
+        });
+        // Leaders first, because only they answer reads.
+        due.sort_by_cached_key(|replica| !replica.status().is_leader);
+        for replica in due {
+            let end = self.update(&replica).await.unwrap_or_else(|error| {
                 // Such as a full queue of the scan threads, or damage, which was reported where it was found.
                 tracing::debug!(range_id = %replica.range, %error, "an index was not built");
-                replica.abandon_index_work();
+                replica.indexes().abandon_builds();
                 WorkEnd::Costly
             });
             match end {
@@ -163,7 +152,7 @@ impl Indexer {
         false
     }
 
-    async fn count(&self, replica: &Arc<Replica>) -> Result<(), RangeError> {
+    async fn count(&mut self, replica: &Arc<Replica>) -> Result<(), RangeError> {
         let of = replica.clone();
         match blocking(move || of.next_count()).await? {
             Some(work) => self.read_rows(replica, work).await.map(drop),
@@ -172,18 +161,10 @@ impl Indexer {
     }
 
     /// Does the next pieces of work of one replica.
-    async fn update(
-        &self,
-        replica: &Arc<Replica>,
-        definitions: &Definitions,
-    ) -> Result<WorkEnd, RangeError> {
+    async fn update(&mut self, replica: &Arc<Replica>) -> Result<WorkEnd, RangeError> {
         for _ in 0..PIECES_MAX {
-            let (of, definitions, may_build) =
-                (replica.clone(), definitions.clone(), !self.is_full);
-            let next = move || of.next_index_work(&definitions, may_build);
-            let Some(work) = blocking(next).await? else {
-                return Ok(if may_build { WorkEnd::Done } else { WorkEnd::Costly });
-            };
+            let of = replica.clone();
+            let Some(work) = blocking(move || of.next_index_work()).await? else { break };
             match self.read_rows(replica, work).await? {
                 WorkEnd::Done => {}
                 end => return Ok(end),
@@ -193,14 +174,19 @@ impl Indexer {
     }
 
     async fn read_rows(
-        &self,
+        &mut self,
         replica: &Arc<Replica>,
         work: IndexWork,
     ) -> Result<WorkEnd, RangeError> {
         let IndexWork { span, mut snapshot, at, mut rows } = work;
         let (mut rest, mut is_complete) = (Some(span), true);
         while let Some(span) = rest.take() {
-            if !replica.is_index_work_needed(&rows) {
+            // Building all indexes can take minutes.
+            if self.definitions.has_changed().unwrap_or(false) {
+                self.update_definitions().await;
+            }
+            self.limit_memory();
+            if !replica.note_index_progress(&rows) {
                 return Ok(WorkEnd::Costly);
             }
             let begun = Instant::now();
@@ -210,7 +196,7 @@ impl Indexer {
                     fits = row.value.is_none_or(|value| rows.add(row.key, value));
                     if fits { budget.spend(row.cost) } else { ControlFlow::Break(()) }
                 });
-                (last.map(|last| last.and_then(|last| after(&span, &last))), fits, snapshot, rows)
+                (last.map(|last| last.and_then(|last| span.after(&last))), fits, snapshot, rows)
             });
             let (next, fits);
             (next, fits, snapshot, rows) = read.await?;
@@ -228,13 +214,4 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, RangeError> {
     isotherm_task::blocking(work).await.map_err(|e| RangeError::Internal(e.to_string()))
-}
-
-/// The part of `span` after the key `last`.
-fn after(span: &KeyRange, last: &[u8]) -> Option<KeyRange> {
-    let next = KeyRange::point(last).end().clone();
-    if !span.is_before_end(&next) {
-        return None;
-    }
-    KeyRange::new(next, span.end().clone()).ok()
 }

@@ -18,7 +18,7 @@
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
 //! | `flush.rs`, `collect.rs`, `scrub.rs`, `stall.rs` | data and disk |
-//! | `indexer.rs` | builds indexes |
+//! | `indexer.rs`, `index_memory.rs`, `index_verifier.rs` | build indexes, limit their memory, compare them with the rows |
 //! | `hibernate.rs`, `sleep_orders.rs` | puts idle groups to sleep |
 //! | `liveness_watch.rs` | wakes groups when a node fails or returns |
 
@@ -45,6 +45,7 @@ mod hibernation_tests;
 #[cfg(test)]
 mod history_tests;
 mod host;
+mod index_memory;
 #[cfg(test)]
 mod index_tests;
 mod index_verifier;

@@ -26,8 +26,14 @@ impl Store {
         self.hibernator.set_idle_time(idle);
     }
 
-    /// Sets the indexes of the cluster. They are built in the background.
-    pub fn set_indexes(&self, definitions: Vec<Arc<IndexDefinition>>) {
+    /// Sets the indexes of the cluster. They are built in the background, once for equal definitions.
+    pub fn set_indexes(&self, all: Vec<Arc<IndexDefinition>>) {
+        let mut definitions = Vec::new();
+        for definition in all {
+            if !definitions.contains(&definition) {
+                definitions.push(definition);
+            }
+        }
         self.indexes.send_if_modified(|known| {
             let is_new = **known != *definitions;
             if is_new {

@@ -71,8 +71,7 @@ pub fn install(
     // What waits in memory must not be written over the rows of the snapshot.
     replicas.iter().map(|absorbed| &absorbed.rows).chain([&replica.rows]).for_each(Rows::reset);
     let loaded = roll_forward(ctx, replica.key(), &marker).map_err(io::Error::other)?;
-    *state = ReplicaState { generation, ..loaded };
-    replica.indexes.lock().reset();
+    state.replace(ReplicaState { generation, ..loaded });
     let descriptor = state.descriptor.clone();
     let index = state.applied.index();
     withdraw_absorbed(replica, &descriptor, &marker)?;

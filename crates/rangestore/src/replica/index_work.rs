@@ -1,0 +1,151 @@
+//! Work that reads the rows of a replica in the background: builds and repairs of indexes, and counts.
+
+use super::Replica;
+use crate::metrics as names;
+use isotherm_index::{IndexBuilder, IndexDefinition, Repair};
+use isotherm_storage::DataSnapshot;
+use isotherm_types::{KeyRange, Timestamp};
+use std::sync::Arc;
+
+/// Rows that an index needs.
+pub struct IndexWork {
+    pub span: KeyRange,
+    /// Has all rows up to `at`, and no later changes.
+    pub snapshot: DataSnapshot,
+    pub at: Timestamp,
+    pub rows: WorkRows,
+}
+
+/// What becomes of the rows.
+pub enum WorkRows {
+    Build(u64, IndexBuilder),
+    Repair(Repair, isotherm_index::LiveAggregate),
+    /// So many rows were counted.
+    Count(u64),
+}
+
+impl WorkRows {
+    /// Adds the next row. `false`: the index cannot take it.
+    pub fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
+        match self {
+            Self::Build(_, builder) => builder.add(key, value),
+            Self::Repair(repair, aggregate) => {
+                repair.add(aggregate, key, value);
+                true
+            }
+            Self::Count(rows) => {
+                *rows += 1;
+                true
+            }
+        }
+    }
+}
+
+/// How a piece of work has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WorkEnd {
+    /// More can follow at once.
+    Done,
+    /// The rows have too many groups: they are scanned from now on.
+    Refused,
+    /// It was large, or in vain because too much was written meanwhile. More should follow later.
+    Costly,
+}
+
+impl Replica {
+    /// Whether the number of rows is unknown, and they can be counted.
+    pub(crate) fn is_count_due(&self) -> bool {
+        !self.rows.is_counted() && !self.is_damaged() && !self.stop.is_cancelled()
+    }
+
+    /// Begins to count the rows, unless their number was stored. Blocking: it waits for a running apply.
+    pub(crate) fn next_count(&self) -> Option<IndexWork> {
+        let state = self.state.lock();
+        if self.descriptor().epoch != state.descriptor.epoch {
+            // A merge could not be published: the state is about to be loaded again.
+            return None;
+        }
+        // After an error the state is loaded again, and the rows are counted then.
+        let snapshot = self.rows.begin_count(&state).ok()??;
+        let (span, at) = (state.descriptor.span.clone(), state.applied.last_ts);
+        Some(IndexWork { span, snapshot, at, rows: WorkRows::Count(0) })
+    }
+
+    /// Takes over the `definitions`. Blocking: it waits for a running apply, which records changes only if there were
+    /// indexes at its beginning.
+    pub(crate) fn set_index_definitions(&self, definitions: &[Arc<IndexDefinition>]) {
+        self.state.lock().indexes.lock().set_definitions(definitions);
+    }
+
+    /// Begins the next build or repair. Blocking: it waits for a running apply.
+    pub(crate) fn next_index_work(&self) -> Option<IndexWork> {
+        let state = self.state.lock();
+        // On an error the state is loaded again, and the work begins anew.
+        self.rows.write().ok()?;
+        let at = state.applied.last_ts;
+        let range_rows = self.rows.count_at(at);
+        let mut indexes = self.indexes.lock();
+        let (span, rows) = match (indexes.next_build(range_rows), indexes.next_repair()) {
+            (Some(build), _) => {
+                let (number, span) = (build.number, build.span.clone());
+                (span, WorkRows::Build(number, IndexBuilder::new(build, at)))
+            }
+            (None, Some(repair)) => {
+                let aggregate = repair.begin();
+                (repair.span.clone(), WorkRows::Repair(repair, aggregate))
+            }
+            (None, None) => return None,
+        };
+        Some(IndexWork { span, snapshot: self.ctx.data.snapshot(), at, rows })
+    }
+
+    /// Notes how far the work is. Returns whether its rows are still needed.
+    pub(crate) fn note_index_progress(&self, rows: &WorkRows) -> bool {
+        match rows {
+            _ if self.stop.is_cancelled() => false,
+            WorkRows::Build(number, builder) => {
+                self.indexes.lock().note_progress(*number, builder.rows())
+            }
+            WorkRows::Repair(..) => true,
+            WorkRows::Count(_) => self.rows.is_counting(),
+        }
+    }
+
+    /// Ends a build or a repair whose rows were read. `is_complete`: it took all of them. Blocking: it applies the
+    /// changes that waited.
+    pub(crate) fn finish_index_work(
+        &self,
+        rows: WorkRows,
+        at: Timestamp,
+        is_complete: bool,
+    ) -> WorkEnd {
+        match rows {
+            WorkRows::Build(number, builder) => {
+                metrics::counter!(names::INDEX_BUILDS).increment(1);
+                let mut built = is_complete.then(|| builder.finish());
+                while let Some(built) = &mut built
+                    && let Some(waiting) = { self.indexes.lock().take_waiting(number) }
+                {
+                    waiting.apply_to(built);
+                }
+                match self.indexes.lock().finish_build(number, built) {
+                    false => WorkEnd::Costly,
+                    true if is_complete => WorkEnd::Done,
+                    true => WorkEnd::Refused,
+                }
+            }
+            WorkRows::Repair(repair, aggregate) => {
+                metrics::counter!(names::INDEX_REPAIRS).increment(1);
+                let is_repaired = self.indexes.lock().finish_repair(&repair, aggregate, at);
+                if is_repaired && !repair.is_large() { WorkEnd::Done } else { WorkEnd::Costly }
+            }
+            WorkRows::Count(rows) => {
+                let state = self.state.lock();
+                // On an error the state is loaded again, and the rows are counted then.
+                let _ = self.rows.update_count(&state, |count| count.finish(rows));
+                // Without a number, the range was split or merged meanwhile.
+                if self.rows.is_counted() { WorkEnd::Done } else { WorkEnd::Costly }
+            }
+        }
+    }
+}

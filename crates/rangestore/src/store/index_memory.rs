@@ -1,0 +1,57 @@
+//! Keeps the indexes of a node within their memory budget, and reports their state as metrics.
+
+use crate::metrics as names;
+use crate::replica::Replica;
+use isotherm_index::{BudgetPlan, IndexState};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Interval at which old changes are forgotten.
+const FORGET_INTERVAL: Duration = Duration::from_secs(5);
+/// Least time between two warnings about evictions.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The memory budget of all indexes of a node.
+pub struct IndexMemory {
+    bytes_max: usize,
+    forgotten_at: Instant,
+    warned_at: Option<Instant>,
+}
+
+impl IndexMemory {
+    /// A budget of so many bytes.
+    pub fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, forgotten_at: Instant::now(), warned_at: None }
+    }
+
+    /// Evicts the coldest indexes of `replicas` if all of them need too much, and has evicted ones rebuilt that are needed.
+    pub fn enforce(&mut self, replicas: &[Arc<Replica>]) {
+        if self.forgotten_at.elapsed() >= FORGET_INTERVAL {
+            self.forgotten_at = Instant::now();
+            replicas.iter().for_each(|replica| replica.indexes().forget_idle_changes());
+        }
+        let all = replicas
+            .iter()
+            .flat_map(|replica| std::iter::repeat(replica).zip(replica.index_status()));
+        let (owners, indexes): (Vec<_>, Vec<_>) = all.unzip();
+        let bytes: usize = indexes.iter().map(|index| index.bytes).sum();
+        metrics::gauge!(names::INDEX_BYTES).set(bytes as f64);
+        for state in IndexState::ALL {
+            let count = indexes.iter().filter(|index| index.state == state).count();
+            metrics::gauge!(names::INDEXES, "state" => state.as_str()).set(count as f64);
+        }
+        let BudgetPlan { evict, rebuild } = BudgetPlan::new(&indexes, self.bytes_max);
+        evict.iter().for_each(|&at| owners[at].indexes().evict(&indexes[at].definition));
+        rebuild.iter().for_each(|&at| owners[at].indexes().rebuild(&indexes[at].definition));
+        metrics::counter!(names::INDEX_EVICTIONS).increment(evict.len() as u64);
+        if !evict.is_empty() && self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(
+                bytes,
+                bytes_max = self.bytes_max,
+                evicted = evict.len(),
+                "indexes were evicted, and their rows are scanned: drop one, or raise --index-memory-bytes"
+            );
+        }
+    }
+}
