@@ -33,6 +33,9 @@ pub(crate) use pace::LULL;
 pub use pace::Pace;
 pub(crate) use sums::{SUM_GROUP_BYTES, TALLY_UNIT};
 
+/// The setting of an index. Totals without groups come from it, and the others from the rows.
+const INDEX: (&str, &str) = ("index.totals", r#"{"fn":"sum,count","value":"text"}"#);
+
 /// Kind of workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
@@ -108,10 +111,8 @@ impl Workload {
         match self {
             // The rows of a transfer or a batch must stay in one range, so load must not split any.
             Workload::Bank | Workload::Abuse => &[("split.hot_cores", "64")],
-            // Totals without groups come from the index, and the others from the rows.
-            Workload::Sums => {
-                &[("split.hot_cores", "64"), ("index.sums", r#"{"fn":"sum,count","value":"text"}"#)]
-            }
+            Workload::Sums => &[("split.hot_cores", "64"), INDEX],
+            Workload::Comments => &[INDEX],
             Workload::Append => &[("merge.after", "2s")],
             Workload::Reinsert => &[("history.retention", "1s")],
             _ => &[],
