@@ -131,7 +131,7 @@ compare: dist
 
 # Compares totals from an index with scans.
 bench-index: dist
-	@BIN=$(DIST_BIN) scripts/bench-index.sh
+	@BIN=$(DIST_BIN) scripts/bench-index.py
 
 # Prints where the CPU time of a put goes. Needs perf.
 .PHONY: profile
