@@ -81,6 +81,17 @@ binary: deps
 demo: binary
 	@BIN=$(BIN) scripts/demo.sh
 
+# With SECURE=1 the clusters of test, jepsen and demo use certificates.
+ifneq ($(filter-out 0,$(SECURE)),)
+export ISOTHERM_TEST_CERTS := $(ISOTHERM_CACHE)/test-certs
+export DEMO_SECURE := 1
+test jepsen: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
+$(ISOTHERM_TEST_CERTS)/admin/ca.crt: | binary
+	rm -rf $(ISOTHERM_TEST_CERTS)
+	$(BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
+	$(BIN) cert create-client root --admin --days 3650 --ca $(ISOTHERM_TEST_CERTS)/ca --out $(@D)
+endif
+
 # Tests start processes of the binary, so it is built first. The other programs that they start are built with them.
 test: export ISOTHERM_BIN = $(BIN)
 test: export ISOTHERM_FAULTS_BIN = $(FAULTS_BIN)

@@ -2,14 +2,13 @@
 
 use crate::failure::Failure;
 use crate::text::Encoding;
-use clap::ValueEnum;
 use comfy_table::{Table, presets};
 pub use isotherm_console::json::digits;
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
 
 /// Output format of a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Tables and plain text
     Table,

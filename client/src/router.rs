@@ -315,8 +315,11 @@ impl Router {
         let is_old = |route: &Route| {
             let known = route.descriptor.epoch;
             let order = |e: RangeEpoch| (e.version, e.conf_ver);
+            // Spans are clipped to the grants of this client, so they change with its rights, too.
+            let is_same = known == descriptor.epoch && route.descriptor.span == *span;
             known.version > descriptor.epoch.version
-                || (route.descriptor.id == descriptor.id && order(known) >= order(descriptor.epoch))
+                || (route.descriptor.id == descriptor.id
+                    && (is_same || order(known) > order(descriptor.epoch)))
         };
         if let Some((_, known)) = overlapping.iter().find(|(_, route)| is_old(route)) {
             if known.descriptor.id == descriptor.id && leader != NodeId(0) {

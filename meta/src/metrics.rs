@@ -18,3 +18,4 @@ pub const DISK_FREE_BYTES: &str = "isotherm_disk_free_bytes";
 pub const REPORTED_REPLICAS: &str = "isotherm_meta_reported_replicas";
 pub const REPORTED_LEADERS: &str = "isotherm_meta_reported_leaders";
 pub const LOAD_KEYS_BYTES: &str = "isotherm_meta_load_keys_bytes";
+pub const LAST_BACKUP_SECONDS: &str = "isotherm_meta_last_backup_timestamp_seconds";

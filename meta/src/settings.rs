@@ -6,12 +6,13 @@
 use crate::request_error::{Reason, RequestError};
 use crate::setting_value::{DURATION_MAX, boolean, duration, hibernation, millis, number, size};
 use crate::state::Founding;
+use isotherm_copier::LAST_BACKUP;
 use isotherm_index::IndexDefinition;
-use isotherm_net::{Token, User};
+use isotherm_net::{Policy, Token, User};
 use isotherm_types::limits::{INDEXES_MAX, PROTECTIONS_MAX, SETTINGS_MAX, TOKENS_MAX, USERS_MAX};
-use isotherm_types::{HibernateAfter, HistoryProtection, ReadConfirm, RevokedNames};
+use isotherm_types::{HibernateAfter, HistoryProtection, ReadConfirm};
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// Set when the cluster is founded. Read-only.
 const REPLICA_COUNT: &str = "replica.count";
@@ -31,7 +32,24 @@ pub struct Definition {
     apply: fn(&mut Settings, &str) -> Result<(), String>,
 }
 
-static DEFINITIONS: [Definition; 13] = [
+static DEFINITIONS: [Definition; 15] = [
+    Definition {
+        name: Policy::AUDITED,
+        default: "",
+        help: "Every request for keys with these prefixes is recorded in the audit log: prefixes separated by commas, \
+               with %2C for a comma and %FF for the byte 255. Needs certificates.",
+        apply: |_, _| Ok(()),
+    },
+    Definition {
+        name: LAST_BACKUP,
+        default: "",
+        help: "Time of the rows in the newest complete backup of all keys, for the alert about its age. Backups set it; \
+               empty it if the cluster is not backed up any more.",
+        apply: |s, value| {
+            let time = (!value.is_empty()).then(|| humantime::parse_rfc3339(value));
+            time.transpose().map(|time| s.last_backup = time).map_err(|e| e.to_string())
+        },
+    },
     Definition {
         name: "balance.tolerance",
         default: "0.1",
@@ -40,14 +58,11 @@ static DEFINITIONS: [Definition; 13] = [
         apply: |s, value| number(value, 0.02..=1.0).map(|v| s.scheduler.tolerance = v),
     },
     Definition {
-        name: RevokedNames::NAME,
+        name: Policy::REVOKED,
         default: "",
         help: "Clients and administrators with these names in their certificates are refused: names \
                separated by commas.",
-        apply: |s, value| {
-            s.revoked = RevokedNames::from(value);
-            Ok(())
-        },
+        apply: |_, _| Ok(()),
     },
     Definition {
         name: HISTORY_RETENTION,
@@ -221,8 +236,8 @@ pub struct Settings {
     /// How long older versions are kept.
     pub retention: Duration,
     pub scheduler: isotherm_scheduler::Settings,
-    /// Certificates that are refused.
-    pub revoked: RevokedNames,
+    /// Time of the rows in the newest backup of all keys.
+    pub last_backup: Option<SystemTime>,
     /// The settings that are not at their default, as they were written.
     changed: BTreeMap<String, String>,
     /// `None` before the cluster is founded.
@@ -250,7 +265,7 @@ impl Settings {
         Self {
             retention: RETENTION_DEFAULT,
             scheduler: isotherm_scheduler::Settings { ranges_min, ..Default::default() },
-            revoked: RevokedNames::default(),
+            last_backup: None,
             changed: BTreeMap::new(),
             founding: founding.copied(),
         }
@@ -269,6 +284,11 @@ impl Settings {
     pub fn named(&self) -> impl Iterator<Item = (&String, &String)> {
         // Older versions store a dropped index with an empty value.
         self.changed.iter().filter(|(name, value)| kind_of(name).is_some() && !value.is_empty())
+    }
+
+    /// Who is served, and what is recorded.
+    pub fn policy(&self) -> Policy {
+        Policy::parse(&self.changed)
     }
 
     /// The timestamps that settings protect, with the names of these settings.

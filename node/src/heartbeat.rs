@@ -5,6 +5,7 @@
 use crate::NodeError;
 use crate::disk::Disk;
 use crate::loads::{Loads, Measured};
+use crate::policy::PolicyRecord;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use isotherm_index::IndexDefinition;
@@ -17,7 +18,7 @@ use isotherm_transport::{Incarnations, MetaLink, Peers};
 use isotherm_types::limits::DAMAGED_RANGES_MAX;
 use isotherm_types::{
     ClusterId, ClusterVersion, HibernateAfter, Incarnation, NodeId, RangeDescriptor, RangeId,
-    ReadConfirm, RevokedNames, Timestamp,
+    ReadConfirm, Timestamp,
 };
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub struct Heartbeat {
     pub incarnation: Incarnation,
     pub incarnations: Incarnations,
     pub start_record: Arc<StartRecord>,
+    pub policy: PolicyRecord,
     pub address: String,
     pub store: Arc<Store>,
     pub log: Arc<RocksLog>,
@@ -190,6 +192,7 @@ impl Heartbeat {
 
     /// Learns the other nodes, the settings and the version of the cluster.
     async fn learn(&self, response: &HeartbeatResponse) {
+        self.policy.update(&response.settings).await;
         let version = ClusterVersion::from_wire(response.cluster_version);
         // Recorded before it is used: a start without the meta service checks whether the software supports
         // this version.
@@ -208,9 +211,6 @@ impl Heartbeat {
         if let Some(HibernateAfter(idle)) = idle {
             self.store.set_hibernate_after(idle);
         }
-        let revoked = settings.get(RevokedNames::NAME).map_or("", String::as_str);
-        isotherm_net::revoke(RevokedNames::from(revoked).0);
-        isotherm_net::set_users(settings.iter().map(|(name, value)| (&**name, &**value)));
         let is_index = |name: &str| name.starts_with(IndexDefinition::SETTING);
         // In the order of their names, so that the same definitions are recognized.
         let mut indexes: Vec<_> = settings.iter().filter(|(name, _)| is_index(name)).collect();

@@ -23,6 +23,7 @@ mod log_check;
 mod message_budget;
 mod metrics;
 mod oracle;
+mod policy;
 mod registration;
 mod reports;
 mod run;

@@ -11,3 +11,10 @@ pub const STREAMS_GIVEN_UP: &str = "isotherm_streams_given_up_total";
 pub const TIMESTAMP_REQUESTS: &str = "isotherm_timestamp_requests_total";
 pub const TIMESTAMPS: &str = "isotherm_timestamps_total";
 pub const TIMESTAMP_WAIT_SECONDS: &str = "isotherm_timestamp_wait_seconds";
+
+/// Sets the counters that alerts use to 0: otherwise their first increase is not seen.
+pub fn register() {
+    for reason in ["memory", "rights"] {
+        metrics::counter!(REQUESTS_REFUSED, "reason" => reason).increment(0);
+    }
+}

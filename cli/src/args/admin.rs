@@ -113,7 +113,14 @@ pub enum RangeCommand {
         wait: bool,
     },
     /// Compare the replicas of a range at one applied index
-    Checksum(RangeName),
+    #[command(mut_arg("id_or_key", |arg| arg.required_unless_present("all")))]
+    Checksum {
+        #[command(flatten)]
+        name: RangeName,
+        /// Compare every range, one after the other
+        #[arg(long, conflicts_with_all = ["id_or_key", "key"])]
+        all: bool,
+    },
     /// Show the scheduler's recent decisions about a range, with their reasons
     Explain(RangeName),
 }

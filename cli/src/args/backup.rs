@@ -69,6 +69,10 @@ pub struct CreateBackup {
 pub struct Restore {
     /// Directory of the backup: a path, file:///PATH or s3://BUCKET/FOLDER
     pub place: String,
+    /// Restore the newest backup as of this time or earlier, of those in the directory: a timestamp, an age such as -2days,
+    /// or an RFC 3339 time
+    #[arg(long, allow_hyphen_values = true)]
+    pub at: Option<At>,
     /// Write the rows under this prefix, in place of the prefix that the backup was made with
     #[arg(long, value_name = "PREFIX")]
     pub into: Option<String>,

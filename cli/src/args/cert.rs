@@ -64,4 +64,7 @@ pub struct NewCert {
     /// Number of days for which it is valid, from 1 to 3650
     #[arg(long, default_value_t = 365, value_parser = number(1..=3650_u32))]
     pub days: u32,
+    /// Name of the cluster, if several share the authority: certificates with different names refuse each other
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
 }

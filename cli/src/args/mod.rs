@@ -22,14 +22,14 @@ pub use bulk::{Export, FileFormat, Import};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use local::{Down, Up};
-pub use process::{Meta, Node, NodeCommand};
+pub use process::{Meta, Node, NodeCommand, Security};
 pub use span::{Aggregate, Delete, Scan, Span, Top};
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
 use crate::numbers::{DAY, address, duration, number};
 use crate::output::Format;
 use crate::text::{At, Encoding};
-use clap::{Args as ClapArgs, Parser, Subcommand};
+use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ pub struct Global {
     /// Output format. By default a table on a terminal and JSON elsewhere; keys and values are printed
     /// unchanged in both cases
     #[arg(short, long, global = true, env = "ISOTHERM_OUTPUT")]
-    pub output: Option<Format>,
+    pub output: Option<Output>,
     /// Time limit, from 1ms to 1day: of the command, or of each request of a long-running one [default: 10s;
     /// none with --wait]
     #[arg(long, global = true, env = "ISOTHERM_TIMEOUT", value_parser = duration(MS..=DAY))]
@@ -88,6 +88,17 @@ pub struct Global {
     pub log_json: bool,
 }
 
+/// The values of `--output`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    /// Tables and plain text
+    Table,
+    /// JSON, for scripts
+    Json,
+    /// A page for browsers; only for heatmap
+    Html,
+}
+
 impl Global {
     /// The time limit, or its default.
     pub fn timeout(&self) -> Duration {
@@ -110,12 +121,12 @@ impl Global {
 
     /// The format of output that is a table on a terminal, and JSON elsewhere.
     pub fn format(&self) -> Format {
-        self.output.unwrap_or_else(Format::of_stdout)
+        if self.output.is_some() { self.plain() } else { Format::of_stdout() }
     }
 
     /// The format of keys, values and other single lines: plain text unless `--output json` is given.
     pub fn plain(&self) -> Format {
-        self.output.unwrap_or(Format::Table)
+        if self.output == Some(Output::Json) { Format::Json } else { Format::Table }
     }
 }
 

@@ -25,10 +25,8 @@ pub struct Meta {
     /// wildcard address (0.0.0.0)
     #[arg(long, env = "ISOTHERM_ADVERTISE")]
     pub advertise: Option<String>,
-    /// Listen on an address that other machines reach although there are no certificates: every machine that reaches
-    /// it can read and change all data
-    #[arg(long)]
-    pub insecure: bool,
+    #[command(flatten)]
+    pub security: Security,
     /// Data directory
     #[arg(long, env = "ISOTHERM_DATA_DIR")]
     pub data_dir: PathBuf,
@@ -77,10 +75,8 @@ pub struct Node {
     /// wildcard address (0.0.0.0)
     #[arg(long, env = "ISOTHERM_ADVERTISE")]
     pub advertise: Option<String>,
-    /// Listen on an address that other machines reach although there are no certificates: every machine that reaches
-    /// it can read and change all data
-    #[arg(long)]
-    pub insecure: bool,
+    #[command(flatten)]
+    pub security: Security,
     /// Data directory
     #[arg(long, env = "ISOTHERM_DATA_DIR")]
     pub data_dir: Option<PathBuf>,
@@ -136,4 +132,20 @@ pub struct Node {
     /// Compare every answer of an index with the rows, which is as slow as a scan; for tests
     #[arg(long, env = "ISOTHERM_VERIFY_INDEXES", help_heading = "Tuning")]
     pub verify_indexes: bool,
+}
+
+/// Flags of both kinds of processes.
+#[derive(Debug, ClapArgs)]
+pub struct Security {
+    /// Listen on an address that other machines reach although there are no certificates: every machine that reaches
+    /// it can read and change all data
+    #[arg(long)]
+    pub insecure: bool,
+    /// With --certs: directory of the audit log of this process [default: audit in the data directory]
+    #[arg(long, env = "ISOTHERM_AUDIT_DIR")]
+    pub audit_dir: Option<PathBuf>,
+    /// With --certs: clients are asked to connect again after this time, from 1s to 1day. Connections with replaced or
+    /// expired certificates are closed within twice this time
+    #[arg(long, env = "ISOTHERM_CONNECTION_AGE", default_value = "5m", value_parser = duration(S..=DAY), help_heading = "Tuning")]
+    pub connection_age: Duration,
 }

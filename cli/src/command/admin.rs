@@ -1,7 +1,7 @@
 //! `status`, `range` and `config`.
 
 use super::node::{NODE_HEADER, node_row};
-use super::{client, hot, operation};
+use super::{checksum, client, hot, operation};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
@@ -204,7 +204,10 @@ pub async fn range(global: &Global, command: RangeCommand) -> Result<(), Failure
             let range = find(global, &client, &name).await?.descriptor.id;
             hot::explain(global, &client, range).await
         }
-        RangeCommand::Checksum(name) => checksum(global, &client, &name).await,
+        RangeCommand::Checksum { all: true, .. } => checksum::all(global, &client).await,
+        RangeCommand::Checksum { name, .. } => {
+            checksum::one(global, &client, find(global, &client, &name).await?.descriptor.id).await
+        }
     }
 }
 
@@ -221,45 +224,6 @@ async fn wait_until_listed(client: &Client, pieces: &[RangeDescriptor], limit: D
     };
     // A timeout is not an error, because the split itself has succeeded.
     let _ = tokio::time::timeout(limit, listed).await;
-}
-
-async fn checksum(global: &Global, client: &Client, name: &RangeName) -> Result<(), Failure> {
-    let range = find(global, client, name).await?;
-    let sums = client.admin().checksum(range.descriptor.id).await?;
-    let agree = sums.iter().all(|s| s.checksum.is_ok())
-        && sums.windows(2).all(|w| w[0].checksum == w[1].checksum && w[0].rows == w[1].rows);
-    match global.format() {
-        Format::Json => output::json(&json!({
-            "range": range.descriptor.id.get(),
-            "equal": agree,
-            "applied_index": sums.first().map(|s| s.applied_index),
-            "replicas": sums.iter().map(|s| json!({
-                "node": s.node.get(),
-                "replica": s.replica.get(),
-                "checksum": s.checksum.as_ref().ok().map(|c| format!("{c:016x}")),
-                "error": s.checksum.as_ref().err(),
-                "rows": s.rows,
-            })).collect::<Vec<_>>(),
-        }))?,
-        Format::Table => {
-            let row = |s: &isotherm_client::ReplicaChecksum| {
-                let sum = match &s.checksum {
-                    Ok(sum) => format!("{sum:016x}"),
-                    Err(why) => why.clone(),
-                };
-                vec![s.node.to_string(), s.applied_index.to_string(), s.rows.to_string(), sum]
-            };
-            output::table(
-                &["NODE", "APPLIED", "ROWS", "CHECKSUM"],
-                sums.iter().map(row).collect(),
-            )?;
-        }
-    }
-    if agree {
-        Ok(())
-    } else {
-        Err(Failure::new(UNHEALTHY, "the replicas differ, or one is missing"))
-    }
 }
 
 pub async fn config(global: &Global, command: ConfigCommand) -> Result<(), Failure> {

@@ -6,7 +6,7 @@ mod reload;
 use crate::args::{CertCommand, Global, NewCert};
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNHEALTHY, USAGE};
 use crate::output::{self, Format};
-use isotherm_net::{Grant, Peer, Role};
+use isotherm_net::{Grant, Peer, Role, User};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SanType,
@@ -23,8 +23,8 @@ use std::time::{Duration, SystemTime};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// An authority is valid for ten years.
 const AUTHORITY_DAYS: u32 = 3650;
-/// Certificates are valid from an hour ago, so that a clock that is late accepts them.
-const CLOCK_SKEW: Duration = Duration::from_secs(3600);
+/// Certificates are valid from a day ago, so that a clock that is late, or set to another time zone, accepts them.
+const CLOCK_SKEW: Duration = DAY;
 
 pub async fn run(global: &Global, command: CertCommand) -> Result<(), Failure> {
     match command {
@@ -177,7 +177,12 @@ pub fn create(new: &NewCert, peer: &Peer, hosts: Vec<String>) -> Result<(), Fail
     let mut params = valid_for(new.days);
     params.subject_alt_names =
         CertificateParams::new(hosts).map_err(Failure::usage)?.subject_alt_names;
-    let uri = peer.uri().try_into().map_err(Failure::usage)?;
+    let uri = match &new.cluster {
+        Some(cluster) => User::check_name(cluster).map(|()| peer.uri_in(cluster)),
+        None => Ok(peer.uri()),
+    };
+    let uri = uri.map_err(|why| Failure::usage(format!("--cluster: {why}")))?;
+    let uri = uri.try_into().map_err(Failure::usage)?;
     params.subject_alt_names.push(SanType::URI(uri));
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, peer.name.to_string());

@@ -3,7 +3,7 @@
 use super::at::ReadTime;
 use super::client;
 use super::delete_span::{Outcome, delete_span};
-use super::process::stop_signal;
+use super::signals::stop_signal;
 use super::trace::Traced;
 use crate::args::{Delete, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, REFUSED, UNEXPECTED};

@@ -1,7 +1,7 @@
 //! `heatmap`: the load of all keys over time.
 
 use super::client;
-use crate::args::Global;
+use crate::args::{Global, Output};
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use isotherm_client::{Key, LoadHistory};
@@ -24,6 +24,9 @@ pub async fn run(global: &Global, since: Duration, html: Option<&Path>) -> Resul
     if let Some(file) = html {
         std::fs::write(file, heat_map_page(&history))?;
         return output::line(&format!("written to {}", file.display()));
+    }
+    if global.output == Some(Output::Html) {
+        return output::line(&heat_map_page(&history));
     }
     match global.format() {
         Format::Json => output::json(&console::load_history(&history)),

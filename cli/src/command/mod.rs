@@ -6,6 +6,7 @@ mod at;
 mod backup;
 mod bench;
 mod cert;
+mod checksum;
 mod console;
 mod data;
 mod delete_span;
@@ -21,13 +22,14 @@ mod node;
 mod operation;
 mod process;
 mod scan;
+mod signals;
 mod top;
 mod trace;
 mod upgrade;
 mod user;
 mod wait;
 
-use crate::args::{Args, CertCommand, Command, DebugCommand, Global};
+use crate::args::{Args, CertCommand, Command, DebugCommand, Global, Output};
 use crate::failure::{Failure, UNKNOWN, UNREACHABLE};
 use crate::output;
 use clap::CommandFactory;
@@ -52,6 +54,9 @@ static CLIENT: OnceLock<Client> = OnceLock::new();
 /// Runs a command, within its time limit.
 pub fn run(args: Args) -> Result<(), Failure> {
     let Args { global, command } = args;
+    if global.output == Some(Output::Html) && !matches!(command, Command::Heatmap { .. }) {
+        return Err(Failure::usage("only heatmap prints HTML: use --output table or json"));
+    }
     // The other commands connect to no cluster, or have certificates of their own.
     let uses_certificates = match &command {
         Command::Cert { command } => matches!(command, CertCommand::Reload),
@@ -94,7 +99,9 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
         Command::Put { .. } | Command::Cas { .. } | Command::Incr { .. } => UNKNOWN,
         Command::Delete(delete) => delete.key.as_ref().map(|_| UNKNOWN)?,
         Command::Range { command } => match command {
-            RangeCommand::Move { wait: true, .. } | RangeCommand::Merge { wait: true, .. } => {
+            RangeCommand::Move { wait: true, .. }
+            | RangeCommand::Merge { wait: true, .. }
+            | RangeCommand::Checksum { all: true, .. } => {
                 return None;
             }
             RangeCommand::List { .. } | RangeCommand::Show(_) | RangeCommand::Explain(_) => {

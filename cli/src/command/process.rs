@@ -1,15 +1,25 @@
 //! `meta` and `node`: run the processes of a cluster.
 
-use crate::args::{Global, Meta, Node};
+use super::signals::server_stop_signal;
+use crate::args::{Global, Meta, Node, Security};
 use crate::failure::{Failure, REFUSED, UNEXPECTED, USAGE};
+use futures::FutureExt;
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_net::Role;
 use isotherm_node::{NodeConfig, NodeError, NodeTuning};
-use isotherm_telemetry::{LogFormat, init_logs, raise_file_limit};
+use isotherm_telemetry::{LogFormat, init_logs, raise_file_limit, write_audit_log};
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+
+/// Interval at which the files of the certificates are checked for changes.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the last events of the audit log may delay the end of the process.
+const AUDIT_END_MAX: Duration = Duration::from_secs(2);
 
 fn start_logs(global: &Global) -> Result<(), Failure> {
     let format = if global.log_json { LogFormat::Json } else { LogFormat::Text };
@@ -44,57 +54,58 @@ fn prepare(
     Ok(())
 }
 
-/// A token that SIGTERM, Ctrl-C and SIGHUP cancel; not SIGHUP if that is ignored, as under `nohup`. A second
-/// signal ends the process at once.
-pub fn stop_signal() -> Result<CancellationToken, Failure> {
-    let stop = CancellationToken::new();
-    let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let mut hangup = match is_hangup_ignored() {
-        true => None,
-        false => Some(signal(SignalKind::hangup())?),
-    };
-    let stopping = stop.clone();
-    tokio::spawn(async move {
-        let mut next = async || {
-            let hung_up = async {
-                match &mut hangup {
-                    Some(hangup) => hangup.recv().await,
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                _ = term.recv() => {}
-                _ = int.recv() => {}
-                _ = hung_up => {}
-            }
-        };
-        next().await;
-        stopping.cancel();
-        next().await;
-        std::process::exit(130);
+/// Runs the server that `start` returns, which other processes reach at `address`, until a signal stops it. Meanwhile
+/// renews the certificates and writes the audit log.
+async fn serve<F: Future>(
+    security: Security,
+    address: &str,
+    data_dir: &Path,
+    start: impl FnOnce(CancellationToken) -> F,
+) -> Result<F::Output, Failure> {
+    isotherm_net::serve_as(address, security.connection_age);
+    // Also without certificates: `systemctl reload` must not stop a process.
+    let mut hangup = signal(SignalKind::hangup())?;
+    let (stop, ended) = (server_stop_signal()?, CancellationToken::new());
+    if !isotherm_net::is_secured() {
+        return Ok(start(stop).await);
+    }
+    if let Some(dir) = &security.audit_dir {
+        fs::create_dir_all(dir)
+            .map_err(|e| Failure::usage(format!("--audit-dir {}: {e}", dir.display())))?;
+    }
+    let renewals = ended.run_until_cancelled(async {
+        loop {
+            let _ = tokio::time::timeout(RENEWAL_INTERVAL, hangup.recv()).await;
+            let _ = tokio::task::spawn_blocking(isotherm_net::renew_certificates).await;
+        }
     });
-    Ok(stop)
-}
-
-/// Whether the process was started with SIGHUP ignored.
-fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mut ignored = status.lines().filter_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = ignored.next().and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // SIGHUP is signal 1, the lowest bit.
-    mask.is_some_and(|mask| mask & 1 == 1)
+    let audit_log = write_audit_log(
+        security.audit_dir.unwrap_or_else(|| data_dir.join("audit")),
+        ended.clone(),
+    );
+    let audit_log = async {
+        tokio::select! {
+            () = audit_log => {}
+            () = ended.cancelled().then(|()| tokio::time::sleep(AUDIT_END_MAX)) => {}
+        }
+    };
+    let server = start(stop).inspect(|_| ended.cancel());
+    Ok(tokio::join!(server, renewals, audit_log).0)
 }
 
 pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
-    prepare(global, args.listen, args.http, args.insecure)?;
+    prepare(global, args.listen, args.http, args.security.insecure)?;
     let own = args.advertise.clone().unwrap_or_else(|| args.listen.to_string());
-    let peers = if args.join.is_empty() { vec![(args.id, own)] } else { members(&args.join)? };
+    let peers =
+        if args.join.is_empty() { vec![(args.id, own.clone())] } else { members(&args.join)? };
+    let own =
+        peers.iter().find(|(id, _)| *id == args.id).map_or(own, |(_, address)| address.clone());
     let config = MetaConfig {
         id: args.id,
         listen: args.listen,
         http: args.http,
         advertise: args.advertise,
-        data_dir: args.data_dir,
+        data_dir: args.data_dir.clone(),
         peers,
         bootstrap: BootstrapConfig {
             nodes: args.bootstrap_nodes,
@@ -104,8 +115,9 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         disk_reserve_bytes: args.disk_reserve_bytes,
         disk_stall_limit_ms: args.disk_stall_limit.map(|d| d.as_millis() as u64),
     };
-    let stop = stop_signal()?;
-    isotherm_meta::run(config, stop).await.map_err(|error| {
+    let ended =
+        serve(args.security, &own, &args.data_dir, |stop| isotherm_meta::run(config, stop)).await?;
+    ended.map_err(|error| {
         let code = match &error {
             isotherm_meta::MetaError::Config { .. } => USAGE,
             _ => UNEXPECTED,
@@ -132,7 +144,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
             "the data directory is missing: isotherm node --data-dir DIR (see isotherm node --help)",
         ));
     };
-    prepare(global, args.listen, args.http, args.insecure)?;
+    prepare(global, args.listen, args.http, args.security.insecure)?;
     let defaults = NodeTuning::default();
     let tuning = NodeTuning {
         block_cache_bytes: args.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
@@ -157,18 +169,20 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         verify_indexes: args.verify_indexes,
         request_memory_bytes: args.request_memory_bytes.unwrap_or(defaults.request_memory_bytes),
     };
+    let own = args.advertise.clone().unwrap_or_else(|| args.listen.to_string());
     let config = NodeConfig {
         listen: args.listen,
         http: args.http,
         advertise: args.advertise,
-        data_dir,
+        data_dir: data_dir.clone(),
         meta: global.meta.clone(),
         labels: labels(&args.label)?,
         clear_damage: args.clear_damage,
         tuning,
     };
-    let stop = stop_signal()?;
-    isotherm_node::run(config, stop).await.map_err(|error| {
+    let ended =
+        serve(args.security, &own, &data_dir, |stop| isotherm_node::run(config, stop)).await?;
+    ended.map_err(|error| {
         let code = match &error {
             NodeError::Config(_) | NodeError::Address(_) => USAGE,
             NodeError::Refused(_) => REFUSED,

@@ -93,6 +93,7 @@ impl Scan {
     async fn fetch(&self, span: &KeyRange, max_keys: u64) -> Result<PageResult, ClientError> {
         let connection = &self.client.connection;
         let mut attempts = connection.attempts();
+        let mut is_rerouted = false;
         loop {
             let route = if self.options.reverse {
                 attempts.within(connection.router.locate_before(span.end())).await
@@ -113,7 +114,21 @@ impl Scan {
                     };
                     let body = range_request::Body::Scan(read);
                     match connection.attempt(&route, &attempts, body).await {
-                        Ok(range_response::Body::Scan(page)) => return Ok(page),
+                        Ok(range_response::Body::Scan(page)) => {
+                            let covered =
+                                page.covered.clone().and_then(|covered| covered.try_into().ok());
+                            if is_rerouted
+                                || covered.is_some_and(|covered| {
+                                    rest(span, &covered, self.options.reverse).is_ok()
+                                })
+                            {
+                                return Ok(page);
+                            }
+                            // The route was clipped to grants that have changed since.
+                            connection.router.forget(route.descriptor.id);
+                            is_rerouted = true;
+                            continue;
+                        }
                         Ok(_) => return Err(unexpected_response()),
                         Err(failed) => retry_read(failed)?,
                     }

@@ -22,7 +22,7 @@ pub enum BackupError {
     #[error("{0}")]
     Address(String),
     /// Another command uses this place.
-    #[error("another command is copying into {0}")]
+    #[error("another command, or the cluster, is copying into {0}")]
     Busy(String),
     /// There is no complete backup at this place.
     #[error("{0} is not a complete backup: it has no manifest.json")]

@@ -3,12 +3,17 @@
 use crate::piece::{ObjectEntry, Piece, span};
 use isotherm_types::{KeyRange, Timestamp};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 /// Format of complete backups.
 const COMPLETE: u32 = 1;
 /// Format of backups that are based on another one. Software that does not know them must not restore them alone.
 const BASED: u32 = 2;
+
+/// The field of the file with the SHA-256 of all other fields. The first backups had none.
+const CHECKSUM: &str = "checksum";
 
 /// What a backup contains.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,8 +108,25 @@ impl Manifest {
         span(&self.start, &self.end)
     }
 
+    /// The content of the file.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut json = serde_json::to_value(self).expect("texts and numbers");
+        json[CHECKSUM] = checksum(&mut json);
+        json
+    }
+
+    /// The manifest in a file. The error says how it is damaged.
+    pub(crate) fn from_json(mut fields: Map<String, Value>) -> Result<Self, String> {
+        let (stored, mut json) = (fields.remove(CHECKSUM), Value::from(fields));
+        if stored.is_some_and(|stored| stored != checksum(&mut json)) {
+            return Err("its checksum does not match".to_owned());
+        }
+        let manifest: Self = serde_json::from_value(json).map_err(|error| error.to_string())?;
+        manifest.check().map(|()| manifest)
+    }
+
     /// Whether the objects cover the span without a gap, and all texts have the right form.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), String> {
         if ![COMPLETE, BASED].contains(&self.format) {
             return Err(format!("unknown format {}: newer software wrote it", self.format));
         }
@@ -137,5 +159,37 @@ impl Manifest {
             return Err("objects are missing".to_owned());
         }
         Ok(())
+    }
+}
+
+/// SHA-256 of `json` without spaces and with its fields in the order of their names.
+fn checksum(json: &mut Value) -> Value {
+    json.sort_all_objects();
+    hex::encode(Sha256::digest(json.to_string())).into()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn no_flipped_bit_gives_another_manifest() {
+        let settings = [("history.retention".to_owned(), "10m".to_owned())].into();
+        let manifest = Manifest { digest: "1234".to_owned(), settings, ..Manifest::default() };
+        let manifest = manifest.of(Timestamp(77), &KeyRange::all(), b"");
+        let read = |file: &[u8]| Manifest::from_json(serde_json::from_slice(file).ok()?).ok();
+        assert_eq!(
+            read(&serde_json::to_vec(&manifest).unwrap()).unwrap(),
+            manifest,
+            "without a checksum"
+        );
+        let file = serde_json::to_vec_pretty(&manifest.to_json()).unwrap();
+        assert_eq!(read(&file).unwrap(), manifest);
+        for bit in 0..8 * file.len() {
+            let mut file = file.clone();
+            file[bit / 8] ^= 1 << (bit % 8);
+            assert!(read(&file).is_none_or(|read| read == manifest), "{}", file.escape_ascii());
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The state of a cluster as JSON. Keys are hexadecimal, so that their order is that of the texts.
 
+use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
     ClusterStatus, Decision, Index, LoadEvent, LoadHistory, NodeStatus, Operation, RangeIndex,
     RangeLoad, RangeLocation, Rates, Rule, Setting, SpanLoad,
@@ -140,6 +141,16 @@ pub fn index(index: &Index, ranges: &[RangeIndex]) -> Value {
         "rows": ranges.iter().map(|range| range.rows).sum::<u64>(),
         "bytes": ranges.iter().map(|range| range.bytes).sum::<u64>(),
     })
+}
+
+/// A group of an aggregate. Its results are pairs of a function and exact digits.
+pub fn group(group: &GroupResult) -> Value {
+    let results = group.figures.iter().map(|(function, figure)| match figure {
+        Figure::None => json!([function.to_string(), null]),
+        Figure::Number(digits) => json!([function.to_string(), digits]),
+        Figure::Special(name) => json!([function.to_string(), name]),
+    });
+    json!({"name": group.name.as_deref().map(key), "rows": group.rows, "results": results.collect::<Vec<_>>()})
 }
 
 /// A setting.

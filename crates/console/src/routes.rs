@@ -10,11 +10,14 @@ use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::{Stream, StreamExt, stream};
+use isotherm_client::aggregate::QueryText;
 use isotherm_client::{
-    Client, ClientError, ClientOptions, ErrorKind, HotRange, KeyRange, RangeLocation,
+    AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, HotRange, KeyRange,
+    RangeLocation,
 };
 use isotherm_types::RangeId;
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -29,6 +32,10 @@ const PAGES_MAX: usize = 64;
 const HISTORIES_MAX: usize = 2;
 /// Most ranges in a list.
 const RANGES_LISTED_MAX: usize = 1000;
+/// Most groups of an index that are shown.
+const GROUPS_LISTED_MAX: usize = 20;
+/// Most totals that are computed at the same time.
+const TOTALS_MAX: usize = 2;
 /// Headers of every response: the page uses nothing but its own files, and no other site may show it.
 const HEADERS: [(HeaderName, &str); 4] = [
     (
@@ -45,6 +52,7 @@ struct Console {
     free_pages: Arc<Semaphore>,
     /// A long history has about 100 MB while it is sent.
     histories: Semaphore,
+    totals: Semaphore,
 }
 
 type Shared = State<Arc<Console>>;
@@ -80,7 +88,12 @@ impl IntoResponse for PageFile {
 pub fn routes(meta: Vec<String>, base: &str) -> Result<Router, ClientError> {
     let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() })?;
     let free_pages = Arc::new(Semaphore::new(PAGES_MAX));
-    let console = Console { client, free_pages, histories: Semaphore::new(HISTORIES_MAX) };
+    let console = Console {
+        client,
+        free_pages,
+        histories: Semaphore::new(HISTORIES_MAX),
+        totals: Semaphore::new(TOTALS_MAX),
+    };
     let find = |Path(name): Path<String>| async move { file(&name).ok_or(StatusCode::NOT_FOUND) };
     let path = |path: &str| format!("{base}{path}");
     Ok(Router::new()
@@ -92,6 +105,7 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<Router, ClientError> {
         .route(&path("/api/ranges/{id}"), get(explain))
         .route(&path("/api/keys/{key}"), get(range_of_key))
         .route(&path("/api/indexes"), get(indexes))
+        .route(&path("/api/indexes/{name}"), get(totals))
         .route(&path("/api/settings"), get(settings))
         .with_state(Arc::new(console))
         .layer(from_fn(only_own_requests))
@@ -213,6 +227,29 @@ async fn indexes(State(console): Shared) -> Answer {
         let indexes = admin.indexes().await?;
         let ranges = admin.index_ranges(&indexes).await?;
         Ok(indexes.iter().zip(&ranges).map(|(index, ranges)| json::index(index, ranges)).collect())
+    };
+    Answer(found.await)
+}
+
+/// The current totals of an index: the groups with the most rows.
+async fn totals(State(console): Shared, Path(name): Path<String>) -> Answer {
+    let _turn = console.totals.acquire().await;
+    let found = async {
+        let index =
+            console.client.admin().indexes().await?.into_iter().find(|index| index.name == name);
+        let index =
+            index.ok_or_else(|| ClientError::new(ErrorKind::NotFound, "there is no such index"))?;
+        let query = QueryText {
+            functions: index.functions,
+            value: index.value,
+            group_by: index.group_by,
+            ..QueryText::default()
+        };
+        let options = AggregateOptions { span: index.span, query, ..AggregateOptions::default() };
+        let mut groups = console.client.aggregate(options).await?.response.groups;
+        groups.sort_by_key(|group| Reverse(group.rows));
+        let largest: Vec<_> = groups.iter().take(GROUPS_LISTED_MAX).map(json::group).collect();
+        Ok(json!({"groups": groups.len(), "largest": largest}))
     };
     Answer(found.await)
 }

@@ -2,13 +2,14 @@
 
 use isotherm_backup::BackupError;
 use isotherm_client::ClientError;
+use isotherm_types::NodeId;
 use thiserror::Error;
 use tokio::task::JoinError;
 
 /// Result of a part of a copy.
 pub type Result<T> = std::result::Result<T, CopyError>;
 
-/// Why a piece of a backup was not copied.
+/// Why a backup, or a piece of it, was not copied.
 #[derive(Debug, Error)]
 pub enum CopyError {
     /// The files of the backup cannot be read or written.
@@ -23,6 +24,17 @@ pub enum CopyError {
     /// The backup has no piece with this number.
     #[error("the backup has no piece {0}")]
     NoPiece(usize),
+    /// A node did not copy a piece.
+    #[error("{node} did not copy its rows: {why}")]
+    Node {
+        /// The node.
+        node: NodeId,
+        /// The reason.
+        why: String,
+    },
+    /// The copy differs from the rows of the cluster.
+    #[error("{0}: copy again with --restart, and report this if it happens again")]
+    Differs(String),
     /// The caller has ended the copy.
     #[error("the copy was cancelled")]
     Cancelled,

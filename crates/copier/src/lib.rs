@@ -1,13 +1,24 @@
 //! Copies rows of a cluster into a backup, piece by piece.
 //!
-//! The nodes use it for what they lead, and the command `backup create` for what no node can write. Each piece needs only
-//! the files of the backup and a client, so that any process can copy it.
+//! A [`Driver`] hands out the [`Pieces`] and completes the backup: the command `backup create`, or the leader of the meta
+//! service if that command has ended ([`resume()`]). The nodes copy what they lead ([`Copier`]). Each piece needs only the
+//! files of the backup and a client, so that the command can copy what no node can write.
 
 mod begun;
+mod completion;
 mod copier;
+mod digest;
 mod error;
 mod piece_writer;
+mod pieces;
+mod registration;
+mod resume;
 
 pub use begun::BegunBackup;
+pub use completion::LAST_BACKUP;
 pub use copier::Copier;
+pub use digest::digest;
 pub use error::{CopyError, Result};
+pub use pieces::{Driver, Pieces};
+pub use registration::Registration;
+pub use resume::resume;

@@ -1,15 +1,16 @@
 //! The client of a connection: the holder of its certificate, or the users whose tokens its requests contain.
 
-use crate::users::{TokenDigest, are_users_known, user_of};
-use crate::{Peer, is_secured, revocation};
+use crate::{AuditKind, Peer, Policy, Role, TokenDigest, is_secured};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The client of a connection.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Caller {
+    address: SocketAddr,
     /// The holder of its certificate.
     certificate: Option<Peer>,
     shown: Arc<Mutex<Shown>>,
@@ -38,14 +39,24 @@ pub struct Unidentified {
 
 impl Caller {
     /// A client with a certificate, or in a cluster without.
-    pub(crate) fn new(certificate: Option<Peer>) -> Self {
-        Self { certificate, shown: Arc::default() }
+    pub(crate) fn new(address: SocketAddr, certificate: Option<Peer>) -> Self {
+        Self { address, certificate, shown: Arc::default() }
     }
 
     /// A client that must show a token, and then takes one of the `free` places.
-    pub(crate) fn unknown(free: Arc<Semaphore>) -> Self {
+    pub(crate) fn unknown(address: SocketAddr, free: Arc<Semaphore>) -> Self {
         let shown = Shown { free: Some(free), ..Shown::default() };
-        Self { certificate: None, shown: Arc::new(Mutex::new(shown)) }
+        Self { address, certificate: None, shown: Arc::new(Mutex::new(shown)) }
+    }
+
+    /// The address of the client.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Records an event of this connection in the audit log.
+    pub fn audit(&self, kind: AuditKind, peer: Option<&Peer>, fields: &[(&str, &str)]) {
+        kind.record(peer, Some(self.address), fields);
     }
 
     fn shown(&self) -> MutexGuard<'_, Shown> {
@@ -60,20 +71,21 @@ impl Caller {
         if !is_secured() {
             return Ok(None);
         }
+        let why = "this process does not know the users of the cluster yet";
+        let policy = || Policy::current().ok_or(Unidentified { why, is_temporary: true });
         let Some(token) = authorization.and_then(token_in) else {
             return match &self.certificate {
+                Some(peer) if peer.role < Role::Node && policy()?.is_revoked(peer) => {
+                    refused("the certificate was revoked")
+                }
                 Some(peer) => Ok(Some(peer.clone())),
                 None => refused("a certificate or a token is required"),
             };
         };
-        if !are_users_known() {
-            let why = "this process does not know the tokens of the cluster yet";
-            return Err(Unidentified { why, is_temporary: true });
-        }
         let digest = TokenDigest::of(&token);
         // Locked before the look-up: a change after it finds the user here.
         let mut shown = self.shown();
-        let Some(user) = user_of(digest) else {
+        let Some(user) = policy()?.user_of(digest).cloned() else {
             return refused("the token is unknown, was revoked or has expired");
         };
         if let Some(free) = shown.free.take() {
@@ -85,6 +97,7 @@ impl Caller {
         }
         if !shown.users.iter().any(|(known, _)| *known == digest) {
             shown.users.push((digest, user.clone()));
+            self.audit(AuditKind::Login, Some(&user), &[("by", "token")]);
         }
         Ok(Some(user))
     }
@@ -99,16 +112,17 @@ impl Caller {
         self.certificate.is_some() || !self.shown().users.is_empty()
     }
 
-    /// The name of a user or holder whose rights have changed since, so that the connection must end.
-    pub(crate) fn outdated(&self) -> Option<Arc<str>> {
-        let revoked = self.certificate.as_ref().filter(|peer| revocation::is_revoked(peer));
+    /// A user or holder whose rights have changed since, so that the connection must end.
+    pub(crate) fn outdated(&self) -> Option<Peer> {
+        let policy = Policy::current()?;
+        let revoked = self.certificate.as_ref().filter(|peer| policy.is_revoked(peer));
         if let Some(peer) = revoked {
-            return Some(peer.name.clone());
+            return Some(peer.clone());
         }
         let shown = self.shown();
         let changed =
-            shown.users.iter().find(|(digest, user)| user_of(*digest).as_ref() != Some(user));
-        changed.map(|(_, user)| user.name.clone())
+            shown.users.iter().find(|(digest, user)| policy.user_of(*digest) != Some(user));
+        changed.map(|(_, user)| user.clone())
     }
 }
 

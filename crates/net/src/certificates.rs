@@ -10,11 +10,12 @@
 //!
 //! A client can have the file `token` instead of the last two.
 
-use crate::{Peer, Protocol};
+use crate::{Peer, Protocol, Role};
 use rustls::client::{ClientConfig, Resumption};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ServerConfig, WebPkiClientVerifier};
 use rustls::{RootCertStore, version};
 use std::fmt::Display;
@@ -59,6 +60,8 @@ pub(crate) struct Certificates {
     pub valid_until: Option<SystemTime>,
     /// The `authorization` header with the token of this process.
     pub token: Option<HeaderValue>,
+    /// The certificate of this process, and what verifies those of clients; `None` with a token.
+    certified: Option<(CertificateDer<'static>, Arc<dyn ClientCertVerifier>)>,
 }
 
 /// The settings for the connections of one protocol.
@@ -96,6 +99,46 @@ impl Certificates {
         }
     }
 
+    /// Whether a client with this `chain`, which may be empty, would pass a handshake now.
+    pub fn accepts(&self, chain: &[CertificateDer<'_>]) -> bool {
+        let Some(((first, others), (_, verifier))) =
+            chain.split_first().zip(self.certified.as_ref())
+        else {
+            return true;
+        };
+        verifier.verify_client_cert(first, others, UnixTime::now()).is_ok()
+    }
+
+    /// Refuses the `other` certificate if both name a cluster, and not the same one.
+    pub fn check_cluster(&self, other: &CertificateDer<'_>) -> Result<(), String> {
+        let own = self.certified.as_ref().and_then(|(own, _)| Peer::cluster_of(own));
+        match own.zip(Peer::cluster_of(other)) {
+            Some((own, other)) if own != other => {
+                Err(format!("the certificate is for the cluster {other}, not for {own}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses `new` certificates with which a process of the cluster, reached at `host`, could not go on.
+    pub fn check_replacement(&self, new: &Self, host: &str) -> Result<(), String> {
+        let is_process = new.own.as_ref().is_some_and(|own| own.role == Role::Node);
+        let Some((certificate, _)) = new.certified.as_ref().filter(|_| is_process) else {
+            return Err(format!("{CERTIFICATE} is not for a process of the cluster"));
+        };
+        if self.is_for_host(host) && !new.is_for_host(host) {
+            return Err(format!("{CERTIFICATE} is not for the host {host}"));
+        }
+        self.check_cluster(certificate)
+    }
+
+    fn is_for_host(&self, host: &str) -> bool {
+        let own =
+            self.certified.as_ref().and_then(|(own, _)| webpki::EndEntityCert::try_from(own).ok());
+        own.zip(ServerName::try_from(host).ok())
+            .is_some_and(|(own, host)| own.verify_is_valid_for_subject_name(&host).is_ok())
+    }
+
     /// Reads the files in `dir`, and checks that they belong together and are valid now.
     pub fn load(dir: &Path) -> Result<Self, CertificateError> {
         Self::checked(dir).map_err(|why| CertificateError::new(dir, why))
@@ -127,7 +170,14 @@ impl Certificates {
             let mut token = HeaderValue::try_from(format!("Bearer {}", token.trim()))
                 .map_err(|e| named(TOKEN, &e))?;
             token.set_sensitive(true);
-            return Ok(Self { grpc, http, own: None, valid_until: None, token: Some(token) });
+            return Ok(Self {
+                grpc,
+                http,
+                own: None,
+                valid_until: None,
+                token: Some(token),
+                certified: None,
+            });
         }
         let own = chain(CERTIFICATE)?;
         let key = PrivateKeyDer::from_pem_file(dir.join(KEY)).map_err(|e| named(KEY, &e))?;
@@ -146,6 +196,7 @@ impl Certificates {
         let valid_until = UNIX_EPOCH + Duration::from_secs(last_valid(now.as_secs(), is_valid));
         let peer =
             Peer::of(first).ok_or_else(|| format!("{CERTIFICATE} does not say whom it is for"))?;
+        let certified = Some((first.clone(), clients.clone()));
         let server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(versions)
             .map_err(|e| e.to_string())?
@@ -160,7 +211,7 @@ impl Certificates {
             .map_err(|e| named(KEY, &e))?;
         let [grpc, http] = Settings::of_both(Some(&server), &client);
         let (own, valid_until) = (Some(peer), Some(valid_until));
-        Ok(Self { grpc, http, own, valid_until, token: None })
+        Ok(Self { grpc, http, own, valid_until, token: None, certified })
     }
 }
 

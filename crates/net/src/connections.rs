@@ -1,7 +1,10 @@
 //! Accepts connections, with a limit on their number.
 
-use crate::security::{Security, security};
-use crate::{Caller, Listener, Peer, Protocol, Stream, revocation};
+use crate::lifetime::Lifetime;
+use crate::metrics as names;
+use crate::security::{Handshake, Security, security};
+use crate::{AuditKind, Caller, Listener, Policy, Protocol, Role, Stream};
+use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -10,7 +13,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Sleep, sleep};
 use tokio_util::either::Either;
 use tonic::transport::server::Connected;
@@ -20,7 +23,7 @@ use tonic::transport::server::Connected;
 const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Time limit of a TLS handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Handshakes at a time. They do not count as connections, so that clients without a certificate cannot take the place
 /// of others.
 const HANDSHAKES_MAX: usize = 512;
@@ -35,10 +38,11 @@ const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Connection {
     stream: Stream,
     caller: Caller,
-    /// Version of the users and the revoked names with which `caller` was found to be valid.
+    /// Version of the policy with which `caller` was found to be valid.
     checked: Option<u64>,
     /// Ends when the connection is closed because its client is unknown.
     timeout: Option<Pin<Box<Sleep>>>,
+    lifetime: Option<Lifetime>,
     /// `None` once an unknown client is known: then its [`Caller`] counts.
     counted: Option<OwnedSemaphorePermit>,
 }
@@ -75,7 +79,9 @@ pub struct Connections<L = Listener> {
     free_unknown: Arc<Semaphore>,
     protocol: Protocol,
     /// Handshakes in progress, so that a slow client does not delay the others.
-    handshakes: JoinSet<Option<(Stream, Option<Peer>, SocketAddr)>>,
+    handshakes: JoinSet<Option<(Stream, Handshake, SocketAddr)>>,
+    /// The same, the oldest first.
+    begun: VecDeque<AbortHandle>,
 }
 
 impl<L: Accept> Connections<L> {
@@ -83,56 +89,91 @@ impl<L: Accept> Connections<L> {
     pub fn new(listener: L, connections_max: usize, protocol: Protocol) -> Self {
         let free = Arc::new(Semaphore::new(connections_max));
         let free_unknown = Arc::new(Semaphore::new(UNKNOWN_MAX));
-        Self { listener, free, free_unknown, protocol, handshakes: JoinSet::new() }
+        // An alert sees the first increase of a counter only if it was 0 before.
+        metrics::counter!(names::HANDSHAKES_FAILED).increment(0);
+        Self {
+            listener,
+            free,
+            free_unknown,
+            protocol,
+            handshakes: JoinSet::new(),
+            begun: VecDeque::new(),
+        }
     }
 
     /// Waits for the next connection. Returns it with the address of the client. If this process has certificates,
     /// the client has shown one, too, or must show a token soon. Cancel-safe.
     pub async fn next(&mut self) -> (Connection, SocketAddr) {
         loop {
-            let (stream, peer, address, is_known) = tokio::select! {
+            let (stream, handshake, address) = tokio::select! {
                 (stream, address) = accept(&mut self.listener) => match security() {
-                    None => (stream, None, address, true),
-                    Some(security) if self.handshakes.len() < HANDSHAKES_MAX => {
-                        self.handshakes.spawn(handshake(security, stream, address, self.protocol));
-                        continue;
-                    }
-                    Some(_) => {
-                        refused();
+                    None => (stream, Handshake::default(), address),
+                    Some(security) => {
+                        self.begin_handshake(security, stream, address);
                         continue;
                     }
                 },
                 Some(done) = self.handshakes.join_next() => match done {
-                    Ok(Some((stream, peer, address))) => {
-                        let is_known = peer.is_some();
-                        (stream, peer, address, is_known)
-                    }
+                    Ok(Some(secured)) => secured,
                     _ => continue,
                 },
             };
-            let free = if is_known { &self.free } else { &self.free_unknown };
-            match free.clone().try_acquire_owned() {
-                Ok(counted) => {
-                    let (caller, timeout) = match is_known {
-                        true => (Caller::new(peer), None),
-                        false => {
-                            let timeout = Box::pin(sleep(UNKNOWN_TIMEOUT));
-                            (Caller::unknown(self.free.clone()), Some(timeout))
-                        }
-                    };
-                    let (checked, counted) = (None, Some(counted));
-                    let connection = Connection { stream, caller, checked, timeout, counted };
-                    return (connection, address);
-                }
-                Err(_) => refused(),
+            match self.admit(stream, handshake, address) {
+                Some(connection) => return (connection, address),
+                None => refused(),
             }
         }
+    }
+
+    /// At the limit the oldest handshake is ended. Otherwise idle connections could keep all clients out.
+    fn begin_handshake(
+        &mut self,
+        security: &'static Security,
+        stream: Stream,
+        address: SocketAddr,
+    ) {
+        self.begun.retain(|handshake| !handshake.is_finished());
+        if self.begun.len() >= HANDSHAKES_MAX
+            && let Some(oldest) = self.begun.pop_front()
+        {
+            oldest.abort();
+            refused();
+        }
+        self.begun.push_back(self.handshakes.spawn(handshake(
+            security,
+            stream,
+            address,
+            self.protocol,
+        )));
+    }
+
+    /// `None`: there are too many connections.
+    fn admit(
+        &self,
+        stream: Stream,
+        Handshake { peer, lifetime }: Handshake,
+        address: SocketAddr,
+    ) -> Option<Connection> {
+        let is_known = peer.is_some() || security().is_none();
+        let free = if is_known { &self.free } else { &self.free_unknown };
+        let counted = Some(free.clone().try_acquire_owned().ok()?);
+        if peer.as_ref().is_some_and(|peer| peer.role < Role::Node) {
+            AuditKind::Login.record(peer.as_ref(), Some(address), &[("by", "certificate")]);
+        }
+        let (caller, timeout) = match is_known {
+            true => (Caller::new(address, peer), None),
+            false => (
+                Caller::unknown(address, self.free.clone()),
+                Some(Box::pin(sleep(UNKNOWN_TIMEOUT))),
+            ),
+        };
+        Some(Connection { stream, caller, checked: None, timeout, lifetime, counted })
     }
 }
 
 /// Counts a connection that is closed because there are too many.
 fn refused() {
-    metrics::counter!("isotherm_connections_refused_total").increment(1);
+    metrics::counter!(names::CONNECTIONS_REFUSED).increment(1);
 }
 
 /// Waits for a connection. Cancel-safe.
@@ -160,14 +201,15 @@ async fn handshake(
     stream: Stream,
     address: SocketAddr,
     protocol: Protocol,
-) -> Option<(Stream, Option<Peer>, SocketAddr)> {
+) -> Option<(Stream, Handshake, SocketAddr)> {
     let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, security.accept(stream, protocol)).await;
     let why = match accepted {
-        Ok(Ok((stream, peer))) => return Some((stream, peer, address)),
+        Ok(Ok((stream, shown))) => return Some((stream, shown, address)),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "the client does not respond".to_owned(),
     };
-    metrics::counter!("isotherm_handshakes_failed_total").increment(1);
+    metrics::counter!(names::HANDSHAKES_FAILED).increment(1);
+    AuditKind::Refusal.record(None, Some(address), &[("why", &why)]);
     tracing::debug!(client = %address, why, "connection refused");
     None
 }
@@ -199,10 +241,15 @@ impl Connection {
                 return Err(io::ErrorKind::TimedOut.into());
             }
         }
-        let version = Some(revocation::version());
+        if self.lifetime.as_mut().is_some_and(Lifetime::is_over) {
+            return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "outdated certificates"));
+        }
+        let version = Some(Policy::version());
         if self.checked != version {
-            if let Some(name) = self.caller.outdated() {
-                tracing::warn!(%name, "connection closed: the client was revoked or has other rights now");
+            if let Some(peer) = self.caller.outdated() {
+                let why = "the client was revoked or has other rights now";
+                self.caller.audit(AuditKind::Refusal, Some(&peer), &[("why", why)]);
+                tracing::warn!(name = %peer.name, why, "connection closed");
                 return Err(io::Error::new(io::ErrorKind::PermissionDenied, "revoked"));
             }
             self.checked = version;
@@ -272,8 +319,7 @@ impl AsyncWrite for Connection {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::Role;
-    use std::collections::BTreeSet;
+    use crate::Peer;
     use std::net::Ipv4Addr;
     use std::time::Instant;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -318,15 +364,16 @@ mod tests {
             let mut client = TcpStream::connect(address).await.unwrap();
             client.write_all(b"xyz").await.unwrap();
             let (mut served, _) = connections.next().await;
-            served.caller = Caller::new(Some(Peer { role, name: name.into(), grants: None }));
+            served.caller =
+                Caller::new(address, Some(Peer { role, name: name.into(), grants: None }));
             assert_eq!(served.read_u8().await.unwrap(), b'x');
             pairs.push((client, served));
         }
-        crate::revoke(["lost".to_owned()].into());
+        Policy::parse(&[(Policy::REVOKED.to_owned(), "lost".to_owned())].into()).install();
         for ((_client, served), is_valid) in pairs.iter_mut().zip([false, true, true]) {
             assert_eq!(served.read_u8().await.is_ok(), is_valid, "{served:?}");
         }
-        crate::revoke(BTreeSet::new());
+        Policy::default().install();
         assert_eq!(pairs[0].1.read_u8().await.unwrap(), b'y');
     }
 

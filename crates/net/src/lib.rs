@@ -5,22 +5,26 @@
 //! * [`connect`]: connects to another process;
 //! * [`secure`]: encrypts and authenticates all connections of this process;
 //! * [`reload_certificates`]: makes it use new certificates at once;
-//! * [`revoke`]: refuses the certificates of some clients;
-//! * [`set_users`]: who may show a token instead of a certificate;
+//! * [`Policy`]: who may show a token instead of a certificate, and which certificates are refused;
+//! * [`AuditKind`]: records who did what;
 //! * [`Network`]: replaces TCP in a simulation, which runs whole processes inside of one.
 
+mod audit;
 mod caller;
 mod certificates;
 mod connections;
 mod grant;
+mod lifetime;
 mod listener;
+mod metrics;
 mod network;
 mod peer;
+mod policy;
 mod protocol;
-mod revocation;
 mod security;
 mod users;
 
+pub use audit::AuditKind;
 pub use caller::{Caller, Unidentified};
 pub use certificates::CertificateError;
 pub use connections::{Accept, Connection, Connections};
@@ -28,13 +32,13 @@ pub use grant::Grant;
 pub use listener::Listener;
 pub use network::{Boxed, ByteStream, Network, NetworkListener, replace_network, simulated};
 pub use peer::{Peer, Role};
+pub use policy::Policy;
 pub use protocol::Protocol;
-pub use revocation::revoke;
 pub use security::{
-    check_certificates, connect, is_secured, own_identity, own_token, reload_certificates, secure,
-    valid_until,
+    check_certificates, connect, connection_age, is_secured, own_identity, own_token,
+    reload_certificates, renew_certificates, secure, serve_as, valid_until,
 };
-pub use users::{Token, TokenDigest, User, set_users};
+pub use users::{Token, TokenDigest, User};
 
 /// The byte stream of a connection: TCP, or that of a simulated [`Network`].
 pub type Stream = tokio_util::either::Either<tokio::net::TcpStream, Box<dyn ByteStream>>;

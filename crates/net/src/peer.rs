@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 /// The scheme of the names in certificates, as a URI among the alternative names of the subject: `isotherm:node`,
 /// `isotherm:admin/NAME`, `isotherm:client/NAME`, or `isotherm:limited/NAME?read=PREFIX&write=PREFIX` for a client with
-/// rights for parts of the data. Older software refuses the last one instead of ignoring its limits.
+/// rights for parts of the data. Older software refuses the last one instead of ignoring its limits. With `//CLUSTER/`
+/// after the scheme, as in `isotherm://staging/admin/NAME`, the certificate is for one cluster only.
 const SCHEME: &str = "isotherm:";
 const LIMITED: &str = "limited";
 
@@ -40,9 +41,21 @@ impl Peer {
         certificate.valid_uri_names().find_map(Self::parse)
     }
 
+    /// The cluster that a certificate is for. `None`: every cluster that trusts its authority.
+    pub(crate) fn cluster_of(certificate: &CertificateDer<'_>) -> Option<String> {
+        let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
+        let uri = certificate.valid_uri_names().find(|uri| Self::parse(uri).is_some())?;
+        split_cluster(uri)?.0.map(str::to_owned)
+    }
+
+    /// The URI of a certificate for this holder in one `cluster` only.
+    pub fn uri_in(&self, cluster: &str) -> String {
+        format!("{SCHEME}//{cluster}/{}", &self.uri()[SCHEME.len()..])
+    }
+
     /// The holder that a URI names. `None`: it is not for Isotherm, or this version does not know the rights in it.
     pub(crate) fn parse(uri: &str) -> Option<Self> {
-        let path = uri.strip_prefix(SCHEME)?;
+        let (_, path) = split_cluster(uri)?;
         let (path, query) = path.split_once('?').map_or((path, None), |(p, q)| (p, Some(q)));
         let (role, name) = path.split_once('/').unwrap_or((path, path));
         let (role, is_limited) = match role {
@@ -71,6 +84,15 @@ impl Peer {
     }
 }
 
+/// The cluster that a URI names, if any, and the rest of it.
+fn split_cluster(uri: &str) -> Option<(Option<&str>, &str)> {
+    let rest = uri.strip_prefix(SCHEME)?;
+    match rest.strip_prefix("//") {
+        Some(rest) => rest.split_once('/').map(|(cluster, path)| (Some(cluster), path)),
+        None => Some((None, rest)),
+    }
+}
+
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -89,6 +111,7 @@ mod tests {
     fn name_in_a_certificate_is_read_as_it_was_written() {
         for role in [Role::Client, Role::Admin, Role::Node] {
             let peer = Peer { role, name: "shop".into(), grants: None };
+            assert_eq!(Peer::parse(&peer.uri_in("staging")).as_ref(), Some(&peer));
             assert_eq!(Peer::parse(&peer.uri()), Some(peer));
         }
         let grant = |prefix: &[u8], may_write| Grant { prefix: prefix.to_vec(), may_write };

@@ -4,6 +4,7 @@
 //! setting of the whole process, like the simulated network.
 
 use crate::certificates::{Certificates, Stamp, stamp};
+use crate::lifetime::Lifetime;
 use crate::{CertificateError, Peer, Protocol, Stream, simulated};
 use arc_swap::ArcSwap;
 use rustls::pki_types::ServerName;
@@ -28,6 +29,17 @@ pub(crate) struct Security {
     dir: PathBuf,
     certificates: ArcSwap<Certificates>,
     renewal: Mutex<Renewal>,
+    /// Of a process of the cluster: the host under which it is reached, and its [`connection_age`].
+    server: OnceLock<(String, Duration)>,
+}
+
+/// What a handshake has shown about a client.
+#[derive(Debug, Default)]
+pub(crate) struct Handshake {
+    /// The holder of its certificate, if it has one.
+    pub peer: Option<Peer>,
+    /// `None`: the connection may last for ever.
+    pub lifetime: Option<Lifetime>,
 }
 
 /// When the files were read.
@@ -45,13 +57,39 @@ struct Renewal {
 /// neither encrypted nor authenticated. Returns whether this is the first call; later ones change nothing.
 ///
 /// Changed files are read again for new connections, within ten seconds. Certificates that cannot be used are reported,
-/// and the old ones stay. Existing connections keep theirs.
+/// and the old ones stay.
 pub fn secure(dir: &Path) -> Result<bool, CertificateError> {
     let (checked, stamp) = (Instant::now(), stamp(dir));
     let renewal = Renewal { checked, stamp, reloaded: stamp, refusal: String::new() };
     let certificates = ArcSwap::from_pointee(Certificates::load(dir)?);
-    let security = Security { dir: dir.to_owned(), certificates, renewal: Mutex::new(renewal) };
+    let security = Security {
+        dir: dir.to_owned(),
+        certificates,
+        renewal: Mutex::new(renewal),
+        server: OnceLock::new(),
+    };
     Ok(SECURITY.set(security).is_ok())
+}
+
+/// Declares this process to be a part of the cluster, reached at `address` (`host:port`). From now on it refuses new
+/// certificates for another host, role or cluster, and has a [`connection_age`]. No effect without [`secure`].
+pub fn serve_as(address: &str, connection_age: Duration) {
+    if let Some(security) = security() {
+        security.server.get_or_init(|| (host_of(address).to_owned(), connection_age));
+    }
+}
+
+/// The time after which servers ask a client to use a new connection, so that certificates are checked again.
+pub fn connection_age() -> Option<Duration> {
+    security()?.server.get().map(|(_, age)| *age)
+}
+
+/// Reads the certificates of this process if their files have changed, and blocks meanwhile. An error is logged.
+pub fn renew_certificates() {
+    if let Some(security) = security() {
+        let _ =
+            security.renew(&mut security.renewal.lock().unwrap_or_else(PoisonError::into_inner));
+    }
 }
 
 /// Checks the certificates in `dir`, and returns their holder and when they expire.
@@ -118,7 +156,7 @@ impl Security {
         if renewal.stamp == found {
             return Ok(());
         }
-        match Certificates::load(&self.dir) {
+        match self.load_replacement() {
             Ok(renewed) => {
                 self.certificates.store(renewed.into());
                 (renewal.stamp, renewal.refusal) = (found, String::new());
@@ -136,19 +174,34 @@ impl Security {
         }
     }
 
-    /// Performs the handshake with a client. Also returns the holder of its certificate, if it has one.
+    fn load_replacement(&self) -> Result<Certificates, CertificateError> {
+        let new = Certificates::load(&self.dir)?;
+        if let Some((host, _)) = self.server.get() {
+            let checked = self.certificates.load().check_replacement(&new, host);
+            checked.map_err(|why| CertificateError::new(&self.dir, why))?;
+        }
+        Ok(new)
+    }
+
+    /// Performs the handshake with a client.
     pub async fn accept(
         &self,
         stream: Stream,
         protocol: Protocol,
-    ) -> io::Result<(Stream, Option<Peer>)> {
-        let server = self.current().settings(protocol).server.clone();
+    ) -> io::Result<(Stream, Handshake)> {
+        let own = self.current();
+        let server = own.settings(protocol).server.clone();
         let server = server.ok_or_else(|| io::Error::other("this process has no certificate"))?;
         let secured = TlsAcceptor::from(server).accept(stream).await?;
-        let certificate = secured.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let unnamed = || io::Error::other("the certificate does not say whom it is for");
-        let peer = certificate.map(|found| Peer::of(found).ok_or_else(unnamed)).transpose()?;
-        Ok((Either::Right(Box::new(secured)), peer))
+        let chain = secured.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        let holder = |certificate| {
+            own.check_cluster(certificate)?;
+            Peer::of(certificate)
+                .ok_or_else(|| "the certificate does not say whom it is for".to_owned())
+        };
+        let peer = chain.first().map(holder).transpose().map_err(io::Error::other)?;
+        let lifetime = connection_age().map(|age| Lifetime::new(&own, chain, age));
+        Ok((Either::Right(Box::new(secured)), Handshake { peer, lifetime }))
     }
 
     async fn connect(
@@ -157,9 +210,13 @@ impl Security {
         host: &str,
         protocol: Protocol,
     ) -> io::Result<Stream> {
-        let client = self.current().settings(protocol).client.clone();
+        let own = self.current();
+        let client = own.settings(protocol).client.clone();
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let secured = TlsConnector::from(client).connect(name, stream).await?;
+        if let Some([certificate, ..]) = secured.get_ref().1.peer_certificates() {
+            own.check_cluster(certificate).map_err(io::Error::other)?;
+        }
         Ok(Either::Right(Box::new(secured)))
     }
 }
@@ -172,8 +229,12 @@ pub async fn connect(address: &str, protocol: Protocol) -> io::Result<Stream> {
     let stream = open(address).await?;
     stream.set_nodelay(true)?;
     let Some(security) = security() else { return Ok(Either::Left(stream)) };
+    security.connect(stream, host_of(address), protocol).await
+}
+
+fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    security.connect(stream, host.trim_start_matches('[').trim_end_matches(']'), protocol).await
+    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 /// Connects to the first address of a host that responds. Each has a short time before the next one is tried, too

@@ -1,25 +1,13 @@
 //! Users and their tokens: how clients without a certificate say who they are.
-//!
-//! The meta service keeps both as settings, and every response to a heartbeat contains them. A process that has not
-//! reached the meta service yet knows no token, and refuses all of them.
 
-use crate::{Peer, Role, revocation};
-use arc_swap::ArcSwapOption;
+use crate::{Peer, Role};
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A user has at most so many bytes in its name.
 const NAME_BYTES_MAX: usize = 64;
-
-/// Users, and the ends of their tokens, by the digests of the tokens.
-type Tokens = BTreeMap<TokenDigest, (Peer, SystemTime)>;
-
-/// `None` until this process has learned them.
-static TOKENS: LazyLock<ArcSwapOption<Tokens>> = LazyLock::new(ArcSwapOption::default);
 
 /// SHA-256 of a token. Tokens are long and random, so a digest does not reveal its token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,41 +85,6 @@ impl User {
         let peer = peer.filter(|peer| peer.role < Role::Node);
         peer.ok_or_else(|| format!("{value:?} says nothing about the rights of {name}"))
     }
-}
-
-/// Replaces the known users and tokens by those in `settings` that are valid now. Connections whose token is not valid
-/// any more, or whose user has other rights now, end with their next message.
-pub fn set_users<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) {
-    let now = SystemTime::now();
-    let (mut users, mut tokens) = (BTreeMap::new(), Vec::new());
-    for (name, value) in settings {
-        if let Some(user) = name.strip_prefix(User::SETTING) {
-            // A newer version may have rights that this one does not know: then the user has none.
-            users.extend(User::parse(user, value).ok().map(|peer| (user, peer)));
-        } else if name.starts_with(Token::SETTING) {
-            tokens.extend(value.parse::<Token>().ok().filter(|token| token.expires > now));
-        }
-    }
-    let user =
-        |token: Token| Some((token.digest, (users.get(&*token.user)?.clone(), token.expires)));
-    let valid: Tokens = tokens.into_iter().filter_map(user).collect();
-    if TOKENS.load().as_deref() != Some(&valid) {
-        TOKENS.store(Some(valid.into()));
-        revocation::changed();
-    }
-}
-
-/// Whether [`set_users`] was called.
-pub(crate) fn are_users_known() -> bool {
-    TOKENS.load().is_some()
-}
-
-/// The user with this token, if it is valid.
-pub(crate) fn user_of(digest: TokenDigest) -> Option<Peer> {
-    let tokens = TOKENS.load();
-    let (user, expires) = tokens.as_ref()?.get(&digest)?;
-    // While the meta service is unavailable, expired tokens stay in the map.
-    (*expires > SystemTime::now()).then(|| user.clone())
 }
 
 #[cfg(test)]

@@ -24,3 +24,14 @@ pub const INDEXES: &str = "isotherm_indexes";
 pub const INDEX_BUILDS: &str = "isotherm_index_builds_total";
 pub const INDEX_REPAIRS: &str = "isotherm_index_repairs_total";
 pub const INDEX_EVICTIONS: &str = "isotherm_index_evictions_total";
+
+/// Sets the metrics that alerts use to 0: otherwise their first increase is not seen.
+pub fn register() {
+    for name in [REPLICA_REBUILDS, REPLICAS_DAMAGED, REPLICAS_LOST, INDEX_MISMATCHES] {
+        metrics::counter!(name).increment(0);
+    }
+    for reason in ["busy", "oracle"] {
+        metrics::counter!(WRITES_REFUSED, "reason" => reason).increment(0);
+    }
+    metrics::gauge!(DISK_STALLED).increment(0.0);
+}

@@ -6,7 +6,8 @@ use crate::LocalKey;
 use crate::log::MARK_BYTES;
 use crate::log::StateKind;
 use isotherm_types::limits::{
-    ADDRESS_BYTES_MAX, KEY_BYTES_MAX, NODES_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX,
+    ADDRESS_BYTES_MAX, KEY_BYTES_MAX, NODES_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, TEXT_BYTES_MAX,
+    VALUE_BYTES_MAX,
 };
 
 /// `FORMAT`: one line.
@@ -21,6 +22,9 @@ pub(crate) const DAMAGE_BYTES_MAX: usize = 6 * TEXT_BYTES_MAX + 256;
 
 /// `load-history`: one record (`meta/src/state/sizes.rs`).
 pub(crate) const LOAD_HISTORY_BYTES_MAX: usize = 16 << 20;
+
+/// `policy.json`: some of the settings. A byte of a text can take six.
+pub(crate) const POLICY_BYTES_MAX: usize = SETTINGS_MAX * (12 * SETTING_BYTES_MAX + 8);
 
 /// An encoded key: each byte can take two, and two more end it.
 const ENCODED_KEY: usize = 2 * KEY_BYTES_MAX + 2;
@@ -52,6 +56,11 @@ pub const LAYOUTS: &[(&str, usize, &str)] = &[
         "load-history",
         LOAD_HISTORY_BYTES_MAX,
         "a `LoadHistory` (`meta/src/load_history`); a larger one counts as none",
+    ),
+    (
+        "policy.json",
+        POLICY_BYTES_MAX,
+        "users, tokens and two lists (`node/src/policy.rs`); a larger one counts as none",
     ),
     ("mark of a group in raft", MARK_BYTES, "a secret and numbers (`log/groups.rs`)"),
     ("record group in raft", 8, "a number (`log/groups.rs`)"),

@@ -16,6 +16,12 @@ enum Kind {
 const METRICS: &[(Kind, &str, &str)] = &[
     // Of every process.
     (Gauge, "isotherm_build_info", "1, with the version of the software"),
+    (Counter, "isotherm_audit_dropped_total", "Events that are missing in the audit log, by kind"),
+    (
+        Counter,
+        "isotherm_connections_outdated_total",
+        "Connections whose certificates were replaced or have expired; they are closed soon",
+    ),
     (Gauge, "isotherm_disk_free_bytes", "Free space of the file system of the data directory"),
     (Gauge, "isotherm_disk_stalled", "1 while a write to the disk hangs, otherwise 0"),
     (
@@ -174,6 +180,11 @@ const METRICS: &[(Kind, &str, &str)] = &[
         Gauge,
         "isotherm_meta_safe_point_timestamp_seconds",
         "Safe point up to which history may be dropped, in Unix time",
+    ),
+    (
+        Gauge,
+        "isotherm_meta_last_backup_timestamp_seconds",
+        "Time of the rows in the newest complete backup of all keys, in Unix time; 0: none",
     ),
     (Gauge, "isotherm_meta_reported_replicas", "Replicas that nodes have reported"),
     (Gauge, "isotherm_meta_reported_leaders", "Ranges whose leader is known"),

@@ -7,7 +7,7 @@ use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::serve::IncomingStream;
-use isotherm_net::{Peer, Role, Unidentified};
+use isotherm_net::{AuditKind, Peer, Role, Unidentified};
 use std::net::IpAddr;
 
 /// Browsers ask their user for a name and a password then. The password is a token, and the name does not matter.
@@ -39,6 +39,9 @@ fn is_address(host: &str) -> bool {
 fn identify(Caller(caller): &Caller, request: &Request) -> Result<Option<Peer>, Response> {
     let authorization = request.headers().get(header::AUTHORIZATION);
     let sender = caller.identify(authorization.and_then(|value| value.to_str().ok()));
+    if let Err(Unidentified { why, .. }) = sender {
+        caller.audit(AuditKind::Refusal, None, &[("path", request.uri().path()), ("why", why)]);
+    }
     sender.map_err(|Unidentified { why, is_temporary }| match is_temporary {
         true => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
         false => (StatusCode::UNAUTHORIZED, [ASK], format!("{why}\n")).into_response(),
@@ -68,12 +71,20 @@ pub async fn only_administrators(
         Err(refusal) => return refusal,
     };
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    let refusal = match sender {
+    let refusal = match &sender {
         Some(peer) if peer.role >= Role::Admin => None,
         Some(_) => Some("the console needs the certificate or the token of an administrator"),
         None => (!host.is_some_and(is_address))
             .then_some("without certificates, open the console by an IP address or as localhost"),
     };
+    let path = ("path", request.uri().path());
+    match (&sender, refusal) {
+        (Some(peer), None) => caller.0.audit(AuditKind::Admin, Some(peer), &[path]),
+        (Some(peer), Some(why)) => {
+            caller.0.audit(AuditKind::Refusal, Some(peer), &[path, ("why", why)])
+        }
+        (None, _) => {}
+    }
     match refusal {
         None => next.run(request).await,
         Some(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),

@@ -1,5 +1,6 @@
 //! Logs, metrics, health and build information of every Isotherm process.
 
+mod audit_log;
 mod build_info;
 mod catalogue;
 mod cpu;
@@ -11,6 +12,7 @@ mod metrics;
 mod process;
 mod service_manager;
 
+pub use audit_log::write_audit_log;
 pub use build_info::{BuildInfo, build_info};
 pub use cpu::{CpuMeter, cpu_capacity};
 pub use http::{Health, serve_http};

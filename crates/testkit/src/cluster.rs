@@ -11,6 +11,7 @@ use anyhow::Context;
 use tempfile::TempDir;
 
 use crate::binary::isotherm_binary;
+use crate::certificates;
 use crate::cut_network::CutNetwork;
 use crate::disk_fault::{ActiveDiskFault, DiskFault};
 use crate::fake_clock::FakeClock;
@@ -23,6 +24,8 @@ use crate::spawner::Spawner;
 
 /// Environment variable that keeps the logs and data of a cluster after the test, if set.
 const KEEP_ENV: &str = "ISOTHERM_KEEP_DIR";
+/// Directory with the certificate of all processes, below that of the cluster.
+const NODE_CERTS: &str = "node-certs";
 
 /// Size and settings of a [`ProcessCluster`].
 #[derive(Debug, Clone)]
@@ -50,6 +53,9 @@ pub struct ClusterOptions {
     pub cut_network: bool,
     /// Gives every member a [`FakeClock`].
     pub fake_clocks: bool,
+    /// Directory with an authority in `ca` and an administrator in `admin`; `None`: connections are not encrypted. The
+    /// default is `ISOTHERM_TEST_CERTS`.
+    pub certs: Option<PathBuf>,
     /// The binary to run; the default is the result of [`isotherm_binary`].
     pub binary: Option<PathBuf>,
 }
@@ -68,6 +74,7 @@ impl Default for ClusterOptions {
             disk_mib: None,
             cut_network: false,
             fake_clocks: false,
+            certs: certificates::from_environment(),
             binary: None,
         }
     }
@@ -110,6 +117,9 @@ impl ProcessCluster {
                 address.set_ip(network.address(*member).into());
             }
             addresses.insert(*member, address);
+        }
+        if let Some(certs) = &options.certs {
+            certificates::secure(certs, &dir.path().join(NODE_CERTS), addresses.values())?;
         }
         let mut cluster = Self {
             processes: BTreeMap::new(),
@@ -313,7 +323,9 @@ impl ProcessCluster {
         };
         args.extend(["--listen".into(), listen.to_string().into()]);
         args.extend(["--data-dir".into(), data_dir.clone().into()]);
-        if !listen.ip().is_loopback() {
+        if options.certs.is_some() {
+            args.extend(["--certs".into(), self.dir.path().join(NODE_CERTS).into()]);
+        } else if !listen.ip().is_loopback() {
             args.push("--insecure".into());
         }
         args.extend(options.member_args.get(&member).into_iter().flatten().cloned());

@@ -4,8 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use isotherm_net::{Protocol, connect};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time;
 
 /// Sends `GET path` and returns the status code and the body.
@@ -16,7 +16,7 @@ pub async fn get(addr: SocketAddr, path: &str, timeout: Duration) -> io::Result<
 }
 
 async fn exchange(addr: SocketAddr, path: &str) -> io::Result<(u16, String)> {
-    let mut stream = TcpStream::connect(addr).await?;
+    let mut stream = connect(&addr.to_string(), Protocol::Http).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     let mut response = Vec::new();

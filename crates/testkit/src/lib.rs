@@ -7,6 +7,7 @@
 
 mod ballast;
 mod binary;
+mod certificates;
 mod cluster;
 mod cut_network;
 mod disk_fault;
@@ -27,6 +28,7 @@ mod unsupported;
 
 pub use ballast::Ballast;
 pub use binary::{BINARY_ENV, faults_binary, isotherm_binary};
+pub use certificates::isotherm_command;
 pub use cluster::{ClusterOptions, ProcessCluster};
 pub use cut_network::CutNetwork;
 pub use disk_fault::{ActiveDiskFault, DiskFault};

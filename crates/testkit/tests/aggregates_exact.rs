@@ -3,12 +3,12 @@
 
 use isotherm_client::aggregate::{Figure, Fold, Query, QueryText};
 use isotherm_client::{AggregateOptions, Client, Write};
-use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_command};
 use isotherm_types::KeyRange;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 /// Exit code and output of one call.
@@ -50,7 +50,7 @@ impl Script {
     }
 
     fn run(&self, args: &[&str]) -> CommandOutput {
-        let mut command = Command::new(isotherm_binary().unwrap());
+        let mut command = isotherm_command();
         command.args(args).env("ISOTHERM_META", &self.meta).stdin(Stdio::null());
         for name in ["ISOTHERM_OUTPUT", "ISOTHERM_CONFIG", "ISOTHERM_TIMEOUT"] {
             command.env_remove(name);

@@ -54,7 +54,9 @@ fn page(name: &str, language: &str) -> (String, String) {
 }
 
 async fn start() -> (ProcessCluster, Vec<String>) {
-    let mut cluster = ProcessCluster::start(&ClusterOptions::default()).unwrap();
+    // The programs are written for a local cluster without certificates.
+    let options = ClusterOptions { certs: None, ..ClusterOptions::default() };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let address = |node| cluster.process(node).spec().listen.to_string();
     let addresses = cluster.nodes().into_iter().map(address).collect();

@@ -3,11 +3,17 @@
 use crate::common::load::Load;
 use crate::common::script::Script;
 use crate::common::{client, eventually, metric, ranges};
-use isotherm_client::Write;
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
+use isotherm_client::{Client, ScanOptions, Write};
+use isotherm_testkit::{
+    Ballast, ClusterOptions, Member, PowerLossDisk, ProcessCluster, skip, unsupported,
+};
+use isotherm_types::{Key, NodeId, Timestamp};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
+use tokio::process::{Child, Command};
 
 const ROWS: usize = 60_000;
 
@@ -56,83 +62,197 @@ fn protections(script: &Script) -> usize {
     settings.as_object().unwrap().keys().filter(|name| name.starts_with("protected.")).count()
 }
 
-/// Returns when the cluster keeps only the history that a setting protects, and lets it keep more from then on.
-async fn outlast_history(cluster: &ProcessCluster, script: &Script) {
-    let retain = |time| script.run(&["config", "set", "history.retention", time]).code;
-    assert_eq!(retain("1s"), 0);
-    // For a minute after its start, the meta service keeps all history.
-    let too_old = || script.until(&["get", "k", "--at", "1"], |output| output.code == 8);
-    assert_eq!(tokio::task::block_in_place(too_old).code, 8);
-    // A killed command has registered its timestamp for a minute, too.
-    let address = cluster.process(Member::Meta(0)).http();
-    eventually(Duration::from_secs(90), async || {
-        match metric(address, "isotherm_meta_holds").await {
-            holds if holds > 0.0 => Err(format!("{holds} registered timestamps")),
-            _ => Ok(()),
-        }
-    })
-    .await;
-    assert_eq!(retain("10m"), 0);
-}
-
-/// While clients write, a range is split and a node is killed, a copy is made, killed in the middle, and made again when
-/// the cluster has removed all other history. It is exactly the state of its timestamp, in clusters of other sizes, too.
-#[tokio::test(flavor = "multi_thread")]
-async fn interrupted_backup_under_load_is_exactly_the_state_of_its_timestamp() {
-    let (mut cluster, script) = start(3, 3, 4).await;
-    let client = client(&cluster);
+async fn write_rows(client: &Client, rows: usize) {
     let row = |n: usize| Write::put(format!("row/{n:06}"), format!("{n}{}", "x".repeat(n % 200)));
-    for first in (0..ROWS).step_by(5_000) {
+    for first in (0..rows).step_by(5_000) {
         client.write_all((first..first + 5_000).map(row).collect()).await.unwrap();
     }
-    let load = Load::increments(&client, 4, 20);
-    let dir = tempfile::tempdir().unwrap();
-    let place = dir.path().join("backups/first");
-    let create = ["backup", "create", place.to_str().unwrap()];
-    // Killed as soon as it has begun. If it was faster, the second call finds a complete backup.
-    let mut first = script.command(&create).spawn().unwrap();
-    while !place.join("plan.json").exists() && first.try_wait().unwrap().is_none() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    first.kill().unwrap();
-    first.wait().unwrap();
-    let plan = std::fs::read(place.join("plan.json"));
-    assert!(load.finish().await > 0);
-    if plan.is_ok() {
-        assert_eq!(protections(&script), 1);
-        outlast_history(&cluster, &script).await;
-    }
-    let load = Load::increments(&client, 4, 20);
-    client.admin().split("row/030000").await.unwrap();
-    cluster.kill(&[Member::Node(2)]).unwrap();
-    let made = tokio::task::block_in_place(|| script.run(&create));
-    let at = match plan {
-        Ok(plan) => {
-            assert_eq!(made.code, 0, "{made:?}");
-            let plan: Value = serde_json::from_slice(&plan).unwrap();
-            assert_eq!(made.json()["at"], plan["at"], "the copy continues at the same timestamp");
-            assert_eq!(protections(&script), 0);
-            text(&plan["at"]).to_owned()
-        }
-        Err(_) => text(&script.run(&["backup", "show", create[2]]).json()["at"]).to_owned(),
-    };
-    assert!(load.finish().await > 0);
-    let shown = script.run(&["backup", "show", create[2]]).json();
-    let expected = (shown["rows"].as_u64().unwrap(), text(&shown["digest"]).to_owned());
-    assert!(expected.0 > ROWS as u64, "{expected:?}");
-    assert_eq!(digest(&script, Some(&at)), expected);
-    assert_ne!(digest(&script, None), expected, "clients have written since");
+}
 
-    for (nodes, replicas) in [(1, 1), (4, 3)] {
+/// Begins a backup in `place`, and stops its command (SIGSTOP) as soon as there is a plan. Also returns its timestamp.
+fn begin(script: &Script, place: &Path, more: &[&str]) -> (Child, String) {
+    let mut command = Command::from(script.command(&["backup", "create", place.to_str().unwrap()]));
+    let mut command = command.args(more).kill_on_drop(true).spawn().unwrap();
+    loop {
+        if let Ok(plan) = std::fs::read(place.join("plan.json")) {
+            signal(&command, Signal::STOP);
+            return (
+                command,
+                text(&serde_json::from_slice::<Value>(&plan).unwrap()["at"]).to_owned(),
+            );
+        }
+        assert!(command.try_wait().unwrap().is_none(), "the command has ended");
+        std::thread::sleep(Duration::from_micros(200));
+    }
+}
+
+fn signal(command: &Child, signal: Signal) {
+    kill_process(Pid::from_raw(command.id().unwrap().cast_signed()).unwrap(), signal).unwrap();
+}
+
+async fn scan(client: &Client, at: Option<Timestamp>) -> Vec<(Key, Key)> {
+    let rows = client.scan(ScanOptions { at, ..ScanOptions::default() }).collect().await.unwrap();
+    rows.into_iter().map(|(key, row)| (key, row.value)).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_beside_writes_a_split_a_move_and_a_kill_is_restored_exactly_into_any_cluster() {
+    let (mut cluster, script) = start(4, 3, 4).await;
+    let client = client(&cluster);
+    client.admin().set_setting("scheduler.enabled", "false").await.unwrap();
+    write_rows(&client, ROWS).await;
+    let load = Load::increments(&client, 4, 20);
+    eventually(Duration::from_secs(30), async || {
+        (load.done() > 0).then_some(()).ok_or_else(String::new)
+    })
+    .await;
+    let dir = tempfile::tempdir().unwrap();
+    let (mut backup, at) = begin(&script, dir.path(), &[]);
+    client.admin().split("row/030000").await.unwrap();
+    let moved = ranges(&client).await.remove(0).descriptor;
+    let to = (1..=4).map(NodeId).find(|node| moved.replica_on(*node).is_none()).unwrap();
+    client
+        .admin()
+        .move_range(moved.id, moved.replicas[0].node, to, Duration::from_secs(60))
+        .await
+        .unwrap();
+    signal(&backup, Signal::CONT);
+    cluster.kill(&[Member::Node(2)]).unwrap();
+    assert!(backup.wait().await.unwrap().success());
+    load.finish().await;
+    let (expected, rows) =
+        (digest(&script, Some(&at)), scan(&client, Some(Timestamp(at.parse().unwrap()))).await);
+    assert!(rows.len() > ROWS);
+    assert_ne!(digest(&script, None), expected, "clients have written since");
+    drop(cluster);
+
+    for (nodes, replicas) in [(1, 1), (3, 3), (5, 3)] {
         let (other, script) = start(nodes, replicas, 1).await;
-        let restored = tokio::task::block_in_place(|| script.run(&["restore", create[2]]));
+        let restored = script.run(&["restore", dir.path().to_str().unwrap()]);
         assert_eq!(restored.code, 0, "{nodes} nodes: {restored:?}");
+        let client = crate::common::client(&other);
         assert_eq!(digest(&script, None), expected);
-        assert!(
-            ranges(&crate::common::client(&other)).await.len() >= 4,
-            "the ranges are as they were"
+        assert!(scan(&client, None).await == rows, "{nodes} nodes have other rows");
+        assert!(ranges(&client).await.len() >= 4, "the ranges are as they were");
+    }
+}
+
+/// Also by another leader of the meta service, and after all other history is gone.
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_whose_command_is_killed_is_completed_by_the_cluster_or_by_the_same_command() {
+    let (mut cluster, script) = start(1, 1, 2).await;
+    write_rows(&client(&cluster), ROWS).await;
+    let (dir, expected) = (tempfile::tempdir().unwrap(), digest(&script, None));
+    let [seen, hidden, moved] = ["seen", "hidden", "moved"].map(|name| dir.path().join(name));
+    for place in [&hidden, &seen] {
+        begin(&script, place, &[]).0.kill().await.unwrap();
+    }
+    std::fs::rename(&hidden, &moved).unwrap();
+    assert_eq!(protections(&script), 2);
+    assert_eq!(script.run(&["put", "row/000000", "later"]).code, 0);
+    assert_eq!(script.run(&["config", "set", "history.retention", "1s"]).code, 0);
+    cluster.kill(&[Member::Meta(0)]).unwrap();
+    cluster.start_all().unwrap();
+    cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
+    let meta = cluster.process(Member::Meta(0)).http();
+    eventually(Duration::from_secs(120), async || {
+        let last = metric(meta, "isotherm_meta_last_backup_timestamp_seconds").await;
+        if last > 0.0 { Ok(()) } else { Err("no backup is complete".to_owned()) }
+    })
+    .await;
+    assert_eq!(script.until(&["get", "k", "--at", "1"], |output| output.code == 8).code, 8);
+    for (command, place) in [("show", seen), ("create", moved)] {
+        let backup = script.run(&["backup", command, place.to_str().unwrap()]).json();
+        assert_eq!(
+            (backup["rows"].as_u64().unwrap(), text(&backup["digest"]).to_owned()),
+            expected
         );
     }
+    assert_eq!(protections(&script), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restores_that_are_killed_or_run_at_once_are_completed_by_another_run() {
+    let (cluster, script) = start(1, 1, 2).await;
+    let client = client(&cluster);
+    write_rows(&client, ROWS).await;
+    client.admin().set_setting("certificate.revoked", "early").await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let place = dir.path().to_str().unwrap();
+    assert_eq!(script.run(&["backup", "create", place]).code, 0);
+    let spawn = |into| {
+        script.command(&["restore", place, "--into", into]).stdout(Stdio::null()).spawn().unwrap()
+    };
+    // Each has compared the digest, or found the rows of the other one.
+    let codes =
+        [spawn("a/"), spawn("a/")].map(|mut restore| restore.wait().unwrap().code().unwrap());
+    assert!(matches!(codes, [0, 0 | 5] | [5, 0]), "{codes:?}");
+
+    let mut killed = spawn("b/");
+    while client.get("b/row/000000").await.unwrap().is_none()
+        && killed.try_wait().unwrap().is_none()
+    {}
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    let refused = script.run(&["restore", place, "--into", "b/"]);
+    assert!(refused.code == 5 && refused.err.contains("--resume"), "{refused:?}");
+    client.admin().set_setting("certificate.revoked", "late").await.unwrap();
+    assert_eq!(
+        script.run(&["restore", place, "--into", "b/", "--resume", "--yes", "--settings"]).code,
+        0
+    );
+    assert_eq!(script.run(&["config", "show"]).json()["certificate.revoked"], "early,late");
+
+    let long = "k".repeat(4090);
+    client.put(long.clone(), "stays").await.unwrap();
+    assert_eq!(script.run(&["restore", place, "--into", &long, "--overwrite", "--yes"]).code, 2);
+    assert_eq!(digest(&script, None).0, 3 * ROWS as u64 + 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_and_restore_that_find_a_full_disk_say_so_and_are_completed_later() {
+    let options = ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        ranges: 1,
+        disk_mib: Some(512),
+        ..ClusterOptions::default()
+    };
+    let mut cluster = match ProcessCluster::start(&options) {
+        Ok(cluster) => cluster,
+        Err(error) => return skip(&unsupported(&error).unwrap_or_else(|| panic!("{error:?}"))),
+    };
+    cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
+    let script = Script { meta: cluster.meta_addresses().join(",") };
+    let row = |n| {
+        Write::put(
+            format!("row/{n}"),
+            std::iter::repeat_with(|| fastrand::u8(..)).take(4096).collect::<Vec<_>>(),
+        )
+    };
+    client(&cluster).write_all((0..1_500).map(row).collect()).await.unwrap();
+    let disk = PowerLossDisk::create("backups", 64).unwrap();
+    let place = disk.path().join("first");
+    let place = place.to_str().unwrap();
+    let ballast = Ballast::fill(disk.path(), 256 << 10).unwrap();
+    let failed = script.run(&["backup", "create", place]);
+    assert!(failed.code != 0 && failed.err.contains("No space left"), "{failed:?}");
+    assert_eq!(
+        script.run(&["restore", place, "--into", "copy/"]).code,
+        4,
+        "half of a backup is none"
+    );
+    drop(ballast);
+    assert_eq!(script.run(&["backup", "create", place]).code, 0);
+
+    let data = &cluster.process(Member::Node(0)).spec().data_dir;
+    let ballast = Ballast::fill(data.parent().unwrap(), 18 << 20).unwrap();
+    script.until(&["put", "probe", "1"], |output| output.code == 8);
+    let restore = ["restore", place, "--into", "copy/", "--resume", "--yes"];
+    let failed = script.run(&restore);
+    assert!(failed.code == 8 && failed.err.contains("disk"), "{failed:?}");
+    drop(ballast);
+    assert_eq!(script.until(&restore, |output| output.code == 0).code, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -217,6 +337,25 @@ async fn chain_of_backups_is_restored_exactly() {
     let dir_path = dir.path().to_str().unwrap();
     let prune = |keep| script.run(&["backup", "prune", dir_path, "--keep", keep, "--yes"]);
     assert_eq!(prune("2").out, "0 backups deleted\n", "the third one needs the others");
+    let second = script.run(&["backup", "show", &path("2")]).json();
+    for place in [dir_path, &path("3")] {
+        let chosen = script.run(&[
+            "restore",
+            place,
+            "--at",
+            text(&second["at"]),
+            "--into",
+            "old/",
+            "--dry-run",
+        ]);
+        assert_eq!(chosen.json()["digest"], second["digest"]);
+    }
+    assert_eq!(script.run(&["restore", dir_path, "--at", "-1h"]).code, 4);
+    write_rows(&client, ROWS).await;
+    begin(&script, Path::new(&path("5")), &["--base", &path("3")]).0.kill().await.unwrap();
+    assert_eq!(prune("1").out, "0 backups deleted\n", "one that is not complete needs them");
+    // Moved, not removed: the node may still be writing there.
+    std::fs::rename(path("5"), path("x/5")).unwrap();
     assert_eq!(prune("1").out, "3 backups deleted\n");
     assert_eq!(backup_names(&script, dir_path), ["4"]);
 }

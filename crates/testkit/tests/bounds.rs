@@ -1,12 +1,11 @@
 //! Limits on the responses and the memory that a small request can cause, through the client and the public
 //! API.
 
-use crate::common::{client, replicas_are_equal};
+use crate::common::{channel, client, replicas_are_equal};
 use isotherm_client::{ErrorKind, Write as ClientWrite, WriteResult};
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::{BatchRequest, BatchWrite, CompareAndSetWrite, PutRequest, batch_write};
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
-use std::process::Command;
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_command};
 use std::time::Duration;
 use tonic::Code;
 
@@ -47,8 +46,8 @@ async fn small_batch_with_a_huge_response_is_refused_at_no_cost() {
     nodes.iter().for_each(|node| reset_peak(&cluster, *node));
     let before: Vec<u64> = nodes.iter().map(|node| peak_mib(&cluster, *node)).collect();
 
-    let address = format!("http://{}", cluster.process(nodes[0]).spec().listen);
-    let mut kv = KvClient::connect(address).await.unwrap();
+    let address = cluster.process(nodes[0]).spec().listen;
+    let mut kv = KvClient::new(channel(address).await.unwrap());
     for count in [5, 17, 1_500, 16_384] {
         let failing = || ClientWrite::Cas {
             key: "large".into(),
@@ -122,7 +121,7 @@ async fn large_values_are_deleted_and_overwritten_in_smaller_batches() {
     for key in &keys {
         client.put(key.clone(), vec![b'y'; MIB]).await.unwrap();
     }
-    let mut delete = Command::new(isotherm_binary().unwrap());
+    let mut delete = isotherm_command();
     delete.args(["delete", "--prefix", "big/", "--yes", "-o", "json"]);
     delete.env("ISOTHERM_META", cluster.meta_addresses().join(","));
     let deleted = tokio::task::spawn_blocking(move || delete.output()).await.unwrap().unwrap();

@@ -42,7 +42,8 @@ impl Drop for Running {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_process_serves_the_console() {
-    let options = ClusterOptions { ranges: 4, ..ClusterOptions::default() };
+    // The tests in `secure` request pages with certificates.
+    let options = ClusterOptions { ranges: 4, certs: None, ..ClusterOptions::default() };
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let script = Script { meta: cluster.meta_addresses().join(",") };
@@ -70,6 +71,16 @@ async fn every_process_serves_the_console() {
             assert_eq!(json(address, "/api/indexes"), Value::Array(Vec::new()));
             assert!(get(address, "/api/ranges/99", "").starts_with("HTTP/1.1 404"));
         }
+        for line in [
+            "put a1 5",
+            "put b1 1",
+            "put b2 2",
+            "index create letters --fn sum --group-by prefix:1",
+        ] {
+            assert_eq!(script.run(&line.split(' ').collect::<Vec<_>>()).code, 0, "{line}");
+        }
+        let largest = &json(http(Member::Node(0)), "/api/indexes/letters")["largest"][0];
+        assert_eq!(largest.to_string(), r#"{"name":"62","results":[["sum","3"]],"rows":2}"#);
         live_state_follows_the_cluster(http(Member::Node(0)));
         let deadline = Instant::now() + Duration::from_secs(60);
         while json(http(Member::Node(0)), "/api/load/0")["columns"].as_array().unwrap().is_empty() {

@@ -1,6 +1,6 @@
 //! A meta leader that is cut off from the other members, but not from nodes and clients.
 
-use crate::common::{client, eventually, replicas_are_equal};
+use crate::common::{channel, client, eventually, replicas_are_equal};
 use isotherm_client::{Client, ClientOptions};
 use isotherm_proto::internal::MembersRequest;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
@@ -67,9 +67,9 @@ impl Written {
 async fn reported(cluster: &ProcessCluster) -> Vec<(u64, u64)> {
     let mut reported = Vec::new();
     for member in cluster.metas() {
-        let address = format!("http://{}", cluster.process(member).spec().listen);
+        let address = cluster.process(member).spec().listen;
         let asked = async {
-            let mut client = MetaServiceClient::connect(address).await.ok()?;
+            let mut client = MetaServiceClient::new(channel(address).await.ok()?);
             Some(client.members(MembersRequest {}).await.ok()?.into_inner())
         };
         let response = tokio::time::timeout(Duration::from_secs(2), asked).await.ok().flatten();

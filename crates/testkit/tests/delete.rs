@@ -1,9 +1,9 @@
 //! `isotherm delete --prefix` removes only rows that existed when it started.
 
 use isotherm_client::{Client, ClientOptions, ScanOptions, Write};
-use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_command};
 use isotherm_types::KeyRange;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -19,7 +19,7 @@ async fn rows_written_after_a_delete_started_are_kept() {
         let writes = (n..n + 10_000).map(|n| Write::put(key(n), "old"));
         client.batch(writes.collect()).await.unwrap();
     }
-    let mut delete = Command::new(isotherm_binary().unwrap())
+    let mut delete = isotherm_command()
         .args(["--meta", &cluster.meta_addresses().join(","), "delete", "--prefix", "p/", "--yes"])
         .stdout(Stdio::piped())
         .spawn()

@@ -37,7 +37,9 @@ fn program(name: &str) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_example_prints_what_its_documentation_shows() {
-    let mut cluster = ProcessCluster::start(&ClusterOptions::default()).unwrap();
+    // The programs are written for a local cluster without certificates.
+    let options = ClusterOptions { certs: None, ..ClusterOptions::default() };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     // Read at run time, because several checkouts can share a target directory.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();

@@ -2,11 +2,11 @@
 
 use crate::common::{client, ranges};
 use isotherm_client::Client;
-use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_command};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ async fn move_leaders(client: Client, stop: Arc<AtomicBool>) -> u64 {
 }
 
 fn spawn(cluster: &ProcessCluster, args: &[&str], stdin: Option<Vec<u8>>) -> Child {
-    let mut command = Command::new(isotherm_binary().unwrap());
+    let mut command = isotherm_command();
     command.args(args).env("ISOTHERM_META", cluster.meta_addresses().join(","));
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command.stdin(if stdin.is_some() { Stdio::piped() } else { Stdio::null() });
@@ -148,7 +148,7 @@ async fn the_last_line_of_a_key_wins_while_leaderships_move() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_of_a_slow_pipe_are_written_while_it_is_open() {
     let (cluster, client) = started().await;
-    let mut child = Command::new(isotherm_binary().unwrap())
+    let mut child = isotherm_command()
         .args(["import", "-"])
         .env("ISOTHERM_META", cluster.meta_addresses().join(","))
         .stdin(Stdio::piped())

@@ -39,7 +39,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-raft-transport", &["raft", "transport", "types"]),
     ("isotherm-client", &["aggregate", "index", "net", "task", "transport", "proto", "types"]),
     // Writes what the client reads into the files of a backup, in a node or in a command.
-    ("isotherm-copier", &["backup", "client", "task", "types"]),
+    ("isotherm-copier", &["backup", "client", "net", "task", "types"]),
     // Shows what the client reads.
     ("isotherm-console", &["client", "types"]),
     // The gateway of a node is a client of its own cluster.
@@ -70,6 +70,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "raft-transport",
             "codec",
             "console",
+            "copier",
             "index",
             "net",
             "raft",
@@ -99,7 +100,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "types",
         ],
     ),
-    ("isotherm-testkit", &["client", "node", "meta", "types"]),
+    ("isotherm-testkit", &["client", "net", "node", "meta", "types"]),
     // The tests of all other crates use it.
     ("isotherm-fuzz", &["codec"]),
     ("isotherm-jepsen", &["client", "testkit", "types"]),

@@ -1,7 +1,7 @@
 //! Indexes as users see them: what answers a total and why, definitions that do not fit the rows, and the public API.
 
 use crate::common::script::Script;
-use crate::common::{client, eventually, metric};
+use crate::common::{channel, client, eventually, metric};
 use isotherm_client::Write;
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::aggregate_response::Part;
@@ -110,10 +110,10 @@ async fn definitions_that_do_not_fit_the_rows_are_explained_and_leave_no_memory(
 #[tokio::test(flavor = "multi_thread")]
 async fn public_api_creates_lists_uses_and_drops_indexes() {
     let (cluster, _) = start(5_000).await;
-    let address = format!("http://{}", cluster.process(Member::Node(0)).spec().listen);
+    let address = cluster.process(Member::Node(0)).spec().listen;
     let (indexes, kv) = (
-        IndexesClient::connect(address.clone()).await.unwrap(),
-        KvClient::connect(address).await.unwrap(),
+        IndexesClient::new(channel(address).await.unwrap()),
+        KvClient::new(channel(address).await.unwrap()),
     );
     let index = |figure: &str| {
         Some(pb::Index {

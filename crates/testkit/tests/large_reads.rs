@@ -1,6 +1,7 @@
 //! Expensive reads: they finish, do not block other requests, and stop if the client disconnects or does not
 //! read.
 
+use crate::common::channel;
 use isotherm_client::{Client, ClientOptions, ScanOptions, Write};
 use isotherm_proto::v1::aggregate_response::Part;
 use isotherm_proto::v1::kv_client::KvClient;
@@ -23,8 +24,8 @@ async fn start() -> (ProcessCluster, Client, KvClient<Channel>) {
     let meta = cluster.meta_addresses();
     let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() }).unwrap();
     let node = cluster.nodes()[0];
-    let address = format!("http://{}", cluster.process(node).spec().listen);
-    let grpc = KvClient::connect(address).await.unwrap();
+    let address = cluster.process(node).spec().listen;
+    let grpc = KvClient::new(channel(address).await.unwrap());
     (cluster, client, grpc)
 }
 

@@ -1,6 +1,6 @@
 //! The memory that a node uses for requests is bounded, whatever its clients do.
 
-use crate::common::{client, eventually, ranges};
+use crate::common::{channel, client, eventually, ranges};
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{RangeRequest, RangeRequests, ReadPoint, range_request};
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, http};
@@ -74,8 +74,8 @@ async fn client_that_does_not_read_responses_uses_bounded_memory() {
     let range = ranges(&client).await.remove(0).descriptor;
     let before = resident_mib(&cluster);
 
-    let address = format!("http://{}", cluster.process(NODE).spec().listen);
-    let mut raw = RangeServiceClient::connect(address).await.unwrap();
+    let address = cluster.process(NODE).spec().listen;
+    let mut raw = RangeServiceClient::new(channel(address).await.unwrap());
     let read = |id| RangeRequest {
         id,
         range_id: range.id.get(),

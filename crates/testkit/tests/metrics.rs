@@ -11,6 +11,7 @@ use std::time::Duration;
 
 /// Has the type and the help text of every metric.
 const CATALOGUE: &str = "crates/telemetry/src/catalogue.rs";
+const ALERTS: &str = "deploy/prometheus/alerts.yaml";
 
 /// One metric as it was scraped.
 #[derive(Debug, Default)]
@@ -318,40 +319,37 @@ fn root() -> PathBuf {
     Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../..")
 }
 
-/// Alerts and the dashboard use only metrics that exist, and the runbook explains each alert.
 #[test]
-fn alerts_and_dashboard_have_metrics_and_alerts_a_chapter_of_the_runbook() {
-    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
-    let (alerts, catalogue) = (read("deploy/prometheus/alerts.yaml"), read(CATALOGUE));
-    let runbook = read("docs/book/runbook.md");
-    let mut metrics = 0;
-    for expression in alerts.lines().filter_map(|line| line.trim().strip_prefix("expr: ")) {
-        let words = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        for name in words.filter(|word| word.starts_with("isotherm_")) {
-            let name = name.trim_end_matches("_bucket");
-            assert!(catalogue.contains(&format!("\"{name}\"")), "{name} is no metric");
-            metrics += 1;
-        }
-    }
-    let dashboard: serde_json::Value =
-        serde_json::from_str(&read("deploy/grafana/isotherm.json")).unwrap();
-    let panels = dashboard["panels"].as_array().unwrap().iter();
-    let targets = panels.filter_map(|panel| panel["targets"].as_array()).flatten();
-    let shown: Vec<_> = targets.map(|target| target["expr"].as_str().unwrap()).collect();
-    assert!(shown.len() > 15, "{shown:?}");
-    for expression in shown {
-        let words = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        for name in words.filter(|word| word.starts_with("isotherm_")) {
-            let name = name.trim_end_matches("_bucket");
-            assert!(catalogue.contains(&format!("\"{name}\"")), "{name} is no metric");
-        }
-    }
+fn every_alert_has_a_chapter_of_the_runbook_and_passes_promtool() {
+    let (alerts, runbook) = (read(ALERTS), read("docs/book/runbook.md"));
     let names: Vec<_> =
         alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
-    assert!(metrics >= names.len() && names.len() >= 12, "{names:?}");
+    assert!(names.len() >= 12, "{names:?}");
     for name in names {
         assert!(runbook.contains(&format!("\n## {name}\n")), "{name} is missing in the runbook");
-        let link = format!("runbook.md#{}\n", name.to_lowercase());
-        assert!(alerts.contains(&link), "{name} has no link to the runbook");
     }
+    for arguments in
+        [["check", "rules", ALERTS], ["test", "rules", "deploy/prometheus/alerts-test.yaml"]]
+    {
+        match Command::new("promtool").args(arguments).current_dir(root()).output() {
+            Ok(output) => assert!(output.status.success(), "{output:?}"),
+            Err(error) => {
+                return isotherm_testkit::skip(&format!("promtool cannot be run: {error}"));
+            }
+        }
+    }
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).unwrap()
+}
+
+/// The metrics that the alerts and the dashboard use.
+pub fn monitored() -> BTreeSet<String> {
+    let text = read(ALERTS) + &read("deploy/grafana/isotherm.json");
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    words
+        .filter(|word| word.starts_with("isotherm_") || word.starts_with("process_"))
+        .map(str::to_owned)
+        .collect()
 }

@@ -1,15 +1,15 @@
 //! Every numeric flag of the command, with numbers out of bounds and other mistakes: each is refused quickly,
 //! with a clear error and without a panic.
 
-use isotherm_testkit::isotherm_binary;
-use std::process::{Command, Output, Stdio};
+use isotherm_testkit::isotherm_command;
+use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// An address at which no process listens.
 const NOWHERE: &str = "127.0.0.1:1";
 
 fn run(args: &[&str]) -> Output {
-    let mut command = Command::new(isotherm_binary().unwrap());
+    let mut command = isotherm_command();
     command.args(args).env("ISOTHERM_META", NOWHERE).stdin(Stdio::null());
     command.output().unwrap()
 }

@@ -1,10 +1,10 @@
 //! Right after `import --presplit` a cluster is healthy, its leaderships are spread evenly, and the sizes of
 //! its ranges are right.
 
-use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_command};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ async fn presplit_import_leaves_a_healthy_and_balanced_cluster() {
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let meta = cluster.meta_addresses().join(",");
     let run = |args: &[&str]| -> Output {
-        let mut command = Command::new(isotherm_binary().unwrap());
+        let mut command = isotherm_command();
         command.args(args).env("ISOTHERM_META", &meta).env_remove("ISOTHERM_OUTPUT");
         command.output().unwrap()
     };

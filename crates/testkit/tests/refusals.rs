@@ -2,10 +2,10 @@
 
 use crate::common::client;
 use isotherm_client::Client;
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_command};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -69,8 +69,7 @@ async fn garbage_on_every_port_does_no_harm() {
 
 /// Runs a process that must refuse to start, and returns its output.
 fn refused(args: &[&str]) -> String {
-    let output =
-        Command::new(isotherm_binary().unwrap()).args(args).stdin(Stdio::null()).output().unwrap();
+    let output = isotherm_command().args(args).stdin(Stdio::null()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr).into_owned()
         + &String::from_utf8_lossy(&output.stdout);
     assert!(matches!(output.status.code(), Some(1..=8)), "{:?}: {text}", output.status);

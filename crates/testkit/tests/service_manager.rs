@@ -1,5 +1,6 @@
 //! Interfaces for service managers and load balancers: `sd_notify`, `grpc.health.v1`, advertised addresses.
 
+use crate::common::channel;
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
@@ -47,8 +48,8 @@ impl Manager {
 }
 
 async fn health(cluster: &ProcessCluster, member: Member) -> Option<ServingStatus> {
-    let address = format!("http://{}", cluster.process(member).spec().listen);
-    let channel = tonic::transport::Endpoint::from_shared(address).ok()?.connect().await.ok()?;
+    let address = cluster.process(member).spec().listen;
+    let channel = channel(address).await.ok()?;
     let mut health = HealthClient::new(channel);
     let response = health.check(HealthCheckRequest { service: String::new() }).await.ok()?;
     Some(response.into_inner().status())

@@ -1,8 +1,8 @@
 //! Every command ends soon after its `--timeout`, whatever the state of the cluster, and names the cause.
 
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_command};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 const LIMIT: &str = "2s";
@@ -26,7 +26,7 @@ struct CommandOutput {
 }
 
 fn start(meta: &str, args: &[String]) -> Call {
-    let mut command = Command::new(isotherm_binary().unwrap());
+    let mut command = isotherm_command();
     command.args(args).args(["--timeout", LIMIT]).env("ISOTHERM_META", meta);
     for name in ["ISOTHERM_OUTPUT", "ISOTHERM_CONFIG", "ISOTHERM_TIMEOUT"] {
         command.env_remove(name);

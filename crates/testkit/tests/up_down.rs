@@ -2,7 +2,7 @@
 //! flags than the first time, and on ports of another cluster.
 
 use fastrand::Rng;
-use isotherm_testkit::{PortBlock, isotherm_binary};
+use isotherm_testkit::{PortBlock, isotherm_command};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -77,7 +77,7 @@ impl Sandbox {
     }
 
     fn call(&self, name: &str, args: &[&str]) -> Call {
-        let mut command = Command::new(isotherm_binary().unwrap());
+        let mut command = isotherm_command();
         let meta = format!("127.0.0.1:{}", self.base_port);
         command.args(args).env("ISOTHERM_META", meta).env("ISOTHERM_DIR", self.dir(name));
         for name in ["ISOTHERM_OUTPUT", "ISOTHERM_CONFIG", "ISOTHERM_TIMEOUT"] {
@@ -234,6 +234,17 @@ fn processes_of_a_killed_up_are_found_by_the_next_command() {
         assert_eq!(call.wait().code, Some(0), "{signal:?}");
         let left = sandbox.processes(&sandbox.dir("a"));
         assert!(left.is_empty(), "{left:?} are left after {signal:?}");
+    }
+    // A second signal ends `up` at once, and its processes with it.
+    let mut call = sandbox.start_up("a", &[]);
+    BufReader::new(call.child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+    kill(call.child.id(), Signal::TERM);
+    kill(call.child.id(), Signal::INT);
+    assert_eq!(call.wait().code, Some(130));
+    let deadline = Instant::now() + Duration::from_secs(10);
+    while !sandbox.processes(&sandbox.dir("a")).is_empty() {
+        assert!(Instant::now() < deadline, "processes are left after a second signal");
+        std::thread::sleep(Duration::from_millis(10));
     }
     // The processes of a killed `up` keep running, and the next `up` takes them over.
     let mut call = sandbox.start_up("a", &[]);

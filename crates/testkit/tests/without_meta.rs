@@ -1,6 +1,6 @@
 //! The meta service is down, was created anew, or refuses a node that runs with a copied directory.
 
-use crate::common::{client, eventually, ranges, replicas_are_equal};
+use crate::common::{channel, client, eventually, ranges, replicas_are_equal};
 use isotherm_client::{Client, ClientOptions, ErrorKind, NodeState};
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
@@ -11,9 +11,9 @@ use isotherm_proto::internal::{
 };
 use isotherm_proto::v1::GetRequest;
 use isotherm_proto::v1::kv_client::KvClient;
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary, tail};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_command, tail};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -201,8 +201,8 @@ async fn nodes_restarted_without_meta_elect_leaders_and_serve_reads() {
     );
     // The gateway of such a node has not got any routes from the meta service.
     for node in &nodes {
-        let address = format!("http://{}", cluster.process(*node).spec().listen);
-        let mut grpc = KvClient::connect(address).await.unwrap();
+        let address = cluster.process(*node).spec().listen;
+        let mut grpc = KvClient::new(channel(address).await.unwrap());
         for key in IDLE {
             let get = GetRequest { key: key.into(), at: None };
             let got = grpc.get(get).await.unwrap().into_inner();
@@ -249,7 +249,7 @@ impl Drop for ExtraProcess {
 fn start_extra_node(cluster: &ProcessCluster, dir: &Path) -> (ExtraProcess, PathBuf) {
     let log = dir.with_extension("log");
     let output = std::fs::File::create(&log).unwrap();
-    let child = Command::new(isotherm_binary().unwrap())
+    let child = isotherm_command()
         .args(["node", "--listen", "127.0.0.1:0", "--data-dir", dir.to_str().unwrap()])
         .args(["--meta", &cluster.meta_addresses().join(",")])
         .stdin(Stdio::null())
@@ -340,8 +340,8 @@ async fn is_not_bootstrapped(client: &Client) -> bool {
 async fn requests_for_another_cluster_are_refused() {
     let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..Default::default() };
     let (cluster, client) = started(&options).await;
-    let address = format!("http://{}", cluster.process(Member::Node(0)).spec().listen);
-    let mut node = RangeServiceClient::connect(address).await.unwrap();
+    let address = cluster.process(Member::Node(0)).spec().listen;
+    let mut node = RangeServiceClient::new(channel(address).await.unwrap());
     let routes = node.list_routes(ListRoutesRequest::default()).await.unwrap().into_inner();
     let (own, other) = (routes.cluster_id, routes.cluster_id ^ 1);
     let session = node.open_session(OpenSessionRequest::default()).await.unwrap().into_inner();
@@ -383,8 +383,8 @@ async fn requests_for_another_cluster_are_refused() {
     let routes = ListRoutesRequest { cluster_id, ..ListRoutesRequest::default() };
     assert!(node.list_routes(routes).await.is_err());
 
-    let address = format!("http://{}", cluster.meta_addresses()[0]);
-    let mut meta = MetaServiceClient::connect(address).await.unwrap();
+    let address = &cluster.meta_addresses()[0];
+    let mut meta = MetaServiceClient::new(channel(address).await.unwrap());
     let timestamp_requests =
         [own, other].map(|cluster_id| TimestampsRequest { id: 1, count: 1, cluster_id });
     let stream = meta.timestamps(futures::stream::iter(timestamp_requests)).await.unwrap();

@@ -3,8 +3,9 @@
 //! Every request to a server of a cluster passes [`Guarded`], which looks its method up in one table. A method that is
 //! not in the table is refused, so that a new one cannot be forgotten. Without certificates everything is allowed.
 
+use crate::principal::Principal;
 use futures::future::{Either, Ready, ready};
-use isotherm_net::{Caller, Peer, Role, Unidentified};
+use isotherm_net::{AuditKind, Caller, Peer, Role, Unidentified};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use std::task::{Context, Poll};
@@ -14,9 +15,25 @@ use tonic::codegen::http::header::AUTHORIZATION;
 use tonic::codegen::http::{Request, Response};
 use tower::Service;
 
-/// The least role for the methods of each service; `*` is for all others of the service.
+/// The least role for each method of each service.
 const RIGHTS: &[(&str, &[(&str, Role)])] = &[
-    ("isotherm.v1.Kv", &[("*", Role::Client)]),
+    (
+        "isotherm.v1.Kv",
+        &[
+            ("Get", Role::Client),
+            ("GetMany", Role::Client),
+            ("Put", Role::Client),
+            ("Delete", Role::Client),
+            ("CompareAndSet", Role::Client),
+            ("Increment", Role::Client),
+            ("Batch", Role::Client),
+            ("Scan", Role::Client),
+            ("Aggregate", Role::Client),
+            ("Timestamp", Role::Client),
+            ("Hold", Role::Client),
+            ("Release", Role::Client),
+        ],
+    ),
     (
         "isotherm.v1.Indexes",
         &[("CreateIndex", Role::Admin), ("ListIndexes", Role::Admin), ("DropIndex", Role::Admin)],
@@ -67,55 +84,46 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
         ],
     ),
     ("isotherm.internal.v1.ProcessService", &[("ReloadCertificates", Role::Admin)]),
-    ("isotherm.internal.v1.ReplicaService", &[("*", Role::Node)]),
-    ("isotherm.internal.v1.MergeService", &[("*", Role::Node)]),
-    ("isotherm.internal.v1.RaftService", &[("*", Role::Node)]),
-    ("grpc.health.v1.Health", &[("*", Role::Client)]),
-    ("grpc.reflection.v1.ServerReflection", &[("*", Role::Client)]),
-    ("grpc.reflection.v1alpha.ServerReflection", &[("*", Role::Client)]),
-];
-
-/// Methods that change the cluster. Each call is logged, with the name of the administrator.
-const CHANGES: &[&str] = &[
-    "SplitRange",
-    "TransferLeader",
-    "SetSetting",
-    "CreateIndex",
-    "DropIndex",
-    "MoveRange",
-    "MergeRanges",
-    "CancelOperation",
-    "SetIntent",
-    "FinalizeUpgrade",
+    (
+        "isotherm.internal.v1.ReplicaService",
+        &[("AddLearner", Role::Node), ("ReplaceVoter", Role::Node), ("RemoveLearner", Role::Node)],
+    ),
+    (
+        "isotherm.internal.v1.MergeService",
+        &[
+            ("Freeze", Role::Node),
+            ("AwaitFrozen", Role::Node),
+            ("Absorb", Role::Node),
+            ("Fence", Role::Node),
+            ("Thaw", Role::Node),
+        ],
+    ),
+    ("isotherm.internal.v1.RaftService", &[("Link", Role::Node), ("Snapshot", Role::Node)]),
+    ("grpc.health.v1.Health", &[("Check", Role::Client), ("Watch", Role::Client)]),
+    ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),
+    ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),
 ];
 
 /// The least role that may call the method with this path, such as `/isotherm.v1.Kv/Get`.
 fn required(path: &str) -> Option<Role> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
     let (_, methods) = RIGHTS.iter().find(|(name, _)| *name == service)?;
-    let found = methods.iter().find(|(name, _)| matches!(*name, "*") || *name == method);
+    let found = methods.iter().find(|(name, _)| *name == method);
     found.map(|(_, role)| *role)
 }
 
-/// Checks whether `peer` may call the method with this path.
-fn check(peer: &Peer, path: &str) -> Result<(), Status> {
-    let required = required(path);
-    let Peer { role, name, .. } = peer;
-    if required.is_some_and(|required| *role >= required) {
-        let is_change = path.rsplit('/').next().is_some_and(|method| CHANGES.contains(&method));
-        if is_change && *role == Role::Admin {
-            tracing::info!(%role, %name, path, "administrative request");
+/// Checks whether `peer` may call the method with this path. Returns the role that it needs, or why not.
+fn check(Peer { role, name, grants }: &Peer, path: &str) -> Result<Role, String> {
+    match required(path) {
+        _ if grants.as_deref() == Some(&[]) => {
+            Err(format!("the rights of {name} do not allow anything: see `isotherm grant`"))
         }
-        return Ok(());
-    }
-    let why = match required {
-        Some(required) => format!(
+        Some(required) if *role >= required => Ok(required),
+        Some(required) => Err(format!(
             "the rights of the {role} {name} do not suffice: this needs the role {required}"
-        ),
-        None => format!("{path} is not a method of this cluster"),
-    };
-    tracing::warn!(%role, %name, path, "request refused");
-    Err(refusal(tonic::Code::PermissionDenied, why))
+        )),
+        None => Err(format!("{path} is not a method of this cluster")),
+    }
 }
 
 /// The error of a request that would be refused again.
@@ -151,9 +159,9 @@ where
 
     fn call(&mut self, mut request: Request<B>) -> Self::Future {
         match identify(&request) {
-            Ok(peer) => {
+            Ok(principal) => {
                 // For services that also check which data is used.
-                request.extensions_mut().insert(peer);
+                request.extensions_mut().insert(principal);
                 Either::Left(self.inner.call(request))
             }
             Err(status) => Either::Right(ready(Ok(status.into_http()))),
@@ -161,30 +169,35 @@ where
     }
 }
 
-/// The sender of a request, if it may call the method; `None` without certificates.
-fn identify<B>(request: &Request<B>) -> Result<Option<Peer>, Status> {
+/// The sender of a request, if it may call the method.
+fn identify<B>(request: &Request<B>) -> Result<Principal, Status> {
     let authorization = request.headers().get(AUTHORIZATION);
     let authorization = authorization.and_then(|value| value.to_str().ok());
     let caller = request.extensions().get::<Caller>();
     let caller = caller.ok_or_else(|| Status::internal("the connection has no caller"))?;
-    let peer = caller.identify(authorization);
-    let peer = peer.map_err(|Unidentified { why, is_temporary }| {
+    let path = request.uri().path();
+    let report = |peer: Option<&Peer>, why: &str| {
+        caller.audit(AuditKind::Refusal, peer, &[("path", path), ("why", why)]);
         if caller.should_log() {
-            tracing::warn!(
-                why,
-                path = request.uri().path(),
-                "request of an unknown client refused"
-            );
+            tracing::warn!(why, path, "request refused");
         }
+    };
+    let peer = caller.identify(authorization).map_err(|Unidentified { why, is_temporary }| {
+        report(None, why);
         match is_temporary {
             true => Status::unavailable(why),
             false => refusal(tonic::Code::Unauthenticated, why.to_owned()),
         }
     })?;
-    if let Some(peer) = &peer {
-        check(peer, request.uri().path())?;
+    let Some(peer) = peer else { return Ok(Principal::default()) };
+    let required = check(&peer, path).map_err(|why| {
+        report(Some(&peer), &why);
+        refusal(tonic::Code::PermissionDenied, why)
+    })?;
+    if required == Role::Admin {
+        caller.audit(AuditKind::Admin, Some(&peer), &[("path", path)]);
     }
-    Ok(peer)
+    Ok(Principal::new(peer, caller.address()))
 }
 
 #[cfg(test)]
@@ -213,10 +226,6 @@ mod tests {
             }
         }
         assert!(counts.iter().all(|count| *count > 9), "{counts:?}");
-        let methods: Vec<_> = RIGHTS.iter().flat_map(|(_, methods)| *methods).collect();
-        for change in CHANGES {
-            assert!(methods.contains(&&(*change, Role::Admin)), "{change} is no method");
-        }
-        assert!(!allowed(Role::Node, "/isotherm.v1.Kv2/Get") && !allowed(Role::Node, "nothing"));
+        assert!(!allowed(Role::Node, "/isotherm.v1.Kv/Watch") && !allowed(Role::Node, "nothing"));
     }
 }

@@ -37,7 +37,10 @@ pub async fn serve(
         let (connection, _) = connections.next().await;
         Some((Ok::<_, io::Error>(connection), connections))
     });
-    let server = Server::builder()
+    // Without a grace period: after one, tonic would close the connection without announcing it first.
+    let server = isotherm_net::connection_age()
+        .map_or_else(Server::builder, |age| Server::builder().max_connection_age(age));
+    let server = server
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))

@@ -31,7 +31,7 @@ pub use history_protection::HistoryProtection;
 pub use http_port::{HTTP_PORT_OFFSET, default_http_address};
 pub use ids::{ClusterId, Incarnation, NodeId, RangeId, ReplicaId};
 pub use key_range::{Key, KeyRange, KeyRangeError};
-pub use node_settings::{HibernateAfter, ReadConfirm, RevokedNames};
+pub use node_settings::{HibernateAfter, ReadConfirm};
 pub use range_map::{RangeMap, RangeMapError};
 pub use row_change::RowChange;
 pub use session::{REQUEST_SEQ, SessionId, WriteId, numbered_seq};

@@ -55,7 +55,7 @@ pub const LABEL_BYTES_MAX: usize = 256;
 pub const LABELS_BYTES_MAX: usize = 4 * 1024;
 /// Most settings, with the indexes, users, tokens and protected timestamps, which are settings with a name of their
 /// own.
-pub const SETTINGS_MAX: usize = 356;
+pub const SETTINGS_MAX: usize = 358;
 /// Most indexes.
 pub const INDEXES_MAX: usize = 51;
 /// Most users.

@@ -1,7 +1,6 @@
 //! Settings of the cluster that its nodes apply. The meta service stores them as text, and every response to a
 //! heartbeat contains them.
 
-use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -28,23 +27,6 @@ impl FromStr for ReadConfirm {
             "quorum" => Ok(Self::Quorum),
             _ => Err(format!("{value:?} is none of lease, quorum")),
         }
-    }
-}
-
-/// Names in certificates whose holders are refused.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RevokedNames(pub BTreeSet<String>);
-
-impl RevokedNames {
-    /// Name of the setting.
-    pub const NAME: &str = "certificate.revoked";
-}
-
-impl From<&str> for RevokedNames {
-    /// Reads the value of the setting: names separated by commas.
-    fn from(value: &str) -> Self {
-        let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
-        Self(names.map(str::to_owned).collect())
     }
 }
 

@@ -107,6 +107,12 @@ impl ProtectedTimestamps {
         Some(self.proposed)
     }
 
+    /// Whether a registration of `at` is valid, or may be with an earlier leader.
+    pub fn has_reader(&self, at: Timestamp, now: Instant) -> bool {
+        !self.may_raise(now)
+            || self.by_id.values().any(|protected| protected.at == at && protected.until > now)
+    }
+
     /// The oldest registered timestamp.
     pub fn oldest(&self) -> Option<Timestamp> {
         self.by_id.values().map(|protected| protected.at).min()

@@ -82,9 +82,10 @@ impl SafePoint {
         let age_ms = now.physical_ms().saturating_sub(oldest.physical_ms());
         metrics::gauge!(names::PROTECTED_AGE_SECONDS).set(age_ms as f64 / 1000.0);
         let Some(to) = to.filter(|to| *to > current) else { return Ok(()) };
-        match self.meta.propose(Command::RaiseSafePoint { to }, Some(term)).await? {
-            Reply::Refused(why) => tracing::warn!(why, %to, "the safe point was not raised"),
-            _ => metrics::gauge!(names::SAFE_POINT_SECONDS).set(to.physical_ms() as f64 / 1000.0),
+        if let Reply::Refused(why) =
+            self.meta.propose(Command::RaiseSafePoint { to }, Some(term)).await?
+        {
+            tracing::warn!(why, %to, "the safe point was not raised");
         }
         Ok(())
     }
@@ -140,6 +141,11 @@ impl SafePoint {
             return Err(RequestError::new(Reason::Unavailable, why));
         }
         Ok(protection)
+    }
+
+    /// Whether a process may still be reading at `at`.
+    pub(crate) fn has_reader(&self, at: Timestamp) -> bool {
+        self.protected.lock().has_reader(at, Instant::now())
     }
 
     pub(crate) fn release(&self, id: u64) {

@@ -1,5 +1,6 @@
 //! The tasks of the leader.
 
+use super::backups::Backups;
 use super::founder::Founder;
 use crate::metrics as names;
 use crate::parts::Parts;
@@ -47,6 +48,7 @@ impl Leader {
                 // Only the leader knows them.
                 set_problems(0, 0, 0);
                 metrics::gauge!(names::PROTECTED_AGE_SECONDS).set(0.0);
+                metrics::gauge!(names::LAST_BACKUP_SECONDS).set(0.0);
                 tracing::info!(term = now.term, "meta leadership ended");
                 continue;
             }
@@ -86,6 +88,7 @@ impl Leader {
             working,
             operations.drive(term),
             dispatcher.run(term),
+            Backups::new(&self.parts).run(),
             self.measure_problems()
         );
     }
@@ -114,6 +117,9 @@ impl Leader {
         self.parts.registry.forget_removed();
         let state = self.parts.meta.state();
         metrics::gauge!(names::RANGES).set(state.ranges().len() as f64);
+        // From the state, so that the alert about it also fires if this leader never raises it.
+        metrics::gauge!(names::SAFE_POINT_SECONDS)
+            .set(state.safe_point().physical_ms() as f64 / 1000.0);
         metrics::gauge!(names::NODES).set(state.nodes().len() as f64);
         Ok(())
     }

@@ -247,9 +247,7 @@ impl Member {
 /// Learns which certificates are refused, and who has a token, until `stop`.
 async fn follow_rights(meta: Arc<Meta>, stop: CancellationToken) {
     loop {
-        let settings = meta.settings();
-        isotherm_net::revoke(settings.revoked.0.clone());
-        isotherm_net::set_users(settings.named().map(|(name, value)| (&**name, &**value)));
+        meta.settings().policy().install();
         if stop.run_until_cancelled(tokio::time::sleep(REVOCATION_INTERVAL)).await.is_none() {
             return;
         }

@@ -5,8 +5,10 @@ use super::grpc::Service;
 use crate::member::unexpected;
 use crate::settings;
 use crate::state::{Command, Reply};
+use isotherm_net::AuditKind;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
+use isotherm_transport::Principal;
 use isotherm_types::{ClusterId, HistoryProtection, NodeId};
 
 impl Service {
@@ -50,6 +52,22 @@ impl Service {
             ..pb::Setting::default()
         });
         Ok(pb::GetSettingsResponse { error: None, settings: settings.chain(named).collect() })
+    }
+
+    /// Changes a setting, and records that in the audit log.
+    pub(super) async fn set_setting_for(
+        &self,
+        request: pb::SetSettingRequest,
+        sender: &Principal,
+    ) -> Result<pb::SetSettingResponse, WireError> {
+        self.parts.meta.leading()?;
+        let name = request.name.clone();
+        // Before the change: a client that disconnects ends this future, but not the proposal.
+        sender.audit(AuditKind::Setting, &[("name", &name), ("value", &request.value)]);
+        let failed = |error: &WireError| {
+            sender.audit(AuditKind::Setting, &[("name", &name), ("error", &error.0.message)])
+        };
+        self.set_setting(request).await.inspect_err(failed)
     }
 
     pub(crate) async fn set_setting(

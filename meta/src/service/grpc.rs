@@ -5,6 +5,7 @@ use crate::parts::Parts;
 use futures::stream::BoxStream;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::meta_service_server::MetaService;
+use isotherm_transport::Principal;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -65,7 +66,8 @@ impl MetaService for Service {
         &self,
         request: Request<pb::GetRangesRequest>,
     ) -> RpcResult<pb::GetRangesResponse> {
-        respond(async { self.get_ranges(request.into_inner()) }).await
+        let sender = Principal::of(&request);
+        respond(async { self.get_ranges(request.into_inner(), &sender) }).await
     }
 
     async fn list_nodes(
@@ -93,7 +95,8 @@ impl MetaService for Service {
         &self,
         request: Request<pb::SetSettingRequest>,
     ) -> RpcResult<pb::SetSettingResponse> {
-        respond(self.set_setting(request.into_inner())).await
+        let sender = Principal::of(&request);
+        respond(self.set_setting_for(request.into_inner(), &sender)).await
     }
 
     async fn status(&self, _: Request<pb::StatusRequest>) -> RpcResult<pb::StatusResponse> {

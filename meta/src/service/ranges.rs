@@ -9,6 +9,7 @@ use crate::registry::{NodeState, RangeHealth, View};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
+use isotherm_transport::Principal;
 use isotherm_types::limits::{BOUND_BYTES_MAX, LISTED_BYTES_MAX};
 use isotherm_types::{ClusterId, KeyRange, NodeId, RangeDescriptor, RangeId};
 use std::collections::HashMap;
@@ -58,6 +59,7 @@ impl Service {
     pub(crate) fn get_ranges(
         &self,
         request: pb::GetRangesRequest,
+        sender: &Principal,
     ) -> Result<pb::GetRangesResponse, WireError> {
         self.parts.meta.leading()?;
         self.parts.meta.check_cluster(cluster_named(request.cluster_id))?;
@@ -71,15 +73,16 @@ impl Service {
             return Err(not_bootstrapped());
         }
         let states = view.node_states();
-        let locate = |d: &RangeDescriptor| location(d, &view, &states);
+        let locate = |d: &RangeDescriptor| sender.clip_route(location(d, &view, &states), &span);
         let map = view.state.ranges();
         let ranges = match RangeId(request.range_id) {
-            RangeId::META => {
-                first_within(map.overlapping(&span).take(limit).map(locate), RESPONSE_BYTES_MAX)
-            }
+            RangeId::META => first_within(
+                map.overlapping(&span).filter_map(locate).take(limit),
+                RESPONSE_BYTES_MAX,
+            ),
             id => {
                 let missing = || WireError::new(Code::NotFound, format!("there is no range {id}"));
-                vec![map.get(id).map(locate).ok_or_else(missing)?]
+                vec![map.get(id).and_then(locate).ok_or_else(missing)?]
             }
         };
         let cluster_id = view.state.cluster().map_or(0, ClusterId::get);

@@ -5,6 +5,7 @@ use super::fixtures::{beat, bootstrapped, leader_report, member, register};
 use super::test_member::eventually;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
+use isotherm_transport::Principal;
 use isotherm_types::RangeDescriptor;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -14,11 +15,15 @@ async fn nodes_join_and_the_cluster_bootstraps() {
     let before = member.service.status().await.unwrap();
     assert!(!before.bootstrapped);
     assert_eq!(before.problems[0], "not bootstrapped: waiting for 3 of 3 nodes");
-    let early = member.service.get_ranges(pb::GetRangesRequest::default()).unwrap_err();
+    let early = member
+        .service
+        .get_ranges(pb::GetRangesRequest::default(), &Principal::default())
+        .unwrap_err();
     assert_eq!(early.code(), Code::Unavailable);
     let nodes = bootstrapped(&member).await;
     assert!(nodes.iter().all(|n| n.ts > 0 && n.cluster_id != 0 && n.timing.is_some()));
-    let ranges = member.service.get_ranges(pb::GetRangesRequest::default()).unwrap();
+    let ranges =
+        member.service.get_ranges(pb::GetRangesRequest::default(), &Principal::default()).unwrap();
     assert_eq!((ranges.ranges.len(), ranges.nodes.len()), (6, 3));
     let status = member.service.status().await.unwrap();
     assert_eq!((status.ranges_total, status.ranges_unavailable), (6, 0));

@@ -3,6 +3,7 @@
 use super::fixtures::{beat, bootstrapped, leader_report, member, register};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
+use isotherm_transport::Principal;
 use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BOUND_BYTES_MAX, DAMAGED_RANGES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX,
     LABELS_MAX, RANGES_MAX, REPLICAS_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
@@ -81,7 +82,9 @@ async fn requests_are_accepted_up_to_their_limits() {
     // Spans.
     let ranges = |bytes: usize| {
         let span = Some(pb::KeyRange { start: vec![b'k'; bytes].into(), end: Vec::new().into() });
-        member.service.get_ranges(pb::GetRangesRequest { span, ..Default::default() })
+        member
+            .service
+            .get_ranges(pb::GetRangesRequest { span, ..Default::default() }, &Principal::default())
     };
     assert!(ranges(BOUND_BYTES_MAX).is_ok());
     let refused = ranges(BOUND_BYTES_MAX + 1).expect_err("a bound of one byte more");

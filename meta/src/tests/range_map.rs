@@ -5,6 +5,7 @@ use super::fixtures::{beat, bootstrapped, leader_report, member};
 use super::test_member::eventually;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
+use isotherm_transport::Principal;
 use isotherm_types::{Key, RangeDescriptor, RangeId};
 use std::time::Duration;
 
@@ -37,10 +38,13 @@ async fn a_split_enters_the_map_when_both_halves_are_reported() {
     eventually("the split is in the map", || len() == 7).await;
     member.state().ranges().check_tiling();
     let asked = pb::GetRangesRequest { range_id: 7, ..Default::default() };
-    let located = member.service.get_ranges(asked).unwrap().ranges.remove(0);
+    let located = member.service.get_ranges(asked, &Principal::default()).unwrap().ranges.remove(0);
     assert_eq!((located.leader_node, located.leader_term), (nodes[0].node_id, 3));
     let missing = pb::GetRangesRequest { range_id: 99, ..Default::default() };
-    assert_eq!(member.service.get_ranges(missing).unwrap_err().code(), Code::NotFound);
+    assert_eq!(
+        member.service.get_ranges(missing, &Principal::default()).unwrap_err().code(),
+        Code::NotFound
+    );
     member.close().await;
 }
 

@@ -6,6 +6,7 @@ use super::net::Net;
 use super::test_member::eventually;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
+use isotherm_transport::Principal;
 use isotherm_types::ClusterVersion;
 use std::sync::Arc;
 
@@ -53,7 +54,10 @@ async fn requests_for_another_cluster_are_refused() {
         assert!(response.nodes.iter().all(|n| n.incarnation != 0), "{:?}", response.nodes);
     }
     let ranges = |cluster_id| {
-        member.service.get_ranges(pb::GetRangesRequest { cluster_id, ..Default::default() })
+        member.service.get_ranges(
+            pb::GetRangesRequest { cluster_id, ..Default::default() },
+            &Principal::default(),
+        )
     };
     assert_eq!(ranges(other).unwrap_err().code(), Code::Incompatible);
     assert_eq!(ranges(cluster_id).unwrap().cluster_id, cluster_id);

@@ -10,6 +10,7 @@ use crate::disk::{self, Disk};
 use crate::heartbeat::Heartbeat;
 use crate::log_check::record_start;
 use crate::oracle::Oracle;
+use crate::policy::PolicyRecord;
 use crate::registration::{NodeStart, Registrar, Registration};
 use isotherm_raft_transport::Outbox;
 use isotherm_rangestore::{Store, StoreOptions};
@@ -52,6 +53,7 @@ impl Listening {
             node: identity.node,
             incarnation,
             incarnations: services.incarnations.clone(),
+            policy: PolicyRecord::new(self.process.dir.clone()),
             start_record: self.registrar.start_record.clone(),
             address: self.process.address.clone(),
             store: store.clone(),

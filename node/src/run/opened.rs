@@ -6,6 +6,7 @@ use super::process::Process;
 use super::registered::Registered;
 use crate::damage;
 use crate::log_check::{LogPosition, record_start, record_unchecked};
+use crate::policy::PolicyRecord;
 use crate::registration::{Registrar, Registration, StartRecord};
 use crate::{NodeConfig, NodeError};
 use isotherm_rangestore::distrust_all;
@@ -32,6 +33,7 @@ impl Opened {
     /// Opens ports, data directory and log, and starts the HTTP server.
     pub async fn open(config: NodeConfig, stop: &CancellationToken) -> Result<Self, NodeError> {
         let metrics = MetricsHandle::install();
+        crate::metrics::register();
         let (grpc, grpc_address) = listen(config.listen)?;
         let (http, http_address) = listen(config.http_addr())?;
         let dir = {
@@ -81,6 +83,7 @@ impl Opened {
         if start.is_registered {
             record_start(&process.log, incarnation).await?;
         } else {
+            PolicyRecord::install_stored(&process.dir);
             record_unchecked(&process.log, opened).await?;
         }
         tracing::info!(

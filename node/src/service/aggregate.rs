@@ -3,10 +3,12 @@
 
 use super::convert::{invalid, key_range, status, wire_error};
 use super::responses::ResponseSender;
+use super::rights::Authorized;
 use isotherm_aggregate::{AggregateError, Partial, QueryText, Rules};
 use isotherm_proto::internal as pb;
 use isotherm_query::{Part, Query, QueryError, ResultSink, Results, Work};
 use isotherm_rangestore::RangeError;
+use isotherm_transport::Principal;
 use isotherm_types::{RangeId, Timestamp};
 use prost::Message;
 use std::sync::Arc;
@@ -16,7 +18,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const PARTS_MAX: usize = 100_000;
 
 /// Validates a request.
-pub(super) fn query(request: pb::AggregateRequest) -> Result<Query, RangeError> {
+pub(super) fn query(request: Authorized<pb::AggregateRequest>) -> Result<Query, RangeError> {
+    let request = request.into_inner();
     let query = request.query.ok_or_else(|| invalid("an aggregate without a query"))?;
     let aggregate = isotherm_aggregate::Query::parse(&QueryText {
         functions: query.functions,
@@ -60,14 +63,24 @@ fn range_error(error: QueryError<RangeError>) -> RangeError {
 pub(super) struct AggregateSink {
     responses: ResponseSender<pb::AggregateResponse>,
     aggregate: Arc<isotherm_aggregate::Query>,
+    sender: Principal,
     /// A response of several messages was begun and is not complete. The client takes the next message as a
     /// part of it, so no keep-alive message may be sent in between.
     is_begun: AtomicBool,
 }
 
 impl AggregateSink {
-    pub fn new(responses: ResponseSender<pb::AggregateResponse>, query: &Query) -> Self {
-        Self { responses, aggregate: query.aggregate.clone(), is_begun: AtomicBool::new(false) }
+    pub fn new(
+        responses: ResponseSender<pb::AggregateResponse>,
+        query: &Query,
+        sender: Principal,
+    ) -> Self {
+        Self {
+            responses,
+            aggregate: query.aggregate.clone(),
+            sender,
+            is_begun: AtomicBool::new(false),
+        }
     }
 }
 
@@ -82,7 +95,7 @@ impl ResultSink<RangeError> for AggregateSink {
             let encoded =
                 if is_small { Ok(encode()) } else { isotherm_task::blocking(encode).await };
             let encoded = encoded.map_err(|e| QueryError::Internal(e.to_string()));
-            let message = match encoded.flatten() {
+            let mut message = match encoded.flatten() {
                 Ok((message, rest)) => {
                     results = rest;
                     message
@@ -92,6 +105,9 @@ impl ResultSink<RangeError> for AggregateSink {
                     return false;
                 }
             };
+            for error in message.refusals.iter_mut().filter_map(|refusal| refusal.error.as_mut()) {
+                self.sender.clip_error(error);
+            }
             let (bytes, has_more) = (message.encoded_len(), message.has_more);
             if has_more {
                 self.is_begun.store(true, Ordering::Relaxed);
@@ -196,7 +212,7 @@ mod tests {
         // takes none, so it always fits.
         let limits = StreamLimits { messages: 16, bytes: 2_500, idle, memory: None };
         let (sender, mut received) = response_channel(limits);
-        let sink = AggregateSink::new(sender, &query);
+        let sink = AggregateSink::new(sender, &query, Principal::default());
         let (completed, mut waiting) = mpsc::channel(4);
         let sending = tokio::spawn(async move {
             let send = async {
@@ -252,7 +268,7 @@ mod tests {
         let span = KeyRange::new(vec![b'a'; 4_000], vec![b'b'; 4_000]).unwrap();
         let descriptor = RangeDescriptor::first(RangeId(1), span, &[]);
         let error = QueryError::Read(RangeError::EpochMismatch { current: vec![descriptor] });
-        let bytes = AggregateSink::new(sender, &query).refusal_bytes(&error);
+        let bytes = AggregateSink::new(sender, &query, Principal::default()).refusal_bytes(&error);
         assert!(bytes > 8_000, "{bytes} bytes");
         let refusals = HashMap::from([(RangeId(1), error)]);
         let mut results = Results { refusals, ..results(&query, 1) };

@@ -138,8 +138,8 @@ fn refusal(error: &CopyError) -> WireError {
     let code = match error {
         CopyError::NotBegun(_) | CopyError::NoPiece(_) => Code::NotFound,
         CopyError::Backup(_) => Code::Condition,
-        CopyError::Client(_) | CopyError::Cancelled => Code::Unavailable,
-        CopyError::Panicked(_) => Code::Internal,
+        CopyError::Client(_) | CopyError::Cancelled | CopyError::Node { .. } => Code::Unavailable,
+        CopyError::Panicked(_) | CopyError::Differs(_) => Code::Internal,
     };
     WireError::new(code, error.to_string())
 }

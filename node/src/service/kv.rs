@@ -11,7 +11,7 @@ use super::kv_convert::{
 };
 use super::refusal::{invalid, refused, status};
 use super::responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
-use super::rights::authorized;
+use super::rights::Authorized;
 use futures::stream::{self, StreamExt};
 use isotherm_client::{
     AggregateOptions, AggregateProgress, Client, ClientError, Deleted, Incremented, RequestId, Row,
@@ -220,13 +220,42 @@ fn get_response(row: Option<Row>) -> pb::GetResponse {
     }
 }
 
-#[tonic::async_trait]
-impl Kv for KvGateway {
-    type ScanStream = ResponseStream<pb::ScanPage>;
-    type AggregateStream = ResponseStream<pb::AggregateResponse>;
+/// Implements the service by the handlers of the same names, each of which gets its message from the check of rights.
+macro_rules! serve {
+    ($($method:ident($request:ident) -> $response:ty;)*) => {
+        #[tonic::async_trait]
+        impl Kv for KvGateway {
+            type ScanStream = ResponseStream<pb::ScanPage>;
+            type AggregateStream = ResponseStream<pb::AggregateResponse>;
 
-    async fn get(&self, r: Request<pb::GetRequest>) -> Result<Response<pb::GetResponse>, Status> {
-        let pb::GetRequest { key, at } = authorized(r)?;
+            $(async fn $method(&self, request: Request<pb::$request>) -> Result<Response<$response>, Status> {
+                self.$method(Authorized::of(request)?).await
+            })*
+        }
+    };
+}
+
+serve! {
+    get(GetRequest) -> pb::GetResponse;
+    get_many(GetManyRequest) -> pb::GetManyResponse;
+    put(PutRequest) -> pb::PutResponse;
+    delete(DeleteRequest) -> pb::DeleteResponse;
+    compare_and_set(CompareAndSetRequest) -> pb::CompareAndSetResponse;
+    increment(IncrementRequest) -> pb::IncrementResponse;
+    batch(BatchRequest) -> pb::BatchResponse;
+    scan(ScanRequest) -> ResponseStream<pb::ScanPage>;
+    aggregate(AggregateRequest) -> ResponseStream<pb::AggregateResponse>;
+    timestamp(TimestampRequest) -> pb::TimestampResponse;
+    hold(HoldRequest) -> pb::HoldResponse;
+    release(ReleaseRequest) -> pb::ReleaseResponse;
+}
+
+impl KvGateway {
+    async fn get(
+        &self,
+        r: Authorized<pb::GetRequest>,
+    ) -> Result<Response<pb::GetResponse>, Status> {
+        let pb::GetRequest { key, at } = r.into_inner();
         let row = match at {
             None => self.client.get(key).await,
             Some(at) => self.client.get_at(key, Timestamp(at)).await,
@@ -236,9 +265,9 @@ impl Kv for KvGateway {
 
     async fn get_many(
         &self,
-        r: Request<pb::GetManyRequest>,
+        r: Authorized<pb::GetManyRequest>,
     ) -> Result<Response<pb::GetManyResponse>, Status> {
-        let pb::GetManyRequest { keys, at } = authorized(r)?;
+        let pb::GetManyRequest { keys, at } = r.into_inner();
         check_many(keys.len())?;
         let memory = timeout(MANY_TIMEOUT, self.memory.acquire_many(MANY_MEMORY)).await;
         let Ok(Ok(_memory)) = memory else {
@@ -253,8 +282,11 @@ impl Kv for KvGateway {
         Ok(Response::new(pb::GetManyResponse { at: at.get(), values }))
     }
 
-    async fn put(&self, r: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        let pb::PutRequest { key, value, request_id: id, request_since } = authorized(r)?;
+    async fn put(
+        &self,
+        r: Authorized<pb::PutRequest>,
+    ) -> Result<Response<pb::PutResponse>, Status> {
+        let pb::PutRequest { key, value, request_id: id, request_since } = r.into_inner();
         let request = request_id(&id, request_since)?;
         match self.write(Write::put(key, value), request).await? {
             WriteResult::Put { ts } => Ok(Response::new(pb::PutResponse { ts: ts.get() })),
@@ -264,9 +296,9 @@ impl Kv for KvGateway {
 
     async fn delete(
         &self,
-        r: Request<pb::DeleteRequest>,
+        r: Authorized<pb::DeleteRequest>,
     ) -> Result<Response<pb::DeleteResponse>, Status> {
-        let pb::DeleteRequest { key, written_at, request_id: id, request_since } = authorized(r)?;
+        let pb::DeleteRequest { key, written_at, request_id: id, request_since } = r.into_inner();
         let request = request_id(&id, request_since)?;
         match self.write(pb::DeleteWrite { key, written_at }.into(), request).await? {
             WriteResult::Deleted(Deleted { ts, existed }) => {
@@ -278,10 +310,10 @@ impl Kv for KvGateway {
 
     async fn compare_and_set(
         &self,
-        r: Request<pb::CompareAndSetRequest>,
+        r: Authorized<pb::CompareAndSetRequest>,
     ) -> Result<Response<pb::CompareAndSetResponse>, Status> {
         let pb::CompareAndSetRequest { key, expected, value, request_id: id, request_since } =
-            authorized(r)?;
+            r.into_inner();
         let request = request_id(&id, request_since)?;
         let write = pb::CompareAndSetWrite { key, expected, value }.into();
         match self.write(write, request).await? {
@@ -292,9 +324,9 @@ impl Kv for KvGateway {
 
     async fn increment(
         &self,
-        r: Request<pb::IncrementRequest>,
+        r: Authorized<pb::IncrementRequest>,
     ) -> Result<Response<pb::IncrementResponse>, Status> {
-        let pb::IncrementRequest { key, amount, request_id: id, request_since } = authorized(r)?;
+        let pb::IncrementRequest { key, amount, request_id: id, request_since } = r.into_inner();
         let request = request_id(&id, request_since)?;
         match self.write(Write::incr(key, amount), request).await? {
             WriteResult::Incremented(Incremented { ts, value }) => {
@@ -307,9 +339,9 @@ impl Kv for KvGateway {
 
     async fn batch(
         &self,
-        r: Request<pb::BatchRequest>,
+        r: Authorized<pb::BatchRequest>,
     ) -> Result<Response<pb::BatchResponse>, Status> {
-        let pb::BatchRequest { writes, request_id: id, request_since } = authorized(r)?;
+        let pb::BatchRequest { writes, request_id: id, request_since } = r.into_inner();
         let request = request_id(&id, request_since)?;
         let writes = writes.into_iter().map(batch_write).collect::<Result<Vec<_>, _>>()?;
         let kinds: Vec<_> = writes.iter().map(Kind::of).collect();
@@ -322,9 +354,9 @@ impl Kv for KvGateway {
 
     async fn scan(
         &self,
-        r: Request<pb::ScanRequest>,
-    ) -> Result<Response<Self::ScanStream>, Status> {
-        let options = scan_options(authorized(r)?)?;
+        r: Authorized<pb::ScanRequest>,
+    ) -> Result<Response<ResponseStream<pb::ScanPage>>, Status> {
+        let options = scan_options(r.into_inner())?;
         let reverse = options.reverse;
         let scan = self.client.scan(options);
         let (pages, stream) = response_channel(self.stream_limits());
@@ -335,9 +367,9 @@ impl Kv for KvGateway {
 
     async fn aggregate(
         &self,
-        r: Request<pb::AggregateRequest>,
-    ) -> Result<Response<Self::AggregateStream>, Status> {
-        let options = aggregate_options(authorized(r)?)?;
+        r: Authorized<pb::AggregateRequest>,
+    ) -> Result<Response<ResponseStream<pb::AggregateResponse>>, Status> {
+        let options = aggregate_options(r.into_inner())?;
         let (client, memory) = (self.client.clone(), self.memory.clone());
         // No memory for messages: the memory of the groups is already accounted for.
         let limits = StreamLimits { memory: None, ..self.stream_limits() };
@@ -348,7 +380,7 @@ impl Kv for KvGateway {
 
     async fn timestamp(
         &self,
-        _: Request<pb::TimestampRequest>,
+        _: Authorized<pb::TimestampRequest>,
     ) -> Result<Response<pb::TimestampResponse>, Status> {
         let ts = self.client.timestamp().await.map_err(status)?;
         Ok(Response::new(pb::TimestampResponse { ts: ts.get() }))
@@ -356,9 +388,9 @@ impl Kv for KvGateway {
 
     async fn hold(
         &self,
-        r: Request<pb::HoldRequest>,
+        r: Authorized<pb::HoldRequest>,
     ) -> Result<Response<pb::HoldResponse>, Status> {
-        let pb::HoldRequest { hold_id, at } = authorized(r)?;
+        let pb::HoldRequest { hold_id, at } = r.into_inner();
         let at = match (hold_id, at) {
             (_, Some(at)) => Timestamp(at),
             (0, None) => self.client.timestamp().await.map_err(status)?,
@@ -375,9 +407,9 @@ impl Kv for KvGateway {
 
     async fn release(
         &self,
-        r: Request<pb::ReleaseRequest>,
+        r: Authorized<pb::ReleaseRequest>,
     ) -> Result<Response<pb::ReleaseResponse>, Status> {
-        self.client.release_hold(authorized(r)?.hold_id).await;
+        self.client.release_hold(r.into_inner().hold_id).await;
         Ok(Response::new(pb::ReleaseResponse {}))
     }
 }

@@ -5,13 +5,13 @@ use super::convert::{check_key, invalid, status};
 use super::range_stream;
 use super::ready::Ready;
 use super::responses::{ResponseStream, response_channel};
-use super::rights::{Access, Rights};
+use super::rights::Authorized;
 use crate::message_budget::MessageBudget;
 use isotherm_index::IndexStatus;
 use isotherm_proto::internal::range_service_server::RangeService;
 use isotherm_proto::internal::{self as pb};
-use isotherm_query::Part;
 use isotherm_rangestore::RangeError;
+use isotherm_transport::Principal;
 use isotherm_types::limits::{ADMIN_TIMEOUT, LISTED_BYTES_MAX, SPLIT_KEYS_MAX};
 use isotherm_types::{Key, NodeId, RangeId, SessionId};
 use prost::Message;
@@ -73,12 +73,12 @@ impl RangeService for RangeRpc {
         &self,
         request: Request<Streaming<pb::RangeRequests>>,
     ) -> Result<Response<Self::StreamStream>, Status> {
-        let (ready, rights) = (self.ready()?, Rights::of(&request));
+        let (ready, sender) = (self.ready()?, Principal::of(&request));
         let (store, memory) = (ready.store.clone(), ready.memory.stream());
         let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
         let (cluster, requests) = (ready.cluster, request.into_inner());
-        tokio::spawn(range_stream::serve(store, memory, rights, cluster, requests, outbound));
+        tokio::spawn(range_stream::serve(store, memory, sender, cluster, requests, outbound));
         Ok(Response::new(responses))
     }
 
@@ -86,15 +86,14 @@ impl RangeService for RangeRpc {
         &self,
         request: Request<pb::AggregateRequest>,
     ) -> Result<Response<Self::AggregateStream>, Status> {
-        let (ready, rights) = (self.ready()?, Rights::of(&request));
+        let (ready, sender) = (self.ready()?, Principal::of(&request));
         let request = request.into_inner();
         ready.check_cluster(request.cluster_id)?;
-        let query = aggregate::query(request).map_err(status)?;
-        let check = |part: &Part| rights.check(Access::Read, &part.span);
-        query.parts.iter().try_for_each(check).map_err(|why| status(RangeError::Condition(why)))?;
+        let request = Authorized::new(request, &sender).map_err(RangeError::Condition);
+        let query = request.and_then(aggregate::query).map_err(status)?;
         let limits = ready.stream_limits(PARTIALS_WAITING_MAX, PARTIALS_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
-        let (queries, sink) = (ready.queries.clone(), AggregateSink::new(outbound, &query));
+        let (queries, sink) = (ready.queries.clone(), AggregateSink::new(outbound, &query, sender));
         tokio::spawn(async move { queries.run(query, &sink).await });
         Ok(Response::new(responses))
     }
@@ -218,10 +217,10 @@ impl RangeService for RangeRpc {
         &self,
         request: Request<pb::ListRoutesRequest>,
     ) -> Result<Response<pb::ListRoutesResponse>, Status> {
-        let ready = self.ready()?;
+        let (ready, sender) = (self.ready()?, Principal::of(&request));
         let request = request.into_inner();
         ready.check_cluster(request.cluster_id)?;
-        Ok(Response::new(ready.routes(request)?))
+        Ok(Response::new(ready.routes(request, &sender)?))
     }
 
     async fn copy_piece(

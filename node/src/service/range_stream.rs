@@ -20,7 +20,7 @@ use super::ready::other_cluster;
 use super::request_memory::BUSY_PAUSE;
 use super::request_times::add_times;
 use super::responses::ResponseSender;
-use super::rights::{Access, Rights};
+use super::rights::Authorized;
 use crate::metrics as names;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -30,7 +30,7 @@ use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
 use isotherm_rangestore::{PointRead, RangeError, Stage, StageTimer, Store, WriteRequest};
-use isotherm_transport::{ByteBudget, BytesHeld, Coalescer};
+use isotherm_transport::{ByteBudget, BytesHeld, Coalescer, Principal};
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
 use isotherm_types::{ClusterId, RangeId};
 use prost::Message;
@@ -74,7 +74,6 @@ struct Context {
     /// The budget of this stream.
     memory: ByteBudget,
     /// The rights of the client.
-    rights: Rights,
     /// The memory of the message, released with its last operation.
     _message: Arc<BytesHeld>,
 }
@@ -196,7 +195,7 @@ type Reads = HashMap<(RangeId, u64), PointReads>;
 pub async fn serve(
     store: Arc<Store>,
     memory: ByteBudget,
-    rights: Rights,
+    sender: Principal,
     cluster: ClusterId,
     mut inbound: Streaming<RangeRequests>,
     outbound: ResponseSender<RangeResponses>,
@@ -215,7 +214,7 @@ pub async fn serve(
                         other if other != 0 && other != cluster.get() => {
                             refuse_all(message, &other_cluster(cluster, ClusterId(other)))
                         }
-                        _ => start(&store, &memory, &rights, message, &mut running),
+                        _ => start(&store, &memory, &sender, message, &mut running),
                     };
                     if refused.is_empty() {
                         continue;
@@ -231,7 +230,12 @@ pub async fn serve(
                 Err(_) => return,
             },
             Some(first) = running.operations.next(), if !running.operations.is_empty() => {
-                let (responses, held, rest) = running.collect(first, &mut coalescer).await;
+                let (mut responses, held, rest) = running.collect(first, &mut coalescer).await;
+                for response in &mut responses {
+                    if let Some(range_response::Body::Error(error)) = &mut response.body {
+                        sender.clip_error(error);
+                    }
+                }
                 if !send(&outbound, responses, held).await {
                     return;
                 }
@@ -281,7 +285,7 @@ fn refuse_all(message: RangeRequests, error: &WireError) -> Vec<RangeResponse> {
 fn start(
     store: &Arc<Store>,
     memory: &ByteBudget,
-    rights: &Rights,
+    sender: &Principal,
     message: RangeRequests,
     running: &mut Running,
 ) -> Vec<RangeResponse> {
@@ -298,8 +302,8 @@ fn start(
         let refused = message.requests.into_iter().map(|request| response(request.id, Err(busy())));
         return refused.collect();
     };
-    let (store, memory, rights) = (store.clone(), memory.clone(), rights.clone());
-    let context = Context { store, memory, rights, _message: Arc::new(held) };
+    let (store, memory) = (store.clone(), memory.clone());
+    let context = Context { store, memory, _message: Arc::new(held) };
     let mut refused = Vec::new();
     let mut reads: Reads = HashMap::new();
     for request in message.requests {
@@ -308,7 +312,8 @@ fn start(
             refused.push(response(id, Err(busy())));
             continue;
         }
-        match operation(&context, request, &mut reads, &running.scans) {
+        let request = Authorized::new(request, sender).map_err(RangeError::Condition);
+        match request.and_then(|request| operation(&context, request, &mut reads, &running.scans)) {
             Ok(operation) => {
                 running.unanswered += 1;
                 running.operations.extend(operation);
@@ -369,7 +374,7 @@ async fn spawned(
     })
 }
 
-/// The operation of a write. Refused if the client may not write all of its keys.
+/// The operation of a write.
 fn write_operation(
     context: Context,
     id: u64,
@@ -377,9 +382,7 @@ fn write_operation(
     write: WriteRequest,
     timeout: Duration,
     timer: Option<Arc<StageTimer>>,
-) -> Result<Option<Operation>, RangeError> {
-    let keys = write.ops.iter().map(|op| &op.write.key()[..]);
-    context.rights.check_keys(Access::Write, keys)?;
+) -> Operation {
     let may_be_large = write.ops.iter().any(|op| op.write.may_return_value());
     let operation = async move {
         let outcome =
@@ -389,24 +392,23 @@ fn write_operation(
         add_times(&mut done.responses, timer.as_deref(), Stage::Apply);
         done
     };
-    Ok(Some(if may_be_large { spawned(id, operation).boxed() } else { operation.boxed() }))
+    if may_be_large { spawned(id, operation).boxed() } else { operation.boxed() }
 }
 
 /// The operation of one request. Point reads of the newest value are added to `reads` instead.
 fn operation(
     context: &Context,
-    request: RangeRequest,
+    request: Authorized<RangeRequest>,
     reads: &mut Reads,
     scans: &Arc<Semaphore>,
 ) -> Result<Option<Operation>, RangeError> {
-    let RangeRequest { id, range_id, version, timeout_ms, body, timed } = request;
+    let RangeRequest { id, range_id, version, timeout_ms, body, timed } = request.into_inner();
     let (range, timeout) = (RangeId(range_id), timeout_of(timeout_ms));
     let timer = timed.then(StageTimer::start);
     let context = context.clone();
     match body {
         Some(range_request::Body::Read(read)) => {
             let read = point_read(read)?;
-            context.rights.check_keys(Access::Read, [&read.key[..]])?;
             if read.at.is_none() && timer.is_none() {
                 let new = || PointReads { reads: VecDeque::new(), timeout };
                 let gathered = reads.entry((range, version)).or_insert_with(new);
@@ -430,16 +432,14 @@ fn operation(
         }
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;
-            write_operation(context, id, (range, version), write, timeout, timer)
+            Ok(Some(write_operation(context, id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::NumberedWrite(batch)) => {
             let write = numbered_request(batch)?;
-            write_operation(context, id, (range, version), write, timeout, timer)
+            Ok(Some(write_operation(context, id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::Scan(read)) => {
             let (read, scans) = (page_read(read)?, scans.clone());
-            let allowed = context.rights.check(Access::Read, &read.span);
-            allowed.map_err(RangeError::Condition)?;
             Ok(Some(
                 async move {
                     let until = Instant::now() + timeout;

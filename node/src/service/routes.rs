@@ -4,6 +4,7 @@ use super::convert::{key_range, status};
 use super::ready::Ready;
 use isotherm_proto::internal as pb;
 use isotherm_rangestore::ReplicaStatus;
+use isotherm_transport::Principal;
 use isotherm_types::KeyRange;
 use isotherm_types::limits::ROUTES_MAX;
 use tonic::Status;
@@ -13,6 +14,7 @@ impl Ready {
     pub(super) fn routes(
         &self,
         request: pb::ListRoutesRequest,
+        sender: &Principal,
     ) -> Result<pb::ListRoutesResponse, Status> {
         let span = match request.span {
             None => KeyRange::all(),
@@ -21,7 +23,9 @@ impl Ready {
         let limit = routes_max(request.limit);
         let mut replicas = self.store.replicas_in(&span);
         replicas.sort_by(|a, b| a.descriptor.span.start().cmp(b.descriptor.span.start()));
-        let ranges = replicas.iter().take(limit).map(|replica| self.route(replica)).collect();
+        let visible =
+            replicas.iter().filter_map(|replica| sender.clip_route(self.route(replica), &span));
+        let ranges = visible.take(limit).collect();
         let known = self.peers.addresses().into_iter().map(|(node, address)| pb::NodeAddress {
             id: node.get(),
             address,

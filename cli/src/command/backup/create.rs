@@ -2,29 +2,29 @@
 //!
 //! The cluster keeps the history of that timestamp while the command runs, and for some time after an interruption: a
 //! setting of the cluster protects it, which is named after the plan. The ranges are copied piece by piece, by the nodes
-//! that lead them, several at once. A piece that is complete is recorded, so that the same command can continue. At the
-//! end the cluster computes the digest of all rows at the same timestamp, which must be that of the copied ones.
+//! that lead them, several at once. A piece that is complete is recorded, so that the same command, or the meta
+//! service, can continue. At the end
+//! the cluster computes the digest of all rows at the same timestamp, which must be that of the copied ones.
 //!
 //! With a base, only the rows that differ from it are written. All rows are read from the cluster all the same, so the
 //! digest proves this backup and its base together.
 
-use super::digest::digest;
-use super::pieces::{Pieces, absolute};
 use super::size;
 use crate::args::{CreateBackup, Global};
-use crate::command::at::{ReadTime, time};
+use crate::command::at::ReadTime;
 use crate::command::client;
-use crate::failure::{CONDITION, Failure, REFUSED, UNHEALTHY};
+use crate::command::import::bar;
+use crate::command::signals::stop_signal;
+use crate::failure::{CONDITION, Failure, INTERRUPTED, REFUSED};
 use crate::output::{self, Format};
 use crate::text::When;
-use isotherm_backup::{Manifest, Piece, Place, Plan};
-use isotherm_client::aggregate::Digest;
+use indicatif::ProgressBar;
+use isotherm_backup::{Base, Manifest, Place, Plan};
 use isotherm_client::{Client, ErrorKind, ProtectedTimestamp};
-use isotherm_copier::BegunBackup;
-use isotherm_telemetry::build_info;
-use isotherm_types::{HistoryProtection, Key, KeyRange, Timestamp, limits};
+use isotherm_copier::{BegunBackup, CopyError, Driver, Pieces, Registration, digest};
+use isotherm_types::{Key, KeyRange, Timestamp};
 use serde_json::json;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
@@ -34,7 +34,7 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
     // An age means another time when an interrupted copy is continued.
     let is_exact = args.at.as_ref().is_some_and(|at| !matches!(at.when, When::Before(_)));
     let read_time = ReadTime::resolve(&client, args.at).await?;
-    let mut new = NewBackup::describe(client, place, &prefix).await?;
+    let mut new = NewBackup::new(client, place, &prefix).await?;
     new.place.create()?;
     let _lock = new.place.lock()?;
     let begun = new.begun(args.restart).await?;
@@ -60,17 +60,53 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
     // Before the plan is written, so that every copy that was begun can be continued.
     new.keep_history(&backup, &args.place, args.keep_history).await?;
     if !is_continued && let Err(error) = new.place.begin(&backup.plan) {
-        new.release_history(&backup.plan).await;
+        Registration::remove(&new.client, &backup.plan).await;
         return Err(error.into());
     }
-    let backup = Arc::new(backup);
-    let pieces = Pieces::new(&new.client, backup.clone(), &args.place)?;
-    let manifest = new.manifest(at, pieces.copy().await?)?;
-    new.check(at, &manifest).await?;
+    let (manifest, by_nodes) = copy(&new.client, Arc::new(backup), &absolute(&args.place)).await?;
     protected.release().await;
-    new.place.complete(&manifest)?;
-    new.release_history(&backup.plan).await;
-    report(global, &new.place, &manifest, pieces.by_nodes(), started)
+    report(global, &new.place, &manifest, by_nodes, started)
+}
+
+/// Copies the rows and completes the backup. Also returns the number of pieces that nodes have copied.
+async fn copy(
+    client: &Client,
+    backup: Arc<BegunBackup>,
+    address: &str,
+) -> Result<(Manifest, usize), Failure> {
+    let terminal = Terminal { bar: bar(None, "rows copied"), reported: Once::new() };
+    let pieces = Pieces::new(client, backup.clone(), address, &terminal);
+    let copied = async { backup.complete(client, pieces.copy().await?).await };
+    let copied = stop_signal()?.run_until_cancelled(copied).await;
+    terminal.bar.finish_and_clear();
+    let Some(manifest) = copied else {
+        let why = format!(
+            "interrupted: run the same command again to continue. Otherwise the cluster continues after a minute, if it \
+             can write there; `isotherm config set {} \"\"` gives the backup up",
+            Registration::name(&backup.plan)
+        );
+        return Err(Failure::new(INTERRUPTED, why));
+    };
+    Ok((manifest?, pieces.by_nodes()))
+}
+
+/// Shows the progress, and says once why this command copies rows itself.
+struct Terminal {
+    bar: ProgressBar,
+    reported: Once,
+}
+
+impl Driver for Terminal {
+    fn note_rows(&self, rows: i64) {
+        self.bar.set_position(self.bar.position().saturating_add_signed(rows));
+    }
+
+    fn takes_over(&self, why: &CopyError) -> bool {
+        let report =
+            || output::stderr_line(&format!("this command copies rows itself, because {why}"));
+        self.reported.call_once(|| self.bar.suspend(report));
+        true
+    }
 }
 
 /// A backup that is being made.
@@ -79,19 +115,18 @@ struct NewBackup {
     place: Place,
     /// All keys with one prefix, which is the start of the span.
     span: KeyRange,
-    /// Its manifest without rows.
-    described: Manifest,
+    /// What its manifest will say about the first of `base`.
+    based_on: Option<Base>,
     /// The backups that it is based on.
     base: Vec<(Place, Manifest)>,
 }
 
 impl NewBackup {
-    /// Asks the cluster for what does not depend on the rows. First, because all of the copy would be in vain if this client
-    /// may not ask for it, or if a node does not know the digest yet.
-    async fn describe(client: Client, place: Place, prefix: &[u8]) -> Result<Self, Failure> {
-        let described = described(&client).await?;
+    /// Fails if this client is no administrator, or if a node does not know the digest yet: all of the copy would be in vain.
+    async fn new(client: Client, place: Place, prefix: &[u8]) -> Result<Self, Failure> {
+        client.admin().settings().await?;
         digest(&client, &KeyRange::point(prefix), None, prefix.len()).await?;
-        Ok(Self { client, place, span: KeyRange::prefix(prefix), described, base: Vec::new() })
+        Ok(Self { client, place, span: KeyRange::prefix(prefix), based_on: None, base: Vec::new() })
     }
 
     /// Makes it contain only what differs from the backup at `address`.
@@ -104,7 +139,7 @@ impl NewBackup {
             );
             return Err(Failure::new(CONDITION, why));
         }
-        self.described.base = Some(base);
+        self.based_on = Some(base);
         Ok(())
     }
 
@@ -122,7 +157,7 @@ impl NewBackup {
         if restart {
             // The plan may be damaged.
             if let Ok(Some(plan)) = place.plan() {
-                self.release_history(&plan).await;
+                Registration::remove(&self.client, &plan).await;
             }
             place.discard()?;
         }
@@ -156,10 +191,8 @@ impl NewBackup {
     ) -> Result<(), Failure> {
         let now_ms = self.client.timestamp().await?.physical_ms();
         let until = Timestamp::from_physical_ms(now_ms + keep.as_millis() as u64);
-        let mut owner = format!("the backup {}", absolute(address));
-        limits::cut_to(&mut owner, HistoryProtection::OWNER_BYTES_MAX);
-        let protection = HistoryProtection { at: backup.at, until, owner }.to_string();
-        let name = protection_name(&backup.plan);
+        let protection = Registration::value(&absolute(address), backup.at, until);
+        let name = Registration::name(&backup.plan);
         match self.client.admin().set_setting(&name, &protection).await {
             // The cluster has an older version, or protects too many timestamps. A backup is possible all the same.
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
@@ -173,54 +206,17 @@ impl NewBackup {
         }
     }
 
-    /// The opposite of [`Self::keep_history`]. An error is harmless: the protection expires.
-    async fn release_history(&self, plan: &Plan) {
-        let _ = self.client.admin().set_setting(&protection_name(plan), "").await;
-    }
-
     /// The plan of a new copy: each range is a piece.
     async fn plan(&self, at: Timestamp) -> Result<Plan, Failure> {
         let cuts = cuts(&self.client, &self.span).await?;
-        Ok(Plan::new(rand::random(), at, &self.span, &cuts, self.described.base.clone()))
+        Ok(Plan::new(rand::random(), at, &self.span, &cuts, self.based_on.clone()))
     }
 
     /// Whether an earlier command has begun `backup` with other keys or another base.
     fn is_other(&self, backup: &BegunBackup) -> bool {
         backup.spans.first().map(KeyRange::start) != Some(self.span.start())
             || backup.spans.last().map(KeyRange::end) != Some(self.span.end())
-            || backup.plan.base() != self.described.base.as_ref()
-    }
-
-    /// The manifest of the backup that consists of these pieces.
-    fn manifest(&self, at: Timestamp, pieces: Vec<Piece>) -> Result<Manifest, Failure> {
-        let mut manifest = self.described.clone().of(at, &self.span, self.span.start());
-        manifest.time = time(at.physical_ms());
-        let mut sum = Digest::default();
-        for piece in pieces {
-            let digest = piece.digest.parse().map_err(|_| {
-                let why = "the plan of the backup is damaged: copy again with --restart";
-                Failure::new(UNHEALTHY, why)
-            })?;
-            sum.merge(Digest(digest));
-            manifest.add(piece);
-        }
-        manifest.digest = sum.to_string();
-        Ok(manifest)
-    }
-
-    /// Fails if the cluster has other rows than the copy.
-    async fn check(&self, at: Timestamp, manifest: &Manifest) -> Result<(), Failure> {
-        let prefix_len = self.span.start().len();
-        let found = digest(&self.client, &self.span, Some(at), prefix_len).await?;
-        if found == (manifest.rows, manifest.digest.clone()) {
-            return Ok(());
-        }
-        let why = format!(
-            "the copy has {} rows with the digest {}, but the cluster has {} with {}: this is a fault of the software; \
-             copy again with --restart, and report it",
-            manifest.rows, manifest.digest, found.0, found.1
-        );
-        Err(Failure::new(UNHEALTHY, why))
+            || backup.plan.base() != self.based_on.as_ref()
     }
 }
 
@@ -255,11 +251,6 @@ fn report(
     }
 }
 
-/// The setting that protects the timestamp of the copy with this plan.
-fn protection_name(plan: &Plan) -> String {
-    format!("{}backup-{:08x}", HistoryProtection::SETTING, plan.id().unwrap_or_default())
-}
-
 /// The bounds of the ranges inside of `span`.
 async fn cuts(client: &Client, span: &KeyRange) -> Result<Vec<Key>, Failure> {
     let ranges = client.admin().ranges(span).await?;
@@ -267,19 +258,12 @@ async fn cuts(client: &Client, span: &KeyRange) -> Result<Vec<Key>, Failure> {
     Ok(starts.filter(|start| start > span.start() && span.contains(start)).collect())
 }
 
-/// A manifest with what its reader wants to know about its origin.
-async fn described(client: &Client) -> Result<Manifest, Failure> {
-    let admin = client.admin();
-    let settings = admin.settings().await?.into_iter();
-    // Tokens and timestamps are for one cluster only.
-    let of_cluster = [isotherm_net::Token::SETTING, HistoryProtection::SETTING];
-    let is_of_cluster = |name: &str| of_cluster.iter().any(|prefix| name.starts_with(prefix));
-    let changed = settings
-        .filter(|setting| setting.value != setting.default_value && !is_of_cluster(&setting.name));
-    Ok(Manifest {
-        cluster: admin.status().await?.cluster_id.get().to_string(),
-        software: build_info().version.to_owned(),
-        settings: changed.map(|setting| (setting.name, setting.value)).collect(),
-        ..Manifest::default()
-    })
+/// The same address for processes with another working directory.
+fn absolute(address: &str) -> String {
+    if address.contains("://") {
+        return address.to_owned();
+    }
+    let path = std::path::absolute(address).ok();
+    // The nodes refuse a relative path, and this command says so.
+    path.and_then(|path| path.to_str().map(str::to_owned)).unwrap_or_else(|| address.to_owned())
 }

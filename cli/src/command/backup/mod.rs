@@ -3,27 +3,23 @@
 //! | file | what |
 //! |---|---|
 //! | `create.rs` | makes a backup of the rows of a span as of one timestamp |
-//! | `pieces.rs` | makes the nodes copy these rows, or copies them itself (`isotherm_copier`) |
+//! | `prune.rs` | deletes old backups |
 //! | `restore.rs` | writes the rows of a backup |
 //! | `verify.rs` | reads the files of a backup |
-//! | `digest.rs` | what the cluster has: number of rows, and their digest |
 
 mod create;
-mod digest;
-mod pieces;
+mod prune;
 mod restore;
 mod verify;
 
 pub use restore::restore;
 
-use super::data::confirm;
 use crate::args::{BackupCommand, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED, UNHEALTHY, USAGE};
 use crate::output::{self, Format};
 use isotherm_backup::{BackupError, Manifest, Place};
 use isotherm_copier::CopyError;
 use serde_json::{Value, json};
-use std::collections::{HashMap, HashSet};
 
 pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure> {
     match command {
@@ -32,7 +28,7 @@ pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure>
         BackupCommand::Show { place } => show(global, &Place::parse(&place)?),
         BackupCommand::Verify { place, deep } => verify::run(global, &Place::parse(&place)?, deep),
         BackupCommand::Prune { place, keep, yes } => {
-            prune(global, &Place::parse(&place)?, keep, yes)
+            prune::run(global, &Place::parse(&place)?, keep, yes)
         }
     }
 }
@@ -55,6 +51,7 @@ impl From<CopyError> for Failure {
         match error {
             CopyError::Backup(error) => error.into(),
             CopyError::Client(error) => error.into(),
+            CopyError::Differs(_) => Self::new(UNHEALTHY, error),
             error => Self::new(UNEXPECTED, error),
         }
     }
@@ -155,36 +152,4 @@ fn show(global: &Global, place: &Place) -> Result<(), Failure> {
     ];
     rows.extend(manifest.settings.iter().map(|(name, value)| vec![name.clone(), value.clone()]));
     output::table(&["BACKUP", "VALUE"], rows)
-}
-
-fn prune(global: &Global, place: &Place, keep: usize, yes: bool) -> Result<(), Failure> {
-    // Of each cluster and span, the newest ones stay.
-    let mut newer: HashMap<_, usize> = HashMap::new();
-    let mut needed = HashSet::new();
-    let mut found = backups(place)?;
-    found.reverse();
-    // From the newest to the oldest, so a backup comes after all that are based on it.
-    found.retain(|(place, manifest)| {
-        let of = (manifest.cluster.clone(), manifest.start.clone(), manifest.end.clone());
-        let count = newer.entry(of).or_default();
-        *count += 1;
-        let name = place.to_string().rsplit('/').next().map(str::to_owned);
-        let stays = *count <= keep || name.is_some_and(|name| needed.contains(&name));
-        if stays {
-            needed.extend(manifest.base.as_ref().map(|base| base.name.clone()));
-        }
-        !stays
-    });
-    if !found.is_empty() {
-        let newest = found.first().map_or("", |(_, manifest)| &manifest.time[..]);
-        let count = output::count(found.len(), "backup");
-        confirm(&format!("delete {count}, up to the one of {newest}"), yes)?;
-    }
-    for (place, _) in &found {
-        place.delete()?;
-    }
-    match global.plain() {
-        Format::Json => output::json(&json!({"deleted": found.len()})),
-        Format::Table => output::line(&format!("{} deleted", output::count(found.len(), "backup"))),
-    }
 }

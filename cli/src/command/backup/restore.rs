@@ -4,20 +4,24 @@
 //! the same rows twice changes nothing, so an interrupted restore can simply be repeated. At the end the cluster
 //! computes the digest of the span, which must be that of the backup.
 
-use super::digest::digest;
+use super::backups;
 use crate::args::{Global, Restore};
+use crate::command::at::{ReadTime, time};
 use crate::command::client;
 use crate::command::data::confirm;
 use crate::command::delete_span::delete_span;
 use crate::command::import::{Lanes, bar, presplit};
-use crate::command::process::stop_signal;
-use crate::failure::{CONDITION, Failure, INTERRUPTED, UNEXPECTED, UNHEALTHY};
+use crate::command::signals::stop_signal;
+use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNHEALTHY};
 use crate::output::{self, Format};
 use bytes::Bytes;
-use isotherm_backup::{Manifest, ObjectReader, Place, Rows, StoredRow};
+use isotherm_backup::{Manifest, Place, Rows, StoredRow};
 use isotherm_client::{Client, ErrorKind, ScanOptions};
-use isotherm_types::{Key, KeyRange, limits};
+use isotherm_copier::digest;
+use isotherm_net::Policy;
+use isotherm_types::{Key, KeyRange, Timestamp, limits};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Instant;
 use tokio::sync::mpsc;
 
@@ -53,21 +57,16 @@ impl Target {
 pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let (client, started) = (client(global)?, Instant::now());
     let place = Place::parse(&args.place)?;
-    let chain = place.chain()?;
+    let chain = match ReadTime::resolve(&client, args.at).await?.at() {
+        Some(at) => newest_until(&place, at)?.chain()?,
+        None => place.chain()?,
+    };
     let manifest = chain[0].1.clone();
     let into = args.into.as_deref().map(|prefix| global.encoding().parse(prefix)).transpose()?;
     let target = Target::of(&manifest, into)?;
-    let read = chain.clone();
-    // Reads everything once before the first row is written, so that a damaged backup changes nothing.
-    let checked = tokio::task::spawn_blocking(move || {
-        let mut objects = read.iter().flat_map(|(place, manifest)| {
-            manifest.objects.iter().map(move |object| (place, object))
-        });
-        objects.try_for_each(|(place, object)| {
-            ObjectReader::new(object, place.read_object(object)?).map(drop)
-        })
-    });
-    checked.await.map_err(|error| Failure::new(UNEXPECTED, error))??;
+    tokio::task::block_in_place(|| check_rows(&chain, &target))?;
+    // Fails if a node does not know the digest yet.
+    digest(&client, &KeyRange::point(&target.new), None, target.new.len()).await?;
     let is_empty = is_empty(&client, &target.span).await?;
     if !is_empty && !args.overwrite && !args.resume {
         let why = "there are rows where the backup would be restored to: remove them with --overwrite, choose another \
@@ -88,13 +87,11 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         }
     }
     let restored = async {
-        // Also fails before anything is written if a node does not know the digest yet.
-        digest(&client, &KeyRange::point(&target.new), None, target.new.len()).await?;
         let bounds: Vec<Key> = manifest.range_bounds().iter().map(|key| target.key(key)).collect();
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
         presplit(&client, bounds, pieces).await?;
         write(&client, &chain, &target).await?;
-        digest(&client, &target.span, None, target.new.len()).await
+        Ok::<_, Failure>(digest(&client, &target.span, None, target.new.len()).await?)
     };
     let Some(found) = stop.run_until_cancelled(restored).await else {
         return Err(Failure::new(INTERRUPTED, "interrupted: complete it with --resume"));
@@ -114,10 +111,56 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     report(global, &manifest, false, started)
 }
 
+/// The newest backup as of `at` or earlier: of those in the directory `place`, and of those that they are based on.
+fn newest_until(place: &Place, at: Timestamp) -> Result<Place, Failure> {
+    let mut found = if place.manifest().is_ok() { place.chain()? } else { backups(place)? };
+    let sources: BTreeSet<_> =
+        found.iter().map(|(_, manifest)| (&manifest.cluster, &manifest.prefix)).collect();
+    if sources.len() > 1 {
+        let why = format!(
+            "{place} has backups of several clusters or prefixes: name one of those in `isotherm backup list`"
+        );
+        return Err(Failure::new(CONDITION, why));
+    }
+    let of = |manifest: &Manifest| Timestamp(manifest.at.parse().unwrap_or(u64::MAX));
+    // `backup list` shows whole seconds, and such a time has to find its backup.
+    let is_second = at == Timestamp::from_physical_ms(at.physical_ms() / 1000 * 1000);
+    found.retain(|(_, manifest)| {
+        of(manifest) <= at || is_second && manifest.time == time(at.physical_ms())
+    });
+    let newest = found.into_iter().max_by_key(|(_, manifest)| of(manifest));
+    let none = || format!("{place} has no backup as of {} or earlier", time(at.physical_ms()));
+    newest.map(|(place, _)| place).ok_or_else(|| Failure::new(NOT_FOUND, none()))
+}
+
+/// Reads all rows before the first one is written, so that a backup that cannot be restored changes nothing.
+fn check_rows(chain: &[(Place, Manifest)], target: &Target) -> Result<(), Failure> {
+    for row in Rows::new(chain, &KeyRange::all())? {
+        let (bytes, max) = (target.key(&row?.key).len(), limits::KEY_BYTES_MAX);
+        if !(1..=max).contains(&bytes) {
+            return Err(Failure::usage(format!(
+                "with --into a key would have {bytes} bytes: keys have 1 to {max}"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Sets the settings of the backup. Reports those that this cluster refuses, such as the number of replicas, which is
 /// chosen when a cluster is created.
 async fn restore_settings(client: &Client, manifest: &Manifest) -> Result<(), Failure> {
-    for (name, value) in &manifest.settings {
+    let mut settings = manifest.settings.clone();
+    for current in client.admin().settings().await? {
+        // What was revoked or audited after the backup stays so.
+        if matches!(&*current.name, Policy::REVOKED | Policy::AUDITED)
+            && let Some(value) = settings.get_mut(&current.name)
+        {
+            let both: BTreeSet<_> =
+                Policy::items(value).chain(Policy::items(&current.value)).collect();
+            *value = Vec::from_iter(both).join(",");
+        }
+    }
+    for (name, value) in &settings {
         if let Some(user) = name.strip_prefix(isotherm_net::User::SETTING)
             && client.admin().user(user).await.is_ok()
         {

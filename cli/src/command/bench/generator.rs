@@ -6,7 +6,7 @@ use super::progress::progress;
 use super::recorder::{Recorder, Recorders, Timing};
 use crate::args::{Global, LoadOptions, Workload};
 use crate::command::client;
-use crate::command::process::stop_signal;
+use crate::command::signals::stop_signal;
 use crate::failure::{Failure, INTERRUPTED};
 use isotherm_client::Client;
 use rand::SeedableRng;

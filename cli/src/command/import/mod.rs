@@ -19,7 +19,7 @@ pub use lanes::Lanes;
 pub use presplit::presplit;
 
 use super::client;
-use super::process::stop_signal;
+use super::signals::stop_signal;
 use crate::args::{Global, Import};
 use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
 use crate::output::{self, Format};

@@ -21,12 +21,17 @@ pub fn prepare(dir: &Path, cluster: &Cluster, is_wanted: bool) -> Result<Option<
     }
     let admin = dir.join(ADMIN_CERTS);
     if is_wanted && !dir.join(AUTHORITY).exists() {
-        let new = |out: &str| NewCert { ca: dir.join(AUTHORITY), out: dir.join(out), days: DAYS };
+        let new = |out: &str| NewCert {
+            ca: dir.join(AUTHORITY),
+            out: dir.join(out),
+            days: DAYS,
+            cluster: Some("local".to_owned()),
+        };
         create_authority(&dir.join(AUTHORITY))?;
         let hosts = ["localhost", "127.0.0.1"].map(str::to_owned).to_vec();
-        let local = |role| Peer { role, name: "local".into(), grants: None };
-        create(&new(NODE_CERTS), &local(Role::Node), hosts)?;
-        create(&new(ADMIN_CERTS), &local(Role::Admin), Vec::new())?;
+        let holder = |role, name: &str| Peer { role, name: name.into(), grants: None };
+        create(&new(NODE_CERTS), &holder(Role::Node, "local"), hosts)?;
+        create(&new(ADMIN_CERTS), &holder(Role::Admin, "root"), Vec::new())?;
     }
     isotherm_net::secure(&admin).map_err(Failure::usage)?;
     Ok(Some(admin))

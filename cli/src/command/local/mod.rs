@@ -12,7 +12,7 @@ mod ports;
 mod process;
 mod start;
 
-use super::process::stop_signal;
+use super::signals::stop_signal_with;
 use crate::args::{Down, Global, Up};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED};
 use crate::output::{self, Format};
@@ -37,7 +37,7 @@ const POLL: Duration = Duration::from_millis(50);
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
-    let stop = stop_signal()?;
+    let stop = stop_signal_with(process::kill_children)?;
     fs::create_dir_all(&args.dir)
         .map_err(|e| Failure::usage(format!("{}: {e}", args.dir.display())))?;
     let dir = args.dir.canonicalize()?;
@@ -83,8 +83,14 @@ pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
     }
     let started = start.started.len();
     drop(lock);
-    print_ready(global, &dir, &cluster, started, certs.as_deref())?;
-    if args.detach { Ok(()) } else { run_until_stopped(&dir, cluster, &stop).await }
+    let printed = print_ready(global, &dir, &cluster, started, certs.as_deref());
+    if args.detach {
+        return printed;
+    }
+    if printed.is_err() {
+        stop.cancel();
+    }
+    run_until_stopped(&dir, cluster, &stop).await.and(printed)
 }
 
 fn print_ready(

@@ -10,9 +10,13 @@ use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 
 /// Number of log lines in the error for a process that ended early.
 const TAIL_LINES: usize = 5;
+
+/// The processes that this command has started.
+static STARTED: Mutex<Vec<Process>> = Mutex::new(Vec::new());
 
 /// A process of the cluster, running or stopped.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -85,6 +89,7 @@ impl Process {
         let child =
             child.map_err(|e| Failure::new(UNEXPECTED, format!("{}: {e}", self.argv[0])))?;
         self.pid = child.id();
+        STARTED.lock().unwrap_or_else(PoisonError::into_inner).push(self.clone());
         Ok(())
     }
 
@@ -125,6 +130,15 @@ impl Process {
         let why = format!("the process of {address} has ended; the last lines of {log}:\n{tail}");
         Failure::new(UNEXPECTED, why)
     }
+}
+
+/// Kills the processes that this command has started. They would outlive it, because they have their own process groups.
+pub fn kill_children() {
+    STARTED
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .iter()
+        .for_each(|process| process.signal(Signal::KILL));
 }
 
 /// Reaps child processes that have ended.

@@ -1,5 +1,6 @@
 //! Where a backup is: a directory, or a folder of a bucket.
 
+#[cfg(feature = "s3")]
 mod bucket;
 mod directory;
 mod storage;
@@ -7,6 +8,7 @@ mod storage;
 use crate::manifest::{Base, is_name};
 use crate::plan::{LOCK, MANIFEST, PLAN};
 use crate::{BackupError, Manifest, ObjectEntry, Piece, Plan, Result};
+#[cfg(feature = "s3")]
 use bucket::Bucket;
 use directory::Directory;
 use serde::Serialize;
@@ -48,6 +50,11 @@ impl Place {
                     "{address:?}: a file URL has three slashes, as in file:///backups"
                 ));
             }
+            #[cfg(not(feature = "s3"))]
+            Some(("s3", _)) => {
+                return refused("this program was built without the feature s3".to_owned());
+            }
+            #[cfg(feature = "s3")]
             Some(("s3", path)) => {
                 let (bucket, folder) = path.split_once('/').unwrap_or((path, ""));
                 if bucket.is_empty() {
@@ -101,6 +108,33 @@ impl Place {
             manifest => Some(manifest.map(|manifest| (place, manifest))),
         });
         Ok(found.flatten().collect())
+    }
+
+    /// The last part of its address.
+    pub fn name(&self) -> String {
+        self.to_string().trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned()
+    }
+
+    /// The names of the backups in its subdirectories that are based on another one, each with that base. Includes those
+    /// that are not complete, but not those that are damaged.
+    pub fn bases(&self) -> Result<Vec<(String, Base)>> {
+        let mut bases = Vec::new();
+        for name in self.storage.entries().map_err(self.at(""))?.folders {
+            let place = Self { storage: self.storage.folder(&name) };
+            // In this order, because the plan is removed after the manifest was written.
+            let base = match place.plan() {
+                Ok(Some(plan)) => Ok(plan.base().cloned()),
+                _ => place.manifest().map(|manifest| manifest.base),
+            };
+            match base {
+                Ok(base) => bases.extend(base.map(|base| (name, base))),
+                Err(BackupError::Incomplete(_) | BackupError::Damaged { .. }) => {}
+                // Only root can read this directory of a file system.
+                Err(_) if name == "lost+found" => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(bases)
     }
 
     /// Keeps other commands from copying into this directory until the result is dropped. Buckets have no locks.
@@ -175,10 +209,9 @@ impl Place {
 
     /// The manifest of the backup. An error if there is no complete backup.
     pub fn manifest(&self) -> Result<Manifest> {
-        let manifest: Option<Manifest> = self.read_json(MANIFEST)?;
-        let manifest = manifest.ok_or_else(|| BackupError::Incomplete(self.to_string()))?;
-        manifest.check().map_err(|why| BackupError::damaged(MANIFEST, why))?;
-        Ok(manifest)
+        let fields =
+            self.read_json(MANIFEST)?.ok_or_else(|| BackupError::Incomplete(self.to_string()))?;
+        Manifest::from_json(fields).map_err(|why| BackupError::damaged(MANIFEST, why))
     }
 
     /// This backup, the one that it is based on, and so on until a complete one. Fails if one of them is missing.
@@ -238,8 +271,7 @@ impl Place {
                 "{base} is the last of {CHAIN_MAX} backups that are based on each other: make a complete backup"
             ));
         }
-        let (address, (_, manifest)) = (base.to_string(), &chain[0]);
-        let name = address.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
+        let (name, (_, manifest)) = (&base.name(), &chain[0]);
         let beside = Base::of(name, manifest);
         let found = self.sibling(name)?.manifest();
         if !found.is_ok_and(|found| Base::of(name, &found) == beside) {
@@ -263,7 +295,7 @@ impl Place {
             let why = "another command has removed it: copy again with --restart";
             return Err(BackupError::damaged(&lost.name, why.to_owned()));
         }
-        self.write_json(MANIFEST, manifest, false)?;
+        self.write_json(MANIFEST, &manifest.to_json(), false)?;
         // Attempts that were interrupted have left objects, too.
         let objects: HashSet<_> = manifest.objects.iter().map(|object| &object.name).collect();
         let mut names = self.names()?;
@@ -289,7 +321,7 @@ impl Place {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "s3"))]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;

@@ -126,6 +126,7 @@ impl Store {
         self.spawn_until_stop("pings", self.liveness_watch.clone().run());
         self.spawn_until_stop("hibernation", self.hibernator.clone().run());
         self.spawn_until_stop("version raises", raise_ranges(ctx.clone(), replicas.clone()));
+        crate::metrics::register();
         let indexer = Indexer::new(ctx, replicas, self.indexes.subscribe());
         self.spawn_until_stop("indexes", indexer.run());
         let verifier = verify_indexes(ctx.clone(), replicas.clone(), self.indexes.subscribe());

@@ -21,6 +21,7 @@ use super::last_start::{self, LastStart};
 use super::small_files::{self, FORMAT};
 use crate::{Result, StorageError};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -120,6 +121,21 @@ impl DataDir {
     /// Stores the start of a node durably.
     pub fn set_last_start(&self, start: &LastStart) -> Result<()> {
         self.replace(&small_files::last_start_path(&self.path), &last_start::encode(start))
+    }
+
+    /// The stored settings that say whom a node serves; `None` if there are none.
+    pub fn policy(&self) -> Result<Option<BTreeMap<String, String>>> {
+        small_files::policy(&self.path)
+    }
+
+    /// Stores these settings durably.
+    pub fn set_policy(&self, settings: &BTreeMap<String, String>) -> Result<()> {
+        let file =
+            small_files::PolicyFile { format: small_files::FORMAT, settings: settings.clone() };
+        self.replace(
+            &small_files::policy_path(&self.path),
+            &serde_json::to_vec(&file).expect("texts are JSON"),
+        )
     }
 
     /// The stored load history of a meta member, as it was written; `None` if there is none.

@@ -5,9 +5,11 @@ use super::identity::Identity;
 use super::last_start::{self, LastStart};
 use crate::sizes::{
     DAMAGE_BYTES_MAX, FORMAT_BYTES_MAX, IDENTITY_BYTES_MAX, LAST_START_BYTES_MAX,
-    LOAD_HISTORY_BYTES_MAX,
+    LOAD_HISTORY_BYTES_MAX, POLICY_BYTES_MAX,
 };
 use crate::{Result, StorageError};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -33,6 +35,29 @@ pub(super) fn damage_path(dir: &Path) -> PathBuf {
 
 pub(super) fn load_history_path(dir: &Path) -> PathBuf {
     dir.join("load-history")
+}
+
+pub(super) fn policy_path(dir: &Path) -> PathBuf {
+    dir.join("policy.json")
+}
+
+/// The content of `policy.json`.
+#[derive(Serialize, Deserialize)]
+pub(super) struct PolicyFile {
+    pub format: u32,
+    pub settings: BTreeMap<String, String>,
+}
+
+/// The stored settings that say who is served; `None` if there are none.
+pub(super) fn policy(dir: &Path) -> Result<Option<BTreeMap<String, String>>> {
+    let Some(text) = read_bounded(&policy_path(dir), POLICY_BYTES_MAX)? else { return Ok(None) };
+    match serde_json::from_slice(&text) {
+        Ok(PolicyFile { format: FORMAT, settings }) => Ok(Some(settings)),
+        Ok(PolicyFile { format, .. }) => {
+            Err(StorageError::corrupt("policy.json", format!("unknown format {format}")))
+        }
+        Err(error) => Err(StorageError::corrupt("policy.json", error.to_string())),
+    }
 }
 
 /// The stored load history; `None` if there is none.

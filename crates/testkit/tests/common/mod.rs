@@ -3,16 +3,30 @@
 pub mod load;
 pub mod script;
 
+use hyper_util::rt::TokioIo;
 use isotherm_client::{Client, ClientOptions, RangeLocation};
+use isotherm_net::{Protocol, connect};
 use isotherm_testkit::{ProcessCluster, http};
 use isotherm_types::KeyRange;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
+use tonic::transport::{Channel, Endpoint, Error};
 
 pub fn client(cluster: &ProcessCluster) -> Client {
     let options = ClientOptions { meta: cluster.meta_addresses(), ..ClientOptions::default() };
     Client::connect(options).unwrap()
+}
+
+/// A gRPC connection with tonic's own settings, and with the certificates of this process if it has some.
+pub async fn channel(address: impl ToString) -> Result<Channel, Error> {
+    let address = address.to_string();
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
+    let connector = tower::service_fn(move |_| {
+        let address = address.clone();
+        async move { connect(&address, Protocol::Grpc).await.map(TokioIo::new) }
+    });
+    endpoint.connect_with_connector(connector).await
 }
 
 pub async fn ranges(client: &Client) -> Vec<RangeLocation> {

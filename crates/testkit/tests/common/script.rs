@@ -1,7 +1,7 @@
 //! Runs the `isotherm` command as a script does: its output is a pipe, and no variable but `ISOTHERM_META`
 //! sets an option.
 
-use isotherm_testkit::isotherm_binary;
+use isotherm_testkit::isotherm_command;
 use serde_json::Value;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -41,7 +41,7 @@ pub struct Script {
 
 impl Script {
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(isotherm_binary().unwrap());
+        let mut command = isotherm_command();
         command.args(args).env("ISOTHERM_META", &self.meta).stdin(Stdio::null());
         for name in ["ISOTHERM_OUTPUT", "ISOTHERM_CONFIG", "ISOTHERM_TIMEOUT"] {
             command.env_remove(name);

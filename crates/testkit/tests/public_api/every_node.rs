@@ -1,7 +1,7 @@
 //! Each node serves the whole key space, and says which services it has.
 
 use super::{batch, start};
-use crate::common::{client, eventually, ranges};
+use crate::common::{channel, client, eventually, ranges};
 use isotherm_client::Client;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::{
@@ -12,7 +12,7 @@ use isotherm_proto::v1::{
 use isotherm_testkit::{Member, ProcessCluster};
 use isotherm_types::RangeId;
 use std::time::Duration;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -43,8 +43,7 @@ async fn every_node_serves_all_keys_and_lists_its_services() {
     assert_eq!(first.get(future).await.unwrap_err().code(), Code::OutOfRange);
 
     let listen = cluster.process(cluster.nodes()[1]).spec().listen;
-    let node = Endpoint::from_shared(format!("http://{listen}")).unwrap();
-    ask_for_health_and_services(node.connect().await.unwrap()).await;
+    ask_for_health_and_services(channel(listen).await.unwrap()).await;
 }
 
 async fn read_through_one_node_what_another_wrote(first: &mut Kv, last: &mut Kv) {

@@ -4,6 +4,7 @@ mod every_node;
 mod request_ids;
 mod requests;
 
+use crate::common::channel;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::{BatchRequest, BatchWrite, batch_write};
 use isotherm_testkit::{ClusterOptions, ProcessCluster};
@@ -30,8 +31,8 @@ async fn start() -> (ProcessCluster, Vec<KvClient<Channel>>) {
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let mut clients = Vec::new();
     for node in cluster.nodes() {
-        let address = format!("http://{}", cluster.process(node).spec().listen);
-        clients.push(KvClient::connect(address).await.unwrap());
+        let address = cluster.process(node).spec().listen;
+        clients.push(KvClient::new(channel(address).await.unwrap()));
     }
     (cluster, clients)
 }

@@ -1,13 +1,20 @@
 //! A cluster with certificates: who may do what, and what happens when they are renewed.
 
+mod policy;
+mod renewal;
+mod walk;
+
+use crate::common::eventually;
 use crate::common::script::{CommandOutput, Script};
+use crate::metrics::monitored;
 use bytes::Bytes;
 use isotherm_net::{Protocol, connect};
 use isotherm_proto::v1::batch_write::Kind;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::{self};
-use isotherm_testkit::PortBlock;
+use isotherm_testkit::{PortBlock, http};
 use isotherm_transport::Channel;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
@@ -56,7 +63,9 @@ impl Secured {
             "--ranges",
             "2",
         ];
-        let up = self.script.run(&up);
+        // So short that connections are replaced during every test.
+        let up: CommandOutput =
+            self.script.command(&up).env("ISOTHERM_CONNECTION_AGE", "2s").output().unwrap().into();
         assert!(up.code == 0 && up.out.contains("--certs"), "{up:?}");
     }
 
@@ -71,6 +80,41 @@ impl Secured {
         self.script.run(&args)
     }
 
+    /// Runs a command as the administrator, and returns its output.
+    #[track_caller]
+    fn admin(&self, line: &str) -> String {
+        let output = self.run(&self.path("cluster/certs/admin"), line);
+        assert_eq!(output.code, 0, "{line}: {output:?}");
+        output.out
+    }
+
+    /// Creates a user with these `rights`, as `grant` takes them. Returns the directory with its token.
+    fn user(&self, name: &str, rights: &[&str]) -> PathBuf {
+        self.admin(&format!("user create {name}"));
+        rights.iter().for_each(|right| drop(self.admin(&format!("grant {name} {right}"))));
+        self.admin(&format!("token create {name} --out {}", self.path(name).display()));
+        self.wait_for_policy(&format!(" {name}\""));
+        self.path(name)
+    }
+
+    /// Waits until all nodes have stored a policy that contains `text`, and the meta service uses it, too.
+    fn wait_for_policy(&self, text: &str) {
+        let has = |node: &Value| read(node, "policy.json").contains(text);
+        wait_for(text, || self.processes("nodes").iter().all(has));
+        std::thread::sleep(Duration::from_secs(1));
+    }
+
+    /// The `nodes` or the members of `meta`, as `up` has noted them.
+    fn processes(&self, kind: &str) -> Vec<Value> {
+        let cluster: Value =
+            serde_json::from_slice(&fs::read(self.path("cluster/cluster.json")).unwrap()).unwrap();
+        cluster[kind].as_array().unwrap().clone()
+    }
+
+    fn all_processes(&self) -> Vec<Value> {
+        [self.processes("meta"), self.processes("nodes")].concat()
+    }
+
     /// Creates a certificate by `line` in the directory `out`, signed by the authority in `ca`.
     fn create(&self, ca: &Path, out: &str, line: &str) -> PathBuf {
         let out = self.path(out);
@@ -80,6 +124,25 @@ impl Secured {
         let created = self.script.run(&args);
         assert_eq!(created.code, 0, "{created:?}");
         out
+    }
+}
+
+/// A file in the data directory of a process; empty if there is none.
+fn read(process: &Value, file: &str) -> String {
+    fs::read_to_string(Path::new(process["data_dir"].as_str().unwrap()).join(file))
+        .unwrap_or_default()
+}
+
+fn signal(process: &Value, signal: Signal) {
+    kill_process(Pid::from_raw(process["pid"].as_i64().unwrap() as i32).unwrap(), signal).unwrap();
+}
+
+#[track_caller]
+fn wait_for(what: &str, mut is_done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !is_done() {
+        assert!(Instant::now() < deadline, "not in time: {what}");
+        std::thread::sleep(Duration::from_millis(50));
     }
 }
 
@@ -132,6 +195,19 @@ fn certificates_decide_who_may_do_what() {
     let stranger = secured.create(&other, "stranger", "create-client shop --admin");
     let refused = secured.run(&stranger, "get k");
     assert_eq!(refused.code, 3, "{refused:?}");
+    // So is one of the same authority for another cluster.
+    let neighbour =
+        secured.create(&ca, "neighbour", "create-client shop --admin --cluster staging");
+    let refused = secured.run(&neighbour, "get k");
+    assert!(refused.code == 3 && refused.err.contains("not for staging"), "{refused:?}");
+    wait_for("a refusal by the server", || {
+        read(&secured.processes("meta")[0], "audit/refusal.jsonl").contains("not for local")
+    });
+    // Connections that never begin their handshake keep no client out.
+    let idle: Vec<_> =
+        (0..600).map(|_| TcpStream::connect(("127.0.0.1", secured.port)).unwrap()).collect();
+    secured.admin("get k");
+    drop(idle);
     let refused = secured.script.run(&["get", "k", "--timeout", "3s"]);
     assert_eq!(refused.code, 3, "{refused:?}");
     for port in [secured.port + 1000, secured.port + 1010] {
@@ -387,4 +463,29 @@ fn certificates_are_renewed_while_the_cluster_serves() {
     }
     let listed = lines(&list, 0);
     assert!(listed[0]["role"] == "node" && listed[0]["valid_until"] == until, "{listed:?}");
+}
+
+/// An alert on a metric that no process reports would never fire. Some of them exist only with certificates.
+#[tokio::test(flavor = "multi_thread")]
+async fn healthy_cluster_reports_every_metric_of_the_alerts_and_the_dashboard() {
+    let secured = Secured::start();
+    if !isotherm_client::secure(&secured.path("cluster/certs/admin")).unwrap() {
+        return isotherm_testkit::skip("this test needs a process of its own");
+    }
+    for line in ["put k 1", "aggregate --fn sum", "range split k", "node drain 1", "node drain 2"] {
+        secured.admin(line);
+    }
+    assert!(monitored().len() > 25);
+    eventually(Duration::from_secs(30), async || {
+        let mut missing = monitored();
+        for process in secured.all_processes() {
+            let address = process["http"].as_str().unwrap().parse().unwrap();
+            let (_, text) = http::get(address, "/metrics", Duration::from_secs(5)).await.unwrap();
+            missing.retain(|name| {
+                !text.lines().any(|line| line.split([' ', '{']).next() == Some(name))
+            });
+        }
+        if missing.is_empty() { Ok(()) } else { Err(format!("{missing:?}")) }
+    })
+    .await;
 }

@@ -1,0 +1,72 @@
+//! Completes a backup whose pieces are copied: proves them by the digest of the cluster, and writes the manifest.
+
+use crate::{BegunBackup, CopyError, Registration, Result, digest};
+use isotherm_backup::{Manifest, Piece};
+use isotherm_client::Client;
+use isotherm_client::aggregate::Digest;
+use isotherm_task::blocking;
+use isotherm_types::{HistoryProtection, KeyRange};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The setting with the time of the rows in the newest backup of all keys (RFC 3339).
+pub const LAST_BACKUP: &str = "backup.last";
+/// Prefixes of the settings that are for one cluster only, and so are no part of a backup.
+const OF_CLUSTER: [&str; 3] =
+    [isotherm_net::Token::SETTING, HistoryProtection::SETTING, LAST_BACKUP];
+
+impl BegunBackup {
+    /// Completes the backup, which consists of `pieces`. Fails if the cluster has other rows at its timestamp.
+    pub async fn complete(&self, client: &Client, pieces: Vec<Piece>) -> Result<Manifest> {
+        let span = KeyRange::prefix(self.spans[0].start());
+        let mut manifest = self.describe(client).await?.of(self.at, &span, span.start());
+        let mut sum = Digest::default();
+        for piece in pieces {
+            let damaged = |_| CopyError::Differs("the record of a piece is damaged".to_owned());
+            sum.merge(Digest(piece.digest.parse().map_err(damaged)?));
+            manifest.add(piece);
+        }
+        manifest.digest = sum.to_string();
+        let (rows, digest) = digest(client, &span, Some(self.at), self.prefix_len()).await?;
+        if (rows, &digest) != (manifest.rows, &manifest.digest) {
+            return Err(CopyError::Differs(format!(
+                "the copy has {} rows with the digest {sum}, but the cluster has {rows} with {digest}",
+                manifest.rows
+            )));
+        }
+        let place = self.place.clone();
+        let manifest = blocking(move || place.complete(&manifest).map(|()| manifest)).await??;
+        if span == KeyRange::all() {
+            // The backup is good all the same. An older cluster does not know the setting.
+            let _ = note_last_backup(client, &manifest.time).await;
+        }
+        Registration::remove(client, &self.plan).await;
+        Ok(manifest)
+    }
+
+    /// A manifest with what its reader wants to know about its origin.
+    async fn describe(&self, client: &Client) -> Result<Manifest> {
+        let mut settings = client.admin().settings().await?;
+        settings.retain(|setting| {
+            setting.value != setting.default_value
+                && !OF_CLUSTER.iter().any(|prefix| setting.name.starts_with(prefix))
+        });
+        let time = UNIX_EPOCH + Duration::from_millis(self.at.physical_ms());
+        Ok(Manifest {
+            cluster: client.admin().status().await?.cluster_id.get().to_string(),
+            software: env!("CARGO_PKG_VERSION").to_owned(),
+            time: humantime::format_rfc3339_seconds(time).to_string(),
+            settings: settings.into_iter().map(|setting| (setting.name, setting.value)).collect(),
+            base: self.plan.base().cloned(),
+            ..Manifest::default()
+        })
+    }
+}
+
+/// Raises [`LAST_BACKUP`] to `time`. Such times sort as texts.
+async fn note_last_backup(client: &Client, time: &str) -> Result<()> {
+    let settings = client.admin().settings().await?;
+    if settings.iter().any(|setting| setting.name == LAST_BACKUP && *setting.value < *time) {
+        client.admin().set_setting(LAST_BACKUP, time).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! The policy of the cluster: valid tokens, revoked certificates, and audited keys.
+//!
+//! The meta service keeps it as settings, and every response to a heartbeat contains them. A process that knows no policy
+//! yet serves only other processes of the cluster.
+
+use crate::{Peer, Role, Token, TokenDigest, User};
+use arc_swap::ArcSwapOption;
+use percent_encoding::percent_decode_str;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
+
+static POLICY: ArcSwapOption<Policy> = ArcSwapOption::const_empty();
+/// Increases with every change, so that connections notice it.
+static VERSION: AtomicU64 = AtomicU64::new(0);
+
+/// Who is served, and what is recorded.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// Users, and the ends of their tokens, by the digests of the tokens.
+    tokens: BTreeMap<TokenDigest, (Peer, SystemTime)>,
+    revoked: BTreeSet<String>,
+    audited: Vec<Vec<u8>>,
+}
+
+impl Policy {
+    /// The setting with the names in certificates that are refused, separated by commas.
+    pub const REVOKED: &str = "certificate.revoked";
+    /// The setting with the percent-encoded prefixes of audited keys, separated by commas.
+    pub const AUDITED: &str = "audit.prefixes";
+
+    /// Whether the setting `name` is a part of the policy.
+    pub fn has_setting(name: &str) -> bool {
+        matches!(name, Self::REVOKED | Self::AUDITED)
+            || name.starts_with(User::SETTING)
+            || name.starts_with(Token::SETTING)
+    }
+
+    /// The items of a setting that is a list.
+    pub fn items(value: &str) -> impl Iterator<Item = &str> {
+        value.split(',').map(str::trim).filter(|item| !item.is_empty())
+    }
+
+    /// The policy in `settings`, without tokens that have expired.
+    pub fn parse(settings: &BTreeMap<String, String>) -> Self {
+        let list = |name| Self::items(settings.get(name).map_or("", String::as_str));
+        let valid = |(_, value): (_, &String)| {
+            let token =
+                value.parse::<Token>().ok().filter(|token| token.expires > SystemTime::now())?;
+            let rights = settings.get(&format!("{}{}", User::SETTING, token.user))?;
+            // A newer version may have rights that this one does not know: then the user has none.
+            Some((token.digest, (User::parse(&token.user, rights).ok()?, token.expires)))
+        };
+        Self {
+            tokens: settings
+                .iter()
+                .filter(|(name, _)| name.starts_with(Token::SETTING))
+                .filter_map(valid)
+                .collect(),
+            revoked: list(Self::REVOKED).map(str::to_owned).collect(),
+            audited: list(Self::AUDITED)
+                .map(|prefix| percent_decode_str(prefix).collect())
+                .collect(),
+        }
+    }
+
+    /// Makes it the policy of this process. Connections whose client is not valid any more, or has other rights now, end
+    /// with their next message.
+    pub fn install(self) {
+        if POLICY.load().as_deref() != Some(&self) {
+            POLICY.store(Some(self.into()));
+            VERSION.fetch_add(1, Ordering::Release);
+        }
+    }
+
+    /// The policy of this process; `None` until it has learned one.
+    pub fn current() -> Option<Arc<Self>> {
+        POLICY.load_full()
+    }
+
+    /// The number of changes so far.
+    pub(crate) fn version() -> u64 {
+        VERSION.load(Ordering::Acquire)
+    }
+
+    /// Prefixes of the keys whose use is recorded in the audit log.
+    pub fn audited(&self) -> &[Vec<u8>] {
+        &self.audited
+    }
+
+    /// Whether the holder of a certificate is refused. Never a process of the cluster, because a wrong name would separate
+    /// them from each other.
+    pub(crate) fn is_revoked(&self, peer: &Peer) -> bool {
+        peer.role < Role::Node && self.revoked.contains(&*peer.name)
+    }
+
+    /// The user with this token, if it is valid.
+    pub(crate) fn user_of(&self, digest: TokenDigest) -> Option<&Peer> {
+        let (user, expires) = self.tokens.get(&digest)?;
+        // While the meta service is unavailable, expired tokens stay in the map.
+        (*expires > SystemTime::now()).then_some(user)
+    }
+}
