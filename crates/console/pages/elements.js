@@ -53,7 +53,10 @@ export function decisionText(decision) {
 
 /** Calls `update` now and every `seconds`, and shows errors in `root`. Returns a function that ends it. */
 export function repeat(root, seconds, update) {
-    const run = () => update().catch((error) => root.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message)));
+    let running;
+    const show = (error) => root.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message));
+    // One at a time, so that requests do not pile up at a slow cluster.
+    const run = () => (running ??= update().catch(show).finally(() => (running = undefined)));
     run();
     const timer = setInterval(run, seconds * 1000);
     return () => clearInterval(timer);

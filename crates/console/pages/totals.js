@@ -1,12 +1,26 @@
 // Indexes, which answer aggregates without reading the rows.
 
-import { bound, bytes, element, read, repeat, short, table } from "./elements.js";
+import { bound, bytes, element, keyText, read, repeat, short, table } from "./elements.js";
 
-export function totals(root) {
+/** The current totals of an index. Only if it is ready: otherwise an open page would scan all rows again and again. */
+async function current(index) {
+    if (index.state !== "ready") return [element("p", { class: "dim" }, "The totals are shown when the index is ready.")];
+    const { groups, largest } = await read(`api/indexes/${index.name}`);
+    const name = (group) => (group.name === null ? "null" : keyText(group.name));
+    const result = ([title], at) => [title, (group) => group.results[at][1] ?? "–", "number"];
+    const columns = [...(index.group_by ? [["Group", name, "key"]] : []), ...(largest[0]?.results ?? []).map(result)];
+    const more = groups > largest.length ? `The ${largest.length} groups with the most rows, of ${groups}.` : "";
+    return [table(columns, largest, "There are no rows."), element("p", { class: "dim" }, more)];
+}
+
+export function totals(root, chosen) {
+    const [list, shown] = [element("div"), element("div", { id: "totals" })];
+    root.append(element("h2", {}, "Indexes for aggregates"), list, shown);
     const update = async () => {
         const indexes = await read("api/indexes");
-        root.replaceChildren(element("h2", {}, "Indexes for aggregates"), table([
-            ["Index", (index) => index.name],
+        // A new table would take the focus from a link that was reached with the keyboard.
+        if (!list.contains(document.activeElement)) list.replaceChildren(table([
+            ["Index", (index) => element("a", { href: `#totals/${index.name}` }, index.name)],
             ["First key", (index) => bound(index.from, "first key"), "key"],
             ["Functions", (index) => index.functions],
             ["Value", (index) => index.value],
@@ -16,6 +30,8 @@ export function totals(root) {
             ["Rows", (index) => short(index.rows), "number"],
             ["Memory", (index) => bytes(index.bytes), "number"],
         ], indexes, "There are no indexes: isotherm index create NAME --prefix P --fn count,sum creates one."));
+        const index = indexes.find(({ name }) => name === chosen) ?? indexes[0];
+        shown.replaceChildren(...(index ? [element("h2", {}, `Totals of ${index.name}`), ...(await current(index))] : []));
     };
-    return { close: repeat(root, 5, update) };
+    return { close: repeat(shown, 2, update) };
 }
