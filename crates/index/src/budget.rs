@@ -22,7 +22,9 @@ impl BudgetPlan {
     pub fn new(indexes: &[IndexStatus], bytes_max: usize) -> Self {
         let mut by_age: Vec<_> = indexes.iter().enumerate().collect();
         by_age.sort_by_key(|(_, index)| (index.read_at, Reverse(index.bytes)));
-        let resident: Vec<_> = by_age.iter().filter(|(_, index)| index.bytes > 0).collect();
+        let in_memory = by_age.iter().filter(|(_, index)| index.bytes > 0);
+        let (resident, too_large): (Vec<&(usize, &IndexStatus)>, Vec<_>) =
+            in_memory.partition(|(_, index)| index.bytes <= bytes_max);
         // At position n: the memory that is freed if the n coldest are evicted.
         let mut freed = vec![0];
         for (_, index) in &resident {
@@ -39,7 +41,11 @@ impl BudgetPlan {
                 rebuild.push(*position);
             }
         }
-        let evict = resident[..evicted_for(bytes)].iter().map(|(position, _)| *position).collect();
+        let evict = too_large
+            .iter()
+            .chain(&resident[..evicted_for(bytes)])
+            .map(|(position, _)| *position)
+            .collect();
         Self { evict, rebuild }
     }
 }
@@ -93,6 +99,7 @@ mod tests {
 
     #[test]
     fn index_above_the_whole_budget_evicts_nothing() {
+        assert_eq!(BudgetPlan::new(&[ready(101, 900), ready(5, 0)], 100).evict, [0]);
         assert_eq!(BudgetPlan::new(&[wanted(101, 900), ready(5, 0)], 100), BudgetPlan::default());
     }
 }

@@ -20,6 +20,8 @@ pub struct RangeIndex {
     pub state: State,
     /// The highest timestamp of a read that asked for it.
     pub read_at: Timestamp,
+    /// Number of the last build that was begun.
+    pub last_build: u64,
 }
 
 #[derive(Debug, Default)]
@@ -55,7 +57,7 @@ pub struct Building {
 impl RangeIndex {
     /// An index that is to be built.
     pub fn new(definition: Arc<IndexDefinition>, span: KeyRange) -> Self {
-        Self { definition, span, state: State::Missing, read_at: Timestamp::ZERO }
+        Self { definition, span, state: State::Missing, read_at: Timestamp::ZERO, last_build: 0 }
     }
 
     /// What answers reads.
@@ -138,7 +140,7 @@ impl RangeIndex {
                 State::Missing
             }
         };
-        Some(Self { definition: self.definition.clone(), span, state, read_at: self.read_at })
+        Some(Self { definition: self.definition.clone(), span, state, ..*self })
     }
 
     /// Adds the index of the keys that follow. It is to be rebuilt unless both are ready.

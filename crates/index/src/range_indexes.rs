@@ -175,9 +175,12 @@ impl RangeIndexes {
     /// Begins the next build that is due. The caller reads the rows from a snapshot that has all changes which were
     /// applied until now, and no others. `range_rows`: the number of rows of the range, to compute the progress.
     pub fn next_build(&mut self, range_rows: Option<u64>) -> Option<Build> {
-        let index = self.indexes.iter_mut().find(|index| index.is_build_due())?;
+        // In turn, so that a build which is given up repeatedly does not keep the others waiting.
+        let due = self.indexes.iter_mut().filter(|index| index.is_build_due());
+        let index = due.min_by_key(|index| index.last_build)?;
         self.last_number += 1;
         let number = self.last_number;
+        index.last_build = number;
         let earlier = match std::mem::take(&mut index.state) {
             State::Ready(ready) => Some(ready),
             _ => None,
@@ -275,10 +278,15 @@ impl RangeIndexes {
         }
     }
 
-    /// An index that has all that `query` needs for `span`; if possible one that can be used.
+    /// An index that has all that `query` needs for `span`; of several, the one that can be used soonest.
     fn index_for(&mut self, span: &KeyRange, query: &Query) -> Option<&mut RangeIndex> {
         let fitting = self.indexes.iter_mut().filter(|index| index.fits(span, query));
-        fitting.reduce(|best, next| if best.usable().is_some() { best } else { next })
+        fitting.min_by_key(|index| match index.state {
+            State::Ready(_) | State::Building(Building { earlier: Some(_), .. }) => (0, 0),
+            State::Building(_) | State::Missing => (1, 0),
+            State::Evicted { bytes, .. } => (2, bytes),
+            State::Refused => (3, 0),
+        })
     }
 
     /// The state of `span` at the timestamp `at`, as far as an index has it. All changes up to `at` must have been

@@ -40,7 +40,7 @@ pub struct SpanIndex {
     last_key: Key,
     /// Number of rows, without those of leaves that are cut.
     rows: u64,
-    /// Rows that were inserted since the build, and rows at the build.
+    /// Rows that were inserted since the last build, split or merge, and rows at that time.
     inserted: u64,
     built: u64,
     /// Rows of a leaf at the build.
@@ -85,7 +85,7 @@ impl SpanIndex {
         self.leaves.shrink_to_fit();
         self.totals = BlockTotals::default();
         self.rows = self.leaves.iter().map(Leaf::rows).sum();
-        self.built = self.rows;
+        (self.built, self.inserted) = (self.rows, 0);
         self.valid_from = self.leaves.iter().map(|leaf| leaf.valid_from).max().unwrap_or_default();
         let is_cut = |leaf: &usize| self.leaves[*leaf].aggregate.is_none();
         self.unknown = (0..self.leaves.len()).filter(is_cut).collect();
@@ -115,11 +115,12 @@ impl SpanIndex {
             leaves,
             totals: BlockTotals::default(),
             changes: self.changes.split_off(first, is_cut),
-            last_key: std::mem::replace(&mut self.last_key, key.clone()),
+            last_key: self.last_key.clone(),
             unknown: BTreeSet::new(),
             ..*self
         };
         self.span = span_of(self.span.start(), key);
+        self.last_key = key.min(&self.last_key).clone();
         self.adopt_leaves();
         right.adopt_leaves();
         right
@@ -131,7 +132,6 @@ impl SpanIndex {
         self.leaves.extend(right.leaves);
         self.last_key = right.last_key.max(right.span.start().clone());
         self.span = span_of(self.span.start(), right.span.end());
-        self.inserted += right.inserted;
         self.adopt_leaves();
         self.is_build_due |= right.is_build_due || self.has_too_many_leaves();
     }
@@ -300,7 +300,11 @@ impl SpanIndex {
                     return Ok(());
                 }
                 match aggregate.is_repairable() {
-                    true => (NoAnswer::ExtremesRemoved, true),
+                    // A repair does not help if only the state at an earlier timestamp is unknown.
+                    true => (
+                        NoAnswer::ExtremesRemoved,
+                        !aggregate.merge_into(&mut Partial::new(), query, None)?,
+                    ),
                     false => (NoAnswer::TooManyDigits, false),
                 }
             }
@@ -361,6 +365,8 @@ impl SpanIndex {
     pub fn repair(&mut self, leaf: usize, mut aggregate: LiveAggregate, at: Timestamp) -> bool {
         self.unknown.remove(&leaf);
         if at < self.changes.since() {
+            // The leaf of groups is the whole span, and another read of it is no faster. A build keeps its own changes.
+            self.is_build_due |= self.query.is_grouped();
             return false;
         }
         for change in self.changes.after(at).filter(|change| change.leaf == leaf) {

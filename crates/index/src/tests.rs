@@ -259,6 +259,28 @@ fn split_and_merge_keep_all_leaves_but_the_one_that_is_cut() {
 }
 
 #[test]
+fn index_survives_any_number_of_splits_and_merges_at_one_key() {
+    let mut model = Model::new(&definition("sum", ""));
+    model.build(10, |_| {});
+    (0..100).for_each(|n| model.write(&key(n), Some(key(n))));
+    for _ in 0..200 {
+        let mut right = model.indexes.split_off(&key(50), model.now());
+        model.indexes.absorb(&mut right, &KeyRange::all());
+    }
+    assert_eq!(model.indexes.status()[0].state, IndexState::Ready);
+}
+
+#[test]
+fn build_that_was_given_up_lets_another_one_go_first() {
+    let (sum, max) = (definition("sum", ""), definition("max", ""));
+    let mut indexes = Model::new(&sum).indexes;
+    indexes.set_definitions(&[sum, max]);
+    let first = indexes.next_build(None).unwrap();
+    indexes.abandon_builds();
+    assert_ne!(indexes.next_build(None).unwrap().definition, first.definition);
+}
+
+#[test]
 fn merged_range_has_the_definitions_of_both_and_builds_what_one_lacked() {
     let (sum, max) = (definition("sum", ""), definition("max", ""));
     let mut model = Model::new(&sum);

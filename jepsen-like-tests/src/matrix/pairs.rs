@@ -26,7 +26,7 @@ const LONG: [(Workload, &[Fault]); 6] = [
 ];
 
 /// Least duration in seconds of the runs that check totals from an index while ranges and leaders change. The index
-/// is rebuilt after such a change, which takes a part of a short run.
+/// is repaired or rebuilt after such a change, which takes a part of a short run.
 const INDEX_SECONDS_MIN: u64 = 300;
 
 /// Every workload with every fault. The order spreads both, so that a session that ends early has run each
