@@ -32,6 +32,9 @@ const FETCH_RANGES: u32 = 256;
 /// Minimum interval between two refreshes of the addresses: many operations notice a lost node at the same
 /// time.
 const ADDRESSES_EVERY: Duration = Duration::from_millis(250);
+/// How long a route keeps out other ranges with a lower version. After a change of grants the clipped spans of unrelated
+/// ranges can overlap, and their versions do not say which is newer.
+const PRECEDENCE: Duration = Duration::from_secs(5);
 
 /// The cached descriptor and leader of one range.
 #[derive(Debug)]
@@ -41,6 +44,7 @@ pub(crate) struct Route {
     leader: AtomicU64,
     /// Index of the replica to try next while the leader is unknown.
     turn: AtomicUsize,
+    learned: Instant,
 }
 
 impl Route {
@@ -317,9 +321,12 @@ impl Router {
             let order = |e: RangeEpoch| (e.version, e.conf_ver);
             // Spans are clipped to the grants of this client, so they change with its rights, too.
             let is_same = known == descriptor.epoch && route.descriptor.span == *span;
-            known.version > descriptor.epoch.version
-                || (route.descriptor.id == descriptor.id
-                    && (is_same || order(known) > order(descriptor.epoch)))
+            match route.descriptor.id == descriptor.id {
+                true => is_same || order(known) > order(descriptor.epoch),
+                false => {
+                    known.version > descriptor.epoch.version && route.learned.elapsed() < PRECEDENCE
+                }
+            }
         };
         if let Some((_, known)) = overlapping.iter().find(|(_, route)| is_old(route)) {
             if known.descriptor.id == descriptor.id && leader != NodeId(0) {
@@ -336,6 +343,7 @@ impl Router {
         let route = Route {
             leader: AtomicU64::new(leader.get()),
             turn: AtomicUsize::new(fastrand::usize(..64)),
+            learned: Instant::now(),
             descriptor,
         };
         state.by_start.insert(route.descriptor.span.start().clone(), Arc::new(route));
@@ -397,6 +405,18 @@ mod tests {
         assert_eq!(last.descriptor.id, RangeId(2));
         let first = router.cached_before(&Key::from_static(b"m")).expect("known");
         assert_eq!(first.descriptor.id, RangeId(1));
+    }
+
+    #[test]
+    fn route_that_was_clipped_to_earlier_grants_gives_way() {
+        let router = Router::new(Arc::new(MetaLink::new(Vec::new())));
+        router.learn(range(1, "a0", "m0", 9), NodeId(1));
+        assert!(!router.learn(range(2, "a0", "", 2), NodeId(1)));
+        for route in router.state.write().by_start.values_mut() {
+            Arc::get_mut(route).expect("not shared").learned -= PRECEDENCE;
+        }
+        router.learn(range(2, "a0", "", 2), NodeId(1));
+        assert_eq!(found(&router, "z/1"), Some((2, 2)));
     }
 
     #[test]

@@ -63,6 +63,14 @@ impl Principal {
         Some(span)
     }
 
+    /// The keys whose ranges are candidates for a lookup of `wanted`. A clipped range can begin before the true one, and
+    /// a response that depends on the true start would let the sender find that key by bisection.
+    pub fn candidates(&self, wanted: &KeyRange) -> KeyRange {
+        let open =
+            self.grants().and_then(|_| KeyRange::new(wanted.start().clone(), Key::new()).ok());
+        open.unwrap_or_else(|| wanted.clone())
+    }
+
     /// The route of a range for a lookup of the keys in `wanted`, as this sender may see it.
     pub fn clip_route(
         &self,
@@ -121,6 +129,7 @@ mod tests {
                     routes.len() == 1 && (routes[0].0.contains(&key) || !is_granted(&key)),
                     "{key:?}: {seen:?}"
                 );
+                assert!(routes[0].0.overlaps(&principal.candidates(&KeyRange::point(&key))));
             }
         }
     }

@@ -77,7 +77,7 @@ impl Service {
         let map = view.state.ranges();
         let ranges = match RangeId(request.range_id) {
             RangeId::META => first_within(
-                map.overlapping(&span).filter_map(locate).take(limit),
+                map.overlapping(&sender.candidates(&span)).filter_map(locate).take(limit),
                 RESPONSE_BYTES_MAX,
             ),
             id => {

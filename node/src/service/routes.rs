@@ -21,7 +21,7 @@ impl Ready {
             span => key_range(span).map_err(status)?,
         };
         let limit = routes_max(request.limit);
-        let mut replicas = self.store.replicas_in(&span);
+        let mut replicas = self.store.replicas_in(&sender.candidates(&span));
         replicas.sort_by(|a, b| a.descriptor.span.start().cmp(b.descriptor.span.start()));
         let visible =
             replicas.iter().filter_map(|replica| sender.clip_route(self.route(replica), &span));
