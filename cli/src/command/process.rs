@@ -69,7 +69,8 @@ async fn serve<F: Future>(
     if !isotherm_net::is_secured() {
         return Ok(start(stop).await);
     }
-    if let Some(dir) = &security.audit_dir {
+    // A new data directory has to be empty.
+    if let Some(dir) = security.audit_dir.as_ref().filter(|dir| !dir.starts_with(data_dir)) {
         fs::create_dir_all(dir)
             .map_err(|e| Failure::usage(format!("--audit-dir {}: {e}", dir.display())))?;
     }

@@ -3,8 +3,8 @@
 //! The cluster keeps the history of that timestamp while the command runs, and for some time after an interruption: a
 //! setting of the cluster protects it, which is named after the plan. The ranges are copied piece by piece, by the nodes
 //! that lead them, several at once. A piece that is complete is recorded, so that the same command, or the meta
-//! service, can continue. At the end
-//! the cluster computes the digest of all rows at the same timestamp, which must be that of the copied ones.
+//! service, can continue. At the end the cluster computes the digest of all rows at the same timestamp, which must be
+//! that of the copied ones.
 //!
 //! With a base, only the rows that differ from it are written. All rows are read from the cluster all the same, so the
 //! digest proves this backup and its base together.

@@ -4,7 +4,6 @@
 //! the same rows twice changes nothing, so an interrupted restore can simply be repeated. At the end the cluster
 //! computes the digest of the span, which must be that of the backup.
 
-use super::backups;
 use crate::args::{Global, Restore};
 use crate::command::at::{ReadTime, time};
 use crate::command::client;
@@ -15,7 +14,7 @@ use crate::command::signals::stop_signal;
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNHEALTHY};
 use crate::output::{self, Format};
 use bytes::Bytes;
-use isotherm_backup::{Manifest, Place, Rows, StoredRow};
+use isotherm_backup::{BackupError, Manifest, Place, Rows, StoredRow};
 use isotherm_client::{Client, ErrorKind, ScanOptions};
 use isotherm_copier::digest;
 use isotherm_net::Policy;
@@ -113,7 +112,14 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
 
 /// The newest backup as of `at` or earlier: of those in the directory `place`, and of those that they are based on.
 fn newest_until(place: &Place, at: Timestamp) -> Result<Place, Failure> {
-    let mut found = if place.manifest().is_ok() { place.chain()? } else { backups(place)? };
+    let mut found = if place.manifest().is_ok() {
+        place.chain()?
+    } else {
+        // A backup that cannot be read may be the wanted one: an older one must not take its place.
+        let mut all = place.backups()?;
+        all.retain(|backup| !matches!(backup, Err(BackupError::Incomplete(_))));
+        all.into_iter().collect::<Result<_, _>>()?
+    };
     let sources: BTreeSet<_> =
         found.iter().map(|(_, manifest)| (&manifest.cluster, &manifest.prefix)).collect();
     if sources.len() > 1 {

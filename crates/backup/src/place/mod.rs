@@ -99,6 +99,7 @@ impl Place {
     /// copies that were begun and are not complete.
     pub fn backups(&self) -> Result<Vec<Result<(Self, Manifest)>>> {
         let mut folders = self.storage.entries().map_err(self.at(""))?.folders;
+        folders.retain(|name| name != "lost+found");
         folders.sort_unstable();
         let folders = folders.iter().map(|name| Self { storage: self.storage.folder(name) });
         let found = [self.clone()].into_iter().chain(folders).map(|place| match place.manifest() {
@@ -124,6 +125,7 @@ impl Place {
             // In this order, because the plan is removed after the manifest was written.
             let base = match place.plan() {
                 Ok(Some(plan)) => Ok(plan.base().cloned()),
+                Err(error @ BackupError::File { .. }) => Err(error),
                 _ => place.manifest().map(|manifest| manifest.base),
             };
             match base {
