@@ -27,6 +27,8 @@ services:
   node-1:
     <<: *process
     command: node --listen 0.0.0.0:7410 --advertise node-1:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    # gRPC, and HTTP with the console.
+    ports: ["127.0.0.1:7410:7410", "127.0.0.1:8410:8410"]
     volumes: ["node-1:/data"]
   node-2:
     <<: *process

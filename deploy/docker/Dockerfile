@@ -3,10 +3,12 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN make dist && cp "$(make -s dist-binary)" /isotherm
+RUN make dist && cp "$(make -s dist-binary)" /isotherm && mkdir /data
 
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build /isotherm /usr/bin/isotherm
+# A new volume gets the owner of this directory.
+COPY --from=build --chown=nonroot:nonroot /data /data
 VOLUME /data
 ENV ISOTHERM_DATA_DIR=/data
 # Of a node; 127.0.0.1:8400 of a member of the meta service.

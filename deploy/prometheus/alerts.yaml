@@ -1,4 +1,4 @@
-# Alerts for Prometheus. docs/book/runbook.md explains each of them.
+# Written by scripts/monitoring.py. docs/book/runbook.md explains each alert.
 groups:
   - name: isotherm
     rules:
@@ -83,7 +83,7 @@ groups:
           summary: "a replica cannot be read, or lost log entries"
           runbook: docs/book/runbook.md#isothermreplicadamaged
       - alert: IsothermRequestsRefused
-        expr: sum by (instance) (rate(isotherm_requests_refused_total[5m]) + rate(isotherm_writes_refused_total[5m])) > 10
+        expr: sum by (instance) (rate(isotherm_requests_refused_total[5m])) > 10 or sum by (instance) (rate(isotherm_writes_refused_total[5m])) > 10
         for: 5m
         labels:
           severity: warning
@@ -99,7 +99,7 @@ groups:
           summary: "consensus instances fail repeatedly"
           runbook: docs/book/runbook.md#isothermconsensusrestarts
       - alert: IsothermHistoryNotRemoved
-        expr: time() - max(isotherm_meta_safe_point_timestamp_seconds) > 172800
+        expr: time() - max(isotherm_meta_safe_point_timestamp_seconds > 0) > 172800
         for: 1h
         labels:
           severity: warning
@@ -114,3 +114,27 @@ groups:
         annotations:
           summary: "{{ $value }} connections per second without a valid certificate"
           runbook: docs/book/runbook.md#isothermhandshakesfailed
+      - alert: IsothermBackupTooOld
+        expr: time() - max(isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the last backup is {{ $value | humanizeDuration }} old"
+          runbook: docs/book/runbook.md#isothermbackuptooold
+      - alert: IsothermAuditEventsDropped
+        expr: sum by (instance) (increase(isotherm_audit_dropped_total[10m])) > 0
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "events are missing in the audit log"
+          runbook: docs/book/runbook.md#isothermauditeventsdropped
+      - alert: IsothermIndexMismatch
+        expr: increase(isotherm_index_mismatches_total[1h]) > 0
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "an index differed from a scan of its rows"
+          runbook: docs/book/runbook.md#isothermindexmismatch

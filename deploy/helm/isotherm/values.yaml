@@ -14,6 +14,9 @@ node:
   storage: 100Gi
   # Copies of each range
   replicas: 3
+  # Label of the pod that names its zone, which becomes --label zone=…. With the feature PodTopologyLabelsAdmission,
+  # Kubernetes copies topology.kubernetes.io/zone from the machine to the pod. Empty: replicas are not spread over zones.
+  zoneLabel: ""
   resources:
     requests: { cpu: "2", memory: 4Gi }
 

@@ -49,15 +49,17 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: {{ add .port 1000 | quote }}
     spec:
-      # SIGTERM transfers the leaderships to other pods first.
+      # SIGTERM transfers the leaderships to other pods first, so no preStop hook is needed.
       terminationGracePeriodSeconds: 300
       securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532 }
       topologySpreadConstraints:
+        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
+          topologyKey: {{ . }}
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: {{ $name }} }
+        {{- end }}
       containers:
         - name: isotherm
           image: {{ .root.Values.image }}
@@ -73,6 +75,11 @@ spec:
             - { name: ISOTHERM_DATA_DIR, value: /data/{{ .kind }} }
             {{- if .root.Values.certificates }}
             - { name: ISOTHERM_CERTS, value: /certs }
+            {{- end }}
+            {{- if .settings.zoneLabel }}
+            - name: ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ .settings.zoneLabel }}']" } }
+            - { name: ISOTHERM_LABEL, value: "zone=$(ZONE)" }
             {{- end }}
             {{- range $variable, $value := .env }}
             - { name: {{ $variable }}, value: {{ $value | quote }} }

@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+"""Writes the dashboard for Grafana and the alerts for Prometheus in deploy/ from the tables below.
+
+With --check it only fails if a file is not up to date.
+"""
+
+import json
+import sys
+from pathlib import Path
+
+RATE = "[$__rate_interval]"
+WIDTH, HEIGHT = 8, 8
+
+
+def quantile(metric, share=0.99):
+    return f"histogram_quantile({share}, sum by (instance, le) (rate({metric}_bucket{RATE})))"
+
+
+def rate(metric, by="instance"):
+    return f"sum by ({by}) (rate({metric}{RATE}))"
+
+
+# Row, and its panels: title, unit of Grafana, and for each line its expression and legend.
+ROWS = [
+    ("Problems", [
+        ("Ranges without a quorum, and under-replicated ones", "short", [
+            ("max(isotherm_meta_unavailable_ranges)", "unavailable"),
+            ("max(isotherm_meta_under_replicated_ranges)", "under-replicated"),
+        ]),
+        ("Nodes that are down", "short", [("max(isotherm_meta_down_nodes)", "down")]),
+        ("Disks that do not respond", "short", [("isotherm_disk_stalled", "{{instance}}")]),
+    ]),
+    ("Load", [
+        ("Log entries", "ops", [(rate("isotherm_log_appends_total"), "{{instance}}")]),
+        ("CPU", "short", [(rate("process_cpu_seconds_total"), "{{instance}}")]),
+        ("Memory", "bytes", [("process_resident_memory_bytes", "{{instance}}")]),
+        ("Requests refused", "ops", [
+            (rate("isotherm_requests_refused_total", "reason"), "requests: {{reason}}"),
+            (rate("isotherm_writes_refused_total", "reason"), "writes: {{reason}}"),
+        ]),
+        ("Rows read by aggregates", "ops", [(rate("isotherm_scanned_rows_total"), "{{instance}}")]),
+        ("Actions of the scheduler", "ops", [(rate("isotherm_scheduler_decisions_total", "rule"), "{{rule}}")]),
+    ]),
+    ("Latency, 99th percentile", [
+        ("Sync of the log", "s", [(quantile("isotherm_log_sync_seconds"), "{{instance}}")]),
+        ("Timestamps", "s", [(quantile("isotherm_timestamp_wait_seconds"), "{{instance}}")]),
+        ("Flush of the data", "s", [(quantile("isotherm_data_flush_seconds"), "{{instance}}")]),
+    ]),
+    ("Data", [
+        ("Free disk space", "bytes", [("isotherm_disk_free_bytes", "{{instance}}")]),
+        ("Replicas, and those that sleep", "short", [
+            ("isotherm_replicas", "{{instance}}"),
+            ("isotherm_replicas_asleep", "{{instance}} asleep"),
+        ]),
+        ("Leaders", "short", [("isotherm_leaders", "{{instance}}")]),
+    ]),
+]
+
+# Name, severity, how long the condition has to hold, summary, and condition.
+ALERTS = [
+    ("RangesUnavailable", "critical", "30s", "{{ $value }} ranges cannot be written or read",
+     "max(isotherm_meta_unavailable_ranges) > 0"),
+    ("RangesUnderReplicated", "warning", "15m", "{{ $value }} ranges have lost a replica",
+     "max(isotherm_meta_under_replicated_ranges) > 0"),
+    ("NodeDown", "warning", "2m", "{{ $value }} nodes send no heartbeats",
+     "max(isotherm_meta_down_nodes) > 0"),
+    ("MetaWithoutLeader", "critical", "30s", "no member of the meta service leads",
+     "(sum(isotherm_meta_is_leader) or vector(0)) < 1"),
+    ("SlowTimestamps", "warning", "5m", "timestamps take {{ $value }} s",
+     "histogram_quantile(0.99, sum by (instance, le) (rate(isotherm_timestamp_wait_seconds_bucket[5m]))) > 0.1"),
+    ("SlowDisk", "warning", "5m", "a sync of the log takes {{ $value }} s",
+     "histogram_quantile(0.99, sum by (instance, le) (rate(isotherm_log_sync_seconds_bucket[5m]))) > 0.1"),
+    ("DiskStalled", "critical", "10s", "a write to the disk hangs",
+     "max by (instance) (isotherm_disk_stalled) > 0"),
+    ("DiskNearlyFull", "warning", "5m", "only {{ $value | humanize1024 }}B are free",
+     "min by (instance) (isotherm_disk_free_bytes) < 3e9"),
+    ("CertificateExpires", "warning", "10m", "the certificate expires in {{ $value | humanizeDuration }}",
+     "min by (instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400"),
+    ("ReplicaDamaged", "warning", "0s", "a replica cannot be read, or lost log entries",
+     "increase(isotherm_replicas_damaged_total[1h]) + increase(isotherm_replicas_lost_total[1h]) > 0"),
+    ("RequestsRefused", "warning", "5m", "{{ $value }} requests per second are refused",
+     "sum by (instance) (rate(isotherm_requests_refused_total[5m])) > 10"
+     " or sum by (instance) (rate(isotherm_writes_refused_total[5m])) > 10"),
+    ("ConsensusRestarts", "warning", "0s", "consensus instances fail repeatedly",
+     "increase(isotherm_replica_rebuilds_total[15m]) > 3"),
+    ("HistoryNotRemoved", "warning", "1h", "no history was removed for two days",
+     "time() - max(isotherm_meta_safe_point_timestamp_seconds > 0) > 172800"),
+    ("HandshakesFailed", "warning", "5m", "{{ $value }} connections per second without a valid certificate",
+     "sum by (instance) (rate(isotherm_handshakes_failed_total[5m])) > 1"),
+    ("BackupTooOld", "warning", "10m", "the last backup is {{ $value | humanizeDuration }} old",
+     "time() - max(isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600"),
+    ("AuditEventsDropped", "warning", "0s", "events are missing in the audit log",
+     "sum by (instance) (increase(isotherm_audit_dropped_total[10m])) > 0"),
+    ("IndexMismatch", "critical", "0s", "an index differed from a scan of its rows",
+     "increase(isotherm_index_mismatches_total[1h]) > 0"),
+]
+
+
+def alerts():
+    text = "# Written by scripts/monitoring.py. docs/book/runbook.md explains each alert.\n"
+    text += "groups:\n  - name: isotherm\n    rules:\n"
+    for name, severity, duration, summary, condition in ALERTS:
+        text += f"""\
+      - alert: Isotherm{name}
+        expr: {condition}
+        for: {duration}
+        labels:
+          severity: {severity}
+        annotations:
+          summary: "{summary}"
+          runbook: docs/book/runbook.md#isotherm{name.lower()}
+"""
+    return text
+
+
+def dashboard():
+    panels, y = [], 0
+    source = {"type": "prometheus", "uid": "${source}"}
+    for row, charts in ROWS:
+        panels.append({"type": "row", "title": row, "gridPos": {"x": 0, "y": y, "w": 24, "h": 1}})
+        y += 1
+        for number, (title, unit, lines) in enumerate(charts):
+            place = {"x": number % 3 * WIDTH, "y": y + number // 3 * HEIGHT, "w": WIDTH, "h": HEIGHT}
+            panels.append({
+                "type": "timeseries",
+                "title": title,
+                "datasource": source,
+                "gridPos": place,
+                "fieldConfig": {"defaults": {"unit": unit, "min": 0}, "overrides": []},
+                "targets": [
+                    {"refId": chr(65 + line), "expr": expression, "legendFormat": legend}
+                    for line, (expression, legend) in enumerate(lines)
+                ],
+            })
+        y += (len(charts) + 2) // 3 * HEIGHT
+    for number, panel in enumerate(panels, 1):
+        panel["id"] = number
+    variable = {"name": "source", "label": "Data source", "type": "datasource", "query": "prometheus"}
+    return {
+        "title": "Isotherm",
+        "uid": "isotherm",
+        "schemaVersion": 39,
+        "refresh": "10s",
+        "time": {"from": "now-1h", "to": "now"},
+        "templating": {"list": [variable]},
+        "panels": panels,
+    }
+
+
+for file, text in [
+    (Path("deploy/grafana/isotherm.json"), json.dumps(dashboard(), indent=2) + "\n"),
+    (Path("deploy/prometheus/alerts.yaml"), alerts()),
+]:
+    if "--check" not in sys.argv:
+        file.write_text(text)
+    elif file.read_text() != text:
+        sys.exit(f"{file} is not up to date: run scripts/monitoring.py")

@@ -1,0 +1,61 @@
+#!/bin/bash
+# Installs the package of BIN on a new Debian system, boots that in a container with a network of its own, and reloads,
+# stops and starts the services while clients write. No client may see an error. Needs root.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+BASE=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/debian-root
+type debootstrap systemd-nspawn >/dev/null 2>&1 || scripts/install-packages.sh debootstrap systemd-container
+if [ ! -d "$BASE" ]; then
+    rm -rf "$BASE.new"
+    debootstrap --variant=minbase --include=systemd,dbus "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$BASE.new"
+    mv "$BASE.new" "$BASE"
+fi
+ROOT=$(mktemp -d /tmp/isotherm-deb.XXXXXX)
+trap 'rm -rf --one-file-system "$ROOT"' EXIT
+cp -a "$BASE/." "$ROOT"
+OUT=$ROOT/root scripts/deb.sh
+
+cat >"$ROOT/root/test.sh" <<'END'
+set -eux
+dpkg -i /root/isotherm_*.deb
+sed -i 's/_NODES=1/_NODES=3/; s/_REPLICAS=1/_REPLICAS=3/' /etc/isotherm/meta.env
+# Two more nodes with the same restrictions, in place of other machines.
+for n in 2 3; do
+    sed "s,isotherm/node,&$n," /lib/systemd/system/isotherm-node.service >/etc/systemd/system/isotherm-node$n.service
+    sed "s/:7410/:741$n/" /etc/isotherm/node.env >/etc/isotherm/node$n.env
+done
+systemctl daemon-reload
+nodes="isotherm-node isotherm-node2 isotherm-node3"
+systemctl start isotherm-meta $nodes
+isotherm put first row --timeout 30s
+isotherm bench put --presplit 4 --rate 500 --accept-delays --seconds 600 -o json >/root/bench.json &
+systemctl reload isotherm-meta $nodes
+for unit in $nodes isotherm-meta; do
+    sleep 4
+    [ "$(systemctl show --value -p NRestarts $unit)" = 0 ]
+    systemctl is-active $unit
+    systemctl stop $unit
+    [ "$(systemctl show --value -p Result $unit)" = success ]
+    systemctl start $unit
+done
+sleep 4
+kill -INT $!
+wait $! || [ $? = 130 ]
+grep -o '"ops":[1-9][0-9]*' /root/bench.json
+grep -o '"errors":0' /root/bench.json
+touch /root/passed
+END
+cat >"$ROOT/etc/systemd/system/test.service" <<'END'
+[Unit]
+SuccessAction=poweroff
+FailureAction=poweroff
+[Service]
+Type=oneshot
+ExecStart=/bin/sh /root/test.sh
+StandardOutput=file:/root/test.log
+END
+timeout 300 systemd-nspawn --quiet --directory "$ROOT" --register=no --keep-unit --private-network --console=passive \
+    --boot systemd.unit=test.service
+cat "$ROOT/root/test.log"
+[ -f "$ROOT/root/passed" ] || { journalctl --root "$ROOT" --no-pager --lines 50; exit 1; }
