@@ -128,6 +128,7 @@ fix: tools
 bench: dist
 	@BIN=$(DIST_BIN) scripts/bench.sh
 	@BIN=$(DIST_BIN) scripts/bench-aggregate.sh
+	@BIN=$(DIST_BIN) scripts/bench-index.py
 
 bench-hotspot: dist
 	@BIN=$(DIST_BIN) scripts/bench-hotspot.sh
@@ -143,6 +144,11 @@ compare: dist
 # Compares totals from an index with scans.
 bench-index: dist
 	@BIN=$(DIST_BIN) scripts/bench-index.py
+
+# Measures the cost of TLS; and backup and restore beside writers.
+.PHONY: bench-tls bench-backup
+bench-tls bench-backup: dist
+	@BIN=$(DIST_BIN) scripts/$@.py
 
 # Prints where the CPU time of a put goes. Needs perf.
 .PHONY: profile
@@ -208,6 +214,16 @@ api-pages: build
 .PHONY: test-pages
 test-pages: binary
 	@BIN=$(BIN) scripts/test-pages.sh
+
+# Installs the package on a new Debian system, and stops its services under load. Only root can do that.
+.PHONY: test-deb
+test-deb: binary
+	@BIN=$(BIN) scripts/test-deb.sh
+
+# Runs every command against a new cluster, and writes their output to docs/book/commands.md.
+.PHONY: book-commands
+book-commands: binary
+	@BIN=$(BIN) scripts/book-commands.sh
 
 # Tests backups in a bucket of SeaweedFS, if it is installed.
 .PHONY: test-s3

@@ -131,6 +131,21 @@ def latencies():
     OUT.write_text(subprocess.check_output(draw, input="".join(chart), text=True))
 
 
+def sleeping_ranges():
+    with Cluster(ranges=10_000) as cluster:
+
+        def of_all(name):
+            return int(sum(metric(node, name) for node in cluster.nodes()))
+
+        cluster.run("index", "create", "total", *FUNCTIONS)
+        wait_until(lambda: of_all("isotherm_replicas_asleep") == 30_000)
+        wait_until(lambda: cluster.run("index", "list")["indexes"][0]["state"] == "ready")
+        wakes = of_all("isotherm_replica_wakes_total")
+        latency = median(cluster.run("aggregate", "--explain", *FUNCTIONS)["ms"] for _ in range(ROUNDS))
+        header("sleeping ranges", "total p50 ms", "replicas woken")
+        row(10_000, round(latency), of_all("isotherm_replica_wakes_total") - wakes)
+
+
 def cost_of_writes():
     rounds = {count: [] for count in [0, 1, MANY_INDEXES]}
     with Cluster() as cluster:
@@ -155,3 +170,4 @@ def cost_of_writes():
 if __name__ == "__main__":
     latencies()
     cost_of_writes()
+    sleeping_ranges()

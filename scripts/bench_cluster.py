@@ -15,10 +15,10 @@ PORT = int(os.environ.get("BENCH_PORT", 27700))
 
 
 class Cluster:
-    """Three nodes with one range and no scheduler, for the duration of a `with` block. `flags` are those of `up`."""
+    """Three nodes without a scheduler, for the duration of a `with` block. `flags` are those of `up`."""
 
-    def __init__(self, *flags, port=PORT):
-        self.flags = ["--base-port", port, "--ranges", 1, *flags]
+    def __init__(self, *flags, port=PORT, ranges=1):
+        self.flags = ["--base-port", port, "--ranges", ranges, *flags]
         self.env = os.environ | {"ISOTHERM_META": f"127.0.0.1:{port}", "ISOTHERM_OUTPUT": "json"}
         self.commands = []
 

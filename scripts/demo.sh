@@ -4,6 +4,7 @@
 #
 #   BIN=path/to/isotherm   the binary          DEMO_KEEP=1  leave the cluster running
 #   DEMO_DIR=dir           data directory      DEMO_PORT=N  first port
+#   DEMO_SECURE=1          use certificates
 set -euo pipefail
 
 BIN=${BIN:?"set it to the path of the isotherm binary"}
@@ -13,6 +14,7 @@ export ISOTHERM_META=127.0.0.1:$PORT
 export ISOTHERM_OUTPUT=table # readable output, also through a pipe
 WORK=$(mktemp -d)
 LOAD=
+UP=(up --detach --dir "$DIR" --base-port "$PORT" --nodes 3 ${DEMO_SECURE:+--secure})
 
 step() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
 run() { printf '$ isotherm %s\n' "$*"; "$BIN" "$@"; }
@@ -63,8 +65,13 @@ files=$(wc -l <"$WORK/files.tsv")
 echo "$packages packages, $files files"
 
 step "start a cluster: 1 meta process, 3 nodes, 8 ranges"
-run up --detach --dir "$DIR" --base-port "$PORT" --nodes 3 --ranges 8 | tee "$WORK/up"
-console=$(grep -o 'console http[^;]*' "$WORK/up")
+run "${UP[@]}" --ranges 8 | tee "$WORK/up"
+if [ -n "${DEMO_SECURE:-}" ]; then
+    export ISOTHERM_CERTS=$DIR/certs/admin
+    console="console (isotherm console --meta $ISOTHERM_META --certs $ISOTHERM_CERTS)"
+else
+    console=$(grep -o 'console http[^;]*' "$WORK/up")
+fi
 
 step "split the ranges by a sample of the keys, and import the data"
 run import "$WORK/packages.tsv" --prefix pkg/ --presplit 4
@@ -117,7 +124,7 @@ last=$(echo "$timeline" | tr -d '[]' | awk -F, '{ print $(NF) }')
 [ "$last" -gt 0 ] || fail "no writes were acknowledged after the node was killed"
 
 step "restart the node with its data"
-run up --detach --dir "$DIR" --base-port "$PORT" --nodes 3
+run "${UP[@]}"
 
 step "compute the total again"
 again=$("$BIN" aggregate --prefix pkg/ --fn sum -o json | grep -o '"sum":[0-9]*' | head -1 | cut -d: -f2)
@@ -131,11 +138,8 @@ sed 's/^/pkg\//' "$WORK/packages.tsv" | LC_ALL=C sort | cmp - "$WORK/packages.ou
 "$BIN" export --prefix file/ --format tsv | LC_ALL=C sort >"$WORK/files.out"
 sed 's/^/file/' "$WORK/files.tsv" | LC_ALL=C sort | cmp - "$WORK/files.out" \
     || fail "the stored files differ from the source"
-checked=0
-for range in $("$BIN" range list | tail -n +2 | awk '{ print $1 }'); do
-    "$BIN" range checksum "$range" >/dev/null || fail "the replicas of $range differ"
-    checked=$((checked + 1))
-done
+"$BIN" range checksum --all >/dev/null || fail "the replicas of a range differ"
+checked=$("$BIN" range list | tail -n +2 | wc -l)
 
 step "summary"
 echo "$((packages + files)) rows in $checked ranges: every byte is intact after a node was killed under load"

@@ -58,7 +58,7 @@ test("the heat map shows a moving hot spot, and the splits that answered it", as
     assert.notEqual(read, before);
 });
 
-test("two days of load and a thousand ranges are drawn quickly", async () => {
+test("the largest heat map, two days of load, is drawn quickly", async () => {
     await open("load");
     const took = await page.evaluate(async () => {
         const { HeatMap } = await import("/console/heat-map.js");
@@ -88,6 +88,15 @@ test("two days of load and a thousand ranges are drawn quickly", async () => {
     });
     assert.ok(took < 200, `${took} ms`);
     console.log(`two days of load are drawn in ${took.toFixed(0)} ms`);
+});
+
+test("the totals of an index follow the writes", async () => {
+    execFileSync(BIN, ["put", "shop/east/1", "700"]);
+    execFileSync(BIN, ["index", "create", "shop", "--prefix", "shop/", "--fn", "sum", "--group-by", "split:/:2"]);
+    await open("totals");
+    await until("the total", async () => /east.*700/.test(await page.textContent("#totals")));
+    execFileSync(BIN, ["put", "shop/east/2", "42"]);
+    await until("the new total", async () => /east.*742/.test(await page.textContent("#totals")));
 });
 
 test("every page fits on a telephone, also when it is dark", async () => {
@@ -122,4 +131,24 @@ test("the overview says what `isotherm status` says after a node was killed", as
     const wording = (text) => text.replace(/\d+/g, "#");
     const { problems } = JSON.parse(status);
     assert.ok(problems.map(wording).includes(wording(problem)), `${problem}: ${problems}`);
+});
+
+test("no frame takes 200 ms in a cluster with 10,000 ranges", async (t) => {
+    const [dir, port] = [`${CLUSTER}/large`, Number(new URL(CONSOLE).port) + 30];
+    t.after(() => execFileSync(BIN, ["down", "--dir", dir]));
+    execFileSync(BIN, ["up", "--detach", "--dir", dir, "--base-port", port - 1010, "--nodes", 1, "--replicas", 1, "--ranges", 10_000]);
+    await page.goto(`http://127.0.0.1:${port}/#overview`);
+    await until("all ranges", async () => /10,?000|10(\.0)? ?k/.test(await page.textContent("body")));
+    for (const name of ["ranges", "nodes", "overview", "load"]) {
+        const longest = await page.evaluate(async (name) => {
+            const frames = [performance.now()];
+            location.hash = name;
+            while (frames.at(-1) - frames[0] < 4000) frames.push(await new Promise(requestAnimationFrame));
+            return Math.max(...frames.slice(1).map((time, n) => time - frames[n]));
+        }, name);
+        console.log(`the longest frame of ${name} took ${longest.toFixed(0)} ms`);
+        assert.ok(longest < 200, name);
+        assert.equal(await page.locator("[role=alert]").count(), 0, name);
+    }
+    assert.deepEqual(errors, []);
 });
