@@ -96,13 +96,18 @@ impl Replica {
 
     /// Decides about a request of openraft from the node `from`, and wakes the group if necessary. The error
     /// is a refusal: the replica has a live leader.
-    pub(super) fn wake_for_request(
+    pub(crate) fn wake_for_request(
         self: &Arc<Self>,
         from: NodeId,
         method: Method,
     ) -> Result<(), &'static str> {
         let followers_first = self.ctx.faults.wake_followers_first() == 1;
         match (self.hibernation.phase(), method) {
+            // Its lease has run out while it slept, so openraft would grant this until followers respond again. The
+            // request to wake up, from a follower that got the same pre-vote, can arrive first.
+            (Phase::Awake, Method::PreVote) if self.has_just_woken_as_leader() => {
+                Err("this replica leads and is waking up")
+            }
             (Phase::Awake, _) | (_, Method::AppendEntries) => Ok(()),
             (Phase::Drowsy | Phase::Leading, Method::PreVote) => {
                 self.wake(WakeReason::Vote);
@@ -121,6 +126,12 @@ impl Replica {
                 Ok(())
             }
         }
+    }
+
+    fn has_just_woken_as_leader(&self) -> bool {
+        let woke_ms = self.hibernation.woke_ms.load(Ordering::Relaxed);
+        let awake = Duration::from_millis(self.ctx.clock.now_ms().saturating_sub(woke_ms));
+        awake < self.ctx.liveness.silence() && self.leadership().is_some()
     }
 
     /// Sends a request to the leader of this sleeping follower to wake up. If it does not respond or no

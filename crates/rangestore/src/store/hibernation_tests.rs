@@ -6,6 +6,7 @@ use crate::command::WriteRequest;
 use crate::context::{RangeError, StoreTuning};
 use crate::replica::PointRead;
 use crate::testing::{Cluster, put};
+use isotherm_raft::network::Method;
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -226,6 +227,17 @@ async fn pre_vote_wakes_the_sleeping_leader() {
     wait_until("the leader does not wake up", || !sleeps(cluster.store(leader), range.id)).await;
     assert_eq!(wait_until_asleep(&cluster, range.id).await, leader);
     assert_eq!(term(&cluster, leader, range.id), before);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_was_just_woken_refuses_a_pre_vote() {
+    let cluster = Cluster::start(3, fast_hibernation()).await;
+    let range = cluster.seed(&[("", "")]).await.remove(0);
+    let leader = wait_until_asleep(&cluster, range.id).await;
+    let replica = cluster.store(leader).replica(range.id).unwrap();
+    replica.wake_by_order().unwrap();
+    assert!(replica.wake_for_request(NodeId(leader % 3 + 1), Method::PreVote).is_err());
     cluster.stop().await;
 }
 
