@@ -2,12 +2,27 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
+use std::time::{Duration, Instant};
+
+/// A killed process keeps its ports until its last thread has ended.
+const RELEASE_MAX: Duration = Duration::from_secs(1);
 
 /// Inode numbers of sockets.
 type Inodes = Vec<String>;
 
-/// Whether a process listens at `address`.
+/// Whether a process listens at `address`, and does not stop within a moment. Blocking.
 pub fn is_taken(address: &str) -> bool {
+    let deadline = Instant::now() + RELEASE_MAX;
+    while is_bound(address) {
+        if Instant::now() >= deadline {
+            return true;
+        }
+        std::thread::sleep(RELEASE_MAX / 100);
+    }
+    false
+}
+
+fn is_bound(address: &str) -> bool {
     let address = address.parse::<SocketAddr>();
     let bound = address.map(TcpListener::bind);
     matches!(bound, Ok(Err(error)) if error.kind() == std::io::ErrorKind::AddrInUse)
