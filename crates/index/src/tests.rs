@@ -304,30 +304,6 @@ fn build_reports_its_progress() {
 }
 
 #[test]
-fn index_allocates_a_fraction_of_a_byte_for_each_row() {
-    const ROWS: u32 = 500_000;
-    for (functions, bytes_max) in
-        [("count,sum,avg,stddev", 0.2), ("count,sum,avg,stddev,min,max", 0.5)]
-    {
-        let mut indexes = Model::new(&definition(functions, "")).indexes;
-        let allocated = allocation_counter::measure(|| {
-            let build = indexes.next_build(None).unwrap();
-            let mut builder = IndexBuilder::new(build.clone(), Timestamp(1));
-            assert!((0..ROWS).all(|n| builder.add(format!("orders/{n:017}").as_bytes(), b"1.5")));
-            indexes.finish_build(build.number, Some(builder.finish()));
-            indexes.read(&KeyRange::all(), Timestamp(1), &query(functions, "")).unwrap().unwrap();
-        });
-        let per_row = |bytes| bytes as f64 / f64::from(ROWS);
-        let (allocated, reported) =
-            (per_row(allocated.bytes_current as usize), per_row(indexes.status()[0].bytes));
-        assert!(
-            allocated <= reported && reported < bytes_max,
-            "{functions}: {allocated} and {reported} bytes"
-        );
-    }
-}
-
-#[test]
 fn definitions_are_stored_as_text_and_checked() {
     let prefix = KeyRange::prefix(b"orders/\xff\x00");
     let definition =

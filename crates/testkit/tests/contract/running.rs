@@ -293,14 +293,14 @@ pub const RUNNING: &[Row] = &[
     row(
         "config show",
         0,
-        "{\"balance.tolerance\":\"0.1\",…\"scheduler.enabled\":\"false\",…}\n",
+        "{…\"balance.tolerance\":\"0.1\",…\"scheduler.enabled\":\"false\",…}\n",
         "",
     ),
     row(
         "config set nope 1",
         2,
         "",
-        "isotherm: there is no setting \"nope\"; there are: balance.tolerance…",
+        "isotherm: there is no setting \"nope\"; there are: audit.prefixes…",
     ),
     row(
         "config set scheduler.enabled maybe",
