@@ -139,7 +139,7 @@ def sleeping_ranges():
 
         cluster.run("index", "create", "total", *FUNCTIONS)
         wait_until(lambda: of_all("isotherm_replicas_asleep") == 30_000)
-        wait_until(lambda: cluster.run("index", "list")["indexes"][0]["state"] == "ready")
+        wait_until(lambda: cluster.run("index", "list")[0]["state"] == "ready")
         wakes = of_all("isotherm_replica_wakes_total")
         latency = median(cluster.run("aggregate", "--explain", *FUNCTIONS)["ms"] for _ in range(ROUNDS))
         header("sleeping ranges", "total p50 ms", "replicas woken")
