@@ -88,6 +88,8 @@ fn connect(config: &MetaConfig, cluster: Arc<AtomicU64>) -> Peers {
 
 impl Member {
     async fn open(config: &MetaConfig) -> Result<Self, MetaError> {
+        // Before any task starts: a gauge that is set earlier is lost.
+        MetricsHandle::install();
         let me = config.member();
         let Storage { dir, log, is_new } = Storage::open(config).await?;
         let known = dir.identity().map_or(0, |identity| identity.cluster.get());
