@@ -181,7 +181,9 @@ async fn commands_on_a_cluster_match_the_contract() {
     let dir = cluster.dir().to_owned();
     std::fs::write(dir.join("large"), vec![b'x'; (1 << 20) + 1]).unwrap();
     let run = |rows: &[Row]| tokio::task::block_in_place(|| check_in_order(rows, &script, &dir));
-    run(RUNNING);
+    let is_plain = crate::common::node_certs(&cluster).is_none();
+    let applies = |row: &Row| is_plain || row.line != "cert reload";
+    run(&RUNNING.iter().copied().filter(applies).collect::<Vec<_>>());
 
     assert_eq!(script.run(&["config", "set", "history.retention", "1s"]).code, 0);
     // For a minute after its start, the meta service keeps all history: it does not know all readers yet.

@@ -68,8 +68,9 @@ async fn garbage_on_every_port_does_no_harm() {
 }
 
 /// Runs a process that must refuse to start, and returns its output.
-fn refused(args: &[&str]) -> String {
-    let output = isotherm_command().args(args).stdin(Stdio::null()).output().unwrap();
+fn refused(cluster: &ProcessCluster, args: &[&str]) -> String {
+    let certs = crate::common::node_certs(cluster).map(|dir| ("ISOTHERM_CERTS", dir));
+    let output = isotherm_command().envs(certs).args(args).stdin(Stdio::null()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr).into_owned()
         + &String::from_utf8_lossy(&output.stdout);
     assert!(matches!(output.status.code(), Some(1..=8)), "{:?}: {text}", output.status);
@@ -96,7 +97,7 @@ async fn node_refuses_foreign_directories_and_ports_in_use() {
     let node = |listen: &str, dir: &Path| {
         let dir = dir.to_str().unwrap().to_owned();
         tokio::task::block_in_place(|| {
-            refused(&["node", "--listen", listen, "--data-dir", &dir, "--meta", &meta])
+            refused(&cluster, &["node", "--listen", listen, "--data-dir", &dir, "--meta", &meta])
         })
     };
     let fresh = cluster.dir().join("fresh");

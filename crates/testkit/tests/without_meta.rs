@@ -250,6 +250,7 @@ fn start_extra_node(cluster: &ProcessCluster, dir: &Path) -> (ExtraProcess, Path
     let log = dir.with_extension("log");
     let output = std::fs::File::create(&log).unwrap();
     let child = isotherm_command()
+        .envs(crate::common::node_certs(cluster).map(|dir| ("ISOTHERM_CERTS", dir)))
         .args(["node", "--listen", "127.0.0.1:0", "--data-dir", dir.to_str().unwrap()])
         .args(["--meta", &cluster.meta_addresses().join(",")])
         .stdin(Stdio::null())
@@ -387,8 +388,11 @@ async fn requests_for_another_cluster_are_refused() {
     let mut meta = MetaServiceClient::new(channel(address).await.unwrap());
     let timestamp_requests =
         [own, other].map(|cluster_id| TimestampsRequest { id: 1, count: 1, cluster_id });
-    let stream = meta.timestamps(futures::stream::iter(timestamp_requests)).await.unwrap();
-    let mut stream = stream.into_inner();
+    let stream = meta.timestamps(futures::stream::iter(timestamp_requests)).await;
+    if crate::common::node_certs(&cluster).is_some() {
+        return assert!(stream.is_err(), "only nodes get timestamps");
+    }
+    let mut stream = stream.unwrap().into_inner();
     let given = stream.message().await.unwrap().unwrap();
     assert!(given.error.is_none() && given.first > 0, "{given:?}");
     let refused = stream.message().await.unwrap().unwrap();

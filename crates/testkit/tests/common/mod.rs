@@ -69,3 +69,8 @@ pub async fn replicas_are_equal(client: &Client) {
         .await;
     }
 }
+
+/// The certificates of the processes of a cluster, if it has some (`make test SECURE=1`).
+pub fn node_certs(cluster: &ProcessCluster) -> Option<std::path::PathBuf> {
+    Some(cluster.dir().join("node-certs")).filter(|dir| dir.exists())
+}

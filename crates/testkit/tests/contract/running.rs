@@ -280,7 +280,7 @@ pub const RUNNING: &[Row] = &[
     row(
         "cert list $DIR",
         0,
-        "{\"dir\":\"$DIR/n1\",\"name\":\"localhost\",\"ok\":true,\"role\":\"node\",…}\n{\"dir\":\"$DIR/shop\",…}\n",
+        "…{\"dir\":\"$DIR/n1\",\"name\":\"localhost\",\"ok\":true,\"role\":\"node\",…}\n{\"dir\":\"$DIR/shop\",…}\n",
         "",
     ),
     row(
