@@ -2,6 +2,9 @@
 
 import { bound, bytes, decisionText, duration, element, keyText, read, repeat, short, table } from "./elements.js";
 
+/** Most rows of the table. Laying out a longer one blocks the page at each update. */
+const ROWS_MAX = 100;
+
 const COLUMNS = [
     ["Range", (range) => element("a", { href: `#ranges/${range.id}` }, `r${range.id}`)],
     ["First key", (range) => bound(range.start, "first key"), "key"],
@@ -48,6 +51,10 @@ export function ranges(root, id) {
         find().catch((error) => found.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message)));
     };
     root.append(element("form", { submit }, input, element("button", {}, "Find its range")), found);
-    const update = async () => found.replaceChildren(table(COLUMNS, await read("api/ranges"), "There are no ranges yet."));
+    const update = async () => {
+        const hottest = await read("api/ranges");
+        const more = hottest.length > ROWS_MAX ? `The ${ROWS_MAX} hottest ranges. Find any other by one of its keys.` : "";
+        found.replaceChildren(table(COLUMNS, hottest.slice(0, ROWS_MAX), "There are no ranges yet."), element("p", { class: "dim" }, more));
+    };
     return { close: repeat(found, 5, update) };
 }
