@@ -12,6 +12,7 @@
 //! Shutdown order: the tasks end, leadership is transferred, the servers end, the group ends, the log is
 //! closed.
 
+mod backup_attempts;
 mod backups;
 mod founder;
 mod health;
