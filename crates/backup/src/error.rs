@@ -33,7 +33,15 @@ pub enum BackupError {
          another --base or none ({0})"
     )]
     BaseLost(String),
-    /// A file has another content than it was written with, or was written by newer software.
+    /// The manifest is intact, but this software does not know its format.
+    #[error("{place} has the backup format {format}, which needs a newer version of isotherm")]
+    NewerFormat {
+        /// Address of the backup.
+        place: String,
+        /// Version of its format.
+        format: u64,
+    },
+    /// A file has another content than it was written with.
     #[error("{name} is damaged: {why}")]
     Damaged {
         /// Name of the file.

@@ -1,6 +1,8 @@
 //! The manifest of a backup.
 
+use crate::BackupError;
 use crate::piece::{ObjectEntry, Piece, span};
+use crate::plan::MANIFEST;
 use isotherm_types::{KeyRange, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -12,7 +14,8 @@ const COMPLETE: u32 = 1;
 /// Format of backups that are based on another one. Software that does not know them must not restore them alone.
 const BASED: u32 = 2;
 
-/// The field of the file with the SHA-256 of all other fields. The first backups had none.
+/// The field of the file with the SHA-256 of all other fields. The first backups had none. Later formats must compute
+/// it in the same way, or this software reports them as damaged.
 const CHECKSUM: &str = "checksum";
 
 /// What a backup contains.
@@ -115,20 +118,29 @@ impl Manifest {
         json
     }
 
-    /// The manifest in a file. The error says how it is damaged.
-    pub(crate) fn from_json(mut fields: Map<String, Value>) -> Result<Self, String> {
+    /// The manifest in the file of the backup at `place`. Fails if it is damaged or has a newer format.
+    pub(crate) fn from_json(
+        mut fields: Map<String, Value>,
+        place: &str,
+    ) -> Result<Self, BackupError> {
+        let damaged = |why: String| BackupError::damaged(MANIFEST, why);
         let (stored, mut json) = (fields.remove(CHECKSUM), Value::from(fields));
         if stored.is_some_and(|stored| stored != checksum(&mut json)) {
-            return Err("its checksum does not match".to_owned());
+            return Err(damaged("its checksum does not match".to_owned()));
         }
-        let manifest: Self = serde_json::from_value(json).map_err(|error| error.to_string())?;
-        manifest.check().map(|()| manifest)
+        // A newer format can have other fields, so this check precedes decoding.
+        if let Some(format) = json["format"].as_u64().filter(|format| *format > u64::from(BASED)) {
+            return Err(BackupError::NewerFormat { place: place.to_owned(), format });
+        }
+        let manifest: Self =
+            serde_json::from_value(json).map_err(|error| damaged(error.to_string()))?;
+        manifest.check().map(|()| manifest).map_err(damaged)
     }
 
     /// Whether the objects cover the span without a gap, and all texts have the right form.
     fn check(&self) -> Result<(), String> {
         if ![COMPLETE, BASED].contains(&self.format) {
-            return Err(format!("unknown format {}: newer software wrote it", self.format));
+            return Err(format!("unknown format {}", self.format));
         }
         if (self.format == BASED) != self.base.as_ref().is_some_and(|base| is_name(&base.name)) {
             return Err("it does not name the backup that it is based on".to_owned());
@@ -178,7 +190,7 @@ mod tests {
         let settings = [("history.retention".to_owned(), "10m".to_owned())].into();
         let manifest = Manifest { digest: "1234".to_owned(), settings, ..Manifest::default() };
         let manifest = manifest.of(Timestamp(77), &KeyRange::all(), b"");
-        let read = |file: &[u8]| Manifest::from_json(serde_json::from_slice(file).ok()?).ok();
+        let read = |file: &[u8]| Manifest::from_json(serde_json::from_slice(file).ok()?, "").ok();
         assert_eq!(
             read(&serde_json::to_vec(&manifest).unwrap()).unwrap(),
             manifest,

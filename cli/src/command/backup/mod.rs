@@ -38,7 +38,9 @@ impl From<BackupError> for Failure {
         let code = match &error {
             BackupError::Address(_) => USAGE,
             BackupError::Incomplete(_) => NOT_FOUND,
-            BackupError::Busy(_) | BackupError::BaseLost(_) => CONDITION,
+            BackupError::Busy(_) | BackupError::BaseLost(_) | BackupError::NewerFormat { .. } => {
+                CONDITION
+            }
             error if error.is_damage() => UNHEALTHY,
             _ => UNEXPECTED,
         };

@@ -117,7 +117,7 @@ impl Place {
     }
 
     /// The names of the backups in its subdirectories that are based on another one, each with that base. Includes those
-    /// that are not complete, but not those that are damaged.
+    /// that are not complete, but not those that are damaged. Fails if a newer format hides the base of a backup.
     pub fn bases(&self) -> Result<Vec<(String, Base)>> {
         let mut bases = Vec::new();
         for name in self.storage.entries().map_err(self.at(""))?.folders {
@@ -213,7 +213,7 @@ impl Place {
     pub fn manifest(&self) -> Result<Manifest> {
         let fields =
             self.read_json(MANIFEST)?.ok_or_else(|| BackupError::Incomplete(self.to_string()))?;
-        Manifest::from_json(fields).map_err(|why| BackupError::damaged(MANIFEST, why))
+        Manifest::from_json(fields, &self.to_string())
     }
 
     /// This backup, the one that it is based on, and so on until a complete one. Fails if one of them is missing.
