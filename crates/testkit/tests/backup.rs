@@ -348,7 +348,11 @@ async fn chain_of_backups_is_restored_exactly() {
             "old/",
             "--dry-run",
         ]);
-        assert_eq!(chosen.json()["digest"], second["digest"]);
+        let chosen = chosen.json();
+        for field in ["digest", "at", "time"] {
+            assert_eq!(chosen[field], second[field], "{field}");
+        }
+        assert!(text(&chosen["place"]).ends_with("/2"), "{chosen}");
     }
     assert_eq!(script.run(&["restore", dir_path, "--at", "-1h"]).code, 4);
     write_rows(&client, ROWS).await;

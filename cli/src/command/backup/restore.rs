@@ -60,7 +60,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         Some(at) => newest_until(&place, at)?.chain()?,
         None => place.chain()?,
     };
-    let manifest = chain[0].1.clone();
+    let (chosen, manifest) = chain[0].clone();
     let into = args.into.as_deref().map(|prefix| global.encoding().parse(prefix)).transpose()?;
     let target = Target::of(&manifest, into)?;
     tokio::task::block_in_place(|| check_rows(&chain, &target))?;
@@ -73,7 +73,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         return Err(Failure::new(CONDITION, why));
     }
     if args.dry_run {
-        return report(global, &manifest, true, started);
+        return report(global, &chosen, &manifest, true, started);
     }
     let stop = stop_signal()?;
     if !is_empty && args.resume {
@@ -107,7 +107,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     if args.settings {
         restore_settings(&client, &manifest).await?;
     }
-    report(global, &manifest, false, started)
+    report(global, &chosen, &manifest, false, started)
 }
 
 /// The newest backup as of `at` or earlier: of those in the directory `place`, and of those that they are based on.
@@ -239,6 +239,7 @@ async fn write(
 
 fn report(
     global: &Global,
+    place: &Place,
     manifest: &Manifest,
     is_dry: bool,
     started: Instant,
@@ -247,6 +248,9 @@ fn report(
     let (rows, bytes) = (manifest.rows, output::bytes(manifest.bytes));
     match global.format() {
         Format::Json => output::json(&json!({
+            "place": place.to_string(),
+            "at": manifest.at,
+            "time": manifest.time,
             "rows": rows,
             "bytes": manifest.bytes,
             "digest": manifest.digest,
