@@ -257,7 +257,7 @@ pub enum Command {
         #[command(subcommand)]
         command: IndexCommand,
     },
-    /// Show the largest groups of an index
+    /// Show the largest groups of an index, live on a terminal
     Top(Top),
     /// Show and change the settings of the cluster
     Config {

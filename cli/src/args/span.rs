@@ -96,6 +96,9 @@ pub struct Aggregate {
 pub struct Top {
     /// Name of an index with groups
     pub name: String,
+    /// Print the groups once and exit, also on a terminal
+    #[arg(long)]
+    pub once: bool,
     /// Function whose results are compared: one of the index, or count
     #[arg(long, value_name = "FUNCTION", default_value = "count")]
     pub by: String,

@@ -1,6 +1,6 @@
 //! `hot` and `range explain`: the load of ranges and the decisions of the scheduler.
 
-use super::client;
+use super::{client, live};
 use crate::args::Global;
 use crate::failure::Failure;
 use crate::output::{self, Format};
@@ -10,8 +10,6 @@ use isotherm_types::RangeId;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-/// Interval of the live view.
-const REFRESH_EVERY: Duration = Duration::from_secs(1);
 /// Number of keys that a table shows for a range.
 const KEYS_MAX: usize = 3;
 /// Keys with a smaller share of the load of their range are not shown.
@@ -111,29 +109,29 @@ const HOT_HEADER: [&str; 9] = [
 pub async fn hot(global: &Global, once: bool, limit: u32) -> Result<(), Failure> {
     let client = client(global)?;
     let is_live = !once;
-    loop {
-        let hot = client.admin().hot(limit).await?;
-        match global.format() {
-            Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r)).collect())?,
-            Format::Table => {
-                if is_live {
-                    // Clears the screen and moves the cursor to the top left.
-                    output::line("\x1b[2J\x1b[H")?;
-                }
-                if hot.is_empty() {
-                    output::line("no range has load")?;
-                }
-                output::table(&HOT_HEADER, hot.iter().map(|r| hot_row(global, r)).collect())?;
+    live::watch(is_live, || show_hot(global, &client, limit, is_live)).await
+}
+
+async fn show_hot(
+    global: &Global,
+    client: &Client,
+    limit: u32,
+    is_live: bool,
+) -> Result<(), Failure> {
+    let hot = client.admin().hot(limit).await?;
+    match global.format() {
+        Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r)).collect())?,
+        Format::Table => {
+            if is_live {
+                live::clear_screen()?;
             }
-        }
-        if once {
-            return Ok(());
-        }
-        tokio::select! {
-            () = tokio::time::sleep(REFRESH_EVERY) => {}
-            _ = tokio::signal::ctrl_c() => return Ok(()),
+            if hot.is_empty() {
+                output::line("no range has load")?;
+            }
+            output::table(&HOT_HEADER, hot.iter().map(|r| hot_row(global, r)).collect())?;
         }
     }
+    Ok(())
 }
 
 /// Prints the load of a range and the recent decisions of the scheduler about it.

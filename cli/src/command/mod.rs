@@ -17,6 +17,7 @@ mod heatmap;
 mod hot;
 mod import;
 mod index;
+mod live;
 mod local;
 mod node;
 mod operation;

@@ -1,23 +1,31 @@
-//! `top`: the largest groups of an index.
+//! `top`: the largest groups of an index, live on a terminal.
 
-use super::{aggregate, client, index};
+use super::{aggregate, client, index, live};
 use crate::args::{Aggregate, Global, Span, Top};
 use crate::failure::Failure;
-use isotherm_client::AggregateOptions;
+use crate::output::Format;
 use isotherm_client::aggregate::{Decimal, Figure, GROUPS_MAX, GroupResult, QueryText};
+use isotherm_client::{AggregateOptions, Client};
 use std::cmp::Ordering;
+use std::io::IsTerminal;
 use std::time::Instant;
 
 pub async fn run(global: &Global, top: Top) -> Result<(), Failure> {
-    let Top { name, by, limit } = top;
     let client = client(global)?;
-    let index = index::find(&client, &name).await?;
+    let is_live = !top.once && std::io::stdout().is_terminal();
+    live::watch(is_live, || show(global, &client, &top, is_live)).await
+}
+
+/// Looks the index up every time, so that a live view of a dropped index ends instead of scanning all rows.
+async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Result<(), Failure> {
+    let (name, by) = (top.name.as_str(), top.by.as_str());
+    let index = index::find(client, name).await?;
     if index.group_by.is_empty() {
         let why = format!("the index {name} has no groups: create one with --group-by");
         return Err(Failure::usage(why));
     }
     let has = |function: &str| index.functions.split(',').any(|f| f.trim() == function);
-    let functions = match has(&by) {
+    let functions = match has(by) {
         true => index.functions.clone(),
         false if by == "count" => format!("count,{}", index.functions),
         false => {
@@ -55,8 +63,11 @@ pub async fn run(global: &Global, top: Top) -> Result<(), Failure> {
     let mut sized: Vec<_> = groups.map(|group| (size_of(&group), group)).collect();
     // Equal groups stay in the order of their names.
     sized.sort_by(|(a, _), (b, _)| compare(b, a));
-    sized.truncate(limit as usize);
+    sized.truncate(top.limit as usize);
     done.response.groups = sized.into_iter().map(|(_, group)| group).collect();
+    if is_live && global.format() == Format::Table {
+        live::clear_screen()?;
+    }
     aggregate::print(global, &args, &done, started.elapsed(), None)
 }
 

@@ -1,0 +1,52 @@
+//! Views that refresh until Ctrl-C: `hot` and `top`.
+
+use crate::failure::Failure;
+use crate::output;
+use std::time::Duration;
+
+const REFRESH_EVERY: Duration = Duration::from_secs(1);
+
+/// Clears the screen and moves the cursor to the top left.
+pub fn clear_screen() -> Result<(), Failure> {
+    output::line("\x1b[2J\x1b[H")
+}
+
+/// Calls `show` once or, if `is_live`, every second until Ctrl-C or a failure.
+pub async fn watch<F>(is_live: bool, mut show: impl FnMut() -> F) -> Result<(), Failure>
+where
+    F: Future<Output = Result<(), Failure>>,
+{
+    if !is_live {
+        return show().await;
+    }
+    // One listener for all rounds, so that Ctrl-C during a request is not lost.
+    let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
+    loop {
+        tokio::select! {
+            shown = show() => shown?,
+            _ = &mut interrupted => return Ok(()),
+        }
+        tokio::select! {
+            () = tokio::time::sleep(REFRESH_EVERY) => {}
+            _ = &mut interrupted => return Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_live_view_is_refreshed() {
+        for (is_live, expected) in [(false, 1), (true, 2)] {
+            let mut rounds = 0;
+            let show = || {
+                rounds += 1;
+                std::future::ready(if rounds < 2 { Ok(()) } else { Err(Failure::usage("end")) })
+            };
+            assert_eq!(watch(is_live, show).await.is_err(), is_live);
+            assert_eq!(rounds, expected);
+        }
+    }
+}
