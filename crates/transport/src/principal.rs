@@ -65,10 +65,18 @@ impl Principal {
 
     /// The keys whose ranges are candidates for a lookup of `wanted`. A clipped range can begin before the true one, and
     /// a response that depends on the true start would let the sender find that key by bisection.
+    ///
+    /// So the candidates end at the first bound from the end of `wanted` on that clipping does not move.
     pub fn candidates(&self, wanted: &KeyRange) -> KeyRange {
-        let open =
-            self.grants().and_then(|_| KeyRange::new(wanted.start().clone(), Key::new()).ok());
-        open.unwrap_or_else(|| wanted.clone())
+        let Some(grants) = self.grants() else { return wanted.clone() };
+        let end = wanted.end();
+        let granted = || grants.iter().map(|grant| KeyRange::prefix(&grant.prefix));
+        if end.is_empty() || granted().any(|span| span.contains(end) || span.end() == end) {
+            return wanted.clone();
+        }
+        let next = granted().map(|span| span.start().clone()).filter(|start| start > end).min();
+        KeyRange::new(wanted.start().clone(), next.unwrap_or_default())
+            .unwrap_or_else(|_| KeyRange::all())
     }
 
     /// The route of a range for a lookup of the keys in `wanted`, as this sender may see it.
@@ -97,6 +105,19 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use isotherm_net::Role;
+
+    #[test]
+    fn candidates_of_a_lookup_end_at_the_next_granted_key() {
+        let grant =
+            |prefix: &'static str| Grant { prefix: Key::from(prefix).into(), may_write: false };
+        let grants = Vec::from(["b", "m"].map(grant));
+        let peer = Peer { role: Role::Client, name: "shop".into(), grants: Some(grants.into()) };
+        let principal = Principal::new(peer, ([127, 0, 0, 1], 1).into());
+        let until = |end: &str| KeyRange::new("b".to_owned(), end.to_owned()).unwrap();
+        for (wanted, end) in [("b1", "b1"), ("c", "c"), ("d", "m"), ("x", ""), ("", "")] {
+            assert_eq!(principal.candidates(&until(wanted)), until(end), "{wanted}");
+        }
+    }
 
     #[test]
     fn clipped_ranges_cover_all_keys_route_granted_ones_and_show_no_others() {

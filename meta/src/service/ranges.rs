@@ -73,7 +73,11 @@ impl Service {
             return Err(not_bootstrapped());
         }
         let states = view.node_states();
-        let locate = |d: &RangeDescriptor| sender.clip_route(location(d, &view, &states), &span);
+        let locate = |d: &RangeDescriptor| {
+            // A hidden range is skipped before its location is computed.
+            sender.clip(&d.span)?;
+            sender.clip_route(location(d, &view, &states), &span)
+        };
         let map = view.state.ranges();
         let ranges = match RangeId(request.range_id) {
             RangeId::META => first_within(
