@@ -150,10 +150,15 @@ bench-index: dist
 bench-tls bench-backup: dist
 	@BIN=$(DIST_BIN) scripts/$@.py
 
-# Prints where the CPU time of a put goes. Needs perf.
+# Measures writes under the conditions that `compare` leaves out, or only PARTS of them. BASELINE is an older binary.
+.PHONY: bench-writes
+bench-writes: dist
+	@BIN=$(DIST_BIN) scripts/bench-writes.py $(PARTS)
+
+# Writes to benches/RESULTS.md where the CPU time of a put goes. Needs perf.
 .PHONY: profile
 profile: dist
-	@BIN=$(DIST_BIN) scripts/profile.py
+	@BIN=$(DIST_BIN) OUT=$(or $(OUT),benches/RESULTS.md) scripts/profile.py
 
 bench-append: dist
 	@BIN=$(DIST_BIN) scripts/bench-append.sh

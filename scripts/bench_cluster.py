@@ -17,7 +17,8 @@ PORT = int(os.environ.get("BENCH_PORT", 27700))
 class Cluster:
     """Three nodes without a scheduler, for the duration of a `with` block. `flags` are those of `up`."""
 
-    def __init__(self, *flags, port=PORT, ranges=1):
+    def __init__(self, *flags, port=PORT, ranges=1, binary=BIN):
+        self.binary = binary
         self.flags = ["--base-port", port, "--ranges", ranges, *flags]
         self.env = os.environ | {"ISOTHERM_META": f"127.0.0.1:{port}", "ISOTHERM_OUTPUT": "json"}
         self.commands = []
@@ -44,19 +45,19 @@ class Cluster:
 
     def start(self, *args):
         """Starts a command; `result` or `interrupt` waits for it."""
-        pipe = subprocess.PIPE
-        self.commands.append(subprocess.Popen([BIN, *map(str, args)], env=self.env, stdout=pipe, stderr=pipe, text=True))
+        argv, pipe = [self.binary, *map(str, args)], subprocess.PIPE
+        self.commands.append(subprocess.Popen(argv, env=self.env, stdout=pipe, stderr=pipe, text=True))
         return self.commands[-1]
 
     def run(self, *args):
         return result(self.start(*args))
 
-    def nodes(self):
-        return json.loads((self.dir / "cluster/cluster.json").read_text())["nodes"]
+    def nodes(self, kind="nodes"):
+        return json.loads((self.dir / "cluster/cluster.json").read_text())[kind]
 
-    def cpu_seconds(self):
-        """CPU time of all nodes so far."""
-        stats = [Path(f"/proc/{node['pid']}/stat").read_text().rpartition(") ")[2].split() for node in self.nodes()]
+    def cpu_seconds(self, kind="nodes"):
+        """CPU time of all nodes so far, or with "meta" of the meta service."""
+        stats = [Path(f"/proc/{node['pid']}/stat").read_text().rpartition(") ")[2].split() for node in self.nodes(kind)]
         return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK")
 
 

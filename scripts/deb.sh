@@ -14,7 +14,10 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
 install -D -m 755 "$BIN" "$root/usr/bin/isotherm"
-strip --strip-debug "$root/usr/bin/isotherm"
+mkdir -p "$OUT"
+debug=$OUT/isotherm_${version}_${arch}.debug
+objcopy --only-keep-debug "$BIN" "$debug"
+objcopy --strip-debug --add-gnu-debuglink="$debug" "$root/usr/bin/isotherm"
 install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/isotherm-meta.service deploy/systemd/isotherm-node.service
 install -D -m 640 -t "$root/etc/isotherm" deploy/debian/meta.env deploy/debian/node.env
 install -D -m 644 LICENSE "$root/usr/share/doc/isotherm/copyright"
@@ -34,5 +37,4 @@ Priority: optional
 Description: durable, replicated, range-partitioned key-value store
  Nodes, members of the meta service, and the command to administer them.
 END
-mkdir -p "$OUT"
 dpkg-deb --root-owner-group --build "$root" "$OUT/isotherm_${version}_${arch}.deb"

@@ -5,7 +5,7 @@ Starts three nodes, a member of the meta service and the load on this machine, a
 (Debian's package linux-perf). The parts follow from the thread and the function of each sample, so that time in general
 functions, such as copying memory, is not that of their callers.
 
-Usage: BIN=isotherm profile.py [CLIENTS...]
+Usage: BIN=isotherm [OUT=RESULTS.md] profile.py [CLIENTS...]
 """
 
 import collections
@@ -28,7 +28,10 @@ WARM_UP_S, SAMPLED_S = 3, 6
 # The first pattern that matches wins.
 THREADS = [("rocksdb:low", "compaction"), ("rocksdb:high", "flush"), ("log-writer", "log")]
 FUNCTIONS = [
-    (r"rocksdb::", "RocksDB"),
+    (r"rocksdb::.*(Get|MayMatch)", "RocksDB, reads"),
+    (r"rocksdb::.*(Insert|Splice|WriteBatch|WriteImpl|MemTable::Add)", "RocksDB, writes"),
+    (r"rocksdb::", "RocksDB, other"),
+    (r"isotherm_(node|meta)::oracle", "timestamp"),
     (r"isotherm_storage::log", "log"),
     (r"isotherm_rangestore::replica::proposer", "proposer"),
     (r"isotherm_(rangestore|storage|index)", "range store"),
@@ -39,6 +42,10 @@ FUNCTIONS = [
     (r"tokio|futures|mio::", "tasks"),
     (r"memmove|memcpy|memset|memcmp|malloc|free|_rjem|arena|alloc", "memory"),
 ]
+
+# Microseconds per put with 256 clients. Commit 6ef47fd took 117 in the nodes: the target is 2.5 times less. The meta
+# service and the client should take no more than they did then.
+TARGETS = {"nodes": 47, "meta": 8, "client": 13}
 
 
 def part(thread, function, module):
@@ -101,6 +108,32 @@ def profile(folder, clients):
     return rate, appended, {key: count * cost for key, count in samples.items()}
 
 
+def report(results):
+    """The lines of the report, in Markdown."""
+
+    def line(role, name, cells, target=""):
+        return f"| {role} | {name} | {' | '.join(cells)} | {target} |"
+
+    def times(keys):
+        for rate, appended, costs in results:
+            per_put = sum(costs.get(key, 0) for key in keys)
+            yield f"{per_put:.1f} ({per_put * rate * 3 / appended:.0f})"
+
+    yield "# CPU time of a put\n"
+    yield f"Written by `make profile` on {time.strftime('%Y-%m-%d')}, on {os.cpu_count()} cores."
+    yield "Microseconds per put (and per log entry), over all processes with a role.\n"
+    yield line("process", "part", (f"{clients} clients" for clients in CLIENTS), "target per put, 256 clients")
+    yield "|---" * (len(CLIENTS) + 3) + "|"
+    keys = {key for _, _, costs in results for key in costs}
+    weight = lambda key: -max(costs.get(key, 0) for _, _, costs in results)
+    for role, target in TARGETS.items():
+        rows = sorted((key for key in keys if key[0] == role), key=weight)
+        yield from (line(*key, times([key])) for key in rows)
+        yield line(role, "**all**", times(rows), target)
+    yield line("", "puts/s", (f"{rate:.0f}" for rate, _, _ in results))
+    yield line("", "puts per entry", (f"{rate * 3 / appended:.1f}" for rate, appended, _ in results))
+
+
 def main():
     if not shutil.which("perf"):
         sys.exit("perf is not installed (Debian's package linux-perf)")
@@ -113,19 +146,11 @@ def main():
             results = [profile(folder, clients) for clients in CLIENTS]
         finally:
             subprocess.run([BIN, "down", *cluster], check=False, capture_output=True)
-    print("CPU time of a put in µs, over all processes with a role:\n")
-    print("| process | part |", " | ".join(f"{clients} clients" for clients in CLIENTS), "|")
-    print("|---|---|" + "---|" * len(CLIENTS))
-    keys = {key for _, _, costs in results for key in costs}
-    weight = lambda key: -max(costs.get(key, 0) for _, _, costs in results)
-    for role in ["nodes", "meta", "client"]:
-        rows = sorted((key for key in keys if key[0] == role), key=weight)
-        for key in rows:
-            print(f"| {role} | {key[1]} |", " | ".join(f"{c.get(key, 0):.1f}" for _, _, c in results), "|")
-        sums = [sum(c.get(key, 0) for key in rows) for _, _, c in results]
-        print(f"| {role} | **all** |", " | ".join(f"**{total:.1f}**" for total in sums), "|")
-    print("| | puts/s |", " | ".join(f"{rate:.0f}" for rate, _, _ in results), "|")
-    print("| | puts per log append |", " | ".join(f"{rate * 3 / a:.1f}" for rate, a, _ in results), "|")
+    text = "\n".join(report(results))
+    print(text)
+    if os.environ.get("OUT"):
+        with open(os.environ["OUT"], "w", encoding="utf-8") as file:
+            print(text, file=file)
 
 
 main()
