@@ -70,13 +70,25 @@ impl Principal {
     pub fn candidates(&self, wanted: &KeyRange) -> KeyRange {
         let Some(grants) = self.grants() else { return wanted.clone() };
         let end = wanted.end();
-        let granted = || grants.iter().map(|grant| KeyRange::prefix(&grant.prefix));
-        if end.is_empty() || granted().any(|span| span.contains(end) || span.end() == end) {
+        let mut granted = grants.iter().map(|grant| KeyRange::prefix(&grant.prefix));
+        if end.is_empty() || granted.any(|span| span.contains(end) || span.end() == end) {
             return wanted.clone();
         }
-        let next = granted().map(|span| span.start().clone()).filter(|start| start > end).min();
-        KeyRange::new(wanted.start().clone(), next.unwrap_or_default())
+        KeyRange::new(wanted.start().clone(), self.next_grant(end))
             .unwrap_or_else(|_| KeyRange::all())
+    }
+
+    /// The first granted prefix after `key`; empty if there is none.
+    fn next_grant(&self, key: &Key) -> Key {
+        let grants = self.grants().unwrap_or_default();
+        let starts = grants.iter().map(|grant| Key::copy_from_slice(&grant.prefix));
+        starts.filter(|start| start > key).min().unwrap_or_default()
+    }
+
+    /// `None` if this sender may see the range with `span`. Otherwise a bound: the next visible range is the last one that
+    /// starts before it. An empty bound is the end of the key space.
+    pub fn hidden_until(&self, span: &KeyRange) -> Option<Key> {
+        self.clip(span).is_none().then(|| self.next_grant(span.end()))
     }
 
     /// The route of a range for a lookup of the keys in `wanted`, as this sender may see it.
@@ -138,6 +150,12 @@ mod tests {
             let ranges = KeyRange::all().split_at(&Vec::from_iter(bounds)).unwrap();
             let seen: Vec<_> =
                 ranges.iter().filter_map(|range| Some((range, principal.clip(range)?))).collect();
+            for range in &ranges {
+                let Some(end) = principal.hidden_until(range) else { continue };
+                let target = ranges.iter().rfind(|to| end.is_empty() || *to.start() < end);
+                let next = seen.iter().map(|(to, _)| *to).find(|to| to.start() > range.start());
+                assert_eq!(target, next, "one step skips exactly the hidden ranges");
+            }
             for (_, span) in &seen[1..] {
                 assert!(
                     is_granted(span.start()) || granted.iter().any(|of| of.end() == span.start()),

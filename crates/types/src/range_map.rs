@@ -73,6 +73,14 @@ impl RangeMap {
         from_first.map(|(_, d)| d).take_while(|d| span.is_before_end(d.span.start()))
     }
 
+    /// The last range that starts before `end`. An empty `end` is the end of the key space.
+    pub fn last_before(&self, end: &Key) -> Option<&RangeDescriptor> {
+        if end.is_empty() {
+            return self.by_start.values().next_back();
+        }
+        self.by_start.range(..end.clone()).next_back().map(|(_, d)| d)
+    }
+
     /// Whether `d` is newer than the map's descriptor of the same range, and the map does not show that the
     /// range was absorbed.
     pub fn is_new(&self, d: &RangeDescriptor) -> bool {

@@ -11,7 +11,7 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_transport::Principal;
 use isotherm_types::limits::{BOUND_BYTES_MAX, LISTED_BYTES_MAX};
-use isotherm_types::{ClusterId, KeyRange, NodeId, RangeDescriptor, RangeId};
+use isotherm_types::{ClusterId, Key, KeyRange, NodeId, RangeDescriptor, RangeId, RangeMap};
 use std::collections::HashMap;
 
 /// Maximum ranges per response.
@@ -55,6 +55,24 @@ fn location(
     }
 }
 
+/// The candidates for a lookup of `span` that `sender` may see. Skips each run of hidden ranges in one step.
+fn visible<'a>(
+    map: &'a RangeMap,
+    span: &KeyRange,
+    sender: &'a Principal,
+) -> impl Iterator<Item = &'a RangeDescriptor> {
+    let first_from = move |key: &Key| {
+        let range = map.locate(key)?;
+        sender.hidden_until(&range.span).map_or(Some(range), |end| map.last_before(&end))
+    };
+    let candidates = sender.candidates(span);
+    let ranges = std::iter::successors(first_from(span.start()), move |range| {
+        let end = range.span.end();
+        if end.is_empty() { None } else { first_from(end) }
+    });
+    ranges.take_while(move |range| candidates.is_before_end(range.span.start()))
+}
+
 impl Service {
     pub(crate) fn get_ranges(
         &self,
@@ -73,15 +91,11 @@ impl Service {
             return Err(not_bootstrapped());
         }
         let states = view.node_states();
-        let locate = |d: &RangeDescriptor| {
-            // A hidden range is skipped before its location is computed.
-            sender.clip(&d.span)?;
-            sender.clip_route(location(d, &view, &states), &span)
-        };
+        let locate = |d: &RangeDescriptor| sender.clip_route(location(d, &view, &states), &span);
         let map = view.state.ranges();
         let ranges = match RangeId(request.range_id) {
             RangeId::META => first_within(
-                map.overlapping(&sender.candidates(&span)).filter_map(locate).take(limit),
+                visible(map, &span, sender).filter_map(locate).take(limit),
                 RESPONSE_BYTES_MAX,
             ),
             id => {
