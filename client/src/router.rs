@@ -6,6 +6,8 @@
 //! are refreshed when a connection to a node fails. While the meta service is unavailable, the nodes return
 //! the routes of the ranges that they host (`node_routes.rs`).
 //!
+//! The order of versions has one exception, for changed grants: see `Router::learn_for`.
+//!
 //! The first response determines the cluster of the client. From then on responses of another cluster are
 //! refused, even if it has taken over the addresses.
 
@@ -32,9 +34,6 @@ const FETCH_RANGES: u32 = 256;
 /// Minimum interval between two refreshes of the addresses: many operations notice a lost node at the same
 /// time.
 const ADDRESSES_EVERY: Duration = Duration::from_millis(250);
-/// How long a route keeps out other ranges with a lower version. After a change of grants the clipped spans of unrelated
-/// ranges can overlap, and their versions do not say which is newer.
-const PRECEDENCE: Duration = Duration::from_secs(5);
 
 /// The cached descriptor and leader of one range.
 #[derive(Debug)]
@@ -44,7 +43,6 @@ pub(crate) struct Route {
     leader: AtomicU64,
     /// Index of the replica to try next while the leader is unknown.
     turn: AtomicUsize,
-    learned: Instant,
 }
 
 impl Route {
@@ -256,7 +254,11 @@ impl Router {
         let response = self.get_ranges(Some(span), 0, FETCH_RANGES).await?;
         for location in response.ranges {
             let Some(descriptor) = location.descriptor else { continue };
-            self.learn(descriptor.try_into()?, NodeId(location.leader_node));
+            self.learn_for(
+                Some(&span.start()[..]),
+                descriptor.try_into()?,
+                NodeId(location.leader_node),
+            );
         }
         Ok(())
     }
@@ -306,6 +308,18 @@ impl Router {
     /// cached. If `leader` is 0 (unknown), the previous leader of the span is used: the first leader of a
     /// child is the leader of its parent.
     pub fn learn(&self, descriptor: RangeDescriptor, leader: NodeId) -> bool {
+        self.learn_for(None, descriptor, leader)
+    }
+
+    /// As [`Self::learn`]. If the meta service returned the descriptor for the key `looked_up`, which it contains and
+    /// which has no route, it also replaces other ranges with a higher version. After a change of grants the clipped
+    /// spans of unrelated ranges can overlap, and their versions do not say which is newer.
+    fn learn_for(
+        &self,
+        looked_up: Option<&[u8]>,
+        descriptor: RangeDescriptor,
+        leader: NodeId,
+    ) -> bool {
         let mut state = self.state.write();
         let span = &descriptor.span;
         let before = state.by_start.range(..=span.start().clone()).next_back();
@@ -316,6 +330,10 @@ impl Router {
             .filter(|(_, route)| route.descriptor.span.overlaps(span))
             .map(|(start, route)| (start.clone(), route.clone()))
             .collect();
+        let fills_gap = looked_up.is_some_and(|key| {
+            span.contains(key)
+                && !overlapping.iter().any(|(_, route)| route.descriptor.span.contains(key))
+        });
         let is_old = |route: &Route| {
             let known = route.descriptor.epoch;
             let order = |e: RangeEpoch| (e.version, e.conf_ver);
@@ -323,9 +341,7 @@ impl Router {
             let is_same = known == descriptor.epoch && route.descriptor.span == *span;
             match route.descriptor.id == descriptor.id {
                 true => is_same || order(known) > order(descriptor.epoch),
-                false => {
-                    known.version > descriptor.epoch.version && route.learned.elapsed() < PRECEDENCE
-                }
+                false => known.version > descriptor.epoch.version && !fills_gap,
             }
         };
         if let Some((_, known)) = overlapping.iter().find(|(_, route)| is_old(route)) {
@@ -343,7 +359,6 @@ impl Router {
         let route = Route {
             leader: AtomicU64::new(leader.get()),
             turn: AtomicUsize::new(fastrand::usize(..64)),
-            learned: Instant::now(),
             descriptor,
         };
         state.by_start.insert(route.descriptor.span.start().clone(), Arc::new(route));
@@ -408,14 +423,15 @@ mod tests {
     }
 
     #[test]
-    fn route_that_was_clipped_to_earlier_grants_gives_way() {
+    fn route_that_was_clipped_to_earlier_grants_gives_way_only_for_a_key_without_a_route() {
         let router = Router::new(Arc::new(MetaLink::new(Vec::new())));
         router.learn(range(1, "a0", "m0", 9), NodeId(1));
         assert!(!router.learn(range(2, "a0", "", 2), NodeId(1)));
-        for route in router.state.write().by_start.values_mut() {
-            Arc::get_mut(route).expect("not shared").learned -= PRECEDENCE;
-        }
-        router.learn(range(2, "a0", "", 2), NodeId(1));
+        let from_meta =
+            |key: &str| router.learn_for(Some(key.as_bytes()), range(2, "a0", "", 2), NodeId(1));
+        assert!(!from_meta("b"), "the key has a route");
+        assert!(!from_meta("a"), "the range does not contain the key");
+        assert!(from_meta("z/1"));
         assert_eq!(found(&router, "z/1"), Some((2, 2)));
     }
 
