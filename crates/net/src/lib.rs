@@ -35,8 +35,8 @@ pub use peer::{Peer, Role};
 pub use policy::Policy;
 pub use protocol::Protocol;
 pub use security::{
-    check_certificates, connect, connection_age, is_secured, own_identity, own_token,
-    reload_certificates, renew_certificates, secure, serve_as, valid_until,
+    check_certificates, connect, connect_within, connection_age, is_secured, own_identity,
+    own_token, reload_certificates, renew_certificates, secure, serve_as, valid_until,
 };
 pub use users::{Token, TokenDigest, User};
 

@@ -223,10 +223,20 @@ impl Security {
 
 /// Connects to `address` (`host:port`).
 pub async fn connect(address: &str, protocol: Protocol) -> io::Result<Stream> {
+    connect_within(address, protocol, Duration::MAX).await
+}
+
+/// As [`connect`], with a limit on the time until TCP is connected. It applies neither to the TLS handshake nor to a
+/// simulated network.
+pub async fn connect_within(
+    address: &str,
+    protocol: Protocol,
+    tcp_timeout: Duration,
+) -> io::Result<Stream> {
     if let Some(network) = simulated() {
         return network.connect(address).await.map(Either::Right);
     }
-    let stream = open(address).await?;
+    let stream = tokio::time::timeout(tcp_timeout, open(address)).await??;
     stream.set_nodelay(true)?;
     let Some(security) = security() else { return Ok(Either::Left(stream)) };
     security.connect(stream, host_of(address), protocol).await

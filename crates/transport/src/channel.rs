@@ -16,7 +16,10 @@ use tonic::transport::{self, Endpoint};
 use tonic::{Request, Status};
 use tower::service_fn;
 
-pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Limit on opening a TCP connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Further time for the TLS handshake. It needs the processors of both sides, and repeating it adds to their load.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flow-control windows: larger than the data in flight on a fast link, so that only our own bounded queues
 /// slow senders down.
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -64,16 +67,17 @@ pub fn check_reachable(address: &str) -> Result<(), &'static str> {
     }
 }
 
-fn endpoint(address: &str) -> Result<Endpoint, TransportError> {
+fn endpoint(address: &str, has_tls: bool) -> Result<Endpoint, TransportError> {
     let bad = |why: String| TransportError::Address { address: address.to_owned(), why };
     if !address.contains(':') {
         return Err(bad("it has no port; write host:port".to_owned()));
     }
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|e| bad(e.to_string()))?;
+    let handshake = if has_tls { HANDSHAKE_TIMEOUT } else { Duration::ZERO };
     Ok(endpoint
         .tcp_nodelay(true)
-        .connect_timeout(CONNECT_TIMEOUT)
+        .connect_timeout(CONNECT_TIMEOUT + handshake)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -86,7 +90,9 @@ fn connector()
 -> impl Service<Uri, Response = TokioIo<Stream>, Error = io::Error, Future: Send> + Send + 'static {
     service_fn(|to: Uri| async move {
         let address = to.authority().map_or("", |authority| authority.as_str());
-        isotherm_net::connect(address, Protocol::Grpc).await.map(TokioIo::new)
+        isotherm_net::connect_within(address, Protocol::Grpc, CONNECT_TIMEOUT)
+            .await
+            .map(TokioIo::new)
     })
 }
 
@@ -97,7 +103,7 @@ fn needs_connector() -> bool {
 
 /// A channel to `address` (`host:port`). Connects at the first use, and again after a failure.
 pub fn channel(address: &str) -> Result<Channel, TransportError> {
-    let endpoint = endpoint(address)?;
+    let endpoint = endpoint(address, is_secured())?;
     let channel = match needs_connector() {
         true => endpoint.connect_with_connector_lazy(connector()),
         false => endpoint.connect_lazy(),
@@ -107,7 +113,7 @@ pub fn channel(address: &str) -> Result<Channel, TransportError> {
 
 /// A connected channel to `address`. After an error nothing was sent.
 pub async fn connect(address: &str) -> Result<Channel, TransportError> {
-    let endpoint = endpoint(address)?;
+    let endpoint = endpoint(address, is_secured())?;
     let connected = match needs_connector() {
         true => endpoint.connect_with_connector(connector()).await,
         false => endpoint.connect().await,
@@ -116,4 +122,18 @@ pub async fn connect(address: &str) -> Result<Channel, TransportError> {
         let why = innermost(&e).unwrap_or_else(|| e.to_string());
         TransportError::Unreachable(format!("{address}: {why}"))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn handshake_may_take_longer_than_the_limit_for_tcp() {
+        let silent = service_fn(|_: Uri| std::future::pending::<io::Result<TokioIo<Stream>>>());
+        let endpoint = endpoint("node:1", true).expect("a valid address");
+        let connecting = endpoint.connect_with_connector(silent);
+        let ended = tokio::time::timeout(CONNECT_TIMEOUT.mul_f64(1.2), connecting).await;
+        assert!(ended.is_err(), "the handshake was abandoned");
+    }
 }
