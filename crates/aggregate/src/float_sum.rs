@@ -69,8 +69,7 @@ impl TryFrom<Sparse> for FloatSum {
         let mut sum = Self::new(sparse.width);
         for (i, limb) in sparse.limbs {
             let limb_at = sum.limbs.get_mut(usize::from(i)).ok_or("a limb beyond the last")?;
-            let is_last = usize::from(i) + 1 == sparse.width.limbs();
-            if limb.unsigned_abs() >> RADIX != 0 && !is_last {
+            if limb.unsigned_abs() >> RADIX != 0 {
                 return Err("a limb with an open carry".to_owned());
             }
             *limb_at = limb;
@@ -92,6 +91,10 @@ impl FloatSum {
     /// Creates an empty sum of squares.
     pub fn of_squares() -> Self {
         Self::new(Width::Squares)
+    }
+
+    pub(crate) fn is_of_squares(&self) -> bool {
+        self.width == Width::Squares
     }
 
     /// Adds a finite value.

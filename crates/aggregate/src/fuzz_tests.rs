@@ -65,10 +65,8 @@ fn number_of_any_text_is_refused_or_shown_as_the_same_number() {
     });
 }
 
-/// Merging is left out: the library for quantiles trusts the fields of a sketch, and panics if they contradict each
-/// other.
 #[test]
-fn damaged_partial_is_refused_or_read_the_same_again() {
+fn damaged_partial_is_refused_or_read_the_same_again_and_merged() {
     let rows = [("a", "1.5"), ("b", "-1.7"), ("a", "1.6"), ("b", "x")];
     let queries = [
         query("count,avg,min,max,stddev,distinct,p50,p99", "text", "", ""),
@@ -88,6 +86,13 @@ fn damaged_partial_is_refused_or_read_the_same_again() {
             let encoded = partial.encode(query).expect("encodes");
             let again = Partial::decode(&encoded, query).expect("just encoded");
             assert_eq!(again.encode(query).expect("encodes"), encoded);
+            let intact = fold(query, rows);
+            for (mut into, from) in
+                [(intact.clone(), again.clone()), (again.clone(), intact), (partial, again)]
+            {
+                // An error is allowed, a panic is not.
+                let _ = into.merge(from, query);
+            }
         }
     });
 }

@@ -44,6 +44,7 @@ mod result;
 mod row;
 mod rules;
 mod scalar;
+mod sketch_fields;
 mod sketches;
 #[cfg(test)]
 mod tests;

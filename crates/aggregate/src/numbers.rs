@@ -4,6 +4,7 @@ use crate::big_decimal::{BigDecimal, HIGHEST, LOWEST};
 use crate::decimal_sum::SquareSum;
 use crate::function::Function;
 use crate::number::Number;
+use crate::partial::ROWS_MAX;
 use crate::sketches::Quantiles;
 use crate::wide_sum::WideSum;
 use crate::{Decimal, DecimalSum, FloatSum, Query, Rules};
@@ -257,6 +258,24 @@ impl Numbers {
             (None, None) => Ok(()),
             _ => Err("quantiles are missing".to_owned()),
         }
+    }
+
+    /// Whether decoded numbers can be merged with others under `rules`.
+    pub fn is_valid(&self, rules: Rules) -> bool {
+        let has_valid_sums = match &self.kind {
+            Kind::Decimal { wide, .. } => wide.as_ref().is_none_or(|wide| {
+                !wide.sum.is_of_squares()
+                    && wide.squares.as_ref().is_none_or(WideSum::is_of_squares)
+            }),
+            Kind::Float { sum, squares, infinite, .. } => {
+                !sum.is_of_squares()
+                    && squares.as_ref().is_none_or(FloatSum::is_of_squares)
+                    && infinite.iter().all(|count| *count <= ROWS_MAX)
+            }
+        };
+        has_valid_sums
+            && self.count <= ROWS_MAX
+            && self.quantiles.as_ref().is_none_or(|quantiles| quantiles.is_valid(rules))
     }
 
     /// Whether this has exactly the data that a query needs.

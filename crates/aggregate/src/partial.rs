@@ -8,6 +8,8 @@ use std::collections::HashMap;
 
 /// Largest memory of the groups of one result, and largest size of an encoded partial, in bytes.
 const BYTES_MAX: usize = 64 << 20;
+/// Largest count in a decoded partial: more than a cluster stores, and far from an overflow in a merge.
+pub(crate) const ROWS_MAX: u64 = 1 << 48;
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
 /// Most groups of a small partial.
@@ -275,6 +277,11 @@ impl Partial {
                 && group.numbers.as_ref().is_none_or(|n| n.fits(needs));
             if !fits {
                 return Err(bad("it belongs to another query".to_owned()));
+            }
+            let is_valid = group.rows.max(group.skipped) <= ROWS_MAX
+                && group.numbers.as_ref().is_none_or(|n| n.is_valid(query.rules));
+            if !is_valid {
+                return Err(bad("its fields contradict each other".to_owned()));
             }
             partial.insert(group, query.groups_max)?;
         }

@@ -1,6 +1,8 @@
 //! Sketches: approximate results that take little memory and do not depend on how the rows were divided.
 
 use crate::number::Number;
+use crate::partial::ROWS_MAX;
+use crate::sketch_fields::is_consistent;
 use crate::{Rules, ValueSource};
 use datasketches::hll::{HllSketch, HllType, HllUnion};
 use serde::{Deserialize, Serialize};
@@ -122,11 +124,19 @@ pub(crate) struct Quantiles {
 
 impl Quantiles {
     pub fn new(rules: Rules) -> Self {
-        let config = match rules {
+        Self { sketch: DDSketch::new(Self::config(rules)), below: 0, above: 0 }
+    }
+
+    fn config(rules: Rules) -> Config {
+        match rules {
             Rules::First => Config::new(ERROR, FIRST_BUCKETS, FIRST_SMALLEST),
             Rules::Second => Config::new(ERROR, BUCKETS, SMALLEST),
-        };
-        Self { sketch: DDSketch::new(config), below: 0, above: 0 }
+        }
+    }
+
+    /// Whether a decoded sketch can be merged with others under `rules`.
+    pub fn is_valid(&self, rules: Rules) -> bool {
+        self.below.max(self.above) <= ROWS_MAX && is_consistent(&self.sketch, Self::config(rules))
     }
 
     /// Adds a number; returns by how many bytes the sketch has grown.

@@ -99,6 +99,10 @@ impl WideSum {
         Self::new(Width::Squares)
     }
 
+    pub(crate) fn is_of_squares(&self) -> bool {
+        self.width == Width::Squares
+    }
+
     /// Adds a summable decimal.
     pub fn add(&mut self, value: &BigDecimal) {
         let digits = value.digits().iter().rev().copied();
