@@ -161,3 +161,13 @@ async fn leader_waits_for_the_responses_of_a_slow_follower() {
     }
     assert_eq!(requests.load(Ordering::SeqCst), 64);
 }
+
+#[tokio::test]
+async fn stream_with_several_unanswered_mib_waits_longer_than_three_seconds() {
+    let (peer, _, _response) = follower();
+    let log = stream::iter((1..=8).map(request));
+    let option = RPCOption::new(Duration::from_millis(100));
+    let mut results = Box::pin(AppendStream::new(peer, log, &option).into_stream());
+    let ended = tokio::time::timeout(Duration::from_millis(3_300), results.next()).await;
+    assert!(ended.is_err(), "the stream counted as stuck");
+}
