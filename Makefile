@@ -97,9 +97,10 @@ test: export ISOTHERM_BIN = $(BIN)
 test: export ISOTHERM_FAULTS_BIN = $(FAULTS_BIN)
 test: binary tools
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run $(ALL); \
+	  scripts/count-skips.sh $(CARGO) nextest run $(ALL); \
 	else \
-	  $(CARGO) build $(ALL) --examples && $(CARGO) test $(ALL) --lib --bins --tests -- --test-threads=2; \
+	  $(CARGO) build $(ALL) --examples && \
+	  scripts/count-skips.sh $(CARGO) test $(ALL) --lib --bins --tests -- --test-threads=2; \
 	fi
 
 check: deps tools

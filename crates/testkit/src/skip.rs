@@ -1,12 +1,21 @@
 //! Tests that cannot run everywhere.
 
-use std::env;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::{env, thread};
 
 /// Prints that a test is skipped because this machine cannot run it, and `why`. Panics if
 /// `ISOTHERM_NO_SKIPS=1` is set, which is meant for machines that can run every test.
 pub fn skip(why: &str) {
     assert!(are_skips_allowed(), "ISOTHERM_NO_SKIPS is set, but this test cannot run: {why}");
     eprintln!("SKIPPED: {why}");
+    // For scripts/count-skips.sh. A single write, because tests run at the same time.
+    if let Some(path) = env::var_os("ISOTHERM_SKIPS_FILE") {
+        let test = thread::current();
+        let line = format!("{}: {}\n", test.name().unwrap_or("a test"), why.replace('\n', " "));
+        let mut file = OpenOptions::new().append(true).open(path).expect("open the list of skips");
+        file.write_all(line.as_bytes()).expect("record the skip");
+    }
 }
 
 /// Whether what this machine cannot run may be skipped: unless `ISOTHERM_NO_SKIPS=1` is set.
