@@ -8,7 +8,7 @@ use futures::future::LocalBoxFuture;
 use futures::stream::{self, StreamExt};
 use isotherm_client::{Client, NodeIntent, RangeLocation, ReplicaChecksum};
 use isotherm_types::{Key, KeyRange, RangeDescriptor, RangeId};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout_at};
 
 /// Number of ranges that are checked at the same time.
 const CONCURRENCY: usize = 8;
@@ -28,6 +28,36 @@ async fn check_all(client: &Client, deadline: Instant) -> Result<(), String> {
     check_tiling(&descriptors)?;
     for_each(&ranges, |range| probe(client, range, deadline)).await?;
     for_each(&ranges, |range| compare(client, range.descriptor.id, deadline)).await
+}
+
+/// Checks that every range accepts a write before `deadline`. Changes no value, so the final reads can follow.
+pub(crate) async fn check_writable(client: &Client, deadline: Instant) -> Result<(), String> {
+    let ranges = list(client, deadline).await?;
+    for_each(&ranges, |range| probe_unchanged(client, range, deadline)).await
+}
+
+/// Sends a compare-and-set through the log of the range. It expects the value that it sets.
+async fn probe_unchanged(
+    client: &Client,
+    range: &RangeLocation,
+    deadline: Instant,
+) -> Result<(), String> {
+    let mut why = "no response".to_owned();
+    while Instant::now() < deadline {
+        let write = client.cas(first_key(range), Some("probe".into()), "probe");
+        match timeout_at(deadline.into(), write).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => why = error.to_string(),
+            Err(_) => break,
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+    Err(format!("{} accepted no write in time after healing: {why}", range.descriptor.id))
+}
+
+fn first_key(range: &RangeLocation) -> Key {
+    let start = range.descriptor.span.start();
+    if start.is_empty() { Key::from_static(&[0]) } else { start.clone() }
 }
 
 /// Undoes drains and decommissions and disables the scheduler, so that the ranges do not change during
@@ -157,8 +187,7 @@ async fn list(client: &Client, deadline: Instant) -> Result<Vec<RangeLocation>, 
 
 /// Checks that the range accepts writes, by a put to its first key. A workload may use that key, but has ended.
 async fn probe(client: &Client, range: &RangeLocation, deadline: Instant) -> Result<(), String> {
-    let start = range.descriptor.span.start();
-    let key = if start.is_empty() { Key::from_static(&[0]) } else { start.clone() };
+    let key = first_key(range);
     loop {
         match client.put(key.clone(), "probe").await {
             Ok(_) => return Ok(()),

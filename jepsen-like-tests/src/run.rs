@@ -23,8 +23,10 @@ use crate::workload::Running;
 
 /// Limit on the first start, for a machine that is busy with other tests.
 const START_MAX: Duration = Duration::from_secs(60);
-/// Limit on the time until a healed cluster is ready, and until every range accepts writes after that.
+/// Limit on the time from the healing until the cluster is ready and every range accepts writes.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
+/// Limit on the checks after the final reads.
+const AFTERMATH_MAX: Duration = Duration::from_secs(30);
 /// Limit on the final reads.
 const FINAL_READS_MAX: Duration = Duration::from_secs(60);
 /// Limit on the final reads of a cluster that has already failed a check.
@@ -105,16 +107,18 @@ async fn work(
     let healed = Instant::now();
     let ready = cluster.wait_ready(RECOVERY_MAX).await;
     report.ready_ms = u64::try_from(healed.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let writable = aftermath::check_writable(last.client(), healed + RECOVERY_MAX).await;
     report.faults.clone_from(&injected.records);
     let joined = running.join().await;
     let mut checked = check_faults(options, &injected)
         .and(ready.map_err(|error| format!("not ready after healing: {error:#}")))
+        .and(writable)
         .and(joined);
     // The final reads follow even after a failure, so that the saved history is complete.
     let timeout = if checked.is_ok() { FINAL_READS_MAX } else { FINAL_READS_BROKEN_MAX };
     checked = checked.and(running.finish(last.clone(), timeout).await);
     if checked.is_ok() {
-        let deadline = Instant::now().max(healed) + RECOVERY_MAX;
+        let deadline = Instant::now() + AFTERMATH_MAX;
         checked = aftermath::check(last.client(), deadline).await;
     }
     Ok(checked)
