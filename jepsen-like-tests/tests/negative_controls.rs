@@ -23,7 +23,8 @@ async fn assert_rejected(mut options: RunOptions, switch: &str, because: &str) {
         if report.skipped {
             return skip(&report.line());
         }
-        if !report.valid && report.reason.is_some_and(|reason| reason.contains(because)) {
+        let is_rejected = !report.valid && !report.undecided;
+        if is_rejected && report.reason.is_some_and(|reason| reason.contains(because)) {
             return;
         }
         options.seed += 1;

@@ -6,6 +6,9 @@ use super::pairs::Pair;
 use crate::nemesis::FaultOutcome;
 use crate::report::Report;
 
+/// Least number of injected faults with which a long run passes.
+const LONG_FAULTS_MIN: usize = 50;
+
 /// How the run of a cell ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -43,20 +46,25 @@ pub(super) struct Cell {
 
 impl Cell {
     pub(super) fn new(pair: &Pair, report: &Report, commit: &str) -> Self {
+        let faults = report.faults.iter().filter(|f| f.outcome == FaultOutcome::Installed).count();
+        let mut reason = report.reason.clone();
         let verdict = match (report.skipped, report.valid) {
             (true, _) => CellVerdict::Skipped,
+            (false, true) if pair.is_long && faults < LONG_FAULTS_MIN => {
+                reason = Some(format!("only {faults} faults; a long run needs {LONG_FAULTS_MIN}"));
+                CellVerdict::Failed
+            }
             (false, true) => CellVerdict::Passed,
             (false, false) => CellVerdict::Failed,
         };
-        let installed = report.faults.iter().filter(|f| f.outcome == FaultOutcome::Installed);
         Self {
             workload: pair.workload.name().to_owned(),
             fault: pair.faults(),
             long: pair.is_long,
             verdict,
-            reason: report.reason.clone(),
+            reason,
             operations: report.ops,
-            faults: installed.count(),
+            faults,
             longest_gap_ms: report.longest_gap.ms,
             seconds: report.seconds,
             seed: report.seed,
