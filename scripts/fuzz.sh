@@ -13,7 +13,8 @@ cache=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 
 # The packages with targets.
-packages="isotherm-aggregate isotherm-proto isotherm-storage isotherm-raft isotherm-rangestore isotherm-meta isotherm"
+packages="isotherm-aggregate isotherm-backup isotherm-net isotherm-proto isotherm-storage
+    isotherm-raft isotherm-rangestore isotherm-meta isotherm"
 
 # The flags of cargo-fuzz without a sanitizer, which would need a nightly compiler. With --target they do not apply
 # to build scripts and macros. Debug assertions check more, for example the size of every encoded record.
@@ -40,7 +41,7 @@ run() {
         cd "$package" && CARGO_MANIFEST_DIR=$PWD ISOTHERM_FUZZ=$target ISOTHERM_FUZZ_DIR=$inputs \
             ISOTHERM_FUZZ_FLAGS="-max_total_time=$seconds -timeout=10 -rss_limit_mb=2048 -max_len=4096 -len_control=20
                 -print_final_stats=1 -artifact_prefix=$cache/failures/$target-" \
-            "$file" --test-threads=1 --nocapture fuzz_tests:: model_tests::
+            "$file" --test-threads=1 --nocapture fuzz_tests:: model_tests:: object::tests::changed_file_is_refused
     ) >"$log" 2>&1
     local code=$?
     awk -v target="$target" '

@@ -13,6 +13,8 @@ mod audit;
 mod caller;
 mod certificates;
 mod connections;
+#[cfg(test)]
+mod fuzz_tests;
 mod grant;
 mod lifetime;
 mod listener;
