@@ -127,7 +127,7 @@ impl Caller {
 }
 
 /// The token in an `authorization` header.
-fn token_in(authorization: &str) -> Option<String> {
+pub(crate) fn token_in(authorization: &str) -> Option<String> {
     let (scheme, rest) = authorization.split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {
         return Some(rest.trim().to_owned());

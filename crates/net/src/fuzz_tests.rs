@@ -1,5 +1,6 @@
-//! Names in certificates, with their grants, and stored tokens.
+//! Names in certificates, with their grants, stored tokens, and headers with tokens.
 
+use crate::caller::token_in;
 use crate::{Peer, Token};
 use isotherm_fuzz::fuzz;
 
@@ -19,5 +20,13 @@ fn token_of_any_text_is_refused_or_read_the_same_again() {
     fuzz("token", [format!("{} 1800000000 shop", "ab".repeat(32))], |input| {
         let Ok(token) = String::from_utf8_lossy(input).parse::<Token>() else { return };
         assert_eq!(token.to_string().parse::<Token>(), Ok(token));
+    });
+}
+
+#[test]
+fn authorization_of_any_text_is_refused_or_has_a_token() {
+    fuzz("authorization", ["Basic bWU6YWJj", "Bearer abc"], |input| {
+        let header = String::from_utf8_lossy(input);
+        assert!(token_in(&header).is_none_or(|token| token.len() < header.len()));
     });
 }
