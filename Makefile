@@ -17,8 +17,9 @@ export PATH := $(shell scripts/tools.sh --dir):$(PATH)
 BIN := $(CARGO_TARGET_DIR)/release/isotherm
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DIST_BIN = $(CARGO_TARGET_DIR)/$(HOST)/dist/isotherm
-# How often a cluster under load runs which parts of the code. Another compiler may not read it.
-PROFILE = $(ISOTHERM_CACHE)/profile-$(shell rustc -V | cut -d' ' -f2).profdata
+# How often a cluster under load runs which parts of the code. It fits only one compiler, and one set of dependencies
+# and settings.
+PROFILE = $(ISOTHERM_CACHE)/profile-$(shell rustc -V | cat - Cargo.toml Cargo.lock | sha256sum | cut -c1-12).profdata
 FAULTS_BIN := $(CARGO_TARGET_DIR)/release/examples/isotherm-faults
 CARGO := cargo
 ALL := --release --workspace
@@ -61,11 +62,12 @@ console: deps
 	  $(CARGO) build --release -p isotherm --features console
 
 # Builds what is measured and packaged: optimized as a whole, and by how often a cluster under load runs each part. That is
-# recorded the first time, which takes another ten minutes. `make record-profile` does it again, after large changes.
+# recorded the first time, which takes as long as the build. `make record-profile` does it again, after large changes.
 dist: deps
 	@[ -f $(PROFILE) ] || scripts/record-profile.sh $(PROFILE)
 	RUSTFLAGS="$$([ ! -f $(PROFILE) ] || echo -Cprofile-use=$(PROFILE))" CARGO_INCREMENTAL=0 \
-	  $(CARGO) build --profile dist --workspace --bins --target $(HOST)
+	  $(CARGO) build --profile dist --workspace $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
+	@[ ! -f $(PROFILE) ] || scripts/check-profile.sh $(PROFILE) $(DIST_BIN)
 
 .PHONY: record-profile
 record-profile: deps
@@ -126,6 +128,7 @@ fix: tools
 	taplo fmt --config .config/taplo.toml
 	$(CARGO) clippy $(ALL) --all-targets --fix --allow-dirty --allow-staged
 
+bench: DIST_TOOLS = disk-sync etcd-sum rocksdb-scan
 bench: dist
 	@BIN=$(DIST_BIN) scripts/bench.sh
 	@BIN=$(DIST_BIN) scripts/bench-aggregate.sh
@@ -139,6 +142,7 @@ bench-hotspot: dist
 deb: dist
 	@BIN=$(DIST_BIN) scripts/deb.sh
 
+compare: DIST_TOOLS = compare disk-sync
 compare: dist
 	@BIN=$(DIST_BIN) scripts/compare.sh
 

@@ -16,24 +16,39 @@ fi
 
 SCRATCH=$(mktemp -d -t isotherm-profile.XXXXXX)
 TARGET=$CARGO_TARGET_DIR/instrumented
-BIN=$TARGET/$HOST/release/isotherm
+BIN=$TARGET/$HOST/dist/isotherm
 export ISOTHERM_META=127.0.0.1:${BENCH_PORT:-27300}
 clean() {
     [ ! -d "$SCRATCH/cluster" ] || "$BIN" down --dir "$SCRATCH/cluster" >/dev/null || true
-    rm -rf "$SCRATCH" "$TARGET"
+    rm -rf "$SCRATCH"
 }
 trap clean EXIT
 
-CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate=$SCRATCH/counts" \
-    cargo build --release --workspace --bin isotherm --target "$HOST" --target-dir "$TARGET"
+# With the settings of the final build: cargo hashes them into the name of every function, and the compiler silently ignores
+# the counts of names that it does not know.
+CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
+    cargo build --profile dist --workspace --bin isotherm --target "$HOST" --target-dir "$TARGET"
+export LLVM_PROFILE_FILE=$SCRATCH/counts/%m.profraw
 "$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --ranges 8 >/dev/null
 load() { "$BIN" bench "$@" >/dev/null; }
 for clients in 1 64 256 1024; do load put --clients "$clients" --seconds 8; done
 load get --clients 256 --seconds 4
 load mixed --clients 64 --seconds 4
-for _ in 1 2 3 4 5; do "$BIN" aggregate --fn count,sum >/dev/null; done
+load incr --prefix counter/ --keys 1 --clients 256 --seconds 2
+# Code that does not run here is optimized for size.
+totals=(--prefix row/ --fn "count,sum,min,max")
+groups=(--group-by prefix:6)
+load aggregate "${totals[@]}" --presplit 16 --keys 200000 --clients 1 --seconds 1
+"$BIN" index create total "${totals[@]}" >/dev/null
+"$BIN" index create groups "${totals[@]}" "${groups[@]}" >/dev/null
+load put --prefix row/ --numbers --clients 64 --seconds 5
+load aggregate "${totals[@]}" --no-load --clients 2 --seconds 8
+load aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1 --seconds 3
+"$BIN" backup create "$SCRATCH/backup" --prefix row/ >/dev/null
+"$BIN" restore "$SCRATCH/backup" --into restored/ >/dev/null
 # Processes write their counts when they end.
 "$BIN" down --dir "$SCRATCH/cluster" >/dev/null
 mkdir -p "$(dirname "$OUT")"
 "$PROFDATA" merge -o "$OUT.new" "$SCRATCH/counts"
 mv "$OUT.new" "$OUT"
+rm -rf "$TARGET"
