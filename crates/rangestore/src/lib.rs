@@ -39,4 +39,5 @@ pub use context::{
 };
 pub use replica::{Page, PageRead, PointRead, ReplicaStatus, StatusVersion};
 pub use stage_timer::{Stage, StageTimer};
+pub use state::{AppliedEntry, observe_applied_entries};
 pub use store::{LoadMeter, RangeAdmin, RangeLoadRates, Store, StoreSnapshot, distrust_all};

@@ -44,6 +44,21 @@ pub extern "C" fn fdatasync(file: libc::c_int) -> libc::c_int {
     fsync(file)
 }
 
+/// Replaces fallocate(2). RocksDB reserves megabytes for each of its files, and the kernel would clear that memory.
+#[unsafe(no_mangle)]
+pub extern "C" fn fallocate(
+    file: libc::c_int,
+    mode: libc::c_int,
+    offset: libc::off_t,
+    length: libc::off_t,
+) -> libc::c_int {
+    if mode == libc::FALLOC_FL_KEEP_SIZE {
+        return 0;
+    }
+    // SAFETY: the arguments are those of the caller, and none is a pointer.
+    unsafe { libc::syscall(libc::SYS_fallocate, file, mode, offset, length) as libc::c_int }
+}
+
 /// Copies the files below `from` to `to` as a crash would leave them.
 pub fn copy(from: &Path, to: &Path, crash: Crash) -> io::Result<()> {
     let mut last = Ok(());

@@ -11,7 +11,7 @@ use crate::sleeping::Sleeping;
 use crate::snapshots;
 use crate::system;
 use crate::world::{Control, Size, World};
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
 use isotherm_client::Client;
 use isotherm_jepsen::aftermath;
@@ -30,6 +30,8 @@ use tokio_util::sync::CancellationToken;
 const LIFE_MAX: Duration = Duration::from_secs(300);
 const START_MAX: Duration = Duration::from_secs(30);
 const RECOVERY_MAX: Duration = Duration::from_secs(60);
+/// Limit on the resident memory of all hosts together, at any moment of a life.
+const MEMORY_MAX_MIB: u64 = 512;
 /// Least number of operations of the clients.
 const OPERATIONS_MIN: usize = 300;
 /// Number of clients on a fast network. There, few clients do as much as many on a slow one.
@@ -94,7 +96,9 @@ pub fn live(Life { seed, events }: Life) -> anyhow::Result<Summary> {
         delay_max,
         work_max,
     };
-    let (operations, events) = world.run(scenario.run(), LIFE_MAX)??;
+    let (operations, events) = world.run(scenario.run(), LIFE_MAX)?;
+    let memory = peak_memory_mib()?;
+    ensure!(memory <= MEMORY_MAX_MIB, "all hosts together have used {memory} MiB");
     let (_, hash) = network.digest();
     Ok(Summary {
         seed,
@@ -104,6 +108,12 @@ pub fn live(Life { seed, events }: Life) -> anyhow::Result<Summary> {
         seconds: system::now().as_secs_f64(),
         messages: format!("{hash:016x}"),
     })
+}
+
+fn peak_memory_mib() -> anyhow::Result<u64> {
+    let status = std::fs::read_to_string("/proc/self/status")?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    Ok(kib.context("the kernel reports no peak memory")?.trim().parse::<u64>()? >> 10)
 }
 
 struct Scenario {
@@ -161,7 +171,10 @@ impl Scenario {
         joined.and(finished).map_err(anyhow::Error::msg)?;
         let deadline = Instant::now() + RECOVERY_MAX;
         aftermath::check(&client, deadline).await.map_err(anyhow::Error::msg)?;
-        large_results::check(&client).await?;
+        // It moves more bytes than the rest of the life, and depends on no fault.
+        if self.rng.u8(..8) == 0 {
+            large_results::check(&client).await?;
+        }
         let situation = self.build_situation(client, lulls).await?;
         *counts.entry(situation.to_owned()).or_default() += 1;
         let events = recorder.events();

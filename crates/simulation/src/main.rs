@@ -31,9 +31,11 @@
 
 mod changes;
 mod disk;
+mod error_count;
 mod event_limit;
 mod faults;
 mod host;
+mod invariants;
 mod large_results;
 mod leaders;
 mod life;
@@ -47,6 +49,7 @@ mod snapshots;
 mod system;
 mod world;
 
+use crate::error_count::ErrorCount;
 use crate::life::Life;
 use crate::rules::{is_any_broken, rule};
 use crate::runner::Runner;
@@ -55,12 +58,16 @@ use isotherm_jepsen::lives::Record;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
+use tracing_subscriber::prelude::*;
 
 /// Longest real time of a life, which usually takes two seconds.
 const REAL_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// The allocator of the product.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[derive(Parser)]
 #[command(about = "Runs simulated clusters, one per seed, and checks their guarantees")]
@@ -125,9 +132,14 @@ fn main() -> ExitCode {
     if is_any_broken() {
         isotherm_types::enable_fault_switches();
     }
-    let filter = EnvFilter::try_from_env("ISOTHERM_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = std::env::var("ISOTHERM_LOG").unwrap_or_else(|_| "info".to_owned());
+    let filter = match isotherm_telemetry::log_filter(&filter) {
+        Ok(filter) => filter,
+        Err(error) => return runner::report(seed, Err(anyhow::Error::msg(error))),
+    };
     let log = tracing_subscriber::fmt().with_timer(SimulatedTime).with_ansi(false);
-    log.with_writer(std::io::stderr).with_env_filter(filter).init();
+    let errors = ErrorCount::default();
+    log.with_writer(std::io::stderr).with_env_filter(filter).finish().with(errors.clone()).init();
     // It calibrates its clock for a while, which would never end by simulated time.
     system::with_fast_clock(isotherm_telemetry::MetricsHandle::install);
     std::thread::spawn(end_if_it_hangs);
@@ -139,5 +151,5 @@ fn main() -> ExitCode {
         Ok(thread) => thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked"))),
         Err(error) => Err(error.into()),
     };
-    runner::report(seed, lived)
+    runner::report(seed, lived.and_then(|summary| errors.check().map(|()| summary)))
 }

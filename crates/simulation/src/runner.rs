@@ -119,13 +119,16 @@ impl Runner {
         Ok(command)
     }
 
-    /// Prints the end of the log and the result, for the smallest number of faults and changes that fails.
+    /// Prints the end of the log and the result, for a small number of faults and changes that fails.
     fn print_failure(&self, seed: u64, ended: io::Result<Output>) {
         let fails = |events: &usize| {
             let ended = self.live(Life { seed, events: Some(*events) });
             ended.is_ok_and(|output| !output.status.success())
         };
-        let life = Life { seed, events: (0..EVENTS_MAX).find(fails) };
+        // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
+        let counts: Vec<_> = (0..EVENTS_MAX).collect();
+        let events = counts.get(counts.partition_point(|events| !fails(events))).copied();
+        let life = Life { seed, events };
         let ended = if life.events.is_some() { self.live(life) } else { ended };
         match ended {
             Ok(output) => {

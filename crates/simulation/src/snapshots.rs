@@ -1,5 +1,5 @@
-//! Checks of timestamps and snapshots that no workload makes: a timestamp is above those of all writes that ended before
-//! it was requested, and a snapshot never changes.
+//! Checks of timestamps and snapshots that no workload makes: the timestamp of a write is between those that were issued
+//! before and after it, and a snapshot never changes.
 
 use anyhow::ensure;
 use fastrand::Rng;
@@ -14,7 +14,7 @@ const ABSENT: &str = "absent";
 /// Longest time between the two readings. Most faults last about as long.
 const PAUSE_MAX_MS: u64 = 1_500;
 
-/// Deletes a key that is always absent, requests a timestamp as another client, and reads all rows at one timestamp, now
+/// Deletes a key that is always absent between two timestamps of another client, and reads all rows at one timestamp, now
 /// and a moment later, until `stop`. Fails if the timestamps are in the wrong order, or the rows differ.
 pub async fn watch(
     [writer, client]: [Client; 2],
@@ -22,10 +22,12 @@ pub async fn watch(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     while !stop.is_cancelled() {
-        if let Ok(written) = writer.delete(ABSENT).await
+        if let Ok(earlier) = client.timestamp().await
+            && let Ok(written) = writer.delete(ABSENT).await
             && let Ok(later) = client.timestamp().await
         {
             let written = written.ts;
+            ensure!(earlier < written, "{earlier} was issued before a write at {written} began");
             ensure!(later > written, "{later} was issued after a write at {written} had ended");
         }
         let first = rows_at(&client, None).await;

@@ -2,6 +2,7 @@
 
 use crate::disk::{self, Crash};
 use crate::host::Host;
+use crate::invariants::Invariants;
 use crate::network::{HostId, SimulatedNetwork, address};
 use crate::system;
 use anyhow::{Context, bail};
@@ -205,9 +206,10 @@ impl World {
     /// Starts all processes, runs `scenario` on the host of the clients, and returns its output.
     pub fn run<T: 'static>(
         mut self,
-        scenario: impl Future<Output = T> + 'static,
+        scenario: impl Future<Output = anyhow::Result<T>> + 'static,
         limit: Duration,
     ) -> anyhow::Result<T> {
+        let mut invariants = Invariants::observe();
         for id in self.processes() {
             self.start(id)?;
         }
@@ -222,12 +224,14 @@ impl World {
                 host.run_if_due();
             }
             self.clients.run_if_due();
+            invariants.check()?;
             system::advance(TURN);
             if let Some((id, why)) = self.ended.lock().first() {
                 bail!("host {id} ended by itself: {why}");
             }
             if let Some(output) = output.borrow_mut().take() {
-                return Ok(output);
+                let output = output?;
+                return invariants.finish().map(|()| output);
             }
             let events = std::mem::take(&mut *self.control.0.lock());
             for event in events {

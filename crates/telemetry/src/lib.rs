@@ -16,7 +16,7 @@ pub use audit_log::write_audit_log;
 pub use build_info::{BuildInfo, build_info};
 pub use cpu::{CpuMeter, cpu_capacity};
 pub use http::{Health, serve_http};
-pub use logs::{LogFormat, init_logs};
+pub use logs::{LogFormat, init_logs, log_filter};
 pub use metrics::MetricsHandle;
 pub use process::{FileLimit, raise_file_limit};
 pub use service_manager::notify_service_manager;

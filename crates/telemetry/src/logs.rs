@@ -19,6 +19,12 @@ pub enum LogFormat {
 /// Starts logging. `filter` is a level or a list of `target=level`; an invalid one is an error. Does nothing
 /// if the process logs already.
 pub fn init_logs(format: LogFormat, filter: &str) -> Result<(), String> {
+    subscribe(format, log_filter(filter)?);
+    Ok(())
+}
+
+/// Parses a level or a list of `target=level`.
+pub fn log_filter(filter: &str) -> Result<EnvFilter, String> {
     // openraft logs every vote, and every failed attempt to reach a node that is down, for every group. Only
     // a filter that names openraft enables that; the important events are logged by this project. openraft's
     // heartbeat tasks and handles log an error if their group has just ended. The reason of that is logged by
@@ -28,10 +34,8 @@ pub fn init_logs(format: LogFormat, filter: &str) -> Result<(), String> {
     } else {
         "openraft=error,openraft::core::heartbeat=off,openraft::raft=off,"
     };
-    let filter = EnvFilter::try_new(format!("{quiet}{filter}"))
-        .map_err(|e| format!("{filter:?} is not a log filter ({e}); try info or isotherm=debug"))?;
-    subscribe(format, filter);
-    Ok(())
+    EnvFilter::try_new(format!("{quiet}{filter}"))
+        .map_err(|e| format!("{filter:?} is not a log filter ({e}); try info or isotherm=debug"))
 }
 
 /// Logs events, and the end of each span with its duration. Spans are at level DEBUG.

@@ -114,6 +114,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "node",
             "proto",
+            "rangestore",
             "task",
             "telemetry",
             "transport",

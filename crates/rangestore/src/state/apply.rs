@@ -1,5 +1,6 @@
 //! Applies log entries to the state and to the rows of a range.
 
+use super::applied_entry::Observation;
 use super::evaluate::KEYS_PER_READ;
 use super::members::descriptor_after;
 use super::{ApplyRules, ReplicaState, Step, Structural, Work};
@@ -46,14 +47,18 @@ impl ReplicaState {
                 prefetched = prefetch(&steps, rows.parts().0, bytes_max)?;
             }
             prefetched = prefetched.saturating_sub(1);
-            let Some(step) = steps.pop_front() else { break };
+            let Some(mut step) = steps.pop_front() else { break };
             assert!(structural.is_none(), "a split or a merge is the last entry of a batch");
             let absorbed = right.as_deref().filter(|_| step.work.absorbs().is_some());
             let right_rows =
                 absorbed.map(|right| right.stored_row_count(rows)).transpose()?.flatten();
             let (overlay, batch) = rows.parts();
             let right = (&mut right, right_rows);
+            let observation = Observation::begin(&mut step);
             let (reply, effect) = self.apply_step(step, right, overlay, batch, rules)?;
+            if let Some(observation) = observation {
+                observation.end(self, &reply, effect.as_ref());
+            }
             structural = effect;
             replies.push(reply);
             let is_too_much_read = prefetched == 0 && rows.size_bytes() > bytes_max;

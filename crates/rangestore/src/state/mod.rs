@@ -11,12 +11,14 @@
 //! | `row_count.rs` | the number of rows, which is stored beside it |
 //! | `sessions.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
+//! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `evaluate.rs` | client writes |
 //! | `bounds.rs` | limits on what one write request may return and replace |
 //! | `apply_split.rs`, `apply_merge.rs` | entries that concern other ranges |
 //! | `members.rs` | how the descriptor follows the membership |
 
 mod applied;
+mod applied_entry;
 mod apply;
 mod apply_merge;
 mod apply_split;
@@ -35,6 +37,7 @@ mod sessions;
 mod step;
 
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
+pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use bounds::REMEMBERED_OP_BYTES;
 pub use members::{is_joint, uniform};
 pub use replica_state::ReplicaState;

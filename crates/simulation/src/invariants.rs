@@ -1,0 +1,92 @@
+//! Invariants that are checked after each entry that any replica applies.
+
+use anyhow::ensure;
+use isotherm_rangestore::{AppliedEntry, observe_applied_entries};
+use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+thread_local! {
+    /// Entries that were applied since the last check. All hosts run on one thread.
+    static UNCHECKED: RefCell<Vec<AppliedEntry>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The state of the cluster that follows from all entries, each as of the first replica that applied it.
+#[derive(Default)]
+pub struct Invariants {
+    logs: BTreeMap<RangeId, BTreeMap<u64, AppliedEntry>>,
+    spans: BTreeMap<RangeId, KeyRange>,
+    absorbed: BTreeSet<RangeId>,
+    /// Whether the spans have covered all keys once. At the start, some ranges have applied nothing yet.
+    is_complete: bool,
+    /// Timestamp of the last write of each key, in whichever range.
+    written: BTreeMap<Key, Timestamp>,
+}
+
+impl Invariants {
+    /// Begins to observe all replicas of this process.
+    pub fn observe() -> Self {
+        observe_applied_entries(|entry| UNCHECKED.with_borrow_mut(|entries| entries.push(entry)));
+        Self::default()
+    }
+
+    /// Checks the entries that were applied since the last call.
+    pub fn check(&mut self) -> anyhow::Result<()> {
+        UNCHECKED.take().into_iter().try_for_each(|entry| self.add(entry))
+    }
+
+    /// Fails unless entries of all ranges were seen: the checks would have checked nothing.
+    pub fn finish(&self) -> anyhow::Result<()> {
+        ensure!(self.is_complete && !self.written.is_empty(), "entries were not observed");
+        Ok(())
+    }
+
+    fn add(&mut self, entry: AppliedEntry) -> anyhow::Result<()> {
+        let range = entry.descriptor.id;
+        let log = self.logs.entry(range).or_default();
+        if let Some(first) = log.get(&entry.index) {
+            ensure!(*first == entry, "replicas differ at one entry: {first:?} and {entry:?}");
+            return Ok(());
+        }
+        if let Some((_, last)) = log.last_key_value() {
+            ensure!(entry.index == last.index + 1, "{entry:?} does not follow {last:?}");
+            // Within a term, openraft lets a candidate with a higher id succeed the leader.
+            let is_current = entry.leadership >= last.leadership;
+            ensure!(is_current, "a deposed leader has committed {entry:?} after {last:?}");
+        }
+        log.insert(entry.index, entry.clone());
+        self.check_writes(&entry)?;
+        self.check_spans(entry)
+    }
+
+    /// Only the range that owns a key writes it, and a new owner continues above the timestamps of the last one.
+    fn check_writes(&mut self, entry: &AppliedEntry) -> anyhow::Result<()> {
+        let range = &entry.descriptor;
+        for key in &entry.keys {
+            let is_owned = range.span.contains(key) && !self.absorbed.contains(&range.id);
+            ensure!(is_owned, "a range has written a key of another one: {entry:?}");
+            let before = self.written.insert(key.clone(), entry.ts);
+            ensure!(before <= Some(entry.ts), "{key:?} was written at {before:?} before {entry:?}");
+        }
+        Ok(())
+    }
+
+    /// Each key is in the span of exactly one range.
+    fn check_spans(&mut self, entry: AppliedEntry) -> anyhow::Result<()> {
+        let changed = entry.children.iter().chain([&*entry.descriptor]);
+        self.spans.extend(changed.map(|range| (range.id, range.span.clone())));
+        self.absorbed.extend(entry.absorbed);
+        self.spans.retain(|range, _| !self.absorbed.contains(range));
+        let mut spans: Vec<_> = self.spans.values().collect();
+        spans.sort_by_key(|span| span.start());
+        let all = KeyRange::all();
+        let is_tiled = spans.first().is_some_and(|first| first.start() == all.start())
+            && spans
+                .windows(2)
+                .all(|pair| pair[0].end() == pair[1].start() && !pair[0].overlaps(pair[1]))
+            && spans.last().is_some_and(|last| last.end() == all.end());
+        ensure!(is_tiled || !self.is_complete, "spans overlap or have a gap: {:?}", self.spans);
+        self.is_complete = is_tiled;
+        Ok(())
+    }
+}
