@@ -197,6 +197,9 @@ impl Partial {
 
     /// Splits this into partials of about `bytes_max` bytes; at least one.
     pub fn split(self, bytes_max: usize) -> Vec<Self> {
+        if self.bytes <= bytes_max {
+            return vec![self];
+        }
         let mut parts = vec![Self::new()];
         let mut bytes = 0;
         for group in self.groups {

@@ -146,6 +146,14 @@ fn number(function: Function, numbers: &Numbers) -> Figure {
 
 /// Result of a function of `n` decimals, at least one; `None` for the standard deviation of a single one.
 fn decimal(function: Function, numbers: &Numbers, n: &BigInt) -> Option<String> {
+    // The usual case needs no large integers, which allocate.
+    match (function, &numbers.kind) {
+        (Function::Min, Kind::Decimal { min: bound, wide: None, .. })
+        | (Function::Max, Kind::Decimal { max: bound, wide: None, .. }) => {
+            return Some(crate::Decimal(*bound).to_string());
+        }
+        _ => {}
+    }
     let bounds = || numbers.decimal_bounds().expect("there are numbers");
     let (sum, squares, exponent) = match function {
         Function::Min => return Some(shown(&bounds().0)),

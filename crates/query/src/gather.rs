@@ -1,7 +1,7 @@
 //! Sends results: pieces that are complete at about the same time are merged into one.
 
-use crate::limits::{GATHER, INLINE_BYTES_MAX, PIECES_BYTES_MAX};
-use crate::results::{Folded, Piece};
+use crate::limits::{GATHER, PIECES_BYTES_MAX};
+use crate::results::{Folded, Merged, Piece};
 use crate::{QueryError, ResultSink, Results};
 use isotherm_aggregate::Query;
 use std::sync::Arc;
@@ -15,19 +15,7 @@ pub async fn send_all<E: Send + 'static>(
     sink: &impl ResultSink<E>,
 ) {
     while let Some(first) = completed.recv().await {
-        let mut bytes = size_bytes(&first, sink);
-        let mut gathered = vec![first];
-        let until = Instant::now() + GATHER;
-        while bytes < PIECES_BYTES_MAX
-            && let Ok(Some(more)) = tokio::time::timeout_at(until.into(), completed.recv()).await
-        {
-            bytes += size_bytes(&more, sink);
-            gathered.push(more);
-        }
-        let aggregate = aggregate.clone();
-        let merge = move || Results::merge(gathered, &aggregate);
-        let merged = if bytes > INLINE_BYTES_MAX { blocking(merge).await } else { merge() };
-        let is_connected = match merged {
+        let is_connected = match gather(first, &mut completed, aggregate, sink).await {
             Ok(results) => sink.send(results).await,
             Err(error) => {
                 sink.fail(error).await;
@@ -37,6 +25,30 @@ pub async fn send_all<E: Send + 'static>(
         if !is_connected {
             return;
         }
+    }
+}
+
+/// Merges `first` with the pieces that follow it soon.
+async fn gather<E: Send + 'static>(
+    first: Piece<E>,
+    completed: &mut mpsc::Receiver<Piece<E>>,
+    aggregate: &Arc<Query>,
+    sink: &impl ResultSink<E>,
+) -> Result<Results<E>, QueryError<E>> {
+    let until = Instant::now() + GATHER;
+    let (mut merged, mut bytes, mut next) = (Merged::new(), 0, Some(first));
+    while let Some(piece) = next.take() {
+        bytes += size_bytes(&piece, sink);
+        let (is_slow, aggregate) = (merged.is_slow_to_add(&piece), aggregate.clone());
+        let add = move || merged.add(piece, &aggregate);
+        merged = if is_slow { blocking(add).await? } else { add()? };
+        if bytes < PIECES_BYTES_MAX {
+            next = tokio::time::timeout_at(until.into(), completed.recv()).await.ok().flatten();
+        }
+    }
+    match merged.is_slow_to_finish() {
+        true => blocking(move || Ok(merged.finish())).await,
+        false => Ok(merged.finish()),
     }
 }
 

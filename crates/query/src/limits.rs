@@ -28,5 +28,5 @@ pub const PIECES_WAITING_MAX: usize = 4;
 
 /// Pieces that are complete within this time are sent together, up to [`PIECES_BYTES_MAX`].
 pub const GATHER: Duration = Duration::from_millis(20);
-/// Pieces with more bytes together are not merged on the async threads.
-pub const INLINE_BYTES_MAX: usize = 256 << 10;
+/// Partial results with more bytes are not merged on the async threads.
+pub const INLINE_BYTES_MAX: usize = 512 << 10;

@@ -1,7 +1,7 @@
 //! Results of spans, and how they become one.
 
 use crate::QueryError;
-use crate::limits::PARTIAL_BYTES_MAX;
+use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
 use isotherm_aggregate::{Partial, Query};
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
@@ -71,23 +71,50 @@ pub struct Results<E> {
     pub work: HashMap<RangeId, Work>,
 }
 
-impl<E> Results<E> {
-    /// Merges pieces. Takes long if they have many groups.
-    pub(crate) fn merge(pieces: Vec<Piece<E>>, aggregate: &Query) -> Result<Self, QueryError<E>> {
-        let (mut merged, mut covered) = (Partial::new(), Vec::new());
-        let (mut refusals, mut work) = (HashMap::new(), HashMap::<_, Work>::new());
-        for Piece { range, result } in pieces {
-            match result {
-                Ok(folded) => {
-                    merged.merge(folded.partial, aggregate).map_err(QueryError::Aggregate)?;
-                    covered.push(folded.covered);
-                    *work.entry(range).or_default() += folded.work;
-                }
-                Err(error) => {
-                    refusals.insert(range, error);
-                }
+/// Pieces that are merged as they arrive, while their groups are still in the cache of the processor.
+pub(crate) struct Merged<E> {
+    partial: Partial,
+    covered: Vec<KeyRange>,
+    refusals: HashMap<RangeId, QueryError<E>>,
+    work: HashMap<RangeId, Work>,
+}
+
+impl<E> Merged<E> {
+    pub fn new() -> Self {
+        let (partial, covered, refusals, work) = Default::default();
+        Self { partial, covered, refusals, work }
+    }
+
+    /// Whether adding `piece` can take too long for an async thread.
+    pub fn is_slow_to_add(&self, piece: &Piece<E>) -> bool {
+        piece.result.as_ref().is_ok_and(|folded| {
+            folded.partial.size_bytes().max(self.partial.size_bytes()) > INLINE_BYTES_MAX
+        })
+    }
+
+    /// Adds a piece.
+    pub fn add(mut self, piece: Piece<E>, aggregate: &Query) -> Result<Self, QueryError<E>> {
+        match piece.result {
+            Ok(folded) => {
+                self.partial.merge(folded.partial, aggregate).map_err(QueryError::Aggregate)?;
+                self.covered.push(folded.covered);
+                *self.work.entry(piece.range).or_default() += folded.work;
+            }
+            Err(error) => {
+                self.refusals.insert(piece.range, error);
             }
         }
-        Ok(Self { partial: merged.split(PARTIAL_BYTES_MAX).into(), covered, refusals, work })
+        Ok(self)
+    }
+
+    /// Whether [`Self::finish`] can take too long for an async thread.
+    pub fn is_slow_to_finish(&self) -> bool {
+        self.partial.size_bytes() > INLINE_BYTES_MAX
+    }
+
+    /// Divides the groups into messages.
+    pub fn finish(self) -> Results<E> {
+        let Self { partial, covered, refusals, work } = self;
+        Results { partial: partial.split(PARTIAL_BYTES_MAX).into(), covered, refusals, work }
     }
 }

@@ -6,12 +6,14 @@ const KEPT: usize = 4;
 /// The smallest different values of a multiset, each with its number. When all of them were removed although there
 /// are others, the smallest value is unknown, and the rows have to be read again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+// In this order, so that `least` reads one cache line.
+#[repr(C)]
 pub struct Extremes {
-    values: [i128; KEPT],
-    counts: [u64; KEPT],
     len: usize,
     /// There may be other values, all of them larger than those that are kept.
     has_more: bool,
+    values: [i128; KEPT],
+    counts: [u64; KEPT],
 }
 
 /// The smallest value.

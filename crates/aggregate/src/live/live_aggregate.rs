@@ -7,7 +7,7 @@ use super::undone::Undone;
 use crate::numbers::Needs;
 use crate::partial::Group;
 use crate::{Digest, Function, Partial, Query, Result};
-use std::collections::HashMap;
+use indexmap::IndexMap;
 
 /// The aggregate of a set of rows, to which rows are added and from which they are removed.
 #[derive(Debug, Clone)]
@@ -23,7 +23,8 @@ enum Groups {
     /// Rows are not grouped.
     One(Tally),
     Many {
-        groups: HashMap<Option<Box<[u8]>>, Tally>,
+        /// In the order of their creation, and so of their places in memory: a total reads all of them.
+        groups: IndexMap<Option<Box<[u8]>>, Tally>,
         bytes: usize,
     },
 }
@@ -34,7 +35,7 @@ impl LiveAggregate {
         let kept = Kept::of(index);
         let groups = match index.group_by {
             None => Groups::One(Tally::new(kept)),
-            Some(_) => Groups::Many { groups: HashMap::new(), bytes: 0 },
+            Some(_) => Groups::Many { groups: IndexMap::new(), bytes: 0 },
         };
         Self { kept, rows: 0, groups }
     }
@@ -68,7 +69,7 @@ impl LiveAggregate {
                 tally.remove(number);
                 if tally.rows == 0 {
                     *bytes -= group_bytes(&item.group, tally);
-                    groups.remove(&item.group);
+                    groups.swap_remove(&item.group);
                 }
             }
         }
