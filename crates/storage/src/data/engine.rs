@@ -97,6 +97,11 @@ fn cf_options(
         DBCompressionType::Lz4,
     ]);
     cf.set_block_based_table_factory(&table_options(cache, name == LIVE));
+    if name == LIVE {
+        // Each write reads the old row, which is hardly ever in a memtable if there are many keys.
+        cf.set_memtable_whole_key_filtering(true);
+        cf.set_memtable_prefix_bloom_ratio(0.01);
+    }
     let family = match name {
         LIVE => Some(Family::Live),
         HISTORY => Some(Family::History),
