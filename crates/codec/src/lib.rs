@@ -105,7 +105,9 @@ pub const fn list_bytes(count: usize, each: usize) -> usize {
 
 /// Encodes `value`.
 pub fn encode<Of, T: Record<Of> + Serialize>(value: &T) -> Vec<u8> {
-    let mut out = vec![VERSION];
+    // Most records fit, and growing from one byte takes longer than encoding them.
+    let mut out = Vec::with_capacity(128);
+    out.push(VERSION);
     bincode::serde::encode_into_std_write(value, &mut out, config())
         .expect("plain data with known lengths encodes into memory");
     // The code that creates a value must keep within its limit: a larger one could not be read again.
