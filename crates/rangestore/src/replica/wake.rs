@@ -131,7 +131,8 @@ impl Replica {
     fn has_just_woken_as_leader(&self) -> bool {
         let woke_ms = self.hibernation.woke_ms.load(Ordering::Relaxed);
         let awake = Duration::from_millis(self.ctx.clock.now_ms().saturating_sub(woke_ms));
-        awake < self.ctx.liveness.silence() && self.leadership().is_some()
+        awake < Duration::from_millis(self.ctx.timing.election_max_ms)
+            && self.leadership().is_some()
     }
 
     /// Sends a request to the leader of this sleeping follower to wake up. If it does not respond or no
