@@ -348,6 +348,13 @@ impl Router {
             if known.descriptor.id == descriptor.id && leader != NodeId(0) {
                 known.led_by(leader);
             }
+            // An older route of this range is wrong in any case. Without it, the next request asks the meta service.
+            for (start, route) in &overlapping {
+                let cached = &route.descriptor;
+                if cached.id == descriptor.id && cached.epoch.version < descriptor.epoch.version {
+                    state.by_start.remove(start);
+                }
+            }
             return false;
         }
         let before = overlapping.first().map(|(_, route)| route.leader.load(Ordering::Relaxed));
@@ -420,6 +427,15 @@ mod tests {
         assert_eq!(last.descriptor.id, RangeId(2));
         let first = router.cached_before(&Key::from_static(b"m")).expect("known");
         assert_eq!(first.descriptor.id, RangeId(1));
+    }
+
+    #[test]
+    fn outdated_route_is_dropped_also_if_its_successor_is_refused() {
+        let router = Router::new(Arc::new(MetaLink::new(Vec::new())));
+        router.learn(range(1, "a0", "m", 9), NodeId(1));
+        router.learn(range(2, "m", "", 2), NodeId(1));
+        assert!(!router.learn(range(2, "a0", "", 3), NodeId(1)));
+        assert!(router.learn_for(Some(b"z"), range(2, "a0", "", 3), NodeId(1)), "a route is left");
     }
 
     #[test]
