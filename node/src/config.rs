@@ -71,6 +71,8 @@ pub struct NodeTuning {
     pub request_memory_bytes: usize,
     /// Memory of all indexes; beyond it the coldest ones are evicted.
     pub index_memory_bytes: usize,
+    /// Rows that a backup reads between two pauses. The threads that serve clients encode and decode them.
+    pub backup_page_bytes: u32,
     /// Compare every answer of an index with the rows before it is given.
     pub verify_indexes: bool,
 }
@@ -93,6 +95,7 @@ impl Default for NodeTuning {
             stream_idle_ms: 60_000,
             request_memory_bytes: 256 << 20,
             index_memory_bytes: store.index_memory_bytes,
+            backup_page_bytes: 256 << 10,
             verify_indexes: store.verify_indexes,
         }
     }

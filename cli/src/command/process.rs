@@ -167,6 +167,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         read_quorum: args.read_quorum,
         stream_idle_ms: args.stream_idle.map_or(defaults.stream_idle_ms, |d| d.as_millis() as u64),
         index_memory_bytes: args.index_memory_bytes.unwrap_or(defaults.index_memory_bytes),
+        backup_page_bytes: args.backup_page_bytes.unwrap_or(defaults.backup_page_bytes),
         verify_indexes: args.verify_indexes,
         request_memory_bytes: args.request_memory_bytes.unwrap_or(defaults.request_memory_bytes),
     };

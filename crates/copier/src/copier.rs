@@ -13,19 +13,21 @@ use tokio::time::{Instant, sleep};
 pub struct Copier {
     client: Client,
     backup: Arc<BegunBackup>,
+    /// 0: as many as the nodes allow.
+    page_bytes: u32,
     pause_max: Duration,
 }
 
 impl Copier {
     /// A copier that reads rows with `client`.
     pub fn new(client: Client, backup: Arc<BegunBackup>) -> Self {
-        Self { client, backup, pause_max: Duration::ZERO }
+        Self { client, backup, page_bytes: 0, pause_max: Duration::ZERO }
     }
 
-    /// Makes it pause after each page of rows for as long as the page took, but at most for `max`. So clients get a
+    /// Makes it pause after each `page_bytes` of rows for as long as they took, but at most for `max`. So clients get a
     /// part of the processor while a node copies.
-    pub fn with_pauses(self, max: Duration) -> Self {
-        Self { pause_max: max, ..self }
+    pub fn with_pauses(self, page_bytes: u32, max: Duration) -> Self {
+        Self { page_bytes, pause_max: max, ..self }
     }
 
     /// Copies a piece, unless an earlier attempt has completed it. With a base, copies what differs from it. Calls `on_page`
@@ -45,8 +47,12 @@ impl Copier {
         let (backup, own) = (self.backup.clone(), span.clone());
         let mut writer = blocking(move || PieceWriter::new(backup, number, own)).await??;
         let at = Some(self.backup.at);
-        let mut scan =
-            self.client.scan(ScanOptions { span: span.clone(), at, ..ScanOptions::default() });
+        let mut scan = self.client.scan(ScanOptions {
+            span: span.clone(),
+            at,
+            page_bytes_max: self.page_bytes,
+            ..ScanOptions::default()
+        });
         loop {
             let begun = Instant::now();
             let Some(page) = scan.next_page().await? else { break };

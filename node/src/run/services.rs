@@ -106,7 +106,7 @@ impl Services {
             peers: self.peers.clone(),
             incarnations: self.incarnations.clone(),
             queries: Arc::new(Executor::new(store.clone())),
-            copies: PieceCopies::new(self.client.clone()),
+            copies: PieceCopies::new(self.client.clone(), process.config.tuning.backup_page_bytes),
             stream_idle: self.stream_idle,
             memory: self.memory.clone(),
         };

@@ -36,15 +36,21 @@ const REPORT_EVERY: Duration = Duration::from_millis(500);
 /// Copies pieces of backups, a few at a time.
 pub struct PieceCopies {
     client: Client,
+    page_bytes: u32,
     slots: Arc<Semaphore>,
     /// The backup whose pieces are copied now: the next one is mostly another piece of it.
     last: Arc<Mutex<Weak<BegunBackup>>>,
 }
 
 impl PieceCopies {
-    /// Reads rows with `client`.
-    pub fn new(client: Client) -> Self {
-        Self { client, slots: Arc::new(Semaphore::new(PIECES_AT_ONCE)), last: Arc::default() }
+    /// Reads rows with `client`, and pauses after each `page_bytes` of them.
+    pub fn new(client: Client, page_bytes: u32) -> Self {
+        Self {
+            client,
+            page_bytes,
+            slots: Arc::new(Semaphore::new(PIECES_AT_ONCE)),
+            last: Arc::default(),
+        }
     }
 
     /// Begins to copy a piece, and reports in `responses` how far it is.
@@ -56,9 +62,9 @@ impl PieceCopies {
         check_place(&request.place).map_err(status)?;
         let slot = self.slots.clone().try_acquire_owned();
         let slot = slot.map_err(|_| status(RangeError::Busy { retry_after: BUSY_PAUSE }))?;
-        let (client, last) = (self.client.clone(), self.last.clone());
+        let (client, page_bytes, last) = (self.client.clone(), self.page_bytes, self.last.clone());
         tokio::spawn(async move {
-            let copied = copy(client, &last, request, &responses).await;
+            let copied = copy(client, page_bytes, &last, request, &responses).await;
             // Before the response, after which the caller may ask for the next piece.
             drop(slot);
             match copied {
@@ -93,6 +99,7 @@ fn check_place(place: &str) -> Result<(), RangeError> {
 /// as a copy. Otherwise a file system that does not respond would block more and more threads.
 async fn copy(
     client: Client,
+    page_bytes: u32,
     last: &Mutex<Weak<BegunBackup>>,
     request: pb::CopyPieceRequest,
     responses: &ResponseSender<pb::CopyPieceResponse>,
@@ -102,7 +109,7 @@ async fn copy(
         rows.fetch_add(count, Ordering::Relaxed);
         !is_cancelled.load(Ordering::Relaxed)
     };
-    let copied = copy_piece(client, last, request, &on_page);
+    let copied = copy_piece(client, page_bytes, last, request, &on_page);
     tokio::pin!(copied);
     let mut tick = tokio::time::interval(REPORT_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -122,6 +129,7 @@ async fn copy(
 
 async fn copy_piece(
     client: Client,
+    page_bytes: u32,
     last: &Mutex<Weak<BegunBackup>>,
     request: pb::CopyPieceRequest,
     on_page: &(dyn Fn(u64) -> bool + Sync),
@@ -130,7 +138,7 @@ async fn copy_piece(
     let known = last.lock().upgrade();
     let backup = blocking(move || BegunBackup::open(&place, plan, known)).await??;
     *last.lock() = Arc::downgrade(&backup);
-    let copier = Copier::new(client, backup).with_pauses(PAUSE_MAX);
+    let copier = Copier::new(client, backup).with_pauses(page_bytes, PAUSE_MAX);
     copier.piece(piece as usize, on_page).await
 }
 
@@ -180,7 +188,7 @@ mod tests {
 
     #[tokio::test]
     async fn node_writes_only_where_a_backup_was_begun() {
-        let copies = PieceCopies::new(Client::connect(ClientOptions::default()).unwrap());
+        let copies = PieceCopies::new(Client::connect(ClientOptions::default()).unwrap(), 1 << 20);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_str().unwrap();
         let plan = Plan::new(7, Timestamp(1), &KeyRange::all(), &[], None);
@@ -203,7 +211,7 @@ mod tests {
 
     #[tokio::test]
     async fn further_pieces_are_refused_while_others_are_copied() {
-        let copies = PieceCopies::new(Client::connect(ClientOptions::default()).unwrap());
+        let copies = PieceCopies::new(Client::connect(ClientOptions::default()).unwrap(), 1 << 20);
         let slots = copies.slots.clone().acquire_many_owned(PIECES_AT_ONCE as u32).await.unwrap();
         let refused = start(&copies, "/backups", 7, 0).err().unwrap();
         assert_eq!(refused.code(), tonic::Code::ResourceExhausted);

@@ -10,6 +10,10 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// Files are synced in parts of this size. If the log of a node is on the same disk, its syncs wait for one part, and not
+/// for a whole file.
+const SYNC_BYTES: usize = 1 << 20;
+
 #[derive(Debug)]
 pub(super) struct Directory(pub(super) PathBuf);
 
@@ -65,7 +69,12 @@ impl Storage for Directory {
         let path = self.0.join(name);
         let write = || {
             let mut file = File::create_new(&partial)?;
-            file.write_all(&bytes)?;
+            for chunk in bytes.chunks(SYNC_BYTES) {
+                file.write_all(chunk)?;
+                if chunk.len() == SYNC_BYTES {
+                    file.sync_data()?;
+                }
+            }
             file.sync_all()?;
             if replaces {
                 fs::rename(&partial, &path)?;
