@@ -88,6 +88,9 @@ pub struct Restore {
     /// Also restore the settings of the cluster, and its indexes
     #[arg(long)]
     pub settings: bool,
+    /// Write one small batch at a time. This takes longer, and delays other clients less
+    #[arg(long)]
+    pub gentle: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,

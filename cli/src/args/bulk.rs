@@ -38,6 +38,9 @@ pub struct Import {
     /// Split the keys into this many ranges first, from 1 to 10000, at bounds taken from a sample of the file
     #[arg(long, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]
     pub presplit: Option<usize>,
+    /// Write one small batch at a time. This takes longer, and delays other clients less
+    #[arg(long)]
+    pub gentle: bool,
 }
 
 /// `export`

@@ -89,7 +89,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         let bounds: Vec<Key> = manifest.range_bounds().iter().map(|key| target.key(key)).collect();
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
         presplit(&client, bounds, pieces).await?;
-        write(&client, &chain, &target).await?;
+        write(Lanes::new(client.clone(), args.gentle), &chain, &target).await?;
         Ok::<_, Failure>(digest(&client, &target.span, None, target.new.len()).await?)
     };
     let Some(found) = stop.run_until_cancelled(restored).await else {
@@ -201,7 +201,7 @@ async fn is_empty(client: &Client, span: &KeyRange) -> Result<bool, Failure> {
 
 /// Writes all rows of a chain of backups.
 async fn write(
-    client: &Client,
+    mut lanes: Lanes,
     chain: &[(Place, Manifest)],
     target: &Target,
 ) -> Result<(), Failure> {
@@ -216,7 +216,6 @@ async fn write(
         isotherm_backup::Result::Ok(())
     });
     let bar = bar(Some(chain[0].1.rows), "rows");
-    let mut lanes = Lanes::new(client.clone());
     let mut number = 0;
     let added = async {
         while let Some(StoredRow { key, value }) = queue.recv().await {

@@ -13,10 +13,18 @@ use std::collections::hash_map::Entry;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tokio::task::JoinSet;
 
-const LANES: usize = 16;
-/// Lines per batch, including those that a later line of the same key replaced.
-const BATCH_ROWS: u64 = 500;
-const BATCH_BYTES: usize = 512 << 10;
+/// How much is written at a time.
+#[derive(Clone, Copy)]
+struct Pace {
+    lanes: usize,
+    /// Lines per batch, including those that a later line of the same key replaced.
+    batch_lines: u64,
+    batch_bytes: usize,
+}
+
+const FAST: Pace = Pace { lanes: 16, batch_lines: 500, batch_bytes: 512 << 10 };
+/// The write of another client waits for at most one small batch.
+const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
 
 /// Rows of one request, at most one per key.
 #[derive(Default)]
@@ -51,8 +59,8 @@ impl Batch {
         }
     }
 
-    fn is_full(&self) -> bool {
-        self.lines >= BATCH_ROWS || self.bytes >= BATCH_BYTES
+    fn is_full(&self, pace: Pace) -> bool {
+        self.lines >= pace.batch_lines || self.bytes >= pace.batch_bytes
     }
 }
 
@@ -69,6 +77,7 @@ type Sent = (usize, u64, Result<(), ClientError>);
 /// All lanes of an import.
 pub struct Lanes {
     client: Client,
+    pace: Pace,
     lanes: Vec<Lane>,
     in_flight: JoinSet<Sent>,
     rows: u64,
@@ -76,9 +85,10 @@ pub struct Lanes {
 }
 
 impl Lanes {
-    pub fn new(client: Client) -> Self {
-        let lanes = (0..LANES).map(|_| Lane::default()).collect();
-        Self { client, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
+    pub fn new(client: Client, is_gentle: bool) -> Self {
+        let pace = if is_gentle { GENTLE } else { FAST };
+        let lanes = (0..pace.lanes).map(|_| Lane::default()).collect();
+        Self { client, pace, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
     }
 
     /// Number of rows that were written.
@@ -100,8 +110,8 @@ impl Lanes {
     pub async fn push(&mut self, line: u64, key: Key, value: Bytes) -> Result<(), ClientError> {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);
-        let at = (hasher.finish() % LANES as u64) as usize;
-        while self.lanes.get(at).is_some_and(|lane| lane.next.is_full()) {
+        let at = (hasher.finish() % self.pace.lanes as u64) as usize;
+        while self.lanes.get(at).is_some_and(|lane| lane.next.is_full(self.pace)) {
             self.wait_for_batch().await?;
         }
         self.last_line = line;
@@ -132,7 +142,7 @@ impl Lanes {
     /// the lane has no batch in flight.
     fn send(&mut self, at: usize, even_partial: bool) {
         let Some(lane) = self.lanes.get_mut(at) else { return };
-        let is_due = lane.next.is_full() || (even_partial && lane.next.lines > 0);
+        let is_due = lane.next.is_full(self.pace) || (even_partial && lane.next.lines > 0);
         if !is_due || lane.sent.is_some() {
             return;
         }
@@ -157,7 +167,7 @@ impl Lanes {
 
     /// Sends the next batch of every lane, also if it is not full.
     pub fn send_all(&mut self) {
-        (0..LANES).for_each(|at| self.send(at, true));
+        (0..self.pace.lanes).for_each(|at| self.send(at, true));
     }
 
     /// Waits for the result of one batch. A lane whose batch failed sends no further ones. Cancel-safe.

@@ -22,8 +22,8 @@ pub struct LineWriter {
 }
 
 impl LineWriter {
-    pub fn new(client: Client) -> Self {
-        Self { lanes: Lanes::new(client), bad: 0, bar: super::bar(None, "rows") }
+    pub fn new(client: Client, is_gentle: bool) -> Self {
+        Self { lanes: Lanes::new(client, is_gentle), bad: 0, bar: super::bar(None, "rows") }
     }
 
     /// Adds the lines of `first`, then those of `queue` until it ends. The last batches are not awaited. If

@@ -25,7 +25,6 @@ use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
 use crate::output::{self, Format};
 use columns::{Columns, Line};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use isotherm_client::Client;
 use line_writer::LineWriter;
 use lines::{by_name, read};
 use serde_json::json;
@@ -95,7 +94,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         presplit(&client, keys.collect(), pieces).await?;
     }
     let Written { rows, bad, elapsed, interrupted } =
-        write_all(&client, sample, &mut queue).await?;
+        write_all(LineWriter::new(client, args.gentle), sample, &mut queue).await?;
     if let Some(line) = interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
         return Err(Failure::new(
@@ -143,13 +142,12 @@ fn resume_advice(rows: u64, line: u64) -> String {
 
 /// Writes the rows of `first` and `queue`, until the queue ends or the user interrupts.
 async fn write_all(
-    client: &Client,
+    mut writer: LineWriter,
     first: Vec<Line>,
     queue: &mut mpsc::Receiver<Line>,
 ) -> Result<Written, Failure> {
     let started = Instant::now();
     let stop = stop_signal()?;
-    let mut writer = LineWriter::new(client.clone());
     let added = stop.run_until_cancelled(writer.add_all(first, queue)).await;
     let finished = writer.finish(matches!(added, Some(Ok(())))).await;
     let (rows, line) = (writer.lanes.rows(), writer.lanes.written_up_to());
