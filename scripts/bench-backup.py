@@ -1,32 +1,40 @@
 #!/usr/bin/env python3
-"""Measures import, backup and restore of random values of 4 KiB, and the latency of writers during the backup.
+"""Measures import, backup and restore of random values of 4 KiB, and the latency of writers meanwhile.
 
-Usage: BIN=isotherm [BENCH_MB=1000] bench-backup.py
+Usage: BIN=isotherm [BENCH_MB=1000] bench-backup.py [--gentle]
 """
 
 import base64
 import os
+import shutil
+import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
-from bench_cluster import Cluster, header, interrupt, ms, row
+from bench_cluster import Cluster, header, interrupt, ms, row, wait_for_idle
 
 MB = int(os.environ.get("BENCH_MB", 1000))
 VALUE_BYTES = 4096
 WRITES_PER_S = 2000
+ROUNDS = 3
 
 
-def timed(cluster, *command):
-    """Seconds that a command takes, and its MB/s."""
+def beside_writers(cluster, work):
+    """Seconds that `work` takes, and the p99 of writers meanwhile."""
+    rate = ["--rate", WRITES_PER_S, "--accept-delays", "--clients", 256, "--timeout", "60s"]
+    writers = cluster.start("bench", "put", "--prefix", "w/", *rate, "--warm-up", 1, "--seconds", 3600)
+    time.sleep(1)
     started = time.monotonic()
-    cluster.run(*command)
-    seconds = time.monotonic() - started
-    return round(seconds, 1), round(MB / seconds, 1)
+    work()
+    return time.monotonic() - started, ms(interrupt(writers), "p99")
 
 
-def start_writers(cluster):
-    return cluster.start("bench", "put", "--rate", WRITES_PER_S, "--accept-delays", "--clients", 256, "--seconds", 3600)
+def measure(cluster, what, *command):
+    seconds, p99 = beside_writers(cluster, lambda: cluster.run(*command))
+    row(what, round(seconds, 1), round(MB / seconds, 1), p99)
+    return seconds
 
 
 with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
@@ -34,16 +42,16 @@ with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
     with rows.open("wb") as file:
         for n in range(MB * 10**6 // VALUE_BYTES):
             file.write(b"row/%08d\t%s\n" % (n, base64.b64encode(os.urandom(VALUE_BYTES * 3 // 4))))
+        os.fsync(file)
     header(f"{MB:,} MB", "seconds", "MB/s", f"p99 of {WRITES_PER_S:,} puts/s, ms")
     with Cluster() as source:
-        row("import", *timed(source, "import", rows, "--presplit", 16), "")
+        measure(source, "import", "import", rows, "--presplit", 16, *sys.argv[1:])
         rows.unlink()
-        # The compactions that follow the import are not part of the measurement.
-        time.sleep(10)
-        writers = start_writers(source)
-        row("backup", *timed(source, "backup", "create", backup, "--prefix", "row/"), ms(interrupt(writers), "p99"))
-        writers = start_writers(source)
-        time.sleep(10)
-        row("writers alone", "", "", ms(interrupt(writers), "p99"))
+        wait_for_idle([source], 60)
+        for _ in range(ROUNDS):
+            shutil.rmtree(backup, ignore_errors=True)
+            os.sync()
+            seconds = measure(source, "backup", "backup", "create", backup, "--prefix", "row/")
+            row("writers alone", "", "", beside_writers(source, partial(time.sleep, seconds))[1])
     with Cluster() as target:
-        row("restore, with its checks", *timed(target, "restore", backup), "")
+        measure(target, "restore, with its checks", "restore", backup, *sys.argv[1:])

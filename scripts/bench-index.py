@@ -3,18 +3,19 @@
 
 Draws the latency against the number of rows into OUT, with that of PostgreSQL if it is installed.
 
-Usage: BIN=isotherm [BENCH_SIZES="10000 1000000"] [BENCH_SECONDS=5] [OUT=totals.svg] bench-index.py
+Usage: BIN=isotherm [BENCH_SIZES="10000 1000000"] [BENCH_SECONDS=5] [OUT=totals.svg] bench-index.py [PART...]
 """
 
 import os
 import random
 import signal
 import subprocess
+import sys
 import time
 from pathlib import Path
 from statistics import median
 
-from bench_cluster import PORT, Cluster, header, interrupt, metric, ms, row, wait_until
+from bench_cluster import PORT, Cluster, header, interrupt, metric, ms, row, turns, wait_until
 
 SIZES = [int(rows) for rows in os.environ.get("BENCH_SIZES", "10000 100000 1000000 10000000").split()]
 SECONDS = int(os.environ.get("BENCH_SECONDS", 5))
@@ -24,6 +25,11 @@ FUNCTIONS = ["--fn", "count,sum,min,max"]
 GROUPS = ["--group-by", "split: :2"]
 ALL = ["--prefix", "row/"]
 WRITES_PER_S = 5000
+WRITERS = {
+    "one": ("all to one range", ["put", "--prefix", "row/M/"]),
+    "hotspot": ("90 % of them to 1 % of the keys", ["put", *ALL, "--dist", "hotspot"]),
+    "uniform": ("evenly to all ranges", ["put", *ALL]),
+}
 ROUNDS = 5
 # One index costs less than the noise of a round, so the cost is also measured with many.
 MANY_INDEXES = 32
@@ -67,15 +73,15 @@ def compare(cluster, rows, what, *query):
     return ms(scan, "p50"), ms(index, "p50")
 
 
-def start_writers(cluster, distribution):
-    """Puts at a fixed rate, until they are interrupted."""
+def start_writers(cluster, where):
+    """Writes at a fixed rate, until they are interrupted."""
     rate = ["--rate", WRITES_PER_S, "--accept-delays", "--clients", 256, "--warm-up", 1, "--seconds", 3600]
-    return cluster.start("bench", "put", "--numbers", *ALL, "--dist", distribution, *rate)
+    return cluster.start("bench", *WRITERS[where][1], "--numbers", *rate)
 
 
 def beside_writers(cluster, rows):
-    for what, distribution in [("90 % of them to 1 % of the keys", "hotspot"), ("evenly to all ranges", "uniform")]:
-        writers = start_writers(cluster, distribution)
+    for where, (what, _) in WRITERS.items():
+        writers = start_writers(cluster, where)
         time.sleep(2)
         index = totals(cluster, *ALL)
         puts = interrupt(writers)
@@ -92,13 +98,19 @@ def rebuild(cluster):
     started = time.monotonic()
     cluster.up()
     served = time.monotonic()
+    # The total below must read a range of this node.
+    first = cluster.run("range", "show", "row/M")["id"]
+    wait_until(lambda: cluster.start("range", "transfer-leader", first, "--to", node["id"]).wait() == 0)
+    rows_read, exact = check(cluster, "--prefix", "row/M"), time.monotonic()
     writers = start_writers(cluster, "hotspot")
     wait_until(lambda: metric(node, "isotherm_indexes", "ready") == replicas)
     rebuilt, during = time.monotonic(), interrupt(writers)
     writers = start_writers(cluster, "hotspot")
-    time.sleep(rebuilt - served)
-    header("restarted node serves after", "has all indexes after", "p99 of puts meanwhile, ms", "afterwards, ms")
-    row(f"{served - started:.1f} s", f"{rebuilt - started:.1f} s", ms(during, "p99"), ms(interrupt(writers), "p99"))
+    time.sleep(rebuilt - exact)
+    times = [f"{moment - started:.1f} s" for moment in [served, exact, rebuilt]]
+    steps = ["restarted node serves after", f"an exact total ({rows_read:,} rows read) after", "has all indexes after"]
+    header(*steps, "p99 of puts meanwhile, ms", "afterwards, ms")
+    row(*times, ms(during, "p99"), ms(interrupt(writers), "p99"))
 
 
 def latencies():
@@ -150,7 +162,8 @@ def cost_of_writes():
     rounds = {count: [] for count in [0, 1, MANY_INDEXES]}
     with Cluster() as cluster:
         cluster.run("bench", "aggregate", *ALL, "--presplit", 8, "--clients", 1, "--seconds", 1)
-        for count in list(rounds) * ROUNDS:
+        cluster.run("bench", "put", "--numbers", *ALL, "--clients", 256, "--seconds", SECONDS)
+        for count in turns(rounds, ROUNDS):
             for n in range(count):
                 # Equal definitions would share one index.
                 cluster.run("index", "create", f"i{n}", "--from", "row/", "--to", f"s{n}", *FUNCTIONS)
@@ -167,7 +180,8 @@ def cost_of_writes():
         row(count, rates, f"{cpu[count]:.1f}", f"{(cpu[count] - cpu[0]) / count:.2f}" if count else "")
 
 
+PARTS = {"latencies": latencies, "writes": cost_of_writes, "sleeping": sleeping_ranges}
+
 if __name__ == "__main__":
-    latencies()
-    cost_of_writes()
-    sleeping_ranges()
+    for name in sys.argv[1:] or PARTS:
+        PARTS[name]()

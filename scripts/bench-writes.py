@@ -21,7 +21,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from statistics import median
 
-from bench_cluster import BIN, PORT, Cluster, header, interrupt, metric, ms, result, row, wait_until
+from bench_cluster import BIN, PORT, Cluster, header, interrupt, metric, ms, result, row, turns, wait_for_idle, wait_until
 
 SECONDS = int(os.environ.get("BENCH_SECONDS", 5))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", 5))
@@ -33,7 +33,6 @@ STEADY_SECONDS = int(os.environ.get("BENCH_STEADY_SECONDS", 600))
 GIB = float(os.environ.get("BENCH_GIB", 5))
 BINARIES = ({"baseline": os.environ["BASELINE"]} if os.environ.get("BASELINE") else {}) | {"this build": BIN}
 REPLICAS = 3
-IDLE_CORES = 0.15
 SYNC_DELAY_MS = 20
 PUTS = ["put", "--clients", 256]
 APPENDS, SYNCS = "isotherm_log_appends_total", "isotherm_log_syncs_total"
@@ -44,22 +43,6 @@ def clusters(*options):
     """Clusters side by side, with 8 ranges unless their options differ."""
     with ExitStack() as stack:
         yield [stack.enter_context(Cluster(port=PORT + 20 * n, **{"ranges": 8} | own)) for n, own in enumerate(options)]
-
-
-def turns(variants, rounds):
-    """Each variant once per round. Every other round is reversed, so that a drift of the machine favours none."""
-    for number in range(rounds):
-        yield from list(variants)[:: -1 if number % 2 else 1]
-
-
-def wait_for_idle(running, limit_s=10):
-    """Waits for the compactions of one load, which would slow down the next."""
-    for _ in range(limit_s * 2):
-        before = sum(cluster.cpu_seconds() for cluster in running)
-        time.sleep(0.5)
-        if sum(cluster.cpu_seconds() for cluster in running) - before < IDLE_CORES / 2:
-            return
-    print(f"the nodes are still busy after {limit_s} s", file=sys.stderr)
 
 
 def measure(cluster, load, seconds=SECONDS):

@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -12,6 +13,7 @@ from pathlib import Path
 
 BIN = os.environ["BIN"]
 PORT = int(os.environ.get("BENCH_PORT", 27700))
+IDLE_CORES = 0.15
 
 
 class Cluster:
@@ -85,6 +87,22 @@ def metric(node, name, label=""):
     with urllib.request.urlopen(f"http://{node['http']}/metrics", timeout=10) as response:
         lines = response.read().decode().splitlines()
     return sum(float(line.split()[-1]) for line in lines if line.startswith((name + " ", name + "{")) and label in line)
+
+
+def turns(variants, rounds):
+    """Each variant once per round. Every other round is reversed, so that a drift of the machine favours none."""
+    for number in range(rounds):
+        yield from list(variants)[:: -1 if number % 2 else 1]
+
+
+def wait_for_idle(running, limit_s=10):
+    """Waits for the compactions of one load, which would slow down the next."""
+    for _ in range(limit_s * 2):
+        before = sum(cluster.cpu_seconds() for cluster in running)
+        time.sleep(0.5)
+        if sum(cluster.cpu_seconds() for cluster in running) - before < IDLE_CORES / 2:
+            return
+    print(f"the nodes are still busy after {limit_s} s", file=sys.stderr)
 
 
 def wait_until(condition, limit_s=600):
