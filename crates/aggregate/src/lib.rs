@@ -34,6 +34,7 @@ mod group_by;
 mod json_path;
 mod json_paths;
 mod lexer;
+mod limits;
 mod live;
 mod number;
 mod numbers;

@@ -3,8 +3,8 @@
 use crate::big_decimal::{BigDecimal, HIGHEST, LOWEST};
 use crate::decimal_sum::SquareSum;
 use crate::function::Function;
+use crate::limits::ROWS_MAX;
 use crate::number::Number;
-use crate::partial::ROWS_MAX;
 use crate::sketches::Quantiles;
 use crate::wide_sum::WideSum;
 use crate::{Decimal, DecimalSum, FloatSum, Query, Rules};

@@ -1,5 +1,6 @@
 //! Partial results.
 
+use crate::limits::ROWS_MAX;
 use crate::numbers::{Needs, Numbers, Wide};
 use crate::sketches::Distinct;
 use crate::{AggregateError, Digest, Query, Result, Rules};
@@ -8,8 +9,6 @@ use std::collections::HashMap;
 
 /// Largest memory of the groups of one result, and largest size of an encoded partial, in bytes.
 const BYTES_MAX: usize = 64 << 20;
-/// Largest count in a decoded partial: more than a cluster stores, and far from an overflow in a merge.
-pub(crate) const ROWS_MAX: u64 = 1 << 48;
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
 /// Most groups of a small partial.

@@ -1,7 +1,7 @@
 //! Checks a decoded DDSketch. The library trusts its fields, and panics if they contradict each other. They are private,
 //! so they are read from the encoding.
 
-use crate::partial::ROWS_MAX;
+use crate::limits::ROWS_MAX;
 use serde::Deserialize;
 use sketches_ddsketch::{Config, DDSketch};
 

@@ -1,7 +1,7 @@
 //! Sketches: approximate results that take little memory and do not depend on how the rows were divided.
 
+use crate::limits::ROWS_MAX;
 use crate::number::Number;
-use crate::partial::ROWS_MAX;
 use crate::sketch_fields::is_consistent;
 use crate::{Rules, ValueSource};
 use datasketches::hll::{HllSketch, HllType, HllUnion};
