@@ -2,8 +2,8 @@
 //! number is unknown.
 //!
 //! The definitions come from the cluster's settings. The rows are read on the scan threads, in slices of some
-//! milliseconds. After each slice the indexer pauses for as long as the slice took, so that it uses half of one thread
-//! at most. Until an index is built, its rows are scanned.
+//! milliseconds. After each slice the indexer pauses twice as long as the slice took, so that it uses a third of one
+//! thread at most. Until an index is built, its rows are scanned.
 
 use super::index_memory::IndexMemory;
 use super::replica_table::ReplicaTable;
@@ -203,7 +203,7 @@ impl Indexer {
             let next = next.map_err(|error| replica.read_failed(error))?;
             is_complete &= fits;
             rest = next.filter(|_| fits);
-            tokio::time::sleep(begun.elapsed()).await;
+            tokio::time::sleep(begun.elapsed() * 2).await;
         }
         let replica = replica.clone();
         blocking(move || replica.finish_index_work(rows, at, is_complete)).await
