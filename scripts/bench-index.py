@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 from statistics import median
 
-from bench_cluster import PORT, Cluster, header, interrupt, metric, ms, row, turns, wait_until
+from bench_cluster import PORT, Cluster, header, interrupt, metric, ms, row, turns, wait_for_idle, wait_until
 
 SIZES = [int(rows) for rows in os.environ.get("BENCH_SIZES", "10000 100000 1000000 10000000").split()]
 SECONDS = int(os.environ.get("BENCH_SECONDS", 5))
@@ -31,6 +31,7 @@ WRITERS = {
     "uniform": ("evenly to all ranges", ["put", *ALL]),
 }
 ROUNDS = 5
+RESTARTS = 3
 # One index costs less than the noise of a round, so the cost is also measured with many.
 MANY_INDEXES = 32
 
@@ -89,7 +90,7 @@ def beside_writers(cluster, rows):
         row(rows, what, "", ms(index, "p50"), ms(index, "p99"), check(cluster, *ALL))
 
 
-def rebuild(cluster):
+def restart(cluster):
     """Kills a node, and compares writers during the rebuild of its indexes with writers for as long afterwards."""
     node = cluster.nodes()[0]
     replicas = metric(node, "isotherm_indexes", "ready")
@@ -98,19 +99,35 @@ def rebuild(cluster):
     started = time.monotonic()
     cluster.up()
     served = time.monotonic()
-    # The total below must read a range of this node.
-    first = cluster.run("range", "show", "row/M")["id"]
-    wait_until(lambda: cluster.start("range", "transfer-leader", first, "--to", node["id"]).wait() == 0)
-    rows_read, exact = check(cluster, "--prefix", "row/M"), time.monotonic()
+    # The total must read ranges of this node whose indexes are not built yet.
+    for key in ["row/M", "row/O", "row/Q"]:
+        transfer = ["range", "transfer-leader", cluster.run("range", "show", key)["id"], "--to", node["id"]]
+        wait_until(lambda: cluster.start(*transfer).wait() == 0)
+    rows_read, exact = check(cluster, "--from", "row/L", "--to", "row/S"), time.monotonic()
     writers = start_writers(cluster, "hotspot")
-    wait_until(lambda: metric(node, "isotherm_indexes", "ready") == replicas)
+
+    def has_all():
+        return metric(node, "isotherm_indexes", "ready") == replicas
+
+    wait_until(has_all)
     rebuilt, during = time.monotonic(), interrupt(writers)
     writers = start_writers(cluster, "hotspot")
-    time.sleep(rebuilt - exact)
+    # Reading the metrics delays writers as well, so it goes on.
+    wait_until(lambda: has_all() and time.monotonic() > rebuilt + (rebuilt - exact))
     times = [f"{moment - started:.1f} s" for moment in [served, exact, rebuilt]]
-    steps = ["restarted node serves after", f"an exact total ({rows_read:,} rows read) after", "has all indexes after"]
-    header(*steps, "p99 of puts meanwhile, ms", "afterwards, ms")
-    row(*times, ms(during, "p99"), ms(interrupt(writers), "p99"))
+    row(*times, rows_read, ms(during, "p99"), ms(interrupt(writers), "p99"))
+
+
+def rebuild():
+    with Cluster() as cluster:
+        load(cluster, SIZES[-1], 64)
+        cluster.run("index", "create", "total", *ALL, *FUNCTIONS)
+        wait_for_indexes(cluster, 1)
+        wait_for_idle([cluster], 30)
+        steps = ["restarted node serves after", "an exact total after", "has all indexes after"]
+        header(*steps, "rows scanned for that total", "p99 of puts meanwhile, ms", "afterwards, ms")
+        for _ in range(RESTARTS):
+            restart(cluster)
 
 
 def latencies():
@@ -138,7 +155,6 @@ def latencies():
                 compare(cluster, rows, "1,000 groups in each range", *ALL, *GROUPS)
                 cluster.run("index", "drop", "groups")
                 beside_writers(cluster, rows)
-                rebuild(cluster)
     draw = [SCRIPTS / "chart.py", "Total over all rows in Isotherm and PostgreSQL, p50", "rows", "ms"]
     OUT.write_text(subprocess.check_output(draw, input="".join(chart), text=True))
 
@@ -180,7 +196,7 @@ def cost_of_writes():
         row(count, rates, f"{cpu[count]:.1f}", f"{(cpu[count] - cpu[0]) / count:.2f}" if count else "")
 
 
-PARTS = {"latencies": latencies, "writes": cost_of_writes, "sleeping": sleeping_ranges}
+PARTS = {"latencies": latencies, "rebuild": rebuild, "writes": cost_of_writes, "sleeping": sleeping_ranges}
 
 if __name__ == "__main__":
     for name in sys.argv[1:] or PARTS:
