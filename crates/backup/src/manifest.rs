@@ -2,12 +2,14 @@
 
 use crate::BackupError;
 use crate::piece::{ObjectEntry, Piece, span};
-use crate::plan::MANIFEST;
 use isotherm_types::{KeyRange, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
+
+/// Name of its file.
+pub(crate) const MANIFEST: &str = "manifest.json";
 
 /// Format of complete backups.
 const COMPLETE: u32 = 1;

@@ -1,11 +1,10 @@
 //! What a backup is made by: pieces that are copied one by one, so that an interrupted backup continues.
 
-use crate::Base;
+use crate::manifest::{Base, MANIFEST};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Names of the files that do not belong to a piece.
-pub(crate) const MANIFEST: &str = "manifest.json";
+/// Names of the other files that do not belong to a piece.
 pub(crate) const PLAN: &str = "plan.json";
 pub(crate) const LOCK: &str = "lock";
 

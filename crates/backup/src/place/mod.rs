@@ -5,8 +5,8 @@ mod bucket;
 mod directory;
 mod storage;
 
-use crate::manifest::{Base, is_name};
-use crate::plan::{LOCK, MANIFEST, PLAN};
+use crate::manifest::{Base, MANIFEST, is_name};
+use crate::plan::{LOCK, PLAN};
 use crate::{BackupError, Manifest, ObjectEntry, Piece, Plan, Result};
 #[cfg(feature = "s3")]
 use bucket::Bucket;
