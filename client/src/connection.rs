@@ -6,7 +6,8 @@
 use crate::call_error::{CallError, NoResponse};
 use crate::node_link::{NodeLink, Reply};
 use crate::retry::{Attempts, Budget, Next};
-use crate::router::{Route, Router};
+use crate::route::Route;
+use crate::router::Router;
 use crate::session::Session;
 use crate::shared_lookup::SharedLookup;
 use crate::tracer::TracePart;
@@ -201,7 +202,7 @@ impl Connection {
                 Err(Failed::Definite { error: error.into(), next })
             }
             Ok(body) => {
-                route.led_by(node);
+                route.served_by(node);
                 self.budget.succeeded();
                 if let Some(tracer) = attempts.tracer {
                     let is_write = matches!(body, range_response::Body::Write(_));
@@ -254,6 +255,10 @@ impl Connection {
             }
             Code::RangeNotFound => {
                 self.router.forget(route.descriptor.id);
+                false
+            }
+            Code::Busy | Code::Unavailable | Code::Indeterminate | Code::DiskFull => {
+                route.refused_by(node, Instant::now());
                 false
             }
             _ => false,

@@ -23,6 +23,7 @@
 //! | `admin` | administration of a cluster: one file per subject |
 //! | `client` | the handle, which `request` and `admin` extend by their operations |
 //! | `connection` | what all operations share, and single attempts |
+//! | `route` | the node for the next request to one range |
 //! | `router` | cache of range descriptors, leaders and node addresses |
 //! | `call_error` | errors of single requests |
 //! | `node_link` | one long-lived stream per node |
@@ -42,6 +43,7 @@ mod node_routes;
 mod options;
 mod request;
 mod retry;
+mod route;
 mod router;
 mod session;
 mod shared_lookup;

@@ -11,6 +11,7 @@
 //! The first response determines the cluster of the client. From then on responses of another cluster are
 //! refused, even if it has taken over the addresses.
 
+use crate::route::Route;
 use crate::shared_lookup::SharedLookup;
 use crate::{ClientError, ErrorKind};
 use isotherm_proto::WireError;
@@ -23,7 +24,7 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,54 +35,6 @@ const FETCH_RANGES: u32 = 256;
 /// Minimum interval between two refreshes of the addresses: many operations notice a lost node at the same
 /// time.
 const ADDRESSES_EVERY: Duration = Duration::from_millis(250);
-
-/// The cached descriptor and leader of one range.
-#[derive(Debug)]
-pub(crate) struct Route {
-    pub descriptor: RangeDescriptor,
-    /// The last known leader; 0: unknown.
-    leader: AtomicU64,
-    /// Index of the replica to try next while the leader is unknown.
-    turn: AtomicUsize,
-}
-
-impl Route {
-    /// The node for the next request: the leader, or the replicas in turn while it is unknown.
-    pub fn target(&self) -> NodeId {
-        match self.leader.load(Ordering::Relaxed) {
-            0 => {
-                let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-                let replicas = &self.descriptor.replicas;
-                replicas.get(turn % replicas.len().max(1)).map_or(NodeId(0), |r| r.node)
-            }
-            leader => NodeId(leader),
-        }
-    }
-
-    /// Records that `node` is not the leader, and the new leader if the node returned one. Returns whether a
-    /// new leader is known, so that the request can be repeated at once.
-    pub fn not_led_by(&self, node: NodeId, leader: Option<NodeId>) -> bool {
-        match leader.filter(|l| *l != node) {
-            Some(leader) => {
-                self.leader.store(leader.get(), Ordering::Relaxed);
-                true
-            }
-            None => {
-                let (from, none) = (node.get(), 0);
-                let _ =
-                    self.leader.compare_exchange(from, none, Ordering::Relaxed, Ordering::Relaxed);
-                false
-            }
-        }
-    }
-
-    /// Records that `node` is the leader.
-    pub fn led_by(&self, node: NodeId) {
-        if self.leader.load(Ordering::Relaxed) != node.get() {
-            self.leader.store(node.get(), Ordering::Relaxed);
-        }
-    }
-}
 
 /// Why a lookup at the meta service failed.
 enum MetaError {
@@ -357,17 +310,13 @@ impl Router {
             }
             return false;
         }
-        let before = overlapping.first().map(|(_, route)| route.leader.load(Ordering::Relaxed));
-        let before = before.filter(|node| descriptor.replica_on(NodeId(*node)).is_some());
-        let leader = if leader == NodeId(0) { NodeId(before.unwrap_or(0)) } else { leader };
+        let before = overlapping.first().map(|(_, route)| route.leader());
+        let before = before.filter(|node| descriptor.replica_on(*node).is_some());
+        let leader = if leader == NodeId(0) { before.unwrap_or(leader) } else { leader };
         for (start, _) in overlapping {
             state.by_start.remove(&start);
         }
-        let route = Route {
-            leader: AtomicU64::new(leader.get()),
-            turn: AtomicUsize::new(fastrand::usize(..64)),
-            descriptor,
-        };
+        let route = Route::new(descriptor, leader);
         state.by_start.insert(route.descriptor.span.start().clone(), Arc::new(route));
         true
     }

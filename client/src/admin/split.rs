@@ -3,7 +3,7 @@
 use super::Admin;
 use crate::call_error::{CallError, NoResponse};
 use crate::retry::Attempts;
-use crate::router::Route;
+use crate::route::Route;
 use crate::{ClientError, ErrorKind};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
@@ -53,7 +53,7 @@ impl Admin<'_> {
                         Err(error) => {
                             // The next attempt shows whether the split was done: then its epoch is refused.
                             unknown |= error.code() == Code::Indeterminate;
-                            self.learn_from_split(&route, error)?
+                            self.learn_from_split(&route, node, error)?
                         }
                     }
                 }
@@ -100,19 +100,20 @@ impl Admin<'_> {
                     epoch: Some(route.descriptor.epoch.into()),
                     keys: keys.iter().take(SPLIT_KEYS_MAX).cloned().collect(),
                 };
-                self.split_once(route.target(), request, left)
+                let node = route.target();
+                async move { (node, self.split_once(node, request, left).await) }
             });
             let mut failed = None;
             let done = futures::future::join_all(requests).await;
-            for ((route, _), done) in splits.iter().zip(done) {
+            for ((route, _), (node, done)) in splits.iter().zip(done) {
                 match done {
                     Ok(pieces) => {
                         for piece in pieces {
-                            connection.router.learn(piece, route.target());
+                            connection.router.learn(piece, node);
                         }
                         attempts = connection.attempts();
                     }
-                    Err(error) => failed = Some(self.learn_from_split(route, error)?),
+                    Err(error) => failed = Some(self.learn_from_split(route, node, error)?),
                 }
             }
             if let Some(error) = failed
@@ -143,10 +144,11 @@ impl Admin<'_> {
     fn learn_from_split(
         &self,
         route: &Arc<Route>,
+        node: NodeId,
         error: CallError,
     ) -> Result<ClientError, ClientError> {
         if let CallError::Returned(error) = &error {
-            self.connection.learn_from(route, route.target(), error);
+            self.connection.learn_from(route, node, error);
         }
         match error.code() {
             Code::NotLeader | Code::EpochMismatch | Code::RangeNotFound => {}

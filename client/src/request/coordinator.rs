@@ -12,7 +12,7 @@ use super::types::{AggregateProgress, RangeWork};
 use crate::call_error::{CallError, NoResponse};
 use crate::connection::Connection;
 use crate::retry::{Attempts, Next};
-use crate::router::Route;
+use crate::route::Route;
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
 use isotherm_aggregate::{Partial, Query, QueryText};
@@ -316,6 +316,9 @@ impl Coordinator {
         }
         merge(&mut self.merged, partial, &self.query).await?;
         for work in message.work {
+            if let Some(route) = request.routes.get(&RangeId(work.range_id)) {
+                route.served_by(request.node);
+            }
             let sum = self.work.entry((RangeId(work.range_id), request.node)).or_default();
             sum.rows += work.rows;
             sum.bytes += work.bytes;

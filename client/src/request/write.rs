@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::connection::{Connection, Failed};
 use crate::limits::{check_batch, check_key};
 use crate::retry::{Attempts, Next};
-use crate::router::Route;
+use crate::route::Route;
 use crate::session::Ticket;
 use crate::size_limit::SizeLimit;
 use crate::tracer::TracePart;

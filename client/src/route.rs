@@ -1,0 +1,115 @@
+//! The node to which the next request for a range is sent.
+
+use isotherm_types::{NodeId, RangeDescriptor, fault};
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+/// After this time with refusals and without a success, another replica is asked for the leader.
+const REFUSALS_MAX: Duration = Duration::from_millis(500);
+
+/// The cached descriptor and leader of one range.
+#[derive(Debug)]
+pub(crate) struct Route {
+    pub descriptor: RangeDescriptor,
+    /// The last known leader; 0: unknown.
+    leader: AtomicU64,
+    /// Index of the replica to try next while the leader is unknown.
+    turn: AtomicUsize,
+    /// Time of the first refusal since the last success.
+    refused_since: Mutex<Option<Instant>>,
+}
+
+impl Route {
+    /// A route to `leader`; 0: unknown.
+    pub fn new(descriptor: RangeDescriptor, leader: NodeId) -> Self {
+        let (leader, turn) = (leader.get().into(), fastrand::usize(..64).into());
+        Self { descriptor, leader, turn, refused_since: Mutex::default() }
+    }
+
+    /// The last known leader; 0: unknown.
+    pub fn leader(&self) -> NodeId {
+        NodeId(self.leader.load(Ordering::Relaxed))
+    }
+
+    /// The node for the next request: the leader, or the replicas in turn while it is unknown.
+    pub fn target(&self) -> NodeId {
+        match self.leader.load(Ordering::Relaxed) {
+            0 => {
+                let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+                let replicas = &self.descriptor.replicas;
+                replicas.get(turn % replicas.len().max(1)).map_or(NodeId(0), |r| r.node)
+            }
+            leader => NodeId(leader),
+        }
+    }
+
+    /// Records that `node` is not the leader, and the new leader if the node returned one. Returns whether a
+    /// new leader is known, so that the request can be repeated at once.
+    pub fn not_led_by(&self, node: NodeId, leader: Option<NodeId>) -> bool {
+        match leader.filter(|l| *l != node) {
+            Some(leader) => {
+                self.leader.store(leader.get(), Ordering::Relaxed);
+                true
+            }
+            None => {
+                self.forget_leader(node);
+                false
+            }
+        }
+    }
+
+    /// Forgets `node` if it is the known leader. All other replicas are tried before it.
+    fn forget_leader(&self, node: NodeId) {
+        let forgotten =
+            self.leader.compare_exchange(node.get(), 0, Ordering::Relaxed, Ordering::Relaxed);
+        if forgotten.is_ok()
+            && let Some(at) = self.descriptor.replicas.iter().position(|r| r.node == node)
+        {
+            self.turn.store(at + 1, Ordering::Relaxed);
+        }
+    }
+
+    /// Records that `node` failed a request without naming another leader. A leader that is cut off from its cluster does
+    /// so for as long as the partition lasts, because it does not learn of its successor.
+    pub fn refused_by(&self, node: NodeId, now: Instant) {
+        let mut since = self.refused_since.lock();
+        let is_too_long = now.saturating_duration_since(*since.get_or_insert(now)) >= REFUSALS_MAX;
+        if is_too_long && !fault!("ISOTHERM_FAULT_KEEP_REFUSING_LEADERS") {
+            *since = None;
+            self.forget_leader(node);
+        }
+    }
+
+    /// Records that `node` served a request.
+    pub fn served_by(&self, node: NodeId) {
+        *self.refused_since.lock() = None;
+        self.led_by(node);
+    }
+
+    /// Records that `node` is the leader.
+    pub fn led_by(&self, node: NodeId) {
+        if self.leader.load(Ordering::Relaxed) != node.get() {
+            self.leader.store(node.get(), Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use isotherm_types::{KeyRange, RangeId};
+
+    #[test]
+    fn leader_is_forgotten_only_if_it_refuses_everything() {
+        let (nodes, start) = ([1, 2, 3].map(NodeId), Instant::now());
+        let route =
+            Route::new(RangeDescriptor::first(RangeId(1), KeyRange::all(), &nodes), nodes[1]);
+        route.refused_by(nodes[1], start);
+        route.served_by(nodes[1]);
+        route.refused_by(nodes[1], start + REFUSALS_MAX);
+        assert_eq!(route.target(), nodes[1], "an overloaded leader serves some requests");
+        route.refused_by(nodes[1], start + REFUSALS_MAX * 2);
+        assert_eq!([(); 3].map(|()| route.target()), [nodes[2], nodes[0], nodes[1]]);
+    }
+}
