@@ -41,6 +41,7 @@ impl Listening {
         damage::clear(dir)?;
         // Without the meta service the setting is unknown: use the strict one.
         store.set_read_quorum(!is_registered);
+        start_evacuation(store.clone(), servers.clone());
         let registered = Arc::new(OnceLock::new());
         if is_registered {
             let _ = registered.set(incarnation);
@@ -68,6 +69,13 @@ impl Listening {
         let reporting = tokio::spawn(guarded("heartbeats", reporting));
         Ok(Running { reporting, store, server: self.server, process: self.process })
     }
+}
+
+/// Starts the task that transfers leaderships away while this node refuses writes.
+fn start_evacuation(store: Arc<Store>, stop: CancellationToken) {
+    tokio::spawn(until("evacuation", stop.clone(), async move {
+        stop.run_until_cancelled(store.admin().evacuate_while_writes_are_refused()).await
+    }));
 }
 
 /// Starts the disk watch, which measures into the returned value.

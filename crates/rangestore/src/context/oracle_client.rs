@@ -52,6 +52,11 @@ impl OracleClient {
         }
     }
 
+    /// Whether the oracle is known to be unavailable.
+    pub fn is_down(&self) -> bool {
+        self.source.is_down()
+    }
+
     /// Returns an error while the oracle is known to be unavailable. Writes are then refused at once: a batch
     /// that waits for its timestamp would block reads of its keys.
     pub fn check_available(&self) -> Result<(), RangeError> {

@@ -37,6 +37,8 @@ pub enum StoreMethod {
     MayLead = 109,
     /// Whether followers recognize their leaders (`vote_checks.rs`). Nodes that do not know this request refuse it.
     CheckVotes = 110,
+    /// Whether the node has free disk space and gets timestamps. Nodes that do not know this request refuse it.
+    AcceptsWrites = 111,
     /// Orders a lossy replica to disable voting.
     DisableVoting = 131,
     /// Reports to the leader that the sender is lossy, or damaged.
@@ -48,7 +50,7 @@ pub enum StoreMethod {
 }
 
 impl StoreMethod {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -59,6 +61,7 @@ impl StoreMethod {
         Self::Leads,
         Self::MayLead,
         Self::CheckVotes,
+        Self::AcceptsWrites,
         Self::DisableVoting,
         Self::ReportLogLoss,
         Self::EnableVoting,
@@ -94,7 +97,10 @@ mod tests {
     #[test]
     fn numbers_on_the_wire_stay() {
         let numbers = StoreMethod::ALL.map(|method| method as u32);
-        assert_eq!(numbers, [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 131, 132, 133, 141]);
+        assert_eq!(
+            numbers,
+            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 131, 132, 133, 141]
+        );
         let found = numbers.map(StoreMethod::from_number);
         assert_eq!(found, StoreMethod::ALL.map(Some));
         assert_eq!(StoreMethod::from_number(1), None, "openraft's numbers are not known here");

@@ -3,6 +3,7 @@
 use super::replica_table::ReplicaTable;
 use crate::context::{StoreContext, StoreMethod};
 use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
 use isotherm_types::RangeId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,10 +51,15 @@ impl Campaigner {
             let Ok(_turn) = self.turns.acquire().await else { return };
             let (deadline, mut pause) = (Instant::now() + timeout, CAMPAIGN_PAUSE);
             while Instant::now() < deadline {
-                let mut ready = 1;
+                // Concurrent requests, so that an unreachable replica does not delay the election.
+                let (mut ready, mut responses) = (1, FuturesUnordered::new());
                 for other in descriptor.voters().filter(|v| v.id != replica.id) {
-                    let response = replica.request(other, StoreMethod::Ready, Bytes::new());
-                    ready += usize::from(response.await.is_ok());
+                    responses.push(replica.request(other, StoreMethod::Ready, Bytes::new()));
+                }
+                while ready < quorum
+                    && let Some(response) = responses.next().await
+                {
+                    ready += usize::from(response.is_ok());
                 }
                 if replica.instance().and_then(|instance| instance.leader()).is_some() {
                     return;

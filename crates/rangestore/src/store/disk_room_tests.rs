@@ -36,6 +36,28 @@ async fn nearly_full_disk_accepts_only_deletes() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_full_disk_hands_over_to_a_node_with_space_and_redirects_to_it() {
+    let cluster = Cluster::start(3, tuning()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.write(vec![put("a", "1")]).await;
+    let leader = cluster.leader(R).await;
+    let spare = leader % 3 + 1;
+    for full in [leader, spare % 3 + 1] {
+        cluster.store(full).set_disk_room(DiskRoom::Little);
+    }
+    let store = cluster.store(leader).clone();
+    let evacuation =
+        tokio::spawn(async move { store.admin().evacuate_while_writes_are_refused().await });
+    let replica = |node: u64| cluster.store(node).replica(R).unwrap();
+    let follows = || replica(leader).instance().unwrap().leader() == Some(replica(spare).id);
+    cluster.wait_for("the node with free space leads", follows).await;
+    evacuation.abort();
+    let refused = cluster.write_to(leader, cluster.write_id(), vec![put("b", "2")]).await;
+    assert_eq!(refused, Err(RangeError::NotLeader { leader: Some(NodeId(spare)) }));
+    cluster.stop().await;
+}
+
 /// A follower with a full disk accepts no entries until space is freed. The others continue without it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_with_full_disk_accepts_no_entries() {

@@ -62,6 +62,7 @@ impl Store {
                 let replica = self.replica(check.range).filter(|r| r.id == check.follower);
                 replica.is_some_and(|replica| replica.has_voted_for(check.leadership))
             }),
+            StoreMethod::AcceptsWrites => self.check_accepts_writes().await.map(done),
             StoreMethod::DisableVoting => {
                 let replica = self.named(header)?;
                 disable_voting(&self.ctx, &replica).await.map(done)
@@ -79,6 +80,14 @@ impl Store {
                 false => Err("the disk of this node does not respond".into()),
             },
         }
+    }
+
+    /// Requests a timestamp, because a node without writes does not notice that the meta service is unreachable.
+    async fn check_accepts_writes(&self) -> Result<(), String> {
+        if self.ctx.disk_room() != DiskRoom::Enough {
+            return Err("the disk of this node is full".into());
+        }
+        self.ctx.oracle.timestamp().await.map(drop).map_err(|error| error.to_string())
     }
 
     /// The replica that a request names.

@@ -4,6 +4,7 @@
 use super::Store;
 use crate::command::{WriteOutcome, WriteRequest};
 use crate::context::{DiskRoom, RangeError};
+use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
 use isotherm_types::RangeId;
 use std::sync::Arc;
@@ -39,9 +40,9 @@ impl Store {
             DiskRoom::None => false,
         };
         if !is_accepted {
-            return Err(RangeError::DiskFull);
+            return Err(redirect_or(&replica, RangeError::DiskFull));
         }
-        self.ctx.oracle.check_available()?;
+        self.ctx.oracle.check_available().map_err(|refusal| redirect_or(&replica, refusal))?;
         let outcome = replica.queue_write(version, request, Instant::now() + timeout, timer)?;
         let outcome = tokio::time::timeout(timeout, outcome);
         match outcome.instrument(replica.request_span("write")).await {
@@ -49,5 +50,14 @@ impl Store {
             // The proposer stopped, or the timeout has passed: the batch may have been proposed.
             Ok(Err(_)) | Err(_) => Err(RangeError::Indeterminate),
         }
+    }
+}
+
+/// The redirect to the leader if `replica` follows one, whose node may accept the write; otherwise `refusal`.
+fn redirect_or(replica: &Arc<Replica>, refusal: RangeError) -> RangeError {
+    let follower = replica.instance().filter(|instance| instance.leadership().is_none());
+    match follower.map(|instance| replica.not_leader(&instance)) {
+        Some(redirect @ RangeError::NotLeader { leader: Some(_) }) => redirect,
+        _ => refusal,
     }
 }

@@ -2,6 +2,7 @@
 
 mod change_members;
 mod checksum;
+mod evacuation;
 mod merge;
 mod remove_lossy_replica;
 mod split;

@@ -14,6 +14,7 @@ use crate::replica::{Instance, Replica};
 use crate::store::wait_until::wait_until;
 use futures::StreamExt;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Leaderships that are transferred concurrently when all of them leave this node.
@@ -100,6 +101,15 @@ impl RangeAdmin {
     /// Transfers all leaderships of this node to other nodes, until `timeout` has passed. Returns how many
     /// could not be transferred.
     pub async fn transfer_all_away(&self, timeout: Duration) -> usize {
+        self.transfer_all(None, timeout).await
+    }
+
+    /// As [`Self::transfer_all_away`], but only to `nodes`, if they are given.
+    pub(super) async fn transfer_all(
+        &self,
+        nodes: Option<&BTreeSet<NodeId>>,
+        timeout: Duration,
+    ) -> usize {
         let deadline = Instant::now() + timeout;
         let led: Vec<_> =
             self.replicas.all().into_iter().filter(|r| r.status().is_leader).collect();
@@ -110,7 +120,11 @@ impl RangeAdmin {
                     let mut unable: Vec<ReplicaId> = Vec::new();
                     loop {
                         let Some(instance) = replica.instance() else { return true };
-                        match replica.successor(&instance, |voter| !unable.contains(&voter.id)) {
+                        let successor = replica.successor(&instance, |voter| {
+                            !unable.contains(&voter.id)
+                                && nodes.is_none_or(|nodes| nodes.contains(&voter.node))
+                        });
+                        match successor {
                             Some(target) => {
                                 match admin.transfer_leader(replica.range, target.node).await {
                                     Ok(()) => return true,
