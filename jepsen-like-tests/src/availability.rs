@@ -31,16 +31,30 @@ enum Interruption {
     SinceEnd(Duration),
 }
 
-/// The longest interruption by each fault. Faults without a line of their own may stop a quorum.
+/// The longest interruption by each fault.
 fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
+    use Fault as F;
+    use Interruption::{SinceEnd, SinceStart};
     match fault {
         // Writes need the meta service, whose only member is replaced by none.
-        Fault::MetaKill if meta_nodes == 1 => Interruption::SinceEnd(RESTART_MAX),
-        Fault::Kill | Fault::Pause | Fault::MetaKill => Interruption::SinceStart(FAILOVER_MAX),
-        Fault::Split | Fault::Merge | Fault::Transfer | Fault::Move | Fault::Drain => {
-            Interruption::SinceStart(CHANGE_MAX)
+        F::MetaKill | F::MetaPause | F::CutMeta | F::ClockRate if meta_nodes == 1 => {
+            SinceEnd(RESTART_MAX)
         }
-        _ => Interruption::SinceEnd(RESTART_MAX),
+        F::Kill | F::Pause | F::MetaKill | F::MetaPause | F::Flip => SinceStart(FAILOVER_MAX),
+        F::CutOne | F::CutMajority | F::CutOneWay | F::CutMeta | F::ClockRate => {
+            SinceStart(FAILOVER_MAX)
+        }
+        F::Split | F::Merge | F::Transfer | F::Move | F::Drain => SinceStart(CHANGE_MAX),
+        F::ClockJump => SinceStart(Duration::ZERO),
+        // These can disturb a leader at any moment, again and again.
+        F::CutRing | F::SlowLink | F::LossyLink | F::SlowDisk | F::DiskError => {
+            SinceEnd(FAILOVER_MAX)
+        }
+        // A leader that only clients cannot reach is not replaced, and TCP retransmits after growing pauses.
+        F::CutClient | F::BlackHole | F::DropResponses => SinceEnd(RESTART_MAX),
+        F::KillAll | F::PowerLoss | F::PowerLossAll | F::DiskFull | F::DiskLies => {
+            SinceEnd(RESTART_MAX)
+        }
     }
 }
 
@@ -191,6 +205,13 @@ mod tests {
         let mut skipped = fault(Fault::KillAll, 5000, 11_000);
         skipped.outcome = FaultOutcome::Skipped("not now".to_owned());
         assert!(with_gap(5000, 15_000, &[skipped]).1.is_err());
+    }
+
+    #[test]
+    fn partition_of_a_minority_explains_only_a_failover() {
+        let cut = [fault(Fault::CutOne, 5000, 13_000)];
+        assert_eq!(with_gap(5000, 9000, &cut).1, Ok(()));
+        assert!(with_gap(5000, 13_000, &cut).1.is_err());
     }
 
     #[test]

@@ -18,6 +18,7 @@
 //! | `situations/late_absorb.rs` | the last step of a cancelled merge arrives late | `fence` |
 //! | `situations/late_duplicate.rs` | an attempt at a write arrives late | `session-floor` |
 //! | `situations/deposed_oracle.rs` | a former leader is asked for timestamps | `timestamp-confirmation` |
+//! | `situations/refusing_leader.rs` | clients reach a leader that gets no timestamps | `rerouting`, `evacuation` |
 //! | `sleeping.rs` | the leader of sleeping ranges fails | `sleeping-lease`, `failover` |
 //!
 //! ```text

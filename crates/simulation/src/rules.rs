@@ -56,6 +56,8 @@ pub const RULES: &[Rule] = &[
     Rule { name: "snapshot-refusal", switches: &[("ISOTHERM_FAULT_ACK_REJECTED_SNAPSHOTS", "1")] },
     Rule { name: "sleeping-lease", switches: &[("ISOTHERM_FAULT_LEASE_WHILE_ASLEEP", "1")] },
     Rule { name: "failover", switches: &[("ISOTHERM_FAULT_NO_FAILOVER", "1")] },
+    Rule { name: "rerouting", switches: &[("ISOTHERM_FAULT_KEEP_REFUSING_LEADERS", "1")] },
+    Rule { name: "evacuation", switches: &[("ISOTHERM_FAULT_NO_EVACUATION", "1")] },
 ];
 
 /// Finds the rule `name`. Fails if there is none.

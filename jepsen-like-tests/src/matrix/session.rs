@@ -29,7 +29,7 @@ const OVERHEAD_MAX: Duration = Duration::from_secs(400);
 const OVERHEAD_USUAL: Duration = Duration::from_secs(20);
 /// Longest time without a success while no fault has an effect. It is longer than that of a single run, because the
 /// clusters of other runs use the same cores and the same disk.
-const CALM_MAX: Duration = Duration::from_secs(5);
+const CALM_MAX: Duration = Duration::from_secs(3);
 /// Folder for the histories and logs of failed runs, beside the results; git ignores it.
 const FAILED: &str = "failed";
 

@@ -15,6 +15,7 @@ mod leadership;
 mod merge;
 mod node;
 mod quiet_cluster;
+mod refusing_leader;
 mod restarted_voter;
 mod returning_leader;
 mod slow_split;
@@ -31,18 +32,20 @@ pub enum Situation {
     InheritedSplit,
     LateAbsorb,
     LateDuplicate,
+    RefusingLeader,
     RestartedVoter,
     ReturningLeader,
     SlowSplit,
 }
 
 impl Situation {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::DeposedOracle,
         Self::FrozenLeader,
         Self::InheritedSplit,
         Self::LateAbsorb,
         Self::LateDuplicate,
+        Self::RefusingLeader,
         Self::RestartedVoter,
         Self::ReturningLeader,
         Self::SlowSplit,
@@ -61,6 +64,7 @@ impl Situation {
             Self::InheritedSplit => "inherited split",
             Self::LateAbsorb => "late absorb",
             Self::LateDuplicate => "late duplicate",
+            Self::RefusingLeader => "refusing leader",
             Self::RestartedVoter => "restarted voter",
             Self::ReturningLeader => "returning leader",
             Self::SlowSplit => "slow split",
@@ -75,6 +79,7 @@ impl Situation {
             Self::InheritedSplit => inherited_split::check(cluster, rng).await,
             Self::LateAbsorb => late_absorb::check(cluster, rng).await,
             Self::LateDuplicate => late_duplicate::check(cluster, rng).await,
+            Self::RefusingLeader => refusing_leader::check(cluster, rng).await,
             Self::RestartedVoter => restarted_voter::check(cluster, rng).await,
             Self::ReturningLeader => returning_leader::check(cluster, rng).await,
             Self::SlowSplit => slow_split::check(cluster, rng).await,
