@@ -1,6 +1,7 @@
 //! `backup` and `restore`.
 
 use super::S;
+use super::bulk::Speed;
 use crate::numbers::{DAY, duration, number};
 use crate::text::At;
 use clap::{Args as ClapArgs, Subcommand};
@@ -88,9 +89,8 @@ pub struct Restore {
     /// Also restore the settings of the cluster, and its indexes
     #[arg(long)]
     pub settings: bool,
-    /// Write one small batch at a time. This takes longer, and delays other clients less
-    #[arg(long)]
-    pub gentle: bool,
+    #[command(flatten)]
+    pub speed: Speed,
     /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,

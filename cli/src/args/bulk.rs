@@ -38,9 +38,19 @@ pub struct Import {
     /// Split the keys into this many ranges first, from 1 to 10000, at bounds taken from a sample of the file
     #[arg(long, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]
     pub presplit: Option<usize>,
+    #[command(flatten)]
+    pub speed: Speed,
+}
+
+/// How fast `import` and `restore` write.
+#[derive(Debug, Clone, Copy, ClapArgs)]
+pub struct Speed {
     /// Write one small batch at a time. This takes longer, and delays other clients less
     #[arg(long)]
     pub gentle: bool,
+    /// With --gentle: write at most this many megabytes of keys and values per second
+    #[arg(long, requires = "gentle", value_name = "MB", value_parser = number(1..=10_000_u32))]
+    pub max_rate: Option<u32>,
 }
 
 /// `export`

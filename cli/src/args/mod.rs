@@ -18,7 +18,7 @@ pub use admin::{
 };
 pub use backup::{BackupCommand, CreateBackup, Restore};
 pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Workload};
-pub use bulk::{Export, FileFormat, Import};
+pub use bulk::{Export, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use local::{Down, Up};

@@ -327,7 +327,8 @@ async fn chain_of_backups_is_restored_exactly() {
     client.put("row/later", "not in the backup").await.unwrap();
 
     assert_eq!(script.run(&["backup", "verify", &path("3"), "--deep"]).code, 0);
-    let restored = script.run(&["restore", &path("3"), "--overwrite", "--yes", "--gentle"]);
+    let restored =
+        script.run(&["restore", &path("3"), "--overwrite", "--yes", "--gentle", "--max-rate=5"]);
     assert_eq!(restored.code, 0, "{restored:?}");
     assert_eq!(digest(&script, None), expected);
 

@@ -89,7 +89,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         let bounds: Vec<Key> = manifest.range_bounds().iter().map(|key| target.key(key)).collect();
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
         presplit(&client, bounds, pieces).await?;
-        write(Lanes::new(client.clone(), args.gentle), &chain, &target).await?;
+        write(Lanes::new(client.clone(), args.speed), &chain, &target).await?;
         Ok::<_, Failure>(digest(&client, &target.span, None, target.new.len()).await?)
     };
     let Some(found) = stop.run_until_cancelled(restored).await else {

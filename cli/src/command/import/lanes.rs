@@ -5,13 +5,16 @@
 //! a key replaces the earlier ones. If a response is lost, the client repeats the batch under the same number
 //! and ranges apply it once, so that a repetition does not restore an old value.
 
+use crate::args::Speed;
 use bytes::Bytes;
 use isotherm_client::{Client, ClientError, ErrorKind, Write};
 use isotherm_types::Key;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 /// How much is written at a time.
 #[derive(Clone, Copy)]
@@ -25,6 +28,21 @@ struct Pace {
 const FAST: Pace = Pace { lanes: 16, batch_lines: 500, batch_bytes: 512 << 10 };
 /// The write of another client waits for at most one small batch.
 const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
+
+/// Spaces batches evenly. Time that was not used is lost, so no burst follows a stall of the cluster.
+struct RateLimit {
+    mb_per_s: u32,
+    next: Instant,
+}
+
+impl RateLimit {
+    /// The time at which a batch of `bytes` may be sent.
+    fn reserve(&mut self, bytes: usize, now: Instant) -> Instant {
+        let start = self.next.max(now);
+        self.next = start + Duration::from_micros(bytes as u64) / self.mb_per_s;
+        start
+    }
+}
 
 /// Rows of one request, at most one per key.
 #[derive(Default)]
@@ -78,6 +96,7 @@ type Sent = (usize, u64, Result<(), ClientError>);
 pub struct Lanes {
     client: Client,
     pace: Pace,
+    rate_limit: Option<RateLimit>,
     lanes: Vec<Lane>,
     in_flight: JoinSet<Sent>,
     rows: u64,
@@ -85,10 +104,12 @@ pub struct Lanes {
 }
 
 impl Lanes {
-    pub fn new(client: Client, is_gentle: bool) -> Self {
-        let pace = if is_gentle { GENTLE } else { FAST };
+    pub fn new(client: Client, speed: Speed) -> Self {
+        let pace = if speed.gentle { GENTLE } else { FAST };
         let lanes = (0..pace.lanes).map(|_| Lane::default()).collect();
-        Self { client, pace, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
+        let rate_limit =
+            speed.max_rate.map(|mb_per_s| RateLimit { mb_per_s, next: Instant::now() });
+        Self { client, pace, rate_limit, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
     }
 
     /// Number of rows that were written.
@@ -149,7 +170,12 @@ impl Lanes {
         let batch = std::mem::take(&mut lane.next);
         lane.sent = Some(batch.first_line);
         let client = self.client.clone();
+        let start =
+            self.rate_limit.as_mut().map(|limit| limit.reserve(batch.bytes, Instant::now()));
         self.in_flight.spawn(async move {
+            if let Some(start) = start {
+                sleep_until(start).await;
+            }
             let done = client.write_all(batch.writes).await;
             (at, batch.lines, done.map(drop))
         });
@@ -193,6 +219,15 @@ impl Lanes {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn rate_limit_spaces_batches_and_saves_up_no_time() {
+        let zero = Instant::now();
+        let at = |ms| zero + Duration::from_millis(ms);
+        let mut limit = RateLimit { mb_per_s: 2, next: zero };
+        let starts = [0, 1, 500, 501].map(|ms| limit.reserve(20_000, at(ms)));
+        assert_eq!(starts, [0, 10, 500, 510].map(at));
+    }
 
     #[test]
     fn last_row_of_a_key_replaces_earlier_rows() {

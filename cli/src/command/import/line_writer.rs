@@ -2,6 +2,7 @@
 
 use super::columns::Line;
 use super::lanes::Lanes;
+use crate::args::Speed;
 use crate::output;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
@@ -22,8 +23,8 @@ pub struct LineWriter {
 }
 
 impl LineWriter {
-    pub fn new(client: Client, is_gentle: bool) -> Self {
-        Self { lanes: Lanes::new(client, is_gentle), bad: 0, bar: super::bar(None, "rows") }
+    pub fn new(client: Client, speed: Speed) -> Self {
+        Self { lanes: Lanes::new(client, speed), bad: 0, bar: super::bar(None, "rows") }
     }
 
     /// Adds the lines of `first`, then those of `queue` until it ends. The last batches are not awaited. If

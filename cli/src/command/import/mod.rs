@@ -94,7 +94,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         presplit(&client, keys.collect(), pieces).await?;
     }
     let Written { rows, bad, elapsed, interrupted } =
-        write_all(LineWriter::new(client, args.gentle), sample, &mut queue).await?;
+        write_all(LineWriter::new(client, args.speed), sample, &mut queue).await?;
     if let Some(line) = interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
         return Err(Failure::new(
