@@ -2,15 +2,17 @@
 # Compares Isotherm with other systems under the same loads (benches/src/bin/compare/). Prints a table, and writes
 # compare.json and compare.svg.
 #
-# PEERS: the systems to compare with: etcd, postgres and redis, separated by commas. One that is not installed, and cannot
-# be, is skipped.
+# PEERS: the systems to compare with: etcd, postgres, redis and nats, separated by commas. One that is not installed, and
+# cannot be, is skipped.
 # QUICK=1: three rounds of three seconds instead of five of six.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 BIN=${BIN:?"the path of the isotherm binary"}
-PEERS=${PEERS:-etcd,postgres,redis}
+PEERS=${PEERS:-etcd,postgres,redis,nats}
 QUICK=${QUICK:-}
+# Debian installs nats-server there.
+PATH=$PATH:/usr/sbin
 
 has() {
     case $1 in
@@ -23,8 +25,8 @@ installed=
 for peer in ${PEERS//,/ }; do
     case $peer in
     postgres) package=postgresql ;;
-    etcd | redis) package=$peer-server ;;
-    *) echo "PEERS: there is no comparison with $peer, only with etcd, postgres and redis" >&2 && exit 2 ;;
+    etcd | redis | nats) package=$peer-server ;;
+    *) echo "PEERS: there is no comparison with $peer, only with etcd, postgres, redis and nats" >&2 && exit 2 ;;
     esac
     if has "$peer" || { [ "$(id -u)" = 0 ] && scripts/install-packages.sh "$package" && has "$peer"; }; then
         installed=$installed${installed:+,}$peer

@@ -7,7 +7,8 @@
 //! |---|---|
 //! | `load` | the loads, and clients that run them in a closed loop |
 //! | `system` | what the comparison needs of a system |
-//! | `isotherm`, `etcd`, `postgres`, `redis` | the systems |
+//! | `isotherm`, `etcd`, `nats`, `postgres`, `redis` | the systems |
+//! | `nats_connection` | requests and replies in the text protocol of NATS |
 //! | `servers` | the processes of a system, and their CPU time |
 //! | `report` | the table, the JSON file and the chart |
 
@@ -16,6 +17,8 @@
 mod etcd;
 mod isotherm;
 mod load;
+mod nats;
+mod nats_connection;
 mod postgres;
 mod redis;
 mod report;
@@ -72,6 +75,7 @@ struct Args {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Peer {
     Etcd,
+    Nats,
     Postgres,
     Redis,
 }
@@ -91,6 +95,7 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
         let (dir, port) = place(&format!("{peer:?}"))?;
         let started = match peer {
             Peer::Etcd => start(etcd::Etcd::start(&dir, port)?).await,
+            Peer::Nats => start(nats::Nats::start(&dir, port)?).await,
             Peer::Postgres => start(postgres::Postgres::start(&dir, port)?).await,
             Peer::Redis => start(redis::Redis::start(&dir, port)?).await,
         };

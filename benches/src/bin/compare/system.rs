@@ -17,6 +17,11 @@ pub trait System: Send + Sync + 'static {
     /// Where an acknowledged write is, and what else a reader of the table must know.
     const PROMISE: &'static str;
 
+    /// The promise of the installed version.
+    fn promise(&self) -> &'static str {
+        Self::PROMISE
+    }
+
     fn servers(&self) -> &Servers;
 
     /// Connects `count` clients in the way that is usual for this system.
@@ -44,7 +49,7 @@ impl<S: System> AnySystem for S {
     }
 
     fn promise(&self) -> &'static str {
-        S::PROMISE
+        System::promise(self)
     }
 
     fn supports(&self, workload: Workload) -> bool {
