@@ -16,8 +16,8 @@ pub(crate) struct Route {
     leader: AtomicU64,
     /// Index of the replica to try next while the leader is unknown.
     turn: AtomicUsize,
-    /// Time of the first refusal since the last success.
-    refused_since: Mutex<Option<Instant>>,
+    /// The node that refused last, and the time of its first refusal since the last success.
+    refused_since: Mutex<Option<(NodeId, Instant)>>,
 }
 
 impl Route {
@@ -74,7 +74,9 @@ impl Route {
     /// so for as long as the partition lasts, because it does not learn of its successor.
     pub fn refused_by(&self, node: NodeId, now: Instant) {
         let mut since = self.refused_since.lock();
-        let is_too_long = now.saturating_duration_since(*since.get_or_insert(now)) >= REFUSALS_MAX;
+        let first = since.filter(|(last, _)| *last == node).map_or(now, |(_, first)| first);
+        *since = Some((node, first));
+        let is_too_long = now.saturating_duration_since(first) >= REFUSALS_MAX;
         if is_too_long && !fault!("ISOTHERM_FAULT_KEEP_REFUSING_LEADERS") {
             *since = None;
             self.forget_leader(node);

@@ -48,7 +48,7 @@ pub struct Speed {
     /// Write one small batch at a time. This takes longer, and delays other clients less
     #[arg(long)]
     pub gentle: bool,
-    /// With --gentle: write at most this many megabytes of keys and values per second
+    /// With --gentle: write at most this many megabytes of keys and values per second, from 1 to 10000
     #[arg(long, requires = "gentle", value_name = "MB", value_parser = number(1..=10_000_u32))]
     pub max_rate: Option<u32>,
 }

@@ -39,10 +39,13 @@ impl Store {
             DiskRoom::Little => request.frees_disk_space(),
             DiskRoom::None => false,
         };
-        if !is_accepted {
-            return Err(redirect_or(&replica, RangeError::DiskFull));
+        if !is_accepted || self.ctx.oracle.is_down() {
+            redirect_to_leader(&replica)?;
         }
-        self.ctx.oracle.check_available().map_err(|refusal| redirect_or(&replica, refusal))?;
+        if !is_accepted {
+            return Err(RangeError::DiskFull);
+        }
+        self.ctx.oracle.check_available()?;
         let outcome = replica.queue_write(version, request, Instant::now() + timeout, timer)?;
         let outcome = tokio::time::timeout(timeout, outcome);
         match outcome.instrument(replica.request_span("write")).await {
@@ -53,11 +56,11 @@ impl Store {
     }
 }
 
-/// The redirect to the leader if `replica` follows one, whose node may accept the write; otherwise `refusal`.
-fn redirect_or(replica: &Arc<Replica>, refusal: RangeError) -> RangeError {
+/// Returns the redirect to the leader if `replica` follows one. That node may accept a write that this one would refuse.
+fn redirect_to_leader(replica: &Arc<Replica>) -> Result<(), RangeError> {
     let follower = replica.instance().filter(|instance| instance.leadership().is_none());
     match follower.map(|instance| replica.not_leader(&instance)) {
-        Some(redirect @ RangeError::NotLeader { leader: Some(_) }) => redirect,
-        _ => refusal,
+        Some(redirect @ RangeError::NotLeader { leader: Some(_) }) => Err(redirect),
+        _ => Ok(()),
     }
 }

@@ -22,18 +22,16 @@ impl RangeAdmin {
     /// Transfers the leaderships of this node whenever it has refused writes for some seconds, to nodes that accept them.
     /// Runs until it is dropped.
     pub async fn evacuate_while_writes_are_refused(&self) {
-        let mut checks = 0;
+        let mut checks = 0_u32;
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let targets = self.evacuation_targets().await;
-            checks = if targets.is_empty() { 0 } else { CHECKS_MIN.min(checks + 1) };
-            if checks == CHECKS_MIN && !fault!("ISOTHERM_FAULT_NO_EVACUATION") {
-                let left = self.transfer_all(Some(&targets), TRANSFER_TIMEOUT).await;
-                tracing::warn!(
-                    ?targets,
-                    left,
-                    "leaderships transferred: this node refuses writes, and others accept them"
-                );
+            checks = if targets.is_empty() { 0 } else { checks.saturating_add(1) };
+            if checks == CHECKS_MIN {
+                tracing::warn!(?targets, "this node refuses writes: transferring its leaderships");
+            }
+            if checks >= CHECKS_MIN && !fault!("ISOTHERM_FAULT_NO_EVACUATION") {
+                self.transfer_all(Some(&targets), TRANSFER_TIMEOUT).await;
             }
         }
     }

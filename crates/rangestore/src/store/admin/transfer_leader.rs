@@ -104,7 +104,8 @@ impl RangeAdmin {
         self.transfer_all(None, timeout).await
     }
 
-    /// As [`Self::transfer_all_away`], but only to `nodes`, if they are given.
+    /// As [`Self::transfer_all_away`], but only to `nodes`, if they are given. Then each of them is tried only once
+    /// for a range, so that ranges without a successor do not use up the time of the others.
     pub(super) async fn transfer_all(
         &self,
         nodes: Option<&BTreeSet<NodeId>>,
@@ -135,13 +136,13 @@ impl RangeAdmin {
                                 // The leader serves in the meantime.
                                 tokio::time::sleep(RETRY_PAUSE).await;
                             }
-                            None if unable.is_empty() => return false,
+                            None if unable.is_empty() || nodes.is_some() => return false,
                             None => unable.clear(),
                         }
                     }
                 };
                 let left = deadline.saturating_duration_since(Instant::now());
-                tokio::time::timeout(left, moved).await.unwrap_or(false)
+                !left.is_zero() && tokio::time::timeout(left, moved).await.unwrap_or(false)
             }
         });
         let moved = futures::stream::iter(moves).buffer_unordered(AT_ONCE);
