@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures import, backup and restore of random values of 4 KiB, and the latency of writers meanwhile.
 
-Usage: BIN=isotherm [BENCH_MB=1000] bench-backup.py [--gentle]
+Usage: BIN=isotherm [BENCH_MB=1000] bench-backup.py [--gentle [--max-rate MB]]
 """
 
 import base64
@@ -54,4 +54,5 @@ with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
             seconds = measure(source, "backup", "backup", "create", backup, "--prefix", "row/")
             row("writers alone", "", "", beside_writers(source, partial(time.sleep, seconds))[1])
     with Cluster() as target:
+        row("writers alone", "", "", beside_writers(target, partial(time.sleep, 15))[1])
         measure(target, "restore, with its checks", "restore", backup, *sys.argv[1:])

@@ -285,7 +285,34 @@ def syncs():
         assert per_put >= 2 and fastest_ms >= delay_ms, "puts were acknowledged without a sync on a quorum"
 
 
+def context_switches(node):
+    """How often the threads of a node have waited, and so were woken."""
+    count = 0
+    for status in Path(f"/proc/{node['pid']}/task").glob("*/status"):
+        with suppress(OSError):
+            count += int(status.read_text().partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+    return count
+
+
+def messages():
+    """A message between two nodes carries the frames of many groups."""
+
+    def counters():
+        links = [sum(metric(node, f"isotherm_link_{name}_total") for node in nodes) for name in ["frames", "messages"]]
+        return [*links, sum(metric(node, SYNCS) for node in nodes), sum(map(context_switches, nodes))]
+
+    header("clients", "per entry, in all nodes: writes", "frames", "messages", "syncs", "wake-ups of threads")
+    with Cluster(ranges=8) as cluster:
+        nodes = cluster.nodes()
+        for clients in [1, 64, 256, 1024]:
+            before = counters()
+            load = measure(cluster, ["put", "--clients", clients])
+            counts = [load["ops"], *(new - old for old, new in zip(before, counters()))]
+            row(clients, *(f"{count / load['entries']:.1f}" for count in counts))
+
+
 PARTS = {
+    "messages": messages,
     "syncs": syncs,
     "failover": failover,
     "increments": increments,
