@@ -95,9 +95,9 @@ impl Workload {
     /// largest requests, cost the most.
     pub(crate) fn matrix_rate(self) -> u32 {
         match self {
-            Workload::Comments | Workload::Append | Workload::Sums => 100,
-            Workload::Abuse => 20,
-            _ => 300,
+            Workload::Comments | Workload::Append | Workload::Sums => 40,
+            Workload::Abuse => 10,
+            _ => 100,
         }
     }
 

@@ -120,6 +120,12 @@ impl<S: ReplicaStateMachine> Instance<S> {
         self.raft.trigger().heartbeat().await.is_ok()
     }
 
+    /// Ends the pause after failed requests to `follower`, if this replica leads.
+    pub async fn retry_replication(&self, follower: ReplicaId) {
+        // An instance that has ended replicates nothing.
+        let _ = self.raft.trigger().reset_backoff([follower.get()]).await;
+    }
+
     /// Begins a transfer of the leadership. From then on this instance proposes nothing until the next
     /// election. Returns whether the transfer began.
     pub async fn transfer_leader(&self, to: ReplicaId) -> bool {

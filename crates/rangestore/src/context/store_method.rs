@@ -39,6 +39,8 @@ pub enum StoreMethod {
     CheckVotes = 110,
     /// Whether the node has free disk space and gets timestamps. Nodes that do not know this request refuse it.
     AcceptsWrites = 111,
+    /// Reports that the sender has started and accepts entries. Nodes that do not know this request refuse it.
+    Started = 112,
     /// Orders a lossy replica to disable voting.
     DisableVoting = 131,
     /// Reports to the leader that the sender is lossy, or damaged.
@@ -50,7 +52,7 @@ pub enum StoreMethod {
 }
 
 impl StoreMethod {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -62,6 +64,7 @@ impl StoreMethod {
         Self::MayLead,
         Self::CheckVotes,
         Self::AcceptsWrites,
+        Self::Started,
         Self::DisableVoting,
         Self::ReportLogLoss,
         Self::EnableVoting,
@@ -99,7 +102,7 @@ mod tests {
         let numbers = StoreMethod::ALL.map(|method| method as u32);
         assert_eq!(
             numbers,
-            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 131, 132, 133, 141]
+            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141]
         );
         let found = numbers.map(StoreMethod::from_number);
         assert_eq!(found, StoreMethod::ALL.map(Some));

@@ -3,8 +3,9 @@
 use super::Replica;
 use crate::context::StoreMethod;
 use bytes::Bytes;
+use futures::future::join_all;
 use isotherm_raft::SendError;
-use isotherm_types::ReplicaDescriptor;
+use isotherm_types::{ReplicaDescriptor, fault};
 use std::time::Duration;
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -27,6 +28,20 @@ impl Replica {
             Ok(may_lead) => may_lead[..] != [0],
             Err(error) => StoreMethod::is_unknown_to_peer(&error),
         }
+    }
+
+    /// Tells the other voters that this replica runs. A leader that did not find it tries again only once per second. A
+    /// node that has missed a chain of splits would wait so long for each of them, and could stay behind for ever.
+    pub(crate) async fn announce_start(&self) {
+        if fault!("ISOTHERM_FAULT_START_SILENTLY") {
+            return;
+        }
+        let (descriptor, mut requests) = (self.descriptor(), Vec::new());
+        for other in descriptor.voters().filter(|voter| voter.id != self.id) {
+            requests.push(self.request(other, StoreMethod::Started, Bytes::new()));
+        }
+        // If one is lost, the leader tries again by itself.
+        join_all(requests).await;
     }
 
     /// Whether the replica `other` reports that it leads the range.

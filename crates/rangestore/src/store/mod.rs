@@ -24,6 +24,8 @@
 
 mod admin;
 mod campaign;
+#[cfg(test)]
+mod catch_up_tests;
 mod collect;
 #[cfg(test)]
 mod crash_tests;

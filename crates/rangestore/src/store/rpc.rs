@@ -63,6 +63,11 @@ impl Store {
                 replica.is_some_and(|replica| replica.has_voted_for(check.leadership))
             }),
             StoreMethod::AcceptsWrites => self.check_accepts_writes().await.map(done),
+            StoreMethod::Started => {
+                let instance = self.named(header)?.instance().ok_or("the replica does not run")?;
+                instance.retry_replication(header.from_replica).await;
+                Ok(Bytes::new())
+            }
             StoreMethod::DisableVoting => {
                 let replica = self.named(header)?;
                 disable_voting(&self.ctx, &replica).await.map(done)

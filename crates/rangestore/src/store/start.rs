@@ -93,6 +93,8 @@ impl Store {
             if was_leader {
                 let campaigner = self.campaigner.clone();
                 self.ctx.tasks.spawn(async move { campaigner.campaign_when_ready(range).await });
+            } else if let Some(child) = self.replica(range) {
+                self.ctx.tasks.spawn(async move { child.until_end(child.announce_start()).await });
             }
         }
     }
