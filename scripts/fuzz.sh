@@ -14,7 +14,7 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 
 # The packages with targets.
 packages="isotherm-aggregate isotherm-backup isotherm-net isotherm-proto isotherm-storage
-    isotherm-raft isotherm-rangestore isotherm-meta isotherm"
+    isotherm-raft isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm"
 
 # The flags of cargo-fuzz without a sanitizer, which would need a nightly compiler. With --target they do not apply
 # to build scripts and macros. Debug assertions check more, for example the size of every encoded record.
@@ -66,7 +66,7 @@ build 2>&1 | tee "$cache/build.log"
 [ "$1" != --build ] || exit 0
 
 failed=0 found=0
-for seeds in "$root"/{crates/*,meta,cli}/fuzz/*.hex; do
+for seeds in "$root"/{crates/*,meta,node,client,cli}/fuzz/*.hex; do
     target=$(basename "$seeds" .hex)
     [ -e "$seeds" ] && [ "${2:-$target}" = "$target" ] || continue
     found=1

@@ -37,6 +37,8 @@ mod call_error;
 mod client;
 mod connection;
 mod error;
+#[cfg(test)]
+mod fuzz_tests;
 mod limits;
 mod node_link;
 mod node_routes;

@@ -15,6 +15,8 @@
 //! A backup can be *based* on an earlier one beside it, and then has only the changes since. [`Rows`] reads such a chain.
 
 mod error;
+#[cfg(test)]
+mod fuzz_tests;
 mod manifest;
 mod object;
 mod piece;

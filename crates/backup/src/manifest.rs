@@ -91,8 +91,9 @@ impl Manifest {
 
     /// Adds a piece, which follows the earlier ones.
     pub fn add(&mut self, piece: Piece) {
-        self.rows += piece.rows;
-        self.bytes += piece.bytes;
+        // The damaged record of a piece can have any numbers.
+        self.rows = self.rows.saturating_add(piece.rows);
+        self.bytes = self.bytes.saturating_add(piece.bytes);
         self.objects.extend(piece.objects);
     }
 

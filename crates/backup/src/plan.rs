@@ -54,6 +54,10 @@ impl Plan {
         let bounds: Option<Vec<Vec<u8>>> =
             self.bounds.iter().map(|bound| hex::decode(bound).ok()).collect();
         let bounds = bounds?;
+        // As the end of a piece, an empty bound would mean all further keys.
+        if bounds.get(1..bounds.len().checked_sub(1)?)?.iter().any(Vec::is_empty) {
+            return None;
+        }
         let span = |pair: &[Vec<u8>]| KeyRange::new(pair[0].clone(), pair[1].clone()).ok();
         bounds.windows(2).map(span).collect()
     }

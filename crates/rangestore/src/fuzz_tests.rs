@@ -8,7 +8,9 @@ use crate::context::{Payload, PayloadForm, Ping, decode_payload};
 use crate::replica::{
     DedupRecord, DestroyPhase, InstallMarker, Preamble, SnapshotHeader, StagedSnapshot, Tombstone,
 };
-use crate::state::{AppliedState, BeforeMerges, DedupRow, ReplicaState, SessionMemory};
+use crate::state::{
+    AppliedState, BeforeMerges, CountedRows, DedupRow, ReplicaState, SessionMemory,
+};
 use crate::store::{CreationRecord, Refused, SleepOrders};
 use isotherm_codec::{self as codec, Record};
 use isotherm_fuzz::{check_record, fuzz};
@@ -133,6 +135,7 @@ fn samples_of_records() -> Vec<Vec<u8>> {
         codec::encode(&marker),
         codec::encode(&Preamble { vote: Vote::new_committed(3, 1), meta, header }),
         codec::encode(&ts),
+        codec::encode(&CountedRows { applied: applied.log_id, rows: 1000 }),
         codec::encode(&CreationRecord { descriptor: descriptor() }),
         codec::encode(&Tombstone { conf_ver: 4, phase: DestroyPhase::Erased }),
     ]
@@ -144,6 +147,7 @@ fn damaged_record_is_refused_or_read_the_same_again() {
         check_record::<_, RangeDescriptor>(input);
         check_record::<_, AppliedState>(input);
         check_record::<_, BeforeMerges>(input);
+        check_record::<_, CountedRows>(input);
         check_record::<_, DedupRow>(input);
         check_record::<_, Vec<DedupRecord>>(input);
         check_record::<_, InstallMarker>(input);

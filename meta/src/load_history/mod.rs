@@ -6,6 +6,8 @@
 //! | `load_event` | a change that the scheduler made |
 //! | `history` | columns of several widths and events, within a limit of memory |
 
+#[cfg(test)]
+mod fuzz_tests;
 mod history;
 mod load_column;
 mod load_event;

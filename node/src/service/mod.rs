@@ -18,6 +18,8 @@
 mod aggregate;
 mod backup;
 mod convert;
+#[cfg(test)]
+mod fuzz_tests;
 mod groups;
 mod indexes;
 mod kv;

@@ -2,9 +2,16 @@
 
 use super::damage::Damage;
 use super::last_start::{self, KnownPeer, LastStart, Place};
-use super::small_files::{self, damage_path, format_path, identity_path, last_start_path};
+use super::small_files::{
+    self, FORMAT, PolicyFile, damage_path, format_path, identity_path, last_start_path, policy_path,
+};
 use isotherm_fuzz::fuzz;
 use isotherm_types::{ClusterId, Incarnation, NodeId, RaftTiming};
+use std::collections::BTreeMap;
+
+fn policy_file(settings: BTreeMap<String, String>) -> Vec<u8> {
+    serde_json::to_vec(&PolicyFile { format: FORMAT, settings }).expect("texts are JSON")
+}
 
 #[test]
 fn damaged_file_is_refused_or_read_the_same_again() {
@@ -21,10 +28,17 @@ fn damaged_file_is_refused_or_read_the_same_again() {
         serde_json::to_vec(&identity).expect("numbers are JSON"),
         last_start::encode(&start),
         damage.write(),
+        policy_file(BTreeMap::from([("user.a".to_owned(), "isotherm:admin/a".to_owned())])),
     ];
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();
-    let files = [format_path(path), identity_path(path), last_start_path(path), damage_path(path)];
+    let files = [
+        format_path(path),
+        identity_path(path),
+        last_start_path(path),
+        damage_path(path),
+        policy_path(path),
+    ];
     fuzz("directory_file", samples, |input| {
         for file in &files {
             std::fs::write(file, input).expect("write a file");
@@ -41,5 +55,10 @@ fn damaged_file_is_refused_or_read_the_same_again() {
         let damage = small_files::damage(path).expect("an unreadable note is damage");
         let damage = damage.expect("the file exists");
         assert_eq!(Damage::read(&damage.write()), damage);
+        if let Ok(settings) = small_files::policy(path) {
+            let settings = settings.expect("the file exists");
+            std::fs::write(policy_path(path), policy_file(settings.clone())).expect("write a file");
+            assert_eq!(small_files::policy(path).expect("just written"), Some(settings));
+        }
     });
 }

@@ -13,6 +13,8 @@
 //! | `install.rs` | makes a staged snapshot the state of a replica |
 
 mod chunk;
+#[cfg(test)]
+mod fuzz_tests;
 mod install;
 mod receive;
 mod send;

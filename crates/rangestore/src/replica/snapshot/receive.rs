@@ -160,7 +160,7 @@ async fn write<T: Send + 'static>(
     written.map_err(|e| format!("staging a snapshot failed: {e}"))
 }
 
-async fn stage(
+pub(super) async fn stage(
     header: SnapshotHeader,
     dir: PathBuf,
     chunks: &mut BoxStream<'static, Result<Bytes, SendError>>,
