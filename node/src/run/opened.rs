@@ -111,7 +111,8 @@ fn listen(address: SocketAddr) -> Result<(Listener, SocketAddr), NodeError> {
 async fn open_log(config: &NodeConfig, dir: &Arc<DataDir>) -> Result<Arc<RocksLog>, NodeError> {
     let options = LogOptions {
         write_buffer_bytes: config.tuning.log_file_bytes,
-        prepares_files: true,
+        // A simulated power failure cuts files to their synced length, so it would take nothing from a prepared file.
+        prepares_files: !isotherm_task::is_simulated(),
         sync_delay: Duration::from_micros(config.tuning.log_sync_delay_us),
         accepts_loss: dir.damage()?.is_some(),
         on_fatal: damage::on_fatal(dir.clone()),
