@@ -1,10 +1,15 @@
 //! Checks that the store stays available. While no fault has an effect, an operation succeeds every second, and
-//! a fault interrupts the clients only for as long as the design allows.
+//! a fault interrupts the clients only for as long as the design allows. Writes are also checked alone, because
+//! reads go on during most outages of writes.
+//!
+//! The nemesis injects the next fault only after a write has succeeded, so that a series of faults cannot explain one
+//! long outage.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::history::Function;
 use crate::nemesis::{Fault, FaultOutcome, FaultRecord};
 use crate::operation::{Operation, Outcome};
 use crate::options::RunOptions;
@@ -21,6 +26,9 @@ const RESTART_MAX: Duration = Duration::from_secs(8);
 /// Time until a change of a range no longer blocks it. A merge waits up to 2 s for a process that does not respond;
 /// without such a process, changes were not noticeable.
 const CHANGE_MAX: Duration = Duration::from_secs(2);
+/// Longest time without an acknowledged write while no fault has an effect, unless the run allows more for all
+/// operations. Writes wait for a disk that other tests use as well.
+const WRITES_CALM_MAX: Duration = Duration::from_secs(3);
 
 /// How long a fault may interrupt all clients.
 #[derive(Debug, Clone, Copy)]
@@ -47,18 +55,16 @@ fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
         F::Split | F::Merge | F::Transfer | F::Move | F::Drain => SinceStart(CHANGE_MAX),
         F::ClockJump => SinceStart(Duration::ZERO),
         // These can disturb a leader at any moment, again and again.
-        F::CutRing | F::SlowLink | F::LossyLink | F::SlowDisk | F::DiskError => {
+        F::CutRing | F::SlowLink | F::LossyLink | F::SlowDisk | F::DiskError | F::DiskFull => {
             SinceEnd(FAILOVER_MAX)
         }
         // A leader that only clients cannot reach is not replaced, and TCP retransmits after growing pauses.
         F::CutClient | F::BlackHole | F::DropResponses => SinceEnd(RESTART_MAX),
-        F::KillAll | F::PowerLoss | F::PowerLossAll | F::DiskFull | F::DiskLies => {
-            SinceEnd(RESTART_MAX)
-        }
+        F::KillAll | F::PowerLoss | F::PowerLossAll | F::DiskLies => SinceEnd(RESTART_MAX),
     }
 }
 
-/// A time without any acknowledged operation.
+/// A time without an acknowledged operation, or without an acknowledged write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Gap {
     /// Start, in milliseconds since the start of the run.
@@ -90,8 +96,8 @@ impl Excuse {
     }
 }
 
-/// The longest gap between two acknowledged operations under `faults`, and a violation if clients were
-/// interrupted for longer than allowed.
+/// The longest gap between two acknowledged writes under `faults`, and a violation if clients were interrupted for
+/// longer than allowed.
 pub(crate) fn check(
     options: &RunOptions,
     operations: &[Operation],
@@ -99,22 +105,32 @@ pub(crate) fn check(
 ) -> (Gap, Result<(), String>) {
     let excuses: Vec<Excuse> =
         faults.iter().filter_map(|fault| Excuse::of(fault, options.meta_nodes)).collect();
-    let calm = options.calm_max + if options.pace.lulls { LULL } else { Duration::ZERO };
-    let gaps = gaps(operations, options.seconds, &excuses);
-    let longest = gaps.iter().copied().max_by_key(|gap| gap.ms).unwrap_or_default();
-    let unexplained = gaps.iter().map(|gap| (unexplained_ms(gap, &excuses), gap));
-    let checked = match unexplained.max_by_key(|(ms, _)| *ms) {
-        Some((ms, gap)) if ms > millis(calm) => Err(violation(ms, gap)),
-        _ => Ok(()),
+    let lull = if options.pace.lulls { LULL } else { Duration::ZERO };
+    let check_gaps = |gaps: &[Gap], what: &str, calm_max: Duration| {
+        let unexplained = gaps.iter().map(|gap| (unexplained_ms(gap, &excuses), gap));
+        match unexplained.max_by_key(|(ms, _)| *ms) {
+            Some((ms, gap)) if ms > millis(calm_max + lull) => Err(violation(what, ms, gap)),
+            _ => Ok(()),
+        }
     };
-    (longest, checked)
+    let all = gaps(operations, |_| true, options.seconds, &excuses);
+    let of_writes = gaps(operations, |f| !f.is_read(), options.seconds, &excuses);
+    let checked = check_gaps(&all, "operation", options.calm_max)
+        .and_then(|()| check_gaps(&of_writes, "write", options.calm_max.max(WRITES_CALM_MAX)));
+    (of_writes.into_iter().max_by_key(|gap| gap.ms).unwrap_or_default(), checked)
 }
 
-/// All gaps in the time in which clients worked, which began with the first operation.
-fn gaps(operations: &[Operation], seconds: u64, excuses: &[Excuse]) -> Vec<Gap> {
+/// All gaps between acknowledged operations whose kind `counts`, in the time in which clients worked. That time began
+/// with the first operation.
+fn gaps(
+    operations: &[Operation],
+    counts: fn(Function) -> bool,
+    seconds: u64,
+    excuses: &[Excuse],
+) -> Vec<Gap> {
     let from = operations.first().map_or(0, |first| first.invoked / 1_000_000);
     let until = from + seconds * 1000;
-    let ok = operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
+    let ok = operations.iter().filter(|o| o.outcome == Outcome::Ok && counts(o.f));
     let mut times: Vec<u64> =
         ok.map(|operation| operation.completed / 1_000_000).filter(|at| *at < until).collect();
     times.extend([from, until]);
@@ -138,13 +154,13 @@ fn unexplained_ms(gap: &Gap, excuses: &[Excuse]) -> u64 {
     longest.max(end.saturating_sub(reached))
 }
 
-fn violation(unexplained_ms: u64, gap: &Gap) -> String {
+fn violation(what: &str, unexplained_ms: u64, gap: &Gap) -> String {
     let Gap { at_ms, ms, .. } = gap;
     let cause = match gap.fault {
         Some(fault) => format!("{unexplained_ms} ms more than {} explains", fault.name()),
         None => "without a fault".to_owned(),
     };
-    format!("no operation was acknowledged for {ms} ms from {at_ms} ms on, {cause}")
+    format!("no {what} was acknowledged for {ms} ms from {at_ms} ms on, {cause}")
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -159,18 +175,26 @@ mod tests {
     use crate::operation::pair;
     use crate::workload::Workload;
 
-    /// Checks a run of 20 s in which an operation succeeds every 100 ms, except for the time from `from_ms` to
-    /// `until_ms`.
-    fn with_gap(from_ms: u64, until_ms: u64, faults: &[FaultRecord]) -> (Gap, Result<(), String>) {
-        let event = |kind: &str, at_ms: u64| {
+    /// Checks a run of 20 s in which an operation succeeds every 100 ms. `f_at` returns its kind, or `None` for a time
+    /// without one.
+    fn checked(
+        f_at: impl Fn(u64) -> Option<&'static str>,
+        faults: &[FaultRecord],
+    ) -> (Gap, Result<(), String>) {
+        let event = |kind: &str, f: &str, at_ms: u64| {
             let time = at_ms * 1_000_000;
-            format!(r#"{{"process":0,"type":"{kind}","f":"read","key":"k","time":{time}}}"#)
+            format!(r#"{{"process":0,"type":"{kind}","f":"{f}","key":"k","time":{time}}}"#)
         };
-        let times = (0..20_000).step_by(100).filter(|at| *at <= from_ms || *at >= until_ms);
+        let times = (0..20_000).step_by(100).filter_map(|at| Some((f_at(at)?, at)));
         let lines: Vec<String> =
-            times.flat_map(|at| [event("invoke", at), event("ok", at)]).collect();
+            times.flat_map(|(f, at)| [event("invoke", f, at), event("ok", f, at)]).collect();
         let operations = pair(&history(&lines.join("\n"))).unwrap();
         check(&RunOptions::new(Workload::Register, &[], 20, 1), &operations, faults)
+    }
+
+    /// Checks a run of writes, without any operation from `from_ms` to `until_ms`.
+    fn with_gap(from_ms: u64, until_ms: u64, faults: &[FaultRecord]) -> (Gap, Result<(), String>) {
+        checked(|at| (at <= from_ms || at >= until_ms).then_some("write"), faults)
     }
 
     fn fault(fault: Fault, at_ms: u64, until_ms: u64) -> FaultRecord {
@@ -190,6 +214,17 @@ mod tests {
         assert_eq!(gap, Gap { at_ms: 5000, ms: 1200, fault: None });
         assert!(checked.unwrap_err().contains("1200 ms from 5000 ms on, without a fault"));
         assert!(with_gap(18_000, 20_000, &[]).1.is_err(), "at the end");
+    }
+
+    #[test]
+    fn reads_do_not_hide_an_outage_of_writes() {
+        let only_reads_until =
+            |until_ms| move |at| Some(if at > 5000 && at < until_ms { "read" } else { "write" });
+        let cut = [fault(Fault::CutMeta, 5000, 15_000)];
+        assert_eq!(checked(only_reads_until(9000), &cut).1, Ok(()));
+        let (gap, checked) = checked(only_reads_until(15_000), &cut);
+        assert_eq!(gap.ms, 10_000);
+        assert!(checked.unwrap_err().contains("no write was acknowledged for 10000 ms"));
     }
 
     #[test]

@@ -184,6 +184,13 @@ impl Recorder {
         self.events.lock().len()
     }
 
+    /// Whether a write was acknowledged at `time` or later, in nanoseconds since the start of the run.
+    pub fn has_write_since(&self, time: u64) -> bool {
+        let events = self.events.lock();
+        let mut recent = events.iter().rev().take_while(|event| event.time >= time);
+        recent.any(|event| event.kind == EventType::Ok && !event.f.is_read())
+    }
+
     /// All events recorded so far.
     pub fn events(&self) -> Vec<Event> {
         self.events.lock().clone()

@@ -41,7 +41,7 @@ pub struct Report {
     pub skipped: bool,
     /// Time from the end of the last fault until the cluster was ready, in milliseconds.
     pub ready_ms: u64,
-    /// Longest time without an acknowledged operation under faults.
+    /// Longest time without an acknowledged write under faults.
     pub longest_gap: Gap,
     /// Faults in the order in which they were injected.
     pub faults: Vec<FaultRecord>,

@@ -100,7 +100,7 @@ async fn work(
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let mut running =
         Running::start(options.workload, targets, Arc::clone(recorder), options.seed, options.pace);
-    let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder.start());
+    let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder);
     let injected = nemesis.run(&options.nemesis, end).await?;
     running.stop();
     cluster.heal()?;

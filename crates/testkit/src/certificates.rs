@@ -17,6 +17,11 @@ pub(crate) fn from_environment() -> Option<PathBuf> {
     std::env::var_os("ISOTHERM_TEST_CERTS").map(PathBuf::from)
 }
 
+/// Whether the clusters of tests use certificates.
+pub fn are_clusters_secure() -> bool {
+    from_environment().is_some()
+}
+
 /// Creates the certificate of processes at `addresses` in `out`, and makes this process the administrator.
 pub(crate) fn secure<'a>(
     dir: &Path,

@@ -28,7 +28,7 @@ mod unsupported;
 
 pub use ballast::Ballast;
 pub use binary::{BINARY_ENV, faults_binary, isotherm_binary};
-pub use certificates::isotherm_command;
+pub use certificates::{are_clusters_secure, isotherm_command};
 pub use cluster::{ClusterOptions, ProcessCluster};
 pub use cut_network::CutNetwork;
 pub use disk_fault::{ActiveDiskFault, DiskFault};

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 /// Numbers of amounts among which subsets are searched, one after the other. The effort for n is 2^(n/2).
 const WINDOWS: [usize; 4] = [12, 24, 32, AMOUNTS_MAX];
 /// Largest number of amounts for which the search is complete.
-const AMOUNTS_MAX: usize = 40;
+const AMOUNTS_MAX: usize = 36;
 
 /// Result of a search.
 #[derive(Debug, Clone, PartialEq, Eq)]

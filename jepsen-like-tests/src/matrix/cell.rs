@@ -35,17 +35,29 @@ pub(super) struct Cell {
     pub(super) operations: usize,
     /// Number of faults that were injected.
     pub(super) faults: usize,
-    /// Longest time without an acknowledged operation.
+    /// Longest time without an acknowledged write.
     pub(super) longest_gap_ms: u64,
     /// Duration under faults.
     pub(super) seconds: u64,
     pub(super) seed: u64,
     /// Last commit that changed the code of the cluster.
     pub(super) commit: String,
+    /// Whether the cluster used certificates.
+    #[serde(default)]
+    pub(super) secure: bool,
+}
+
+/// What a session tests.
+#[derive(Debug, Clone)]
+pub(super) struct Tested {
+    /// Last commit that changed the code of the cluster.
+    pub(super) commit: String,
+    /// Whether the clusters use certificates.
+    pub(super) secure: bool,
 }
 
 impl Cell {
-    pub(super) fn new(pair: &Pair, report: &Report, commit: &str) -> Self {
+    pub(super) fn new(pair: &Pair, report: &Report, tested: &Tested) -> Self {
         let faults = report.faults.iter().filter(|f| f.outcome == FaultOutcome::Installed).count();
         let mut reason = report.reason.clone();
         let verdict = match (report.skipped, report.valid) {
@@ -68,7 +80,8 @@ impl Cell {
             longest_gap_ms: report.longest_gap.ms,
             seconds: report.seconds,
             seed: report.seed,
-            commit: commit.to_owned(),
+            commit: tested.commit.clone(),
+            secure: tested.secure,
         }
     }
 
@@ -79,13 +92,14 @@ impl Cell {
     }
 
     /// Whether this result makes a run of `seconds` unnecessary. A failure does so as well, however short it
-    /// was: another run that passes would only hide it.
-    pub(super) fn counts(&self, commit: &str, seconds: u64) -> bool {
+    /// was: another run that passes would only hide it. A run with certificates also counts for a session without
+    /// them, but not the other way round.
+    pub(super) fn counts(&self, tested: &Tested, seconds: u64) -> bool {
         let is_enough = match self.verdict {
-            CellVerdict::Passed => self.seconds >= seconds,
+            CellVerdict::Passed => self.seconds >= seconds && (self.secure || !tested.secure),
             CellVerdict::Failed => true,
             CellVerdict::Skipped => false,
         };
-        self.commit == commit && is_enough
+        self.commit == tested.commit && is_enough
     }
 }

@@ -72,7 +72,7 @@ impl Results {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::super::cell::CellVerdict;
+    use super::super::cell::{CellVerdict, Tested};
     use super::*;
     use crate::nemesis::Fault;
     use crate::workload::Workload;
@@ -97,7 +97,12 @@ mod tests {
             seconds: 60,
             seed: 7,
             commit: "abc".to_owned(),
+            secure: false,
         }
+    }
+
+    fn plain(commit: &str) -> Tested {
+        Tested { commit: commit.to_owned(), secure: false }
     }
 
     #[test]
@@ -122,8 +127,8 @@ mod tests {
         assert_eq!(order, [0, 1, 2]);
         let tables = fs::read_to_string(folder.path().join(TABLE)).unwrap();
         for row in [
-            "| register | kill | 60 s | 100 | 3 | 1.2 s | passed | 7 | abc |",
-            "| register | pause,transfer,cut-one | 60 s | 100 | 3 | 1.2 s | passed | 7 | abc |",
+            "| register | kill | 60 s | 100 | 3 | 1.2 s | passed | 7 | abc | no |",
+            "| register | pause,transfer,cut-one | 60 s | 100 | 3 | 1.2 s | passed | 7 | abc | no |",
         ] {
             assert!(tables.lines().any(|line| line == row), "{tables}");
         }
@@ -132,10 +137,19 @@ mod tests {
 
     #[test]
     fn result_counts_until_the_commit_changes_unless_it_was_skipped() {
-        assert!(cell(&KILL, CellVerdict::Passed).counts("abc", 60));
-        assert!(cell(&KILL, CellVerdict::Failed).counts("abc", 61));
-        assert!(!cell(&KILL, CellVerdict::Passed).counts("def", 60));
-        assert!(!cell(&KILL, CellVerdict::Passed).counts("abc", 61));
-        assert!(!cell(&KILL, CellVerdict::Skipped).counts("abc", 60));
+        assert!(cell(&KILL, CellVerdict::Passed).counts(&plain("abc"), 60));
+        assert!(cell(&KILL, CellVerdict::Failed).counts(&plain("abc"), 61));
+        assert!(!cell(&KILL, CellVerdict::Passed).counts(&plain("def"), 60));
+        assert!(!cell(&KILL, CellVerdict::Passed).counts(&plain("abc"), 61));
+        assert!(!cell(&KILL, CellVerdict::Skipped).counts(&plain("abc"), 60));
+    }
+
+    #[test]
+    fn run_without_certificates_does_not_count_for_a_session_with_them() {
+        let secure = Tested { secure: true, ..plain("abc") };
+        let passed = cell(&KILL, CellVerdict::Passed);
+        assert!(!passed.counts(&secure, 60));
+        let passed = Cell { secure: true, ..passed };
+        assert!(passed.counts(&secure, 60) && passed.counts(&plain("abc"), 60));
     }
 }

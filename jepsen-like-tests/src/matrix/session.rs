@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use futures::future::LocalBoxFuture;
 use futures::stream::{self, StreamExt};
-use isotherm_testkit::are_skips_allowed;
+use isotherm_testkit::{are_clusters_secure, are_skips_allowed};
 use tokio::runtime::Runtime;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::cell::{Cell, CellVerdict};
+use super::cell::{Cell, CellVerdict, Tested};
 use super::commit::tested_commit;
 use super::pairs::{Pair, long_pairs, pairs};
 use super::results::Results;
@@ -61,11 +61,11 @@ pub fn run_session(options: &SessionOptions) -> LocalBoxFuture<'_, anyhow::Resul
 
 async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
     let started = Instant::now();
-    let commit = tested_commit(&options.results)?;
+    let tested = Tested { commit: tested_commit(&options.results)?, secure: are_clusters_secure() };
     let mut results = Results::load(&options.results)?;
     results.write_table()?;
     let pairs = if options.long { long_pairs() } else { pairs() };
-    let missing = missing(&pairs, &results, &commit, options.seconds);
+    let missing = missing(&pairs, &results, &tested, options.seconds);
     let is_in_time = |pair: &Pair| {
         let usual = Duration::from_secs(pair.seconds(options.seconds)) + OVERHEAD_USUAL;
         ready(options.limit.is_none_or(|limit| started.elapsed() + usual <= limit))
@@ -78,7 +78,7 @@ async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
     while let Some((pair, ended)) = runs.next().await {
         match ended {
             Ok(report) => {
-                let cell = Cell::new(&pair, &report, &commit);
+                let cell = Cell::new(&pair, &report, &tested);
                 say_result(&cell, &report);
                 results.record(&pair, cell)?;
             }
@@ -90,14 +90,14 @@ async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
             }
         }
     }
-    conclude(&pairs, &results, &commit, options.seconds, errors)
+    conclude(&pairs, &results, &tested, options.seconds, errors)
 }
 
 /// The cells to run, in this order.
-fn missing(pairs: &[Pair], results: &Results, commit: &str, seconds: u64) -> Vec<Pair> {
+fn missing(pairs: &[Pair], results: &Results, tested: &Tested, seconds: u64) -> Vec<Pair> {
     let is_missing = |pair: &&Pair| {
         let cell = results.get(pair);
-        pair.why_not().is_none() && !cell.is_some_and(|c| c.counts(commit, pair.seconds(seconds)))
+        pair.why_not().is_none() && !cell.is_some_and(|c| c.counts(tested, pair.seconds(seconds)))
     };
     let mut missing: Vec<Pair> = pairs.iter().filter(is_missing).copied().collect();
     missing.sort_by_key(|pair| results.age_order(pair));
@@ -120,7 +120,10 @@ async fn run_cell(options: &SessionOptions, pair: Pair) -> anyhow::Result<Report
     let running = spawn_blocking(move || {
         let work = async { timeout(longest, run(&run_options)).await };
         let ended = Runtime::new()?.block_on(stop.run_until_cancelled(work));
-        ended.context("the run was interrupted")?.context("the run did not end in time")?
+        // A cluster may be the cause of a run that hangs, so the next session must not simply try again.
+        let reason = Some(format!("the run did not end within {longest:?}"));
+        let hung = |_| Ok(Report { reason, ..Report::new(&run_options) });
+        ended.context("the run was interrupted")?.unwrap_or_else(hung)
     });
     running.await.context("the run panicked")?
 }
@@ -143,26 +146,27 @@ fn say_result(cell: &Cell, report: &Report) {
 fn conclude(
     pairs: &[Pair],
     results: &Results,
-    commit: &str,
+    tested: &Tested,
     seconds: u64,
     mut failed: Vec<String>,
 ) -> anyhow::Result<()> {
     let (mut passed, mut skipped, mut missing) = (0, 0, 0);
     for pair in pairs.iter().filter(|pair| pair.why_not().is_none()) {
         let named = |what: &str| format!("{}: {what}", pair.name());
-        match results.get(pair).filter(|cell| cell.commit == commit) {
+        match results.get(pair).filter(|cell| cell.commit == tested.commit) {
             Some(cell) if cell.verdict == CellVerdict::Skipped => {
                 skipped += 1;
                 say(&named(&format!("SKIPPED: {}", cell.reason.as_deref().unwrap_or_default())));
             }
-            Some(cell) if !cell.counts(commit, pair.seconds(seconds)) => missing += 1,
+            Some(cell) if !cell.counts(tested, pair.seconds(seconds)) => missing += 1,
             Some(cell) if cell.verdict == CellVerdict::Passed => passed += 1,
             Some(cell) => failed.push(named(cell.reason.as_deref().unwrap_or_default())),
             None => missing += 1,
         }
     }
     say(&format!(
-        "matrix at {commit}: {passed} passed, {} failed, {skipped} skipped, {missing} to do",
+        "matrix at {}: {passed} passed, {} failed, {skipped} skipped, {missing} to do",
+        tested.commit,
         failed.len()
     ));
     if !failed.is_empty() {

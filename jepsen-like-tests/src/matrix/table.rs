@@ -9,8 +9,8 @@ const HEAD: &str = "\
 # Results of the matrix
 
 One run of each workload under each fault. `make jepsen` writes this page and runs what is missing. The commit is
-the last one that changed the code of the cluster; the longest gap is the longest time in which no client had a
-success.
+the last one that changed the code of the cluster; the longest gap is the longest time in which no write was
+acknowledged. TLS says whether the cluster used certificates (`SECURE=1`).
 ";
 const LONG_HEAD: &str = "
 ## Long runs
@@ -18,8 +18,8 @@ const LONG_HEAD: &str = "
 `make jepsen LONG=1` does what is missing here.
 ";
 const COLUMNS: &str = "
-| workload | fault | duration | operations | faults | longest gap | verdict | seed | commit |
-|---|---|---|---|---|---|---|---|---|
+| workload | fault | duration | operations | faults | longest gap | verdict | seed | commit | TLS |
+|---|---|---|---|---|---|---|---|---|---|
 ";
 /// Longest reason in the table; the JSON lines have all of it.
 const REASON_CHARS: usize = 160;
@@ -31,9 +31,9 @@ pub(super) fn tables<'a>(find: impl Fn(&Pair) -> Option<&'a Cell>) -> String {
     let rows = |pairs: &[Pair]| -> String {
         pairs.iter().fold(String::new(), |mut text, pair| {
             let row = match (pair.why_not(), find(pair)) {
-                (Some(why), _) => format!("| | | | | no run: {why} | | |"),
+                (Some(why), _) => format!("| | | | | no run: {why} | | | |"),
                 (None, Some(cell)) => row(cell),
-                (None, None) => "| | | | | not run yet | | |".to_owned(),
+                (None, None) => "| | | | | not run yet | | | |".to_owned(),
             };
             // Writing to a string does not fail.
             let _ = writeln!(text, "| {} | {} {row}", pair.workload.name(), pair.faults());
@@ -47,13 +47,14 @@ pub(super) fn tables<'a>(find: impl Fn(&Pair) -> Option<&'a Cell>) -> String {
 fn row(cell: &Cell) -> String {
     let Cell { seconds, operations, faults, seed, commit, .. } = cell;
     let gap = cell.longest_gap_ms as f64 / 1000.0;
+    let tls = if cell.secure { "yes" } else { "no" };
     let verdict = match cell.verdict {
         CellVerdict::Passed => "passed".to_owned(),
         CellVerdict::Failed => format!("failed: {}", reason(cell)),
         CellVerdict::Skipped => format!("skipped: {}", reason(cell)),
     };
     format!(
-        "| {seconds} s | {operations} | {faults} | {gap:.1} s | {verdict} | {seed} | {commit} |"
+        "| {seconds} s | {operations} | {faults} | {gap:.1} s | {verdict} | {seed} | {commit} | {tls} |"
     )
 }
 

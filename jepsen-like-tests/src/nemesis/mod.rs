@@ -1,5 +1,5 @@
 //! The nemesis: injects faults into the cluster, one after the other, by a schedule that depends on the
-//! seed. Each fault is undone before the next one.
+//! seed. Each fault is undone before the next one, and a write succeeds between the two.
 
 pub mod changes;
 mod clocks;
@@ -20,6 +20,7 @@ use isotherm_client::Client;
 use isotherm_testkit::{Member, ProcessCluster, tail};
 use tokio::time::sleep;
 
+use crate::history::Recorder;
 pub use expected_errors::is_expected;
 pub(crate) use fault::names;
 pub use fault::{Fault, FaultOutcome, FaultRecord};
@@ -29,13 +30,15 @@ use repair::Suspect;
 const CALM_MS: (u64, u64) = (500, 2000);
 /// Longest wait for the cluster to be ready again before the next fault.
 const RECOVERY_MAX: Duration = Duration::from_secs(15);
+/// Interval at which the history is searched for an acknowledged write.
+const POLL: Duration = Duration::from_millis(20);
 
 /// Injects faults into one cluster.
 pub struct Nemesis<'a> {
     cluster: &'a mut ProcessCluster,
     client: Client,
     rng: Rng,
-    started: Instant,
+    history: &'a Recorder,
     records: Vec<FaultRecord>,
     crashes: Vec<String>,
     /// The node whose data may be damaged.
@@ -52,17 +55,17 @@ pub struct NemesisReport {
 }
 
 impl<'a> Nemesis<'a> {
-    /// Creates a nemesis for `cluster`; `client` is used for the admin calls. The records count from
-    /// `started` on.
+    /// Creates a nemesis for `cluster`; `client` is used for the admin calls. `history` is that of the clients;
+    /// the records count from its start on.
     pub fn new(
         cluster: &'a mut ProcessCluster,
         client: Client,
         seed: u64,
-        started: Instant,
+        history: &'a Recorder,
     ) -> Self {
         let rng = Rng::with_seed(seed);
         let (records, crashes) = (Vec::new(), Vec::new());
-        Self { cluster, client, rng, started, records, crashes, suspect: None }
+        Self { cluster, client, rng, history, records, crashes, suspect: None }
     }
 
     /// Injects `faults` in random order until `end`.
@@ -77,6 +80,9 @@ impl<'a> Nemesis<'a> {
                 }
                 sleep(calm).await;
                 self.record_crashes().await?;
+                if !self.wait_for_write(end).await {
+                    break 'run;
+                }
                 self.inject(fault, end).await?;
             }
         }
@@ -84,6 +90,16 @@ impl<'a> Nemesis<'a> {
         self.record_crashes().await?;
         self.finish_repairs().await?;
         Ok(NemesisReport { records: self.records, crashes: self.crashes })
+    }
+
+    /// Waits until a write was acknowledged after the last fault was undone: an outage that lasts must not be explained
+    /// by the next fault. Returns whether that happened before `end`.
+    async fn wait_for_write(&self, end: Instant) -> bool {
+        let undone = self.records.last().map_or(0, |last| last.until_ms * 1_000_000);
+        while !self.history.has_write_since(undone) && Instant::now() < end {
+            sleep(POLL).await;
+        }
+        Instant::now() < end
     }
 
     async fn inject(&mut self, fault: Fault, end: Instant) -> anyhow::Result<()> {
@@ -149,7 +165,7 @@ impl<'a> Nemesis<'a> {
     }
 
     fn elapsed_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        self.history.now() / 1_000_000
     }
 
     fn millis(&mut self, (from, to): (u64, u64)) -> Duration {
