@@ -5,6 +5,7 @@
 //! The nemesis injects the next fault only after a write has succeeded, so that a series of faults cannot explain one
 //! long outage.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -75,12 +76,12 @@ pub struct Gap {
     pub fault: Option<Fault>,
 }
 
-/// The time in which a fault may interrupt all clients, in milliseconds since the start of the run.
+/// The time in which a fault, or a stall of the machine's disk, may interrupt all clients, in milliseconds since the start of the run.
 #[derive(Debug, Clone, Copy)]
 struct Excuse {
     from_ms: u64,
     until_ms: u64,
-    fault: Fault,
+    fault: Option<Fault>,
 }
 
 impl Excuse {
@@ -92,19 +93,26 @@ impl Excuse {
             Interruption::SinceStart(longest) => record.at_ms + millis(longest),
             Interruption::SinceEnd(longest) => record.until_ms + millis(longest),
         };
-        Some(Self { from_ms: record.at_ms, until_ms, fault: record.fault })
+        Some(Self { from_ms: record.at_ms, until_ms, fault: Some(record.fault) })
+    }
+
+    /// All processes of a run share one disk, so none can take over.
+    fn of_stall(stall: &Range<u64>) -> Self {
+        Self { from_ms: stall.start, until_ms: stall.end, fault: None }
     }
 }
 
 /// The longest gap between two acknowledged writes under `faults`, and a violation if clients were interrupted for
-/// longer than allowed.
+/// longer than allowed. `disk_stalls` are those of the machine, which the test has measured beside the cluster.
 pub(crate) fn check(
     options: &RunOptions,
     operations: &[Operation],
     faults: &[FaultRecord],
+    disk_stalls: &[Range<u64>],
 ) -> (Gap, Result<(), String>) {
-    let excuses: Vec<Excuse> =
-        faults.iter().filter_map(|fault| Excuse::of(fault, options.meta_nodes)).collect();
+    let of_faults = faults.iter().filter_map(|fault| Excuse::of(fault, options.meta_nodes));
+    let mut excuses: Vec<_> = of_faults.chain(disk_stalls.iter().map(Excuse::of_stall)).collect();
+    excuses.sort_by_key(|excuse| excuse.from_ms);
     let lull = if options.pace.lulls { LULL } else { Duration::ZERO };
     let check_gaps = |gaps: &[Gap], what: &str, calm_max: Duration| {
         let unexplained = gaps.iter().map(|gap| (unexplained_ms(gap, &excuses), gap));
@@ -138,7 +146,7 @@ fn gaps(
     let gap = |pair: &[u64]| {
         let (start, end) = (pair[0], pair[1]);
         let causes = excuses.iter().filter(|e| e.from_ms < end && start < e.until_ms);
-        let fault = causes.max_by_key(|excuse| excuse.from_ms).map(|excuse| excuse.fault);
+        let fault = causes.filter_map(|excuse| excuse.fault).next_back();
         Gap { at_ms: start, ms: end - start, fault }
     };
     times.windows(2).map(gap).collect()
@@ -180,6 +188,7 @@ mod tests {
     fn checked(
         f_at: impl Fn(u64) -> Option<&'static str>,
         faults: &[FaultRecord],
+        disk_stalls: &[Range<u64>],
     ) -> (Gap, Result<(), String>) {
         let event = |kind: &str, f: &str, at_ms: u64| {
             let time = at_ms * 1_000_000;
@@ -189,12 +198,12 @@ mod tests {
         let lines: Vec<String> =
             times.flat_map(|(f, at)| [event("invoke", f, at), event("ok", f, at)]).collect();
         let operations = pair(&history(&lines.join("\n"))).unwrap();
-        check(&RunOptions::new(Workload::Register, &[], 20, 1), &operations, faults)
+        check(&RunOptions::new(Workload::Register, &[], 20, 1), &operations, faults, disk_stalls)
     }
 
     /// Checks a run of writes, without any operation from `from_ms` to `until_ms`.
     fn with_gap(from_ms: u64, until_ms: u64, faults: &[FaultRecord]) -> (Gap, Result<(), String>) {
-        checked(|at| (at <= from_ms || at >= until_ms).then_some("write"), faults)
+        checked(|at| (at <= from_ms || at >= until_ms).then_some("write"), faults, &[])
     }
 
     fn fault(fault: Fault, at_ms: u64, until_ms: u64) -> FaultRecord {
@@ -221,10 +230,18 @@ mod tests {
         let only_reads_until =
             |until_ms| move |at| Some(if at > 5000 && at < until_ms { "read" } else { "write" });
         let cut = [fault(Fault::CutMeta, 5000, 15_000)];
-        assert_eq!(checked(only_reads_until(9000), &cut).1, Ok(()));
-        let (gap, checked) = checked(only_reads_until(15_000), &cut);
+        assert_eq!(checked(only_reads_until(9000), &cut, &[]).1, Ok(()));
+        let (gap, checked) = checked(only_reads_until(15_000), &cut, &[]);
         assert_eq!(gap.ms, 10_000);
         assert!(checked.unwrap_err().contains("no write was acknowledged for 10000 ms"));
+    }
+
+    #[test]
+    fn stall_of_the_disk_of_the_machine_explains_only_its_own_time() {
+        let until = |until_ms| move |at| (at <= 5000 || at >= until_ms).then_some("write");
+        let stalls = [5000..6000, 6100..8000];
+        assert_eq!(checked(until(8500), &[], &stalls).1, Ok(()));
+        assert!(checked(until(9500), &[], &stalls).1.is_err());
     }
 
     #[test]

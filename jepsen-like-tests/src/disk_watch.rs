@@ -2,11 +2,14 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const PAGE: [u8; 4096] = [7; 4096];
@@ -23,8 +26,8 @@ pub(crate) struct DiskWatch {
 #[derive(Debug, Default)]
 struct Shared {
     is_stopped: AtomicBool,
-    /// Duration of the longest sync in milliseconds.
-    longest_ms: AtomicU64,
+    /// The syncs that took [`STALL`] or longer.
+    stalls: Mutex<Vec<Range<Instant>>>,
 }
 
 impl DiskWatch {
@@ -41,7 +44,13 @@ impl DiskWatch {
 
     /// Whether the disk stalled, whatever the cluster did.
     pub(crate) fn has_stalled(&self) -> bool {
-        Duration::from_millis(self.shared.longest_ms.load(Ordering::Relaxed)) >= STALL
+        !self.shared.stalls.lock().is_empty()
+    }
+
+    /// The times in which it did, in milliseconds since `start`.
+    pub(crate) fn stalls_ms(&self, start: Instant) -> Vec<Range<u64>> {
+        let ms = |time: Instant| time.saturating_duration_since(start).as_millis() as u64;
+        self.shared.stalls.lock().iter().map(|stall| ms(stall.start)..ms(stall.end)).collect()
     }
 }
 
@@ -50,7 +59,9 @@ fn watch(file: &File, shared: &Shared) {
         let begun = Instant::now();
         // An error is one of the disk as well; the processes of the cluster report it.
         let _ = file.write_all_at(&PAGE, 0).and_then(|()| file.sync_data());
-        shared.longest_ms.fetch_max(begun.elapsed().as_millis() as u64, Ordering::Relaxed);
+        if begun.elapsed() >= STALL {
+            shared.stalls.lock().push(begun..Instant::now());
+        }
         thread::park_timeout(INTERVAL);
     }
 }

@@ -1,6 +1,7 @@
 //! The result of a run: one JSON line.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use serde::Serialize;
@@ -45,6 +46,8 @@ pub struct Report {
     pub longest_gap: Gap,
     /// Faults in the order in which they were injected.
     pub faults: Vec<FaultRecord>,
+    /// Times in which a sync of the test itself hung, in milliseconds since the start of the run.
+    pub disk_stalls: Vec<Range<u64>>,
     /// Folder with the history and the logs of a run that failed.
     pub kept: Option<PathBuf>,
     /// Command line that repeats the run.
@@ -71,6 +74,7 @@ impl Report {
             ready_ms: 0,
             longest_gap: Gap::default(),
             faults: Vec::new(),
+            disk_stalls: Vec::new(),
             kept: None,
             reproduce: options.command_line(),
         }

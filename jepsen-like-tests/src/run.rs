@@ -66,6 +66,7 @@ async fn run_once(options: &RunOptions) -> anyhow::Result<Report> {
     cluster.wait_ready(START_MAX).await.context("start the cluster")?;
     let recorder = Arc::new(Recorder::default());
     let checked = work(options, &mut cluster, &recorder, &mut report).await?;
+    report.disk_stalls = disk.stalls_ms(recorder.start());
     let (events, meta) = (recorder.events(), meta(options));
     if let Some(path) = &options.history {
         save(path, &meta, &events)?;
@@ -147,7 +148,8 @@ fn check_history(
     for operation in operations.iter().filter(|o| o.outcome == Outcome::Ok) {
         *report.ok_by_function.entry(operation.f.name()).or_default() += 1;
     }
-    let (longest_gap, available) = availability::check(options, &operations, &report.faults);
+    let (longest_gap, available) =
+        availability::check(options, &operations, &report.faults, &report.disk_stalls);
     report.longest_gap = longest_gap;
     let verdict = check_operations(options.workload, &operations);
     report.undecided = matches!(verdict, Verdict::Undecided(_));

@@ -23,6 +23,7 @@ const NTH_MAX: u32 = 50;
 const ERROR_MAX: Duration = Duration::from_secs(10);
 /// Part of the disk below which a node refuses writes, and the part of that below which it refuses everything.
 const RESERVE_DIVISOR: u64 = 20;
+const LAST_RESERVE_DIVISOR: u64 = 4;
 /// Free space that is left on a full disk, as a divisor of the reserve; the last one leaves nothing.
 const LEFT_DIVISORS: [u64; 3] = [2, 8, u64::MAX];
 /// What a node logs when it notices a full disk.
@@ -91,7 +92,8 @@ impl Nemesis<'_> {
         Ok((format!("{target}; {how}; {after}"), FaultOutcome::Installed))
     }
 
-    /// Fills the disk of a node for a while. If nothing is left, the process may end by design.
+    /// Fills the disk of a node for a while. If its last reserve is taken, the process may end by design: the rows that
+    /// wait for a flush can need more than is left.
     async fn fill_disk(&mut self) -> anyhow::Result<(String, FaultOutcome)> {
         let member = self.rng.choice(self.cluster.nodes()).expect("a cluster has nodes");
         let duration = self.millis(TROUBLE_MS);
@@ -111,7 +113,7 @@ impl Nemesis<'_> {
             format!("{member}: {} KiB left for {} ms", left >> 10, duration.as_millis());
         if !self.cluster.process_mut(member).is_running()? {
             target.push_str("; ended");
-            if left > 0 || !self.ended_without_space(member) {
+            if left >= reserve / LAST_RESERVE_DIVISOR || !self.ended_without_space(member) {
                 self.record_crash(member);
             }
             self.cluster.start_member(member)?;
