@@ -2,7 +2,9 @@
 //!
 //! Only one node may have damaged data at a time, because a range survives the loss of one replica of
 //! three. This node is the suspect. Another disk is damaged only when the suspect got an empty directory,
-//! its former id is decommissioned, and every range has all of its replicas again.
+//! its former id is decommissioned, and every range has all of its replicas again. The suspect itself may be hit
+//! again before that, unless a range depends on it: the scheduler can move an intact replica to its new id while
+//! the range still has the lost one.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use isotherm_client::{Client, ErrorKind, NodeIntent};
 use isotherm_testkit::{Member, tail};
-use isotherm_types::{KeyRange, NodeId, RangeId, ReplicaId};
+use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId, ReplicaRole};
 use tokio::time::{sleep, timeout};
 
 use super::{Fault, FaultRecord, Nemesis};
@@ -48,6 +50,13 @@ impl Nemesis<'_> {
     /// The node whose disk may be damaged now: the suspect, or any node if there is none. The error says
     /// why no disk may be damaged.
     pub(super) async fn next_suspect(&mut self) -> Result<Member, String> {
+        let member = self.choose_suspect().await?;
+        let address = self.cluster.process(member).spec().listen.to_string();
+        survives_loss(&self.client, &address).await?;
+        Ok(member)
+    }
+
+    async fn choose_suspect(&mut self) -> Result<Member, String> {
         if let Some(suspect) = &self.suspect {
             // Sometimes a node is hit again before its replicas are rebuilt.
             if suspect.former.is_empty() || self.rng.bool() {
@@ -209,6 +218,28 @@ async fn replaced(client: &Client, former: &[NodeId]) -> Result<(), String> {
     }
 }
 
+/// Checks that every range keeps a quorum without the nodes that have, or had, `address`.
+async fn survives_loss(client: &Client, address: &str) -> Result<(), String> {
+    let listed = timeout(ADMIN_TIMEOUT, async {
+        let nodes = client.admin().nodes().await?;
+        client.admin().ranges(&KeyRange::all()).await.map(|ranges| (nodes, ranges))
+    });
+    let (nodes, ranges) = listed.await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())?;
+    let lost: Vec<_> = nodes.iter().filter(|n| n.address == address).map(|n| n.id).collect();
+    match ranges.iter().find(|range| !has_quorum_without(&range.descriptor, &lost)) {
+        Some(range) => Err(format!("{} would lose its quorum", range.descriptor.id)),
+        None => Ok(()),
+    }
+}
+
+/// Whether both sets of voters of a joint configuration have a majority on other nodes than `lost`.
+fn has_quorum_without(range: &RangeDescriptor, lost: &[NodeId]) -> bool {
+    [ReplicaRole::Outgoing, ReplicaRole::Incoming].into_iter().all(|side| {
+        let voters = range.replicas.iter().filter(|r| [ReplicaRole::Voter, side].contains(&r.role));
+        2 * voters.clone().filter(|voter| !lost.contains(&voter.node)).count() > voters.count()
+    })
+}
+
 /// The replicas on `node`, or `None` if the cluster did not say.
 async fn replicas_on(client: &Client, node: NodeId) -> Option<Vec<(RangeId, ReplicaId)>> {
     let ranges =
@@ -269,4 +300,19 @@ async fn equal(client: &Client) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_with_voters_on_both_ids_of_a_node_depends_on_it() {
+        let (former, current) = (NodeId(3), NodeId(4));
+        let on = |nodes: [u64; 3]| {
+            RangeDescriptor::first(RangeId(1), KeyRange::all(), &nodes.map(NodeId))
+        };
+        assert!(has_quorum_without(&on([1, 2, 3]), &[former, current]));
+        assert!(!has_quorum_without(&on([2, 3, 4]), &[former, current]));
+    }
 }
