@@ -62,10 +62,19 @@ pub struct Life {
     pub seed: u64,
     /// Number of faults and changes after which no more happen; `None`: all.
     pub events: Option<usize>,
+    /// The situation at the end; `None`: a random one.
+    pub situation: Option<Situation>,
+}
+
+impl Life {
+    /// The whole life of `seed`.
+    pub fn of(seed: u64) -> Self {
+        Self { seed, events: None, situation: None }
+    }
 }
 
 /// Runs a life. An error is a fault of the store, or of the simulation.
-pub fn live(Life { seed, events }: Life) -> anyhow::Result<Summary> {
+pub fn live(Life { seed, events, situation }: Life) -> anyhow::Result<Summary> {
     system::simulate(seed);
     let network = SimulatedNetwork::default();
     isotherm_net::replace_network(Arc::new(network.clone()));
@@ -77,7 +86,9 @@ pub fn live(Life { seed, events }: Life) -> anyhow::Result<Summary> {
     let workload = workloads[rng.usize(..workloads.len())];
     let timers_every = Duration::from_millis(TIMERS_EVERY_MS[rng.usize(..TIMERS_EVERY_MS.len())]);
     let ranges = rng.usize(2..=4);
-    let size = Size { metas: 3, nodes: 4, ranges, timers_every, work_max, first_work_max };
+    let keeps_log = rng.bool();
+    let size =
+        Size { metas: 3, nodes: 4, ranges, timers_every, work_max, first_work_max, keeps_log };
     let delay_max = Duration::from_millis(DELAY_MAX_MS[rng.usize(..DELAY_MAX_MS.len())]);
     network.set_delay_max(delay_max);
     let world = World::new(network.clone(), size)?;
@@ -93,8 +104,10 @@ pub fn live(Life { seed, events }: Life) -> anyhow::Result<Summary> {
         rng,
         seed,
         events: EventLimit::new(events),
+        situation,
         delay_max,
         work_max,
+        keeps_log,
     };
     let (operations, events) = world.run(scenario.run(), LIFE_MAX)?;
     let memory = peak_memory_mib()?;
@@ -129,10 +142,13 @@ struct Scenario {
     rng: Rng,
     seed: u64,
     events: EventLimit,
+    situation: Option<Situation>,
     /// Longest delay of a message.
     delay_max: Duration,
     /// Longest duration of work that may wait for the disk.
     work_max: Duration,
+    /// Whether logs keep flushed entries for followers that are behind.
+    keeps_log: bool,
 }
 
 impl Scenario {
@@ -192,14 +208,16 @@ impl Scenario {
         client: Client,
         hibernates: bool,
     ) -> anyhow::Result<&'static str> {
-        if hibernates && self.rng.u8(..4) == 0 {
+        if hibernates && self.rng.u8(..4) == 0 && self.situation.is_none() {
             let clients = [self.client()?, client];
             let (control, nodes) = (&self.control, &*self.hosts[1]);
             Sleeping { clients, control, nodes }.check(&mut self.rng).await?;
             return Ok("failure of a sleeping leader");
         }
-        let situation = Situation::any(&mut self.rng);
-        let cluster = QuietCluster::new(client, &self.control, &self.hosts, hibernates).await?;
+        let situation = self.situation.unwrap_or(Situation::any(&mut self.rng));
+        let cluster =
+            QuietCluster::new(client, &self.control, &self.hosts, hibernates, self.keeps_log)
+                .await?;
         situation.check(&cluster, &mut self.rng).await.context(situation.name())?;
         Ok(situation.name())
     }

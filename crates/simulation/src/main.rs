@@ -16,7 +16,9 @@
 //! | `situations/restarted_voter.rs` | a follower restarts during a lease | `vote-withholding` |
 //! | `situations/frozen_leader.rs` | a range is absorbed while its leader is cut off | `frozen-reads` |
 //! | `situations/late_absorb.rs` | the last step of a cancelled merge arrives late | `fence` |
+//! | `situations/late_creation.rs` | a replica is created late, and its snapshot does not fit | `snapshot-refusal` |
 //! | `situations/late_duplicate.rs` | an attempt at a write arrives late | `session-floor` |
+//! | `situations/late_removal.rs` | a late descriptor lacks a new replica | `current-map` |
 //! | `situations/deposed_oracle.rs` | a former leader is asked for timestamps | `timestamp-confirmation` |
 //! | `situations/refusing_leader.rs` | clients reach a leader that gets no timestamps | `rerouting`, `evacuation` |
 //! | `sleeping.rs` | the leader of sleeping ranges fails | `sleeping-lease`, `failover` |
@@ -54,6 +56,7 @@ use crate::error_count::ErrorCount;
 use crate::life::Life;
 use crate::rules::{is_any_broken, rule};
 use crate::runner::Runner;
+use crate::situations::Situation;
 use clap::Parser;
 use isotherm_jepsen::lives::Record;
 use std::path::PathBuf;
@@ -88,6 +91,9 @@ struct Args {
     /// With --seed: let only so many faults and changes happen
     #[arg(long, requires = "seed")]
     events: Option<usize>,
+    /// With --seed: end with this situation instead of a random one
+    #[arg(long, requires = "seed")]
+    situation: Option<Situation>,
     /// Break this rule of the protocol
     #[arg(long, conflicts_with = "seed")]
     without: Option<String>,
@@ -135,7 +141,7 @@ fn main() -> ExitCode {
     }
     let filter = std::env::var("ISOTHERM_LOG").unwrap_or_else(|_| "info".to_owned());
     let filter = match isotherm_telemetry::log_filter(&filter) {
-        Ok(filter) => filter,
+        Ok(filter) => ErrorCount::widen(filter),
         Err(error) => return runner::report(seed, Err(anyhow::Error::msg(error))),
     };
     let log = tracing_subscriber::fmt().with_timer(SimulatedTime).with_ansi(false);
@@ -147,7 +153,7 @@ fn main() -> ExitCode {
     // A new thread, which has not used any randomness yet.
     let life = std::thread::Builder::new()
         .stack_size(64 << 20)
-        .spawn(move || life::live(Life { seed, events: args.events }));
+        .spawn(move || life::live(Life { seed, events: args.events, situation: args.situation }));
     let lived = match life {
         Ok(thread) => thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked"))),
         Err(error) => Err(error.into()),

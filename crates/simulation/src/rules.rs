@@ -48,10 +48,6 @@ pub const RULES: &[Rule] = &[
         switches: &[("ISOTHERM_FAULT_NO_FENCE", "1"), ("ISOTHERM_FAULT_HOLD_TS_MS", "200")],
     },
     Rule { name: "vote-withholding", switches: &[("ISOTHERM_FAULT_NO_VOTE_WITHHOLDING", "1")] },
-    // No situation needs one of the next two, because other checks come first. The meta service names only descriptors
-    // that are newer than the replica that a node has reported, and a node sends no report before it has the response to
-    // the last one. A replica is created only where the whole span of its range is free, and the range cannot grow
-    // before that replica has a snapshot.
     Rule { name: "current-map", switches: &[("ISOTHERM_FAULT_TRUST_ANY_MAP", "1")] },
     Rule { name: "snapshot-refusal", switches: &[("ISOTHERM_FAULT_ACK_REJECTED_SNAPSHOTS", "1")] },
     Rule { name: "sleeping-lease", switches: &[("ISOTHERM_FAULT_LEASE_WHILE_ASLEEP", "1")] },

@@ -59,8 +59,7 @@ impl Runner {
             while !failed.load(Ordering::Relaxed) {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
                 let is_wanted = seed < end;
-                if !is_wanted || ended.send((seed, self.live(Life { seed, events: None }))).is_err()
-                {
+                if !is_wanted || ended.send((seed, self.live(Life::of(seed)))).is_err() {
                     return;
                 }
             }
@@ -107,7 +106,7 @@ impl Runner {
         command.stdin(Stdio::null()).output()
     }
 
-    fn command(&self, Life { seed, events }: Life) -> io::Result<Command> {
+    fn command(&self, Life { seed, events, .. }: Life) -> io::Result<Command> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["--seed", &seed.to_string()]);
         if let Some(events) = events {
@@ -122,13 +121,13 @@ impl Runner {
     /// Prints the end of the log and the result, for a small number of faults and changes that fails.
     fn print_failure(&self, seed: u64, ended: io::Result<Output>) {
         let fails = |events: &usize| {
-            let ended = self.live(Life { seed, events: Some(*events) });
+            let ended = self.live(Life { events: Some(*events), ..Life::of(seed) });
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
         let counts: Vec<_> = (0..EVENTS_MAX).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();
-        let life = Life { seed, events };
+        let life = Life { events, ..Life::of(seed) };
         let ended = if life.events.is_some() { self.live(life) } else { ended };
         match ended {
             Ok(output) => {

@@ -24,6 +24,8 @@ const TURN: Duration = Duration::from_millis(1);
 const CLIENTS: HostId = 200;
 /// The port of every process of the cluster.
 pub const PORT: u16 = 7000;
+/// Interval at which nodes flush their data, and then purge their logs.
+pub const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Numbers of processes and ranges, and the speed of their machines.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +39,8 @@ pub struct Size {
     pub work_max: Duration,
     /// The same for the first node, whose disk can be slower.
     pub first_work_max: Duration,
+    /// Whether logs keep flushed entries for followers that are behind. Otherwise such a follower needs a snapshot.
+    pub keeps_log: bool,
 }
 
 /// A change of the world, made between two turns.
@@ -153,7 +157,7 @@ impl World {
             );
         }
         for number in 1..=size.nodes {
-            let id = 100 + number;
+            let (id, usual) = (100 + number, NodeTuning::default());
             let config = NodeConfig {
                 listen: address(id, PORT),
                 http: None,
@@ -164,11 +168,12 @@ impl World {
                 clear_damage: false,
                 tuning: NodeTuning {
                     block_cache_bytes: 4 << 20,
-                    flush_interval_ms: 3_000,
+                    flush_interval_ms: FLUSH_INTERVAL.as_millis() as u64,
+                    log_retain_bytes: if size.keeps_log { usual.log_retain_bytes } else { 0 },
                     log_file_bytes: 1 << 20,
                     disk_reserve_bytes: Some(0),
                     disk_stall_limit_ms: 0,
-                    ..NodeTuning::default()
+                    ..usual
                 },
             };
             let work_max = if number == 1 { size.first_work_max } else { size.work_max };

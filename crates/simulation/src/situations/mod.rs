@@ -10,7 +10,9 @@ mod deposed_oracle;
 mod frozen_leader;
 mod inherited_split;
 mod late_absorb;
+mod late_creation;
 mod late_duplicate;
+mod late_removal;
 mod leadership;
 mod merge;
 mod node;
@@ -25,13 +27,15 @@ pub use quiet_cluster::QuietCluster;
 use fastrand::Rng;
 
 /// One of the situations. The file with its name says what happens.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub enum Situation {
     DeposedOracle,
     FrozenLeader,
     InheritedSplit,
     LateAbsorb,
+    LateCreation,
     LateDuplicate,
+    LateRemoval,
     RefusingLeader,
     RestartedVoter,
     ReturningLeader,
@@ -39,12 +43,14 @@ pub enum Situation {
 }
 
 impl Situation {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::DeposedOracle,
         Self::FrozenLeader,
         Self::InheritedSplit,
         Self::LateAbsorb,
+        Self::LateCreation,
         Self::LateDuplicate,
+        Self::LateRemoval,
         Self::RefusingLeader,
         Self::RestartedVoter,
         Self::ReturningLeader,
@@ -63,7 +69,9 @@ impl Situation {
             Self::FrozenLeader => "frozen leader",
             Self::InheritedSplit => "inherited split",
             Self::LateAbsorb => "late absorb",
+            Self::LateCreation => "late creation",
             Self::LateDuplicate => "late duplicate",
+            Self::LateRemoval => "late removal",
             Self::RefusingLeader => "refusing leader",
             Self::RestartedVoter => "restarted voter",
             Self::ReturningLeader => "returning leader",
@@ -78,7 +86,9 @@ impl Situation {
             Self::FrozenLeader => frozen_leader::check(cluster, rng).await,
             Self::InheritedSplit => inherited_split::check(cluster, rng).await,
             Self::LateAbsorb => late_absorb::check(cluster, rng).await,
+            Self::LateCreation => late_creation::check(cluster, rng).await,
             Self::LateDuplicate => late_duplicate::check(cluster, rng).await,
+            Self::LateRemoval => late_removal::check(cluster, rng).await,
             Self::RefusingLeader => refusing_leader::check(cluster, rng).await,
             Self::RestartedVoter => restarted_voter::check(cluster, rng).await,
             Self::ReturningLeader => returning_leader::check(cluster, rng).await,

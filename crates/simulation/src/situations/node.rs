@@ -12,12 +12,14 @@ use isotherm_proto::internal::{
     TransferLeaderRequest, WriteBatch, WriteOp, range_request, range_response,
 };
 use isotherm_transport::{Channel, channel};
-use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, ReplicaId, Timestamp};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Time limit of a request. A rule that is broken may delay a write by a second.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval at which a situation looks whether a step is done.
+pub const POLL: Duration = Duration::from_millis(20);
 
 /// A node, and the connection to it.
 pub struct Node {
@@ -102,6 +104,23 @@ impl Node {
         let request = ListReplicasRequest { range_id: range.get(), after: 0 };
         let listed = succeeded(self.ranges().list_replicas(request)).await;
         listed.map_or_else(Vec::new, |listed| listed.into_inner().replicas)
+    }
+
+    /// The replica of `range` that is in service on the node, and the range as it knows it.
+    pub async fn replica(&self, range: RangeId) -> Option<(ReplicaId, RangeDescriptor)> {
+        let replica = self.replicas(range).await.pop()?;
+        Some((ReplicaId(replica.replica_id), replica.descriptor?.try_into().ok()?))
+    }
+
+    /// Waits until the descriptor that the node has of `range`, if it has any, `is_reached`.
+    pub async fn wait_for(
+        &self,
+        range: RangeId,
+        is_reached: impl Fn(Option<RangeDescriptor>) -> bool,
+    ) {
+        while !is_reached(self.replica(range).await.map(|(_, descriptor)| descriptor)) {
+            sleep(POLL).await;
+        }
     }
 
     /// Index of the last entry in the node's log of `range`.

@@ -20,6 +20,8 @@ pub struct QuietCluster<'a> {
     /// Members of the meta service.
     pub metas: &'a [HostId],
     pub nodes: Vec<Node>,
+    /// Whether logs keep flushed entries for followers that are behind.
+    pub keeps_log: bool,
 }
 
 impl<'a> QuietCluster<'a> {
@@ -30,6 +32,7 @@ impl<'a> QuietCluster<'a> {
         control: &'a Control,
         [metas, nodes]: &'a [Vec<HostId>; 2],
         hibernates: bool,
+        keeps_log: bool,
     ) -> anyhow::Result<Self> {
         for host in nodes {
             control.send(Event::Disk(*host, Duration::ZERO));
@@ -40,7 +43,7 @@ impl<'a> QuietCluster<'a> {
         }
         let hosts = Leaders::new(client.clone()).hosts().await?.into_iter();
         let nodes = hosts.map(|(id, host)| Node::new(id, host)).collect::<anyhow::Result<_>>()?;
-        Ok(Self { client, control, metas, nodes })
+        Ok(Self { client, control, metas, nodes, keeps_log })
     }
 
     /// The node on `host`.
