@@ -240,11 +240,12 @@ book-commands: binary
 test-s3: binary
 	@BIN=$(BIN) scripts/test-s3.sh
 
-# Only the tests of `make test` that need the program of `make faults`: the checks must reject a cluster that breaks an
-# invariant; and a running cluster is upgraded to this program, which supports a newer cluster version.
-negative-controls: faults tools
+# Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
+# rule in simulated clusters, and every fault of an earlier version (jepsen-like-tests/README.md).
+negative-controls: build faults tools
 	ISOTHERM_BIN=$(BIN) ISOTHERM_FAULTS_BIN=$(FAULTS_BIN) $(CARGO) nextest run $(ALL) \
-	  -E 'test(/^(negative_controls|upgrade)::/)'
+	  -E 'test(/^negative_controls::|lying_disks|at_different_times|(^|::)without_/)'
+	@SEEDS_BIN=$(CARGO_TARGET_DIR)/release/seeds ISOTHERM_FAULTS_BIN=$(FAULTS_BIN) scripts/negative-controls.sh
 
 # Runs TEST with FAULT, a fault of an earlier version: the test must fail (jepsen-like-tests/README.md).
 .PHONY: bring-back

@@ -1,0 +1,42 @@
+#!/bin/bash
+# Breaks the code on purpose in every way that jepsen-like-tests/README.md lists, and expects a failure within five
+# minutes each: of a simulated cluster for a rule, and of one test for a fault of an earlier version.
+#
+#   SEEDS_BIN=seeds ISOTHERM_FAULTS_BIN=isotherm-faults scripts/negative-controls.sh [rules|faults]
+set -u
+cd "$(dirname "$0")/.."
+
+PAGE=jepsen-like-tests/README.md
+SECONDS_MAX=300
+SEEDS_MAX=2000
+missed=0
+
+# control NAME PATTERN COMMAND...: the command must fail in time, with a line that matches PATTERN. Other failures, such
+# as those of the build, do not count.
+control() {
+    local name=$1 pattern=$2 started=$SECONDS output found
+    if ! output=$(timeout $SECONDS_MAX "${@:3}" 2>&1) && found=$(grep -m 1 -E "$pattern" <<<"$output"); then
+        printf '%-32s red after %3d s: %.110s\n' "$name" $((SECONDS - started)) "$(echo $found)"
+    else
+        printf '%-32s NOT FOUND\n%s\n' "$name" "$(tail -n 5 <<<"$output")"
+        missed=$((missed + 1))
+    fi
+}
+
+if [ "${1:-rules}" = rules ]; then
+    rules=$(sed -n -E '/^\| rule \|/,/^$/s/^\| `([a-z-]+)` \|.*/\1/p' $PAGE)
+    [ -n "$rules" ] || { echo "$PAGE lists no rules" >&2; exit 1; }
+    for rule in $rules; do
+        control "$rule" '^seed [0-9]+ failed|^repeat it with' "$SEEDS_BIN" --without "$rule" --count $SEEDS_MAX
+    done
+fi
+if [ "${1:-faults}" = faults ]; then
+    faults=$(sed -n -E 's/.*\| `([A-Z_]+)` \| `([a-z_]+)` \|$/\1=\2/p' $PAGE)
+    [ -n "$faults" ] || { echo "$PAGE lists no faults" >&2; exit 1; }
+    for fault in $faults; do
+        control "${fault%=*}" "FAIL .*${fault#*=}" env ISOTHERM_BIN="$ISOTHERM_FAULTS_BIN" "ISOTHERM_FAULT_${fault%=*}=1" \
+            cargo nextest run --release --workspace -E "test(${fault#*=})"
+    done
+fi
+echo "controls that found nothing: $missed"
+[ $missed = 0 ]
