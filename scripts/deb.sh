@@ -1,5 +1,6 @@
 #!/bin/sh
 # Packs the binary BIN, its services and their settings as isotherm_VERSION_ARCH.deb in the current directory, or OUT.
+# It uses dpkg-deb, which every Debian system has: cargo-deb would first have to be compiled.
 set -eu
 
 BIN=${BIN:?"the path of the isotherm binary"}
