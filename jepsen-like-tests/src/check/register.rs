@@ -7,7 +7,8 @@
 //! * If the value of an unknown write was observed, the write took effect before the end of the first
 //!   operation that observed it, so it ends there.
 //! * If the value of an unknown write was not observed, the write is left out: in any valid order, only
-//!   operations that observe no value are between it and the next write.
+//!   operations that observe no value are between it and the next write. It stays if a refused `cas`
+//!   did not record the value that it found. An unknown `cas` may then have been refused as well.
 //!
 //! Deletes have no value that could be observed: an unknown one can take effect until the end. Therefore a
 //! workload must stop to use a key after some unknown deletes.
@@ -40,6 +41,11 @@ enum Action {
         expected: Seen,
         new: u32,
     },
+    /// A `cas` of which nothing is known: it was applied only if it found the expected value.
+    UnobservedCas {
+        expected: Seen,
+        new: u32,
+    },
     /// A refused `cas`, with the value that it found, if that was recorded.
     Refused {
         expected: Seen,
@@ -50,7 +56,9 @@ enum Action {
 impl Action {
     fn writes(self) -> Option<u32> {
         match self {
-            Action::Write(new) | Action::Cas { new, .. } => Some(new),
+            Action::Write(new) | Action::Cas { new, .. } | Action::UnobservedCas { new, .. } => {
+                Some(new)
+            }
             Action::Read(_) | Action::Delete | Action::Refused { .. } => None,
         }
     }
@@ -60,7 +68,7 @@ impl Action {
         match self {
             Action::Read(seen) | Action::Cas { expected: seen, .. } => seen,
             Action::Refused { met, .. } => met.flatten(),
-            Action::Write(_) | Action::Delete => None,
+            Action::Write(_) | Action::Delete | Action::UnobservedCas { .. } => None,
         }
     }
 }
@@ -83,6 +91,9 @@ impl Model for Register {
             Action::Write(new) => (true, Some(new)),
             Action::Delete => (true, None),
             Action::Cas { expected, new } => (expected == *state, Some(new)),
+            Action::UnobservedCas { expected, new } => {
+                (true, if expected == *state { Some(new) } else { *state })
+            }
             Action::Refused { expected, met } => {
                 (expected != *state && met.is_none_or(|met| met == *state), *state)
             }
@@ -187,6 +198,11 @@ fn bound_unknown(steps: &mut Vec<Step>) {
         steps.retain(|step| {
             step.known || step.completed != u64::MAX || step.action == Action::Delete
         });
+    }
+    for step in steps.iter_mut().filter(|step| !step.known && step.completed == u64::MAX) {
+        if let Action::Cas { expected, new } = step.action {
+            step.action = Action::UnobservedCas { expected, new };
+        }
     }
 }
 
@@ -330,6 +346,20 @@ mod tests {
                     .read(json!(seen), (4, 5)),
             );
         }
+    }
+
+    #[test]
+    fn unknown_cas_may_have_been_refused_or_may_explain_a_refusal() {
+        let unknown = || HistoryBuilder::default().write(1, (1, 2)).cas((1, 2), (3, 4), End::Info);
+        let refused =
+            |builder: HistoryBuilder| builder.cas((1, 4), (5, 9), End::Result(json!(false)));
+        valid(
+            refused(unknown().cas((1, 3), (5, 9), End::Result(json!(true))))
+                .read(json!(3), (10, 11)),
+        );
+        let explained = || refused(unknown());
+        valid(explained().write(5, (10, 11)).read(json!(5), (12, 13)));
+        invalid(explained().read(json!(1), (10, 11)), "no order");
     }
 
     #[test]
