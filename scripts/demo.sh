@@ -1,6 +1,6 @@
 #!/bin/bash
 # Demonstrates a real cluster in two minutes: starts one meta process and three nodes, imports real data, sums it
-# up, kills a node under load, and verifies every key.
+# up, kills a node under load, and verifies every key. On a terminal the cluster then runs until Enter is pressed.
 #
 #   BIN=path/to/isotherm   the binary          DEMO_KEEP=1  leave the cluster running
 #   DEMO_DIR=dir           data directory      DEMO_PORT=N  first port
@@ -90,7 +90,8 @@ run aggregate --prefix file/ --fn count --group-by split:/:2
 step "keep totals up to date with an index, so that they cost the same for any number of rows"
 run index create sizes --prefix pkg/ --fn count,sum,min,max
 wait_for "the index is not ready" index_is_ready
-run aggregate --prefix pkg/ --fn count,sum,min,max --explain
+run aggregate --prefix pkg/ --fn count,sum,min,max --explain | tee "$WORK/explained"
+grep -qE '^ r[0-9]+ +n[0-9]+ +index ' "$WORK/explained" || fail "no index has answered"
 
 step "write new keys in ascending order, which makes one range hot, until the cluster splits it"
 "$BIN" bench append --clients 64 --seconds 30 >/dev/null 2>&1 &
@@ -144,6 +145,10 @@ checked=$("$BIN" range list | tail -n +2 | wc -l)
 step "summary"
 echo "$((packages + files)) rows in $checked ranges: every byte is intact after a node was killed under load"
 echo "all replicas of these ranges are equal; writes continued with $errors errors at clients"
-if [ "${DEMO_KEEP:-0}" != 1 ]; then
+if [ "${DEMO_KEEP:-0}" = 1 ]; then
+    exit 0
+elif [ -t 0 ]; then
+    read -r -p "look at the hot range and its split in the $console, then press Enter to stop the cluster " || true
+else
     echo "DEMO_KEEP=1 make demo leaves the cluster running, with its $console"
 fi
