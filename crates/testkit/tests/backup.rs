@@ -207,6 +207,11 @@ async fn restores_that_are_killed_or_run_at_once_are_completed_by_another_run() 
     client.put(long.clone(), "stays").await.unwrap();
     assert_eq!(script.run(&["restore", place, "--into", &long, "--overwrite", "--yes"]).code, 2);
     assert_eq!(digest(&script, None).0, 3 * ROWS as u64 + 1);
+
+    // The final digest finds a row that the backup does not have.
+    client.put("b/of another client", "1").await.unwrap();
+    let differs = script.run(&["restore", place, "--into", "b/", "--resume", "--yes"]);
+    assert!(differs.code == 6 && differs.err.contains("another client"), "{differs:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

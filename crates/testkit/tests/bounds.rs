@@ -103,6 +103,8 @@ async fn large_values_are_deleted_and_overwritten_in_smaller_batches() {
         if status.replicas_behind == 0 { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
+    // On a slow machine these writes make the range hot, and each half of it would accept its part of the batch.
+    client.admin().set_setting("scheduler.enabled", "false").await.unwrap();
     let keys: Vec<String> = (0..36).map(|n| format!("big/{n:03}")).collect();
     for key in &keys {
         client.put(key.clone(), vec![b'x'; MIB]).await.unwrap();
