@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
 
@@ -46,6 +46,10 @@ test("the heat map shows a moving hot spot, and the splits that answered it", as
     await until("a split with its reason", async () => /split r\d+ at .* cores over 1 s/s.test(await page.textContent("main")));
     await ended;
     await page.waitForTimeout(10_500);
+    const { columns } = await page.evaluate(async () => (await fetch("api/load/0")).json());
+    const hottest = ({ starts, writes }) => starts[writes.indexOf(Math.max(...writes))];
+    const spots = new Set(columns.filter(({ writes }) => Math.max(...writes) > 10).map(hottest));
+    assert.ok(spots.size >= 2, `the hot spot was only at ${[...spots]}`);
     await page.hover("canvas.map", { position: { x: 900, y: 200 } });
     assert.match(await page.textContent(".reading"), /reads\/s|: /);
     if (PICTURE) await page.screenshot({ path: PICTURE });
@@ -56,6 +60,29 @@ test("the heat map shows a moving hot spot, and the splits that answered it", as
     const read = await page.textContent(".reading");
     assert.match(read, /cores, .* writes\/s/);
     assert.notEqual(read, before);
+});
+
+test("`isotherm heatmap -o html` writes a page that shows the same without a cluster", async () => {
+    const file = `${CLUSTER}/heat-map.html`;
+    writeFileSync(file, execFileSync(BIN, ["heatmap", "--since", "1h", "-o", "html"], { maxBuffer: 1 << 26 }));
+    await page.goto(`file://${file}`);
+    await page.hover("canvas.map");
+    assert.match(await page.textContent("body"), /split r\d+ at /);
+});
+
+test("Tab and Enter reach every page", async () => {
+    await page.goto("about:blank");
+    await open("overview");
+    for (const name of ["load", "ranges", "nodes", "operations", "totals", "settings", "overview"]) {
+        const isFocused = () => page.evaluate((hash) => document.activeElement.hash === hash, `#${name}`);
+        for (let keys = 0; !(await isFocused()); keys += 1) {
+            assert.ok(keys < 10, `the link to ${name} does not get the focus`);
+            // After a change of the page the focus is behind the links.
+            await page.keyboard.press(name === "load" ? "Tab" : "Shift+Tab");
+        }
+        await page.keyboard.press("Enter");
+        await until(`the page ${name}`, async () => (await page.title()).startsWith(name), 5);
+    }
 });
 
 test("the largest heat map, two days of load, is drawn quickly", async () => {
@@ -109,6 +136,9 @@ test("every page fits on a telephone, also when it is dark", async () => {
         assert.ok(wide <= 0, `${name} is ${wide} pixels too wide`);
         assert.equal(await page.locator("[role=alert]").count(), 0, name);
     }
+    const brightness = (property) =>
+        page.evaluate((property) => Number(getComputedStyle(document.body)[property].match(/\d+/g)[1]), property);
+    assert.ok((await brightness("backgroundColor")) < 64 && (await brightness("color")) > 192, "light text on a dark page");
     await page.setViewportSize({ width: 1280, height: 820 });
     await page.emulateMedia({ colorScheme: "light" });
 });
