@@ -40,11 +40,11 @@ sleep 5
 chapter Totals "index list" "index show revenue" "aggregate --prefix order/ --fn count,sum --group-by split:/:2 --explain" \
     "top revenue" "index drop revenue"
 chapter Load "bench put --seconds 12 --rate 500 --accept-delays" "hot --once" heatmap
-chapter Health status "healthcheck 127.0.0.1:8400" "upgrade status"
+chapter Health status "healthcheck 127.0.0.1:8400" "upgrade status" "upgrade finalize"
 chapter Ranges "range split order/west" "range list" "range show r1" "range explain r1" "range merge r1 --wait" \
     "range transfer-leader r1 --to n2" "range move r1 --from n1 --to n4 --wait" "range checksum --all" \
     "operation list" "operation show 1"
-chapter Nodes "node list" "node show n2" "node drain n2" "node undrain n2"
+chapter Nodes "node list" "node show n2" "node drain n2" "node undrain n2" "node decommission n1 --wait"
 chapter Backups "backup create backups/monday --prefix order/" "put order/east/3001 5" \
     "backup create backups/tuesday --prefix order/ --base backups/monday" "backup list backups" \
     "backup show backups/tuesday" "backup verify backups/tuesday --deep" "restore backups/tuesday --into copy/" \
@@ -52,6 +52,8 @@ chapter Backups "backup create backups/monday --prefix order/" "put order/east/3
 chapter Certificates "cert create-ca pki/ca" "cert create-node db1.example.com --ca pki/ca --out pki/db1" \
     "cert create-client shop --ca pki/ca --out pki/shop" "cert list pki" "cert verify pki/db1" "cert reload"
 chapter Users "user create shop" "grant shop write --prefix order/" "token create shop --out shop" "user list" \
-    "token list" "revoke shop write --prefix order/" "user drop shop"
+    "token list"
+token=$("$BIN" token list | awk 'NR == 2 { print $1 }')
+chapter "Take rights back" "token revoke $token" "revoke shop write --prefix order/" "user drop shop"
 chapter "Stop the cluster" "down --dir cluster" "debug dump cluster/node-2" "completions bash"
 cp page.md "$PAGE"
