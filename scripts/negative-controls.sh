@@ -11,12 +11,20 @@ SECONDS_MAX=300
 SEEDS_MAX=2000
 missed=0
 
+# Whether the seed in a line passes while no rule is broken: otherwise its failure says nothing about the rule.
+passes_with_all_rules() {
+    [[ $1 =~ --seed\ .* ]] || return 0
+    # shellcheck disable=SC2086
+    "$SEEDS_BIN" ${BASH_REMATCH[0]} >/dev/null 2>&1
+}
+
 # control NAME PATTERN COMMAND...: the command must fail in time, with a line that matches PATTERN. Other failures, such
 # as those of the build, do not count.
 control() {
     local name=$1 pattern=$2 started=$SECONDS output found
-    if ! output=$(timeout $SECONDS_MAX "${@:3}" 2>&1) && found=$(grep -m 1 -E "$pattern" <<<"$output"); then
-        printf '%-32s red after %3d s: %.110s\n' "$name" $((SECONDS - started)) "$(echo $found)"
+    if ! output=$(timeout $SECONDS_MAX "${@:3}" 2>&1) && found=$(grep -m 1 -E "$pattern" <<<"$output") &&
+        passes_with_all_rules "$found"; then
+        printf '%-32s red after %3d s: %.110s\n' "$name" $((SECONDS - started)) "$(echo ${found##*/})"
     else
         printf '%-32s NOT FOUND\n%s\n' "$name" "$(tail -n 5 <<<"$output")"
         missed=$((missed + 1))
@@ -27,7 +35,7 @@ if [ "${1:-rules}" = rules ]; then
     rules=$(sed -n -E '/^\| rule \|/,/^$/s/^\| `([a-z-]+)` \|.*/\1/p' $PAGE)
     [ -n "$rules" ] || { echo "$PAGE lists no rules" >&2; exit 1; }
     for rule in $rules; do
-        control "$rule" '^seed [0-9]+ failed|^repeat it with' "$SEEDS_BIN" --without "$rule" --count $SEEDS_MAX
+        control "$rule" '^repeat it with' "$SEEDS_BIN" --without "$rule" --count $SEEDS_MAX
     done
 fi
 if [ "${1:-faults}" = faults ]; then
