@@ -1,4 +1,4 @@
-//! Replaces two functions of the C library, so that time and randomness come from the simulation.
+//! Replaces functions of the C library, so that time, randomness and the number of cores come from the simulation.
 //!
 //! All code of the process uses them: the standard library (`Instant`, `SystemTime`, the order of hash maps),
 //! tokio, openraft and `rand`. They behave as usual on other threads, such as those of RocksDB.
@@ -91,6 +91,33 @@ pub unsafe extern "C" fn getrandom(
         chunk.copy_from_slice(&random().to_le_bytes()[..chunk.len()]);
     }
     length as libc::ssize_t
+}
+
+/// Replaces sched_getaffinity(2): a simulated host has one core. Nodes report their number of cores and size their pools
+/// by it, so a seed would otherwise give another life on a larger machine.
+///
+/// # Safety
+/// `cores` must be valid for writes of `length` bytes, as for the function of the C library.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn sched_getaffinity(
+    process: libc::pid_t,
+    length: libc::size_t,
+    cores: *mut libc::cpu_set_t,
+) -> libc::c_int {
+    // SAFETY: the caller guarantees `length` writable bytes.
+    let bits = unsafe { std::slice::from_raw_parts_mut(cores.cast::<u8>(), length) };
+    // The kernel writes only as many bytes as it needs.
+    bits.fill(0);
+    if IS_SIMULATED.get()
+        && let Some(first) = bits.first_mut()
+    {
+        *first = 1;
+        return 0;
+    }
+    // SAFETY: the arguments are those of the caller.
+    unsafe {
+        libc::syscall(libc::SYS_sched_getaffinity, process, length, cores).min(0) as libc::c_int
+    }
 }
 
 /// Replaces clock_gettime(2).
