@@ -34,6 +34,8 @@ const RECOVERY_MAX: Duration = Duration::from_secs(60);
 const MEMORY_MAX_MIB: u64 = 512;
 /// Least number of operations of the clients.
 const OPERATIONS_MIN: usize = 300;
+/// Interval at which they are counted. Without delays of messages, clients finish hundreds in a tenth of a second.
+const COUNT_EVERY: Duration = Duration::from_millis(5);
 /// Number of clients on a fast network. There, few clients do as much as many on a slow one.
 const CLIENTS_FAST: usize = 3;
 /// Least and largest number of clients on a slow network. With fewer, most of the life would pass after the faults,
@@ -179,7 +181,7 @@ impl Scenario {
         // What follows needs no slow network, which would only take longer.
         self.network.set_delay_max(Duration::ZERO);
         while recorder.count() / 2 < OPERATIONS_MIN {
-            sleep(Duration::from_millis(100)).await;
+            sleep(COUNT_EVERY).await;
         }
         running.stop();
         let joined = running.join().await;

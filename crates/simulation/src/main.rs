@@ -25,7 +25,7 @@
 //!
 //! ```text
 //! seeds --from 1 --count 2000     runs 2,000 lives; ends at the first failure with its seed
-//! seeds --count 10000 --results F continues at the first seed that is not recorded in the folder F
+//! seeds --count 10000 --results F runs the seeds that have not passed according to the folder F
 //! seeds --seed 17                 runs one, with its log
 //! seeds --without dedup           breaks a rule: a life must fail
 //! ```
@@ -69,6 +69,9 @@ use tracing_subscriber::prelude::*;
 /// Longest real time of a life, which usually takes two seconds.
 const REAL_TIME_MAX: Duration = Duration::from_secs(120);
 
+/// Most seeds of one run: more than a year of two cores.
+const SEEDS_MAX: u64 = 100_000_000;
+
 /// The allocator of the product.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -80,7 +83,7 @@ struct Args {
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Number of seeds
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(..=SEEDS_MAX))]
     count: u64,
     /// Number of lives that run at the same time
     #[arg(long, default_value_t = 2)]
@@ -101,6 +104,9 @@ struct Args {
     /// unless the code of the cluster has changed
     #[arg(long, conflicts_with_all = ["seed", "from", "without"])]
     results: Option<PathBuf>,
+    /// Do not end at the first failure: print one line for each
+    #[arg(long, conflicts_with = "seed")]
+    keep_going: bool,
 }
 
 /// Prefixes log lines with the simulated time and the host.
@@ -121,10 +127,10 @@ fn end_if_it_hangs() {
 }
 
 fn run_many(args: Args) -> anyhow::Result<ExitCode> {
-    let Args { from, count, jobs, without, results, .. } = args;
+    let Args { from, count, jobs, without, results, keep_going, .. } = args;
     let without = without.as_deref().map(rule).transpose()?;
     let record = results.as_deref().map(Record::load).transpose()?;
-    Runner { from, count, jobs, without, record }.run()
+    Runner { from, count, jobs, without, record, keeps_going: keep_going }.run()
 }
 
 fn main() -> ExitCode {

@@ -5,9 +5,10 @@ use crate::life::Life;
 use crate::rules::Rule;
 use isotherm_jepsen::lives::Record;
 use isotherm_jepsen::lives::Summary;
+use parking_lot::Mutex;
 use std::io;
 use std::process::{Command, ExitCode, Output, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::Instant;
 
@@ -32,6 +33,15 @@ pub fn report(seed: u64, lived: anyhow::Result<Summary>) -> ExitCode {
     }
 }
 
+/// Prints why the life of `seed` has failed.
+fn print_result(seed: u64, ended: &io::Result<Output>) {
+    match ended {
+        Ok(output) if output.stdout.is_empty() => println!("seed {seed} failed: {}", output.status),
+        Ok(output) => print!("{}", String::from_utf8_lossy(&output.stdout)),
+        Err(error) => println!("seed {seed} cannot be run: {error}"),
+    }
+}
+
 /// Lives to run.
 #[derive(Debug)]
 pub struct Runner {
@@ -43,27 +53,29 @@ pub struct Runner {
     pub jobs: usize,
     /// The rule that is broken.
     pub without: Option<Rule>,
-    /// Where lives that pass are recorded.
+    /// Where the lives are recorded.
     pub record: Option<Record>,
+    /// Whether the other lives still run after one has failed.
+    pub keeps_going: bool,
 }
 
 impl Runner {
-    /// Runs all lives. Ends at the first failure.
+    /// Runs the lives, and prints the progress and each failure.
     pub fn run(mut self) -> anyhow::Result<ExitCode> {
         let mut record = self.record.take();
-        let before = record.as_ref().map_or(0, |record| record.passed().seeds);
-        let from = if record.is_some() { before + 1 } else { self.from };
-        let end = from.saturating_add(self.count.saturating_sub(before));
-        let (next, failed) = (AtomicU64::new(from), AtomicBool::new(false));
-        let work = |ended: mpsc::Sender<_>| {
-            while !failed.load(Ordering::Relaxed) {
-                let seed = next.fetch_add(1, Ordering::Relaxed);
-                let is_wanted = seed < end;
-                if !is_wanted || ended.send((seed, self.live(Life::of(seed)))).is_err() {
-                    return;
-                }
-            }
+        let seeds = match &record {
+            Some(record) => record.missing(self.count),
+            None => (self.from..self.from.saturating_add(self.count)).collect(),
         };
+        let before = self.count.saturating_sub(seeds.len() as u64);
+        let (seeds, stopped) = (Mutex::new(seeds.into_iter()), AtomicBool::new(false));
+        let next = || seeds.lock().next().filter(|_| !stopped.load(Ordering::Relaxed));
+        let work = |ended: mpsc::Sender<_>| {
+            while let Some(seed) = next()
+                && ended.send((seed, self.live(Life::of(seed)))).is_ok()
+            {}
+        };
+        let mut failed = 0;
         std::thread::scope(|scope| {
             let (ended, lives) = mpsc::channel();
             for _ in 0..self.jobs.max(1) {
@@ -71,22 +83,25 @@ impl Runner {
                 scope.spawn(|| work(ended));
             }
             drop(ended);
-            let (mut green, started) = (0, Instant::now());
+            let started = Instant::now();
             let mut saved = started;
-            for (seed, life) in lives {
-                match life {
-                    Ok(output) if output.status.success() => {
-                        green += 1;
-                        if let Some(record) = &mut record {
-                            record.add(serde_json::from_slice(&output.stdout)?);
-                        }
+            for (done, (seed, life)) in (1..).zip(lives) {
+                let passed = life.as_ref().ok().filter(|output| output.status.success());
+                let summary = passed.map(|output| serde_json::from_slice(&output.stdout));
+                if summary.is_none() {
+                    failed += 1;
+                    if self.keeps_going {
+                        print_result(seed, &life);
+                    } else if !stopped.swap(true, Ordering::Relaxed) {
+                        self.print_failure(seed, life);
                     }
-                    life if !failed.swap(true, Ordering::Relaxed) => self.print_failure(seed, life),
-                    _ => {}
                 }
-                if green % PROGRESS_EVERY == 0 {
-                    let per_second = green as f64 / started.elapsed().as_secs_f64();
-                    println!("{} of {}, {per_second:.2} per second", before + green, self.count);
+                if let Some(record) = &mut record {
+                    record.add(seed, summary.transpose()?);
+                }
+                if done % PROGRESS_EVERY == 0 && !stopped.load(Ordering::Relaxed) {
+                    let per_second = done as f64 / started.elapsed().as_secs_f64();
+                    println!("{} of {}, {per_second:.2} per second", before + done, self.count);
                     if let Some(record) = &mut record {
                         record.save(std::mem::replace(&mut saved, Instant::now()).elapsed())?;
                     }
@@ -94,11 +109,12 @@ impl Runner {
             }
             record.map_or(Ok(()), |mut record| record.save(saved.elapsed()))
         })?;
-        if failed.into_inner() {
-            return Ok(ExitCode::FAILURE);
+        match failed {
+            0 => println!("{} seeds green", self.count),
+            _ if self.keeps_going => println!("{failed} of {} seeds failed", self.count),
+            _ => {}
         }
-        println!("{} seeds green", self.count);
-        Ok(ExitCode::SUCCESS)
+        Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
     fn live(&self, life: Life) -> io::Result<Output> {
@@ -129,17 +145,14 @@ impl Runner {
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();
         let life = Life { events, ..Life::of(seed) };
         let ended = if life.events.is_some() { self.live(life) } else { ended };
-        match ended {
-            Ok(output) => {
-                let log = String::from_utf8_lossy(&output.stderr);
-                let lines: Vec<&str> = log.lines().collect();
-                for line in &lines[lines.len().saturating_sub(LINES)..] {
-                    println!("{line}");
-                }
-                print!("{}", String::from_utf8_lossy(&output.stdout));
+        if let Ok(output) = &ended {
+            let log = String::from_utf8_lossy(&output.stderr);
+            let lines: Vec<&str> = log.lines().collect();
+            for line in &lines[lines.len().saturating_sub(LINES)..] {
+                println!("{line}");
             }
-            Err(error) => println!("seed {seed} cannot be run: {error}"),
         }
+        print_result(seed, &ended);
         if let Ok(command) = self.command(life) {
             let switches = command.get_envs().filter_map(|(name, value)| Some((name, value?)));
             let switches =

@@ -3,5 +3,5 @@
 mod record;
 mod summary;
 
-pub use record::{Passed, Record};
+pub use record::Record;
 pub use summary::{Counts, Summary};
