@@ -4,10 +4,15 @@
 use std::process::{Command, Output};
 
 /// Number of lives: each takes about two seconds of one core.
-const LIVES: &str = "60";
+const LIVES: &str = "300";
 
 fn seeds(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_seeds")).args(arguments).output().unwrap()
+    // Tests with real clusters run at the same time, and only they depend on real time.
+    Command::new("nice")
+        .args(["-n", "5", env!("CARGO_BIN_EXE_seeds")])
+        .args(arguments)
+        .output()
+        .unwrap()
 }
 
 fn text(output: &Output) -> String {
@@ -23,7 +28,14 @@ fn clusters_keep_their_guarantees_under_all_simulated_faults() {
 
 #[test]
 fn one_seed_always_gives_the_same_messages() {
-    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "1001"])));
+    let arguments = ["--seed", "1001"];
+    // The second run has one core, as on another machine.
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let cores = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:")).unwrap();
+    let core = cores.trim().split([',', '-']).next().unwrap();
+    let mut on_one_core = Command::new("taskset");
+    on_one_core.args(["--cpu-list", core, env!("CARGO_BIN_EXE_seeds")]).args(arguments);
+    let runs = [seeds(&arguments), on_one_core.output().unwrap()].map(|output| text(&output));
     assert!(runs[0].contains("messages"), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
