@@ -176,7 +176,7 @@ simulate-scheduler: build
 # members of the meta service; LULLS=1 lets ranges hibernate. Without both: runs every workload under every fault, as
 # far as no result is valid yet, JOBS runs at a time, CELLS runs or MINUTES at most; with LONG=1 the six runs of
 # 10 minutes (jepsen-like-tests/README.md).
-JEPSEN := $(CARGO_TARGET_DIR)/release/jepsen
+JEPSEN := scripts/own-network.sh $(CARGO_TARGET_DIR)/release/jepsen
 RESULTS := jepsen-like-tests/results
 jepsen: build
 ifeq ($(WORKLOAD)$(NEMESIS),)
@@ -201,7 +201,7 @@ test jepsen: disks network
 # protocol is broken, and a seed must fail (crates/simulation/src/rules.rs).
 seeds: build
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
-	  $(if $(RECORD),--results $(RESULTS),--from $(FROM))
+	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM))
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
 abuse: build
