@@ -1,25 +1,15 @@
 //! Counts the lines of level ERROR in the log. No simulated fault damages a disk, so none needs an operator.
 //!
 //! For the same reason no follower may lack an entry that it has acknowledged. openraft only warns of that.
-//!
-//! One error is expected, see [`REFUSED_APPLY`].
 
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::{Context, Layer};
 
 /// The module of openraft whose only warning is that a follower lacks acknowledged entries.
 const FALSE_ACKS: &str = "openraft::progress::entry::update";
-
-/// The module of openraft that applies entries.
-const APPLY: &str = "openraft::core::sm::worker";
-/// A replica was destroyed while entries waited for a slow disk, and refuses to apply them afterwards. It must do so, but
-/// openraft logs every error of a state machine. Operators find the text in docs/book/runbook.md.
-const REFUSED_APPLY: &str = "a newer consensus instance owns this replica";
 
 /// A layer of the log. Its clones share the number.
 #[derive(Clone, Default)]
@@ -42,18 +32,8 @@ impl ErrorCount {
 impl<S: Subscriber> Layer<S> for ErrorCount {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let (level, target) = (*event.metadata().level(), event.metadata().target());
-        let is_error = level == Level::ERROR && !(target == APPLY && says(event, REFUSED_APPLY));
-        if is_error || (level == Level::WARN && target == FALSE_ACKS) {
+        if level == Level::ERROR || (level == Level::WARN && target == FALSE_ACKS) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
     }
-}
-
-/// Whether a field of `event` contains `text`.
-fn says(event: &Event<'_>, text: &str) -> bool {
-    let mut is_found = false;
-    event.record(&mut |_: &Field, value: &dyn Debug| {
-        is_found |= format!("{value:?}").contains(text);
-    });
-    is_found
 }
