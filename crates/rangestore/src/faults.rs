@@ -79,6 +79,8 @@ switches! {
     no_vote_withholding = "ISOTHERM_FAULT_NO_VOTE_WITHHOLDING";
     /// 1: a replica is destroyed on account of any map that lacks it, even an old one.
     trust_any_map = "ISOTHERM_FAULT_TRUST_ANY_MAP";
+    /// 1: a frozen replica is destroyed if the range that absorbs it does not exist on its node yet.
+    forget_pending_splits = "ISOTHERM_FAULT_FORGET_PENDING_SPLITS";
     /// Milliseconds that a change of members waits in the joint configuration.
     stall_joint_ms = "ISOTHERM_FAULT_STALL_JOINT_MS";
     /// Generation of the consensus instance whose worker waits before it applies entries.

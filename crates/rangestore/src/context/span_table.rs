@@ -115,6 +115,14 @@ impl SpanTable {
         Ok(())
     }
 
+    /// The range whose span ends at `key`. From the moment at which a split is applied that is a child, although its
+    /// replica starts later.
+    pub fn ending_at(&self, key: &Key) -> Option<RangeId> {
+        let spans = self.by_start.lock();
+        let (_, (span, range)) = spans.range(..key.clone()).next_back()?;
+        (span.end() == key).then_some(*range)
+    }
+
     /// Sets the span of a range and removes the spans of the ranges in `absorbed`, which were merged into it.
     pub fn take_over(
         &self,

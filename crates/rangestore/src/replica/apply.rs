@@ -9,8 +9,9 @@
 use super::Replica;
 use super::publish::{publish_absorbed, publish_own, publish_split};
 use crate::command::RangeReply;
-use crate::state::{ApplyRules, ReplicaState, Step, Structural};
-use isotherm_storage::RowBuffer;
+use crate::state::{ApplyRules, ReplicaState, Step, Structural, lacks_frozen_range};
+use isotherm_storage::{LocalKey, RowBuffer};
+use isotherm_types::RangeId;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -92,6 +93,11 @@ fn written(work: &[Step]) -> (u64, u64) {
     sizes.fold((0, 0), |(ops, bytes), (o, b)| (ops + o, bytes + b))
 }
 
+/// Whether the node of `replica` has no data of `range`. A replica that has only not started yet has some.
+fn is_erased(replica: &Replica, range: RangeId) -> bool {
+    matches!(replica.ctx.data.local(&LocalKey::Descriptor(range)), Ok(None))
+}
+
 /// Applies a batch whose last entry is a split, a step of a merge or a checksum order, as [`apply_plain`] does. Blocking:
 /// it flushes.
 pub fn apply_structural(
@@ -101,8 +107,8 @@ pub fn apply_structural(
 ) -> io::Result<Vec<RangeReply>> {
     let first = work.first().map_or(0, |step| step.log_id.index);
     let ctx = &replica.ctx;
-    let right = work.last().and_then(|step| step.work.absorbs());
-    let right = right.and_then(|range| replica.host()?.neighbour(range));
+    let to_absorb = work.last().and_then(|step| step.work.absorbs());
+    let right = to_absorb.and_then(|range| replica.host()?.neighbour(range));
     let mut state = replica.state.lock();
     if !applies(replica, &state, generation, first)? {
         return Ok(Vec::new());
@@ -120,6 +126,14 @@ pub fn apply_structural(
         replica.rows.write_and_forget()?;
         Ok(applied)
     });
+    if let Err(error) = &applied
+        && lacks_frozen_range(error)
+        && (right.as_ref().is_some_and(|right| right.is_damaged())
+            || to_absorb.is_some_and(|range| is_erased(replica, range)))
+    {
+        // No further attempt could pass this entry.
+        replica.found_damage(error);
+    }
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
     match structural {
         Some(Structural::Split(children)) => publish_split(replica, &state, children)?,

@@ -11,6 +11,14 @@ use isotherm_storage::{DataBatch, StorageError};
 use isotherm_types::{KeyRange, RangeDescriptor, RangeEpoch, Timestamp};
 use std::sync::Arc;
 
+/// What is corrupt if the range to absorb is not frozen.
+const MERGE: &str = "merge";
+
+/// Whether `error` says that an entry absorbs a range of which this node has no frozen replica.
+pub fn lacks_frozen_range(error: &StorageError) -> bool {
+    matches!(error, StorageError::Corrupt { what: MERGE, .. })
+}
+
 impl ReplicaState {
     fn set_version(&mut self, version: u64, batch: &mut DataBatch) {
         let epoch = RangeEpoch { version, ..self.descriptor.epoch };
@@ -101,7 +109,7 @@ impl ReplicaState {
         let Some(right) = right.filter(is_frozen) else {
             let why =
                 format!("{} is not frozen to be absorbed by {}", named.id, self.descriptor.id);
-            return Err(StorageError::from(std::io::Error::other(why)));
+            return Err(StorageError::corrupt(MERGE, why));
         };
         self.applied.memory.absorb(&right.applied.memory, named.id, frozen_ts);
         self.sessions.absorb(std::mem::take(&mut right.sessions));

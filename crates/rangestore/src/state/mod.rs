@@ -38,6 +38,7 @@ mod step;
 
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
+pub use apply_merge::lacks_frozen_range;
 pub use bounds::REMEMBERED_OP_BYTES;
 pub use members::{is_joint, uniform};
 pub use replica_state::ReplicaState;

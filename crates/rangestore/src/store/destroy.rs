@@ -24,7 +24,7 @@ use crate::state::{AppliedState, Frozen};
 use isotherm_codec as codec;
 use isotherm_storage::{DataBatch, LocalKey, ReplicaKey, StateKind, StorageError};
 use isotherm_task::guarded;
-use isotherm_types::{RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Key, RangeDescriptor, RangeId, Timestamp};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -55,22 +55,33 @@ impl Store {
     }
 
     /// Whether `newer`, the descriptor of the same range or of the one that absorbed it, proves that the
-    /// replica was removed. A frozen replica is kept while its left neighbour on this node can still absorb
-    /// it, because the neighbour needs the rows. It no longer can once its version is above the epoch that
-    /// the replica was frozen for: then a snapshot brought it there, or it was fenced, and the meta service
-    /// orders no other merge before the replicas on this node are frozen for the new epoch.
+    /// replica was removed. A frozen replica is kept while this node may still apply the merge, which needs its rows.
     fn is_removed(&self, replica: &Replica, newer: &RangeDescriptor) -> bool {
         let descriptor = replica.descriptor();
         if newer.id != replica.range {
-            let can_absorb = |frozen: &Frozen| {
-                let neighbour = self.replica(frozen.into).map(|n| n.descriptor().epoch.version);
-                neighbour.is_some_and(|version| version <= frozen.into_epoch.version)
-            };
-            let is_needed = replica.frozen().as_ref().is_some_and(can_absorb);
-            return descriptor.is_superseded_by(newer) && !is_needed;
+            let is_needed = |frozen: Frozen| self.may_absorb(&frozen, descriptor.span.start());
+            return descriptor.is_superseded_by(newer) && !replica.frozen().is_some_and(is_needed);
         }
         let proved = descriptor.is_removed_by(replica.id, newer);
         proved || (self.ctx.faults.trust_any_map() == 1 && newer.replica(replica.id).is_none())
+    }
+
+    /// Whether this node may still apply the entry that absorbs the range which begins at `start`.
+    ///
+    /// The absorbing range need not exist here yet: it may be the child of a split that this node has not applied. So
+    /// whichever range has the keys before `start` counts as well. The version of the owner of a key only rises. Once it
+    /// is above the epoch of the freeze, a snapshot has brought it there or it was fenced, and the meta service orders no
+    /// other merge before the replicas on this node are frozen for the new epoch.
+    fn may_absorb(&self, frozen: &Frozen, start: &Key) -> bool {
+        let is_behind = |left: &RangeDescriptor| left.epoch.version <= frozen.into_epoch.version;
+        let neighbour = self.ctx.spans.ending_at(start);
+        let neighbour = neighbour.filter(|_| self.ctx.faults.forget_pending_splits() == 0);
+        let neighbour_may = neighbour.is_some_and(|range| {
+            // Without a replica that ends there, one starts or changes right now. The meta service repeats its descriptor.
+            let left = self.replica(range).map(|replica| replica.descriptor());
+            left.is_none_or(|left| left.span.end() != start || is_behind(&left))
+        });
+        neighbour_may || self.replica(frozen.into).is_some_and(|left| is_behind(&left.descriptor()))
     }
 
     /// Destroys the replica of `range` on this node if `newer` proves that it was removed. Returns whether it

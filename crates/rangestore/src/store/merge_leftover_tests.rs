@@ -5,8 +5,12 @@ use super::merge_tests::{L, R, WAIT, halves, purging};
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put, value};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, KeyRange, NodeId, RangeId};
+use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+/// Id of a range that a split creates.
+const CHILD: RangeId = RangeId(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leftover_replica_of_merged_range_is_destroyed() {
@@ -47,7 +51,6 @@ async fn leftover_replica_of_merged_range_is_destroyed() {
 /// purged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn frozen_leftover_is_replaced_by_new_child() {
-    const CHILD: RangeId = RangeId(3);
     let mut cluster = Cluster::start(3, purging()).await;
     cluster.seed(&halves()).await;
     cluster.write(vec![put("z", "1")]).await;
@@ -98,5 +101,68 @@ async fn frozen_leftover_is_replaced_by_new_child() {
     cluster.crash_node(3).await;
     cluster.start_node(3).await;
     assert!(cluster.store(3).replica(CHILD).is_some());
+    cluster.stop().await;
+}
+
+/// Splits the left range, and merges its child with the right range. Node 3 applies the freeze, but neither the split
+/// nor the merge until `stall_apply_of` is reset. Returns the merged range.
+async fn merge_into_child_that_node_3_lacks(cluster: &Cluster) -> RangeDescriptor {
+    cluster.seed(&halves()).await;
+    cluster.write(vec![put("z", "1")]).await;
+    cluster.lead(L, 1).await;
+    cluster.lead(R, 1).await;
+    let store = cluster.store(3);
+    // The switch stalls all instances of one generation, so the right range needs another one.
+    let right = store.replica(R).unwrap();
+    let instance = right.instance().unwrap();
+    instance.shutdown().await;
+    let is_rebuilt = || right.instance().is_some_and(|i| i.generation > instance.generation);
+    cluster.wait_for("the instance is rebuilt", is_rebuilt).await;
+    let left = store.replica(L).unwrap().instance().unwrap();
+    store.ctx.faults.stall_apply_of.store(left.generation, Ordering::Relaxed);
+    cluster.split("g", CHILD.get()).await;
+    cluster.write(vec![put("h", "1")]).await;
+    let merged = cluster.merge("h").await;
+    assert!(store.replica(CHILD).is_none() && right.is_frozen());
+    merged
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn frozen_replica_is_kept_for_the_child_of_a_pending_split() {
+    let cluster = Cluster::start(3, StoreTuning::default()).await;
+    let merged = merge_into_child_that_node_3_lacks(&cluster).await;
+    let is_destroyed = cluster.store(3).destroy(R, &merged).await.unwrap();
+    cluster.store(3).ctx.faults.stall_apply_of.store(0, Ordering::Relaxed);
+    assert!(!is_destroyed, "the replica was destroyed before its node applied the merge");
+    let has_merged =
+        || cluster.store(3).replica(CHILD).is_some_and(|r| r.descriptor().span == merged.span);
+    cluster.wait_for("node 3 has applied the merge", has_merged).await;
+    cluster.assert_replicas_agree("z").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_lacks_the_range_to_absorb_is_rebuilt() {
+    let mut cluster = Cluster::start(3, StoreTuning::default()).await;
+    let merged = merge_into_child_that_node_3_lacks(&cluster).await;
+    let faults = &cluster.store(3).ctx.faults;
+    faults.forget_pending_splits.store(1, Ordering::Relaxed);
+    assert!(cluster.store(3).destroy(R, &merged).await.unwrap());
+    faults.stall_apply_of.store(0, Ordering::Relaxed);
+    let is_damaged = || cluster.store(3).replica(CHILD).is_some_and(|r| r.is_damaged());
+    cluster.wait_for("the replica counts as damaged", is_damaged).await;
+    // The entry must not keep the node from starting.
+    cluster.crash_node(3).await;
+    cluster.start_node(3).await;
+    let is_removed = || {
+        let range = cluster.locate(b"z");
+        range.is_stable() && range.replica_on(NodeId(3)).is_none()
+    };
+    cluster.wait_for("the replica is removed from the range", is_removed).await;
+    cluster.remove_from(3, &cluster.locate(b"z")).await;
+    let added = cluster.add_learner(CHILD, 3).await;
+    cluster.promote(CHILD, added, ReplicaId(0)).await;
+    cluster.assert_replicas_agree("z").await;
+    assert_eq!(cluster.get("z").await.as_deref(), Some("1"));
     cluster.stop().await;
 }
