@@ -16,6 +16,7 @@
 //! | `situations/restarted_voter.rs` | a follower restarts during a lease | `vote-withholding` |
 //! | `situations/frozen_leader.rs` | a range is absorbed while its leader is cut off | `frozen-reads` |
 //! | `situations/late_absorb.rs` | the last step of a cancelled merge arrives late | `fence` |
+//! | `situations/pending_split.rs` | the child of a split that a node lacks absorbs its neighbour | `frozen-rows` |
 //! | `situations/late_creation.rs` | a replica is created late, and its snapshot does not fit | `snapshot-refusal` |
 //! | `situations/late_duplicate.rs` | an attempt at a write arrives late | `session-floor` |
 //! | `situations/late_removal.rs` | a late descriptor lacks a new replica | `current-map` |
@@ -69,8 +70,8 @@ use tracing_subscriber::prelude::*;
 /// Longest real time of a life, which usually takes two seconds.
 const REAL_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// Most seeds of one run: more than a year of two cores.
-const SEEDS_MAX: u64 = 100_000_000;
+/// Most seeds of one run: days of two cores. The runner keeps them in a list.
+const SEEDS_MAX: u64 = 1_000_000;
 
 /// The allocator of the product.
 #[global_allocator]

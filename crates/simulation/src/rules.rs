@@ -49,6 +49,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule { name: "vote-withholding", switches: &[("ISOTHERM_FAULT_NO_VOTE_WITHHOLDING", "1")] },
     Rule { name: "current-map", switches: &[("ISOTHERM_FAULT_TRUST_ANY_MAP", "1")] },
+    Rule { name: "frozen-rows", switches: &[("ISOTHERM_FAULT_FORGET_PENDING_SPLITS", "1")] },
     Rule { name: "snapshot-refusal", switches: &[("ISOTHERM_FAULT_ACK_REJECTED_SNAPSHOTS", "1")] },
     Rule { name: "sleeping-lease", switches: &[("ISOTHERM_FAULT_LEASE_WHILE_ASLEEP", "1")] },
     Rule { name: "failover", switches: &[("ISOTHERM_FAULT_NO_FAILOVER", "1")] },

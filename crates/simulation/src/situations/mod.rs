@@ -16,6 +16,7 @@ mod late_removal;
 mod leadership;
 mod merge;
 mod node;
+mod pending_split;
 mod quiet_cluster;
 mod refusing_leader;
 mod restarted_voter;
@@ -36,6 +37,7 @@ pub enum Situation {
     LateCreation,
     LateDuplicate,
     LateRemoval,
+    PendingSplit,
     RefusingLeader,
     RestartedVoter,
     ReturningLeader,
@@ -43,7 +45,7 @@ pub enum Situation {
 }
 
 impl Situation {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::DeposedOracle,
         Self::FrozenLeader,
         Self::InheritedSplit,
@@ -51,6 +53,7 @@ impl Situation {
         Self::LateCreation,
         Self::LateDuplicate,
         Self::LateRemoval,
+        Self::PendingSplit,
         Self::RefusingLeader,
         Self::RestartedVoter,
         Self::ReturningLeader,
@@ -72,6 +75,7 @@ impl Situation {
             Self::LateCreation => "late creation",
             Self::LateDuplicate => "late duplicate",
             Self::LateRemoval => "late removal",
+            Self::PendingSplit => "pending split",
             Self::RefusingLeader => "refusing leader",
             Self::RestartedVoter => "restarted voter",
             Self::ReturningLeader => "returning leader",
@@ -89,6 +93,7 @@ impl Situation {
             Self::LateCreation => late_creation::check(cluster, rng).await,
             Self::LateDuplicate => late_duplicate::check(cluster, rng).await,
             Self::LateRemoval => late_removal::check(cluster, rng).await,
+            Self::PendingSplit => pending_split::check(cluster, rng).await,
             Self::RefusingLeader => refusing_leader::check(cluster, rng).await,
             Self::RestartedVoter => restarted_voter::check(cluster, rng).await,
             Self::ReturningLeader => returning_leader::check(cluster, rng).await,
