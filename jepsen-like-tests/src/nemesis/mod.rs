@@ -43,6 +43,8 @@ pub struct Nemesis<'a> {
     crashes: Vec<String>,
     /// The node whose data may be damaged.
     suspect: Option<Suspect>,
+    /// Start of the current fault, in milliseconds since the start of the run.
+    fault_at_ms: u64,
 }
 
 /// The injected faults, and the crashes that were found.
@@ -65,7 +67,7 @@ impl<'a> Nemesis<'a> {
     ) -> Self {
         let rng = Rng::with_seed(seed);
         let (records, crashes) = (Vec::new(), Vec::new());
-        Self { cluster, client, rng, history, records, crashes, suspect: None }
+        Self { cluster, client, rng, history, records, crashes, suspect: None, fault_at_ms: 0 }
     }
 
     /// Injects `faults` in random order until `end`.
@@ -103,7 +105,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn inject(&mut self, fault: Fault, end: Instant) -> anyhow::Result<()> {
-        let at_ms = self.elapsed_ms();
+        self.begin_fault();
         let (target, outcome) = match fault {
             Fault::Kill
             | Fault::KillAll
@@ -135,7 +137,7 @@ impl<'a> Nemesis<'a> {
                 self.disturb_clock(fault, end).await?
             }
         };
-        let until_ms = self.elapsed_ms();
+        let (at_ms, until_ms) = (self.fault_at_ms, self.elapsed_ms());
         self.records.push(FaultRecord { at_ms, until_ms, fault, target, outcome });
         if fault.stops_processes() {
             let left = end.saturating_duration_since(Instant::now()).min(RECOVERY_MAX);
@@ -143,6 +145,12 @@ impl<'a> Nemesis<'a> {
             let _ = self.cluster.wait_ready(left).await;
         }
         Ok(())
+    }
+
+    /// Notes that the current fault begins now. Called again after a wait for its target: the interruption that a fault may
+    /// cause counts from the moment at which it hits.
+    fn begin_fault(&mut self) {
+        self.fault_at_ms = self.elapsed_ms();
     }
 
     /// Records processes that ended by themselves, and starts them again. A node whose disk was damaged may

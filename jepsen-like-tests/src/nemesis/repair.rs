@@ -53,6 +53,7 @@ impl Nemesis<'_> {
         let member = self.choose_suspect().await?;
         let address = self.cluster.process(member).spec().listen.to_string();
         survives_loss(&self.client, &address).await?;
+        self.begin_fault();
         Ok(member)
     }
 
