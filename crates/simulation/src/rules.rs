@@ -1,5 +1,6 @@
 //! Rules of the protocol that fault switches can break, to show that the simulation needs them.
 
+use crate::situations::Situation;
 use anyhow::Context;
 
 /// A rule, and the fault switches that break it.
@@ -11,6 +12,16 @@ pub struct Rule {
     /// so make visible what happens without the rule.
     pub switches: &'static [(&'static str, &'static str)],
 }
+
+impl Rule {
+    /// The situation in which every life ends while this rule is broken; `None`: a random one, as usual. It is for a
+    /// situation that comes about too rarely to be left to chance.
+    pub fn situation(&self) -> Option<Situation> {
+        (self.name == SNAPSHOT_REFUSAL).then_some(Situation::LateCreation)
+    }
+}
+
+const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
 
 /// All rules that can be broken. `crates/rangestore/src/faults.rs` and `meta/src/oracle/faults.rs` say what each
 /// switch does.
@@ -50,7 +61,7 @@ pub const RULES: &[Rule] = &[
     Rule { name: "vote-withholding", switches: &[("ISOTHERM_FAULT_NO_VOTE_WITHHOLDING", "1")] },
     Rule { name: "current-map", switches: &[("ISOTHERM_FAULT_TRUST_ANY_MAP", "1")] },
     Rule { name: "frozen-rows", switches: &[("ISOTHERM_FAULT_FORGET_PENDING_SPLITS", "1")] },
-    Rule { name: "snapshot-refusal", switches: &[("ISOTHERM_FAULT_ACK_REJECTED_SNAPSHOTS", "1")] },
+    Rule { name: SNAPSHOT_REFUSAL, switches: &[("ISOTHERM_FAULT_ACK_REJECTED_SNAPSHOTS", "1")] },
     Rule { name: "sleeping-lease", switches: &[("ISOTHERM_FAULT_LEASE_WHILE_ASLEEP", "1")] },
     Rule { name: "failover", switches: &[("ISOTHERM_FAULT_NO_FAILOVER", "1")] },
     Rule { name: "rerouting", switches: &[("ISOTHERM_FAULT_KEEP_REFUSING_LEADERS", "1")] },

@@ -3,6 +3,7 @@
 
 use crate::life::Life;
 use crate::rules::Rule;
+use clap::ValueEnum;
 use isotherm_jepsen::lives::Record;
 use isotherm_jepsen::lives::Summary;
 use parking_lot::Mutex;
@@ -130,6 +131,9 @@ impl Runner {
         }
         if let Some(rule) = self.without {
             command.envs(rule.switches.iter().copied());
+            if let Some(situation) = rule.situation().and_then(|one| one.to_possible_value()) {
+                command.args(["--situation", situation.get_name()]);
+            }
         }
         Ok(command)
     }

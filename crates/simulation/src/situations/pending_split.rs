@@ -16,7 +16,7 @@ const TOLD_AFTER: Duration = Duration::from_secs(2);
 /// Time limit of the recovery afterwards.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
-/// Lets the split arrive after the news of the merge. The node must apply both.
+/// Lets the split arrive after the node has heard of the merge. It must apply both.
 pub async fn check(cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<()> {
     let Some(chosen) = ChosenRange::choose(cluster, rng).await else { return Ok(()) };
     let built = timeout(STEPS_MAX, merge_behind_a_split(cluster, &chosen)).await;
