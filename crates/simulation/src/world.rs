@@ -129,8 +129,10 @@ pub struct World {
 impl World {
     /// Creates a cluster, which does not run yet. Its files are in memory.
     pub fn new(network: SimulatedNetwork, size: Size) -> anyhow::Result<Self> {
-        let root =
-            tempfile::Builder::new().prefix("isotherm-simulation-").tempdir_in("/dev/shm")?;
+        // The random part of the name is the same in all lives. After three names that are taken, `tempfile` would read
+        // the simulated randomness, and the life would depend on how many others are running.
+        let prefix = format!("isotherm-simulation-{:010}-", std::process::id());
+        let root = tempfile::Builder::new().prefix(&prefix).tempdir_in("/dev/shm")?;
         let metas: Vec<HostId> = (1..=size.metas).collect();
         let peers: Vec<_> =
             metas.iter().map(|id| (u64::from(*id), address(*id, PORT).to_string())).collect();

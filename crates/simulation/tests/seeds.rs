@@ -39,3 +39,11 @@ fn one_seed_always_gives_the_same_messages() {
     assert!(runs[0].contains("messages"), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
+
+#[test]
+fn other_lives_at_the_same_time_do_not_change_a_life() {
+    let lives = [(); 5].map(|()| std::thread::spawn(|| text(&seeds(&["--seed", "4"]))));
+    let lives = lives.map(|life| life.join().unwrap());
+    assert!(lives[0].contains("messages"), "{}", lives[0]);
+    assert!(lives.iter().all(|life| *life == lives[0]), "{lives:#?}");
+}
