@@ -95,10 +95,12 @@ $(ISOTHERM_TEST_CERTS)/admin/ca.crt: | binary
 endif
 
 # Tests start processes of the binary, so it is built first. The other programs that they start are built with them.
+# What the compiler wrote is synced before: its writeback would stall the logs of the first clusters for a second.
 test: export ISOTHERM_BIN = $(BIN)
 test: export ISOTHERM_FAULTS_BIN = $(FAULTS_BIN)
 test: binary tools
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
+	  $(CARGO) nextest run $(ALL) --no-run && sync && \
 	  scripts/count-skips.sh $(CARGO) nextest run $(ALL); \
 	else \
 	  $(CARGO) build $(ALL) --examples && \

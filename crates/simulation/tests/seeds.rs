@@ -9,7 +9,7 @@ const LIVES: &str = "300";
 fn seeds(arguments: &[&str]) -> Output {
     // Tests with real clusters run at the same time, and only they depend on real time.
     Command::new("nice")
-        .args(["-n", "5", env!("CARGO_BIN_EXE_seeds")])
+        .args(["-n", "10", env!("CARGO_BIN_EXE_seeds")])
         .args(arguments)
         .output()
         .unwrap()
