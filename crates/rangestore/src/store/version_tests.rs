@@ -28,16 +28,24 @@ async fn cluster_at(version: ClusterVersion) -> Cluster {
     cluster
 }
 
-/// Sends a write once and returns its results or the error.
+/// Sends a write until a leader takes it, and returns its results or the error. On a busy machine, large values can take
+/// longer to apply than a lease lasts.
 async fn attempt(
     cluster: &Cluster,
     id: WriteId,
     ops: Vec<Write>,
 ) -> Result<Vec<OpResult>, RangeError> {
-    let leader = cluster.leader(R).await;
-    let request = WriteRequest::new(id, ops);
-    let written = cluster.store(leader).write(R, 1, request, Duration::from_secs(20)).await;
-    written.map(|outcome| outcome.results)
+    let (request, wait) = (WriteRequest::new(id, ops), Duration::from_secs(20));
+    let deadline = Instant::now() + wait;
+    loop {
+        let leader = cluster.leader(R).await;
+        match cluster.store(leader).write(R, 1, request.clone(), wait).await {
+            Err(RangeError::NotLeader { .. }) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            written => return written.map(|outcome| outcome.results),
+        }
+    }
 }
 
 fn put_bytes(key: &str, bytes: usize) -> Write {
