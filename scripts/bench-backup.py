@@ -19,6 +19,8 @@ MB = int(os.environ.get("BENCH_MB", 1000))
 VALUE_BYTES = 4096
 WRITES_PER_S = 2000
 ROUNDS = 3
+# Long enough for several flushes, which delay writers without a restore, too.
+ALONE_SECONDS = 30
 
 
 def beside_writers(cluster, work):
@@ -37,6 +39,10 @@ def measure(cluster, what, *command):
     return seconds
 
 
+def alone(cluster, seconds):
+    row("writers alone", "", "", beside_writers(cluster, partial(time.sleep, seconds))[1])
+
+
 with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
     rows, backup = Path(work, "rows.tsv"), Path(work, "backup")
     with rows.open("wb") as file:
@@ -51,8 +57,9 @@ with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
         for _ in range(ROUNDS):
             shutil.rmtree(backup, ignore_errors=True)
             os.sync()
-            seconds = measure(source, "backup", "backup", "create", backup, "--prefix", "row/")
-            row("writers alone", "", "", beside_writers(source, partial(time.sleep, seconds))[1])
+            alone(source, measure(source, "backup", "backup", "create", backup, "--prefix", "row/"))
     with Cluster() as target:
-        row("writers alone", "", "", beside_writers(target, partial(time.sleep, 15))[1])
+        alone(target, ALONE_SECONDS)
         measure(target, "restore, with its checks", "restore", backup, *sys.argv[1:])
+        # The restore has divided the ranges, and the speed of the machine may have changed meanwhile.
+        alone(target, ALONE_SECONDS)
