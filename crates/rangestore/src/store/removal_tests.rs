@@ -259,7 +259,27 @@ async fn child_removed_before_its_split_is_not_started() {
     cluster.stop().await;
 }
 
-/// The disk of the replica is reset to an earlier state, as by a machine that was restored from a backup.
+/// Lets the follower on `node` acknowledge 19 writes, and restarts it with its disk of before them, as a machine that
+/// was restored from a backup. One more write lets the leader notice the loss.
+async fn lose_acknowledged_entries(cluster: &mut Cluster, leader: u64, node: u64) {
+    cluster.stop_node(node).await;
+    let old_disk = cluster.copy_disk(node);
+    cluster.start_node(node).await;
+    for i in 1..20 {
+        cluster.write(vec![put(&format!("k{i:02}"), "v")]).await;
+    }
+    // The follower can apply entries while its acknowledgement is still on its way. If it crashes then, the leader
+    // has never counted on them, and rightly sends them again.
+    let replica = |node: u64| cluster.store(node).replica(R).unwrap();
+    let acknowledged = || replica(leader).instance()?.matched_index(replica(node).id);
+    let has_all = || acknowledged() >= Some(replica(leader).applied_index());
+    cluster.wait_for("the follower has acknowledged all entries", has_all).await;
+    cluster.crash_node(node).await;
+    cluster.replace_disk(node, old_disk);
+    cluster.start_node(node).await;
+    cluster.write(vec![put("more", "v")]).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lossy_replica_is_removed_and_rebuilt() {
     let mut cluster = Cluster::start(3, frequent_flushes()).await;
@@ -267,19 +287,8 @@ async fn lossy_replica_is_removed_and_rebuilt() {
     cluster.write(vec![put("k00", "v")]).await;
     let leader = cluster.leader(R).await;
     let restored = if leader == 3 { 2 } else { 3 };
-    cluster.stop_node(restored).await;
-    let old_disk = cluster.copy_disk(restored);
-    cluster.start_node(restored).await;
-    for i in 1..20 {
-        cluster.write(vec![put(&format!("k{i:02}"), "v")]).await;
-    }
-    let applied = |node: u64| cluster.store(node).replica(R).unwrap().applied_index();
-    cluster.wait_for("the replica has all entries", || applied(restored) == applied(leader)).await;
     let lossy = cluster.locate(b"k").replica_on(NodeId(restored)).unwrap().id;
-    cluster.crash_node(restored).await;
-    cluster.replace_disk(restored, old_disk);
-    cluster.start_node(restored).await;
-    cluster.write(vec![put("more", "v")]).await;
+    lose_acknowledged_entries(&mut cluster, leader, restored).await;
     let is_voting_disabled =
         || cluster.store(restored).replica(R).is_none_or(|r| r.is_voting_disabled());
     cluster.wait_for("voting of the replica is disabled", is_voting_disabled).await;
@@ -344,23 +353,9 @@ async fn lossy_replica_of_two_voters_keeps_its_vote() {
     cluster.write(vec![put("k00", "v")]).await;
     let leader = cluster.leader(R).await;
     let restored = 3 - leader;
-    cluster.stop_node(restored).await;
-    let old_disk = cluster.copy_disk(restored);
-    cluster.start_node(restored).await;
-    for i in 1..20 {
-        cluster.write(vec![put(&format!("k{i:02}"), "v")]).await;
-    }
+    lose_acknowledged_entries(&mut cluster, leader, restored).await;
     let applied =
         |cluster: &Cluster, node: u64| cluster.store(node).replica(R).unwrap().applied_index();
-    cluster
-        .wait_for("the replica has all entries", || {
-            applied(&cluster, restored) == applied(&cluster, leader)
-        })
-        .await;
-    cluster.crash_node(restored).await;
-    cluster.replace_disk(restored, old_disk);
-    cluster.start_node(restored).await;
-    cluster.write(vec![put("more", "v")]).await;
     cluster
         .wait_for("the replica has the lost entries again", || {
             applied(&cluster, restored) >= applied(&cluster, leader)
