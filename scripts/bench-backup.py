@@ -2,6 +2,8 @@
 """Measures import, backup and restore of random values of 4 KiB, and the latency of writers meanwhile.
 
 Usage: BIN=isotherm [BENCH_MB=1000] bench-backup.py [--gentle [--max-rate MB]]
+
+The flags are for import and restore. Backups are made with and without --gentle in turns.
 """
 
 import base64
@@ -13,7 +15,7 @@ import time
 from functools import partial
 from pathlib import Path
 
-from bench_cluster import Cluster, header, interrupt, ms, row, wait_for_idle
+from bench_cluster import Cluster, header, interrupt, ms, row, turns, wait_for_idle
 
 MB = int(os.environ.get("BENCH_MB", 1000))
 VALUE_BYTES = 4096
@@ -54,10 +56,11 @@ with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
         measure(source, "import", "import", rows, "--presplit", 16, *sys.argv[1:])
         rows.unlink()
         wait_for_idle([source], 60)
-        for _ in range(ROUNDS):
+        for pace in turns([[], ["--gentle"]], ROUNDS):
             shutil.rmtree(backup, ignore_errors=True)
             os.sync()
-            alone(source, measure(source, "backup", "backup", "create", backup, "--prefix", "row/"))
+            command = ["backup", "create", backup, "--prefix", "row/", *pace]
+            alone(source, measure(source, " ".join(["backup", *pace]), *command))
     with Cluster() as target:
         alone(target, ALONE_SECONDS)
         measure(target, "restore, with its checks", "restore", backup, *sys.argv[1:])

@@ -57,6 +57,9 @@ pub struct CreateBackup {
     /// Copy the rows as of a past time: a timestamp, an age such as -30s, or an RFC 3339 time
     #[arg(long, allow_hyphen_values = true)]
     pub at: Option<At>,
+    /// Copy only two ranges at a time. This takes longer, and delays other clients less
+    #[arg(long)]
+    pub gentle: bool,
     /// Discard an interrupted copy in this directory and begin again
     #[arg(long)]
     pub restart: bool,

@@ -1,11 +1,12 @@
 //! Completes a backup whose pieces are copied: proves them by the digest of the cluster, and writes the manifest.
 
-use crate::{BegunBackup, CopyError, Registration, Result, digest};
+use crate::{BegunBackup, CopyError, Pace, Registration, Result, digest};
 use isotherm_backup::{Manifest, Piece};
 use isotherm_client::Client;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
 use isotherm_types::{HistoryProtection, KeyRange};
+use std::slice;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The setting with the time of the rows in the newest backup of all keys (RFC 3339).
@@ -16,7 +17,12 @@ const OF_CLUSTER: [&str; 3] =
 
 impl BegunBackup {
     /// Completes the backup, which consists of `pieces`. Fails if the cluster has other rows at its timestamp.
-    pub async fn complete(&self, client: &Client, pieces: Vec<Piece>) -> Result<Manifest> {
+    pub async fn complete(
+        &self,
+        client: &Client,
+        pieces: Vec<Piece>,
+        pace: Pace,
+    ) -> Result<Manifest> {
         let span = KeyRange::prefix(self.spans[0].start());
         let mut manifest = self.describe(client).await?.of(self.at, &span, span.start());
         let mut sum = Digest::default();
@@ -26,8 +32,11 @@ impl BegunBackup {
             manifest.add(piece);
         }
         manifest.digest = sum.to_string();
-        let (rows, digest) = digest(client, &span, Some(self.at), self.prefix_len()).await?;
-        if (rows, &digest) != (manifest.rows, &manifest.digest) {
+        let (rows, digest) = match pace {
+            Pace::Fast => self.digest_of(client, slice::from_ref(&span)).await?,
+            Pace::Gentle => self.digest_of(client, &self.spans).await?,
+        };
+        if (rows, digest) != (manifest.rows, sum) {
             return Err(CopyError::Differs(format!(
                 "the copy has {} rows with the digest {sum}, but the cluster has {rows} with {digest}",
                 manifest.rows
@@ -41,6 +50,18 @@ impl BegunBackup {
         }
         Registration::remove(client, &self.plan).await;
         Ok(manifest)
+    }
+
+    /// The number and the digest of the rows that the cluster has in `spans`, read one span after the other.
+    async fn digest_of(&self, client: &Client, spans: &[KeyRange]) -> Result<(u64, Digest)> {
+        let (mut rows, mut sum) = (0, Digest::default());
+        for span in spans {
+            let (count, digits) = digest(client, span, Some(self.at), self.prefix_len()).await?;
+            let unreadable = |_| CopyError::Differs(format!("the cluster has the digest {digits}"));
+            sum.merge(Digest(digits.parse().map_err(unreadable)?));
+            rows += count;
+        }
+        Ok((rows, sum))
     }
 
     /// A manifest with what its reader wants to know about its origin.

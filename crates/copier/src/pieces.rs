@@ -1,6 +1,6 @@
 //! Has the nodes copy the pieces of a backup that they lead.
 
-use crate::{BegunBackup, Copier, CopyError, Result};
+use crate::{BegunBackup, Copier, CopyError, Pace, Result};
 use futures::{StreamExt, TryStreamExt, stream};
 use isotherm_backup::Piece;
 use isotherm_client::{BackupPiece, Client, ClientError, ErrorKind};
@@ -16,6 +16,8 @@ use tokio::sync::Semaphore;
 /// Pieces that are requested at once, for each node: more than it copies at once, so that it always has some.
 const REQUESTS_PER_NODE: usize = 4;
 const REQUESTS_MAX: usize = 64;
+/// Pieces that a gentle backup requests at once. A node pauses for half of the time of each, so two use about one core.
+const GENTLE_AT_ONCE: usize = 2;
 /// Pieces that the driver copies itself at once.
 const OWN_AT_ONCE: usize = 4;
 /// How long a piece waits for a busy node, with pauses that grow.
@@ -65,11 +67,16 @@ impl<'a> Pieces<'a> {
     }
 
     /// Copies all pieces, except for those that an earlier attempt has copied.
-    pub async fn copy(&self) -> Result<Vec<Piece>> {
+    pub async fn copy(&self, pace: Pace) -> Result<Vec<Piece>> {
         let place = self.backup.place.clone();
         let names: HashSet<_> = blocking(move || place.names()).await??.into_iter().collect();
-        let nodes = self.client.admin().nodes().await?.len();
-        let at_once = (REQUESTS_PER_NODE * nodes).clamp(OWN_AT_ONCE, REQUESTS_MAX);
+        let at_once = match pace {
+            Pace::Fast => {
+                let nodes = self.client.admin().nodes().await?.len();
+                (REQUESTS_PER_NODE * nodes).clamp(OWN_AT_ONCE, REQUESTS_MAX)
+            }
+            Pace::Gentle => GENTLE_AT_ONCE,
+        };
         let piece =
             |number| self.piece(number, names.contains(&self.backup.plan.piece_name(number)));
         stream::iter(0..self.backup.spans.len()).map(piece).buffered(at_once).try_collect().await

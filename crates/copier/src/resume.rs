@@ -1,6 +1,6 @@
 //! Continues a backup whose command has ended.
 
-use crate::{BegunBackup, CopyError, Driver, Pieces, Registration, Result};
+use crate::{BegunBackup, CopyError, Driver, Pace, Pieces, Registration, Result};
 use futures::future::BoxFuture;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_task::blocking;
@@ -32,7 +32,8 @@ pub fn resume(
             Result::Ok((BegunBackup::open(&place, plan, Some(backup))?, lock))
         };
         let (backup, _lock) = blocking(open).await??;
-        let pieces = Pieces::new(&client, backup.clone(), &address, &OnlyNodes).copy().await?;
-        Ok(backup.complete(&client, pieces).await?.rows)
+        let pieces =
+            Pieces::new(&client, backup.clone(), &address, &OnlyNodes).copy(Pace::Fast).await?;
+        Ok(backup.complete(&client, pieces, Pace::Fast).await?.rows)
     })
 }

@@ -137,6 +137,29 @@ async fn backup_beside_writes_a_split_a_move_and_a_kill_is_restored_exactly_into
     }
 }
 
+/// It is proved range by range: the prefix begins and ends inside of ranges here, and one range is empty.
+#[tokio::test(flavor = "multi_thread")]
+async fn gentle_backup_has_the_same_rows_as_a_fast_one() {
+    let (cluster, script) = start(1, 1, 1).await;
+    let client = client(&cluster);
+    write_rows(&client, 5_000).await;
+    for key in ["row/002000", "row/x", "row/y"] {
+        client.admin().split(key).await.unwrap();
+    }
+    for key in ["before", "row/z", "s"] {
+        client.put(key, "v").await.unwrap();
+    }
+    let [fast, gentle] = [&[][..], &["--gentle"]].map(|pace| {
+        let dir = tempfile::tempdir().unwrap();
+        let create = ["backup", "create", dir.path().to_str().unwrap(), "--prefix", "row/"];
+        let made = script.run(&[&create, pace].concat());
+        assert_eq!(made.code, 0, "{made:?}");
+        made.json()
+    });
+    assert_eq!(gentle["rows"], 5_001);
+    assert_eq!(gentle["digest"], fast["digest"]);
+}
+
 /// Also by another leader of the meta service, and after all other history is gone.
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_whose_command_is_killed_is_completed_by_the_cluster_or_by_the_same_command() {

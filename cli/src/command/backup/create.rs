@@ -21,7 +21,7 @@ use crate::text::When;
 use indicatif::ProgressBar;
 use isotherm_backup::{Base, Manifest, Place, Plan};
 use isotherm_client::{Client, ErrorKind, ProtectedTimestamp};
-use isotherm_copier::{BegunBackup, CopyError, Driver, Pieces, Registration, digest};
+use isotherm_copier::{BegunBackup, CopyError, Driver, Pace, Pieces, Registration, digest};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde_json::json;
 use std::sync::{Arc, Once};
@@ -63,7 +63,9 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
         Registration::remove(&new.client, &backup.plan).await;
         return Err(error.into());
     }
-    let (manifest, by_nodes) = copy(&new.client, Arc::new(backup), &absolute(&args.place)).await?;
+    let pace = if args.gentle { Pace::Gentle } else { Pace::Fast };
+    let (manifest, by_nodes) =
+        copy(&new.client, Arc::new(backup), &absolute(&args.place), pace).await?;
     protected.release().await;
     report(global, &new.place, &manifest, by_nodes, started)
 }
@@ -73,10 +75,11 @@ async fn copy(
     client: &Client,
     backup: Arc<BegunBackup>,
     address: &str,
+    pace: Pace,
 ) -> Result<(Manifest, usize), Failure> {
     let terminal = Terminal { bar: bar(None, "rows copied"), reported: Once::new() };
     let pieces = Pieces::new(client, backup.clone(), address, &terminal);
-    let copied = async { backup.complete(client, pieces.copy().await?).await };
+    let copied = async { backup.complete(client, pieces.copy(pace).await?, pace).await };
     let copied = stop_signal()?.run_until_cancelled(copied).await;
     terminal.bar.finish_and_clear();
     let Some(manifest) = copied else {
