@@ -1,27 +1,35 @@
 #!/usr/bin/env python3
-"""Prints where the CPU time of a put goes: a table for each number of clients, by process and part of the code.
+"""Prints where the CPU time of a put goes: a column for each load, by process and part of the code.
 
 Starts three nodes, a member of the meta service and the load on this machine, and samples all of them with `perf`
 (Debian's package linux-perf). The parts follow from the thread and the function of each sample, so that time in general
 functions, such as copying memory, is not that of their callers.
 
-Usage: BIN=isotherm [OUT=RESULTS.md] profile.py [CLIENTS...]
+Usage: BIN=isotherm [OUT=RESULTS.md] profile.py [LOAD...]
 """
 
 import collections
-import json
 import os
 import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
-import urllib.request
+from statistics import mean
 
-BIN = os.environ["BIN"]
-PORT = int(os.environ.get("BENCH_PORT", 27300))
-CLIENTS = [int(clients) for clients in sys.argv[1:]] or [1, 64, 256, 1024]
+from bench_cluster import Cluster, interrupt, metric
+
+# Ranges of the cluster, and arguments of `bench`.
+LOADS = {
+    "1 client": (8, ["put", "--clients", 1]),
+    "64 clients": (8, ["put", "--clients", 64]),
+    "256 clients": (8, ["put", "--clients", 256]),
+    "1,024 clients": (8, ["put", "--clients", 1024]),
+    "1 KiB": (8, ["put", "--clients", 256, "--value-size", 1024]),
+    "64 ranges": (64, ["put", "--clients", 256]),
+    "512 ranges": (512, ["put", "--clients", 256]),
+    "increments": (8, ["incr", "--clients", 256, "--keys", 1]),
+}
 SAMPLES_PER_S = 499
 WARM_UP_S, SAMPLED_S = 3, 6
 
@@ -57,44 +65,19 @@ def part(thread, function, module):
     return next((name for pattern, name in FUNCTIONS if re.search(pattern, function)), "other")
 
 
-def appends():
+def appends(cluster):
     """Number of log appends on all nodes so far."""
-    total = 0
-    for node in range(3):
-        address = f"http://127.0.0.1:{PORT + 1010 + node}/metrics"
-        text = urllib.request.urlopen(address, timeout=5).read().decode()
-        total += int(re.search(r"^isotherm_log_appends_total (\d+)", text, re.M)[1])
-    return total
+    return sum(metric(node, "isotherm_log_appends_total") for node in cluster.nodes())
 
 
-def processes(cluster):
-    """The role of each process of the cluster by its id."""
-    roles = {}
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            with open(f"/proc/{pid}/cmdline", encoding="utf-8", errors="replace") as file:
-                command = file.read()
-        except OSError:
-            continue
-        if cluster in command and "--data-dir" in command:
-            roles[int(pid)] = "nodes" if f"{cluster}/node-" in command else "meta"
-    return roles
-
-
-def profile(folder, clients):
-    """Samples one load. Returns its rate, appends per second, and microseconds per put by role and part."""
-    seconds = WARM_UP_S + SAMPLED_S + 2
-    command = [BIN, "bench", "put", "--clients", str(clients), "--seconds", str(seconds)]
-    load = subprocess.Popen(
-        [*command, "-o", "json"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
-    )
-    time.sleep(WARM_UP_S)
-    roles = processes(f"{folder}/cluster") | {load.pid: "client"}
-    before, data = appends(), f"{folder}/perf.data"
+def sample(cluster, client):
+    """Samples a cluster and the process of its load. Returns appends per second, and cores by role and part."""
+    roles = {node["pid"]: role for role in ["nodes", "meta"] for node in cluster.nodes(role)} | {client.pid: "client"}
+    data = cluster.dir / "perf.data"
+    before, started = appends(cluster), time.monotonic()
     record = ["perf", "record", "-a", "-e", "cpu-clock", "-F", str(SAMPLES_PER_S), "-o", data]
     subprocess.run([*record, "sleep", str(SAMPLED_S)], check=True, capture_output=True)
-    appended = (appends() - before) / SAMPLED_S
-    rate = json.loads(load.communicate()[0])["ops_per_s"]
+    appended = (appends(cluster) - before) / (time.monotonic() - started)
     script = ["perf", "script", "-i", data, "-F", "comm,pid,ip,sym,dso"]
     lines = subprocess.run(script, check=True, capture_output=True, text=True).stdout.splitlines()
     samples = collections.Counter()
@@ -104,11 +87,21 @@ def profile(folder, clients):
         role = found and roles.get(int(found[2]))
         if role:
             samples[role, part(found[1], found[3], found[4])] += 1
-    cost = 1e6 / SAMPLES_PER_S / SAMPLED_S / rate
-    return rate, appended, {key: count * cost for key, count in samples.items()}
+    return appended, {key: count / SAMPLES_PER_S / SAMPLED_S for key, count in samples.items()}
 
 
-def report(results):
+def profile(ranges, arguments):
+    """Samples one load on a new cluster. Returns its rate, appends per second, and microseconds per put by role and part."""
+    with Cluster(ranges=ranges) as cluster:
+        load = cluster.start("bench", *arguments, "--warm-up", WARM_UP_S, "--seconds", 3600)
+        time.sleep(WARM_UP_S)
+        appended, cores = sample(cluster, load)
+        # The load has also run while `perf` wrote its results.
+        rate = mean(interrupt(load)["timeline"][:SAMPLED_S])
+    return rate, appended, {key: used * 1e6 / rate for key, used in cores.items()}
+
+
+def report(names, results):
     """The lines of the report, in Markdown."""
 
     def line(role, name, cells, target=""):
@@ -121,9 +114,10 @@ def report(results):
 
     yield "# CPU time of a put\n"
     yield f"Written by `make profile` on {time.strftime('%Y-%m-%d')}, on {os.cpu_count()} cores."
-    yield "Microseconds per put (and per log entry), over all processes with a role.\n"
-    yield line("process", "part", (f"{clients} clients" for clients in CLIENTS), "target per put, 256 clients")
-    yield "|---" * (len(CLIENTS) + 3) + "|"
+    yield "Microseconds per put (and per log entry), over all processes with a role."
+    yield "Unless a column says otherwise, 256 clients put values of 128 B to 8 ranges.\n"
+    yield line("process", "part", names, "target per put, 256 clients")
+    yield "|---" * (len(names) + 3) + "|"
     keys = {key for _, _, costs in results for key in costs}
     weight = lambda key: -max(costs.get(key, 0) for _, _, costs in results)
     for role, target in TARGETS.items():
@@ -137,20 +131,15 @@ def report(results):
 def main():
     if not shutil.which("perf"):
         sys.exit("perf is not installed (Debian's package linux-perf)")
-    with tempfile.TemporaryDirectory(prefix="isotherm-profile.") as folder:
-        cluster = ["--dir", f"{folder}/cluster"]
-        up = [BIN, "up", "--detach", *cluster, "--base-port", str(PORT), "--nodes", "3", "--ranges", "8"]
-        subprocess.run(up, check=True, capture_output=True)
-        os.environ["ISOTHERM_META"] = f"127.0.0.1:{PORT}"
-        try:
-            results = [profile(folder, clients) for clients in CLIENTS]
-        finally:
-            subprocess.run([BIN, "down", *cluster], check=False, capture_output=True)
-    text = "\n".join(report(results))
+    names = sys.argv[1:] or list(LOADS)
+    if not set(names) <= set(LOADS):
+        sys.exit(f"{__doc__}\nLoads: {'; '.join(LOADS)}")
+    text = "\n".join(report(names, [profile(*LOADS[name]) for name in names]))
     print(text)
     if os.environ.get("OUT"):
         with open(os.environ["OUT"], "w", encoding="utf-8") as file:
             print(text, file=file)
 
 
-main()
+if __name__ == "__main__":
+    main()
