@@ -410,7 +410,7 @@ impl Cluster {
         keys
     }
 
-    /// Splits the range that contains `key` at `key`.
+    /// Splits the range that contains `key` at `key`. Returns when [`Cluster::locate`] finds the child.
     pub async fn split(&self, key: &str, child: u64) -> Vec<RangeDescriptor> {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
@@ -421,7 +421,14 @@ impl Cluster {
             let split =
                 self.store(leader).admin().split(range.id, epoch, keys, vec![RangeId(child)]);
             match split.await {
-                Ok(descriptors) => return descriptors,
+                Ok(descriptors) => {
+                    // Children start in the background. Until then a node that lags reports the whole parent.
+                    while !self.stores().any(|(_, store)| store.replica(RangeId(child)).is_some()) {
+                        assert!(Instant::now() < deadline, "no node has started the child");
+                        tokio::time::sleep(Duration::from_millis(2)).await;
+                    }
+                    return descriptors;
+                }
                 Err(error) => {
                     assert!(Instant::now() < deadline, "{error}");
                     tokio::time::sleep(Duration::from_millis(20)).await;
