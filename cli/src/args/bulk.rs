@@ -45,7 +45,7 @@ pub struct Import {
 /// How fast `import` and `restore` write.
 #[derive(Debug, Clone, Copy, ClapArgs)]
 pub struct Speed {
-    /// Write one small batch at a time. This takes longer, and delays other clients less
+    /// Write one small batch at a time, with pauses. This takes much longer, and delays other clients less
     #[arg(long)]
     pub gentle: bool,
     /// With --gentle: write at most this many megabytes of keys and values per second, from 1 to 10000

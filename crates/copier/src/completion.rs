@@ -32,10 +32,11 @@ impl BegunBackup {
             manifest.add(piece);
         }
         manifest.digest = sum.to_string();
-        let (rows, digest) = match pace {
-            Pace::Fast => self.digest_of(client, slice::from_ref(&span)).await?,
-            Pace::Gentle => self.digest_of(client, &self.spans).await?,
+        let spans = match pace {
+            Pace::Fast => slice::from_ref(&span),
+            Pace::Gentle => &self.spans,
         };
+        let (rows, digest) = digest(client, spans, Some(self.at), self.prefix_len()).await?;
         if (rows, digest) != (manifest.rows, sum) {
             return Err(CopyError::Differs(format!(
                 "the copy has {} rows with the digest {sum}, but the cluster has {rows} with {digest}",
@@ -50,18 +51,6 @@ impl BegunBackup {
         }
         Registration::remove(client, &self.plan).await;
         Ok(manifest)
-    }
-
-    /// The number and the digest of the rows that the cluster has in `spans`, read one span after the other.
-    async fn digest_of(&self, client: &Client, spans: &[KeyRange]) -> Result<(u64, Digest)> {
-        let (mut rows, mut sum) = (0, Digest::default());
-        for span in spans {
-            let (count, digits) = digest(client, span, Some(self.at), self.prefix_len()).await?;
-            let unreadable = |_| CopyError::Differs(format!("the cluster has the digest {digits}"));
-            sum.merge(Digest(digits.parse().map_err(unreadable)?));
-            rows += count;
-        }
-        Ok((rows, sum))
     }
 
     /// A manifest with what its reader wants to know about its origin.

@@ -137,9 +137,9 @@ async fn backup_beside_writes_a_split_a_move_and_a_kill_is_restored_exactly_into
     }
 }
 
-/// It is proved range by range: the prefix begins and ends inside of ranges here, and one range is empty.
+/// Both are proved range by range: the prefix begins and ends inside of ranges here, and one range is empty.
 #[tokio::test(flavor = "multi_thread")]
-async fn gentle_backup_has_the_same_rows_as_a_fast_one() {
+async fn gentle_backup_and_restore_have_the_same_rows_as_fast_ones() {
     let (cluster, script) = start(1, 1, 1).await;
     let client = client(&cluster);
     write_rows(&client, 5_000).await;
@@ -154,10 +154,18 @@ async fn gentle_backup_has_the_same_rows_as_a_fast_one() {
         let create = ["backup", "create", dir.path().to_str().unwrap(), "--prefix", "row/"];
         let made = script.run(&[&create, pace].concat());
         assert_eq!(made.code, 0, "{made:?}");
-        made.json()
+        (made.json(), dir)
     });
-    assert_eq!(gentle["rows"], 5_001);
-    assert_eq!(gentle["digest"], fast["digest"]);
+    assert_eq!(gentle.0["rows"], 5_001);
+    assert_eq!(gentle.0["digest"], fast.0["digest"]);
+
+    let place = gentle.1.path().to_str().unwrap();
+    let restore = ["restore", place, "--into", "copy/", "--gentle", "--resume", "--yes"];
+    let restored = script.run(&restore);
+    assert_eq!(restored.code, 0, "{restored:?}");
+    client.put("copy/zz of another client", "v").await.unwrap();
+    let differs = script.run(&restore);
+    assert!(differs.code == 6 && differs.err.contains("has 5002 rows"), "{differs:?}");
 }
 
 /// Also by another leader of the meta service, and after all other history is gone.

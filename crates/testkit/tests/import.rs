@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 const KEYS: usize = 50;
-/// Number of lines that a file has for each key; `ISOTHERM_IMPORT_TIMES` overrides it.
-const TIMES: usize = 1000;
+/// Number of lines that a file has for each key, enough for many batches; `ISOTHERM_IMPORT_TIMES` overrides it.
+const TIMES: usize = 8000;
 
 async fn started() -> (ProcessCluster, Client) {
     let options = ClusterOptions { ranges: 4, ..ClusterOptions::default() };
@@ -144,7 +144,7 @@ async fn the_last_line_of_a_key_wins_while_leaderships_move() {
     assert!(moved > 10, "{moved}");
 }
 
-/// Rows from a slow pipe are written at once, also if the same key may follow again.
+/// Rows from a slow pipe are written at once, also if the same key may follow again, and if the pipe never pauses.
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_of_a_slow_pipe_are_written_while_it_is_open() {
     let (cluster, client) = started().await;
@@ -167,6 +167,13 @@ async fn rows_of_a_slow_pipe_are_written_while_it_is_open() {
             }
         })
         .await;
+    }
+    let mut lines = 0;
+    while client.get("steady/0").await.unwrap().is_none() {
+        assert!(lines < 2000, "the first row waits for a full batch");
+        writeln!(pipe, "steady/{lines}\tv").unwrap();
+        lines += 1;
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     drop(pipe);
     assert!(child.wait().unwrap().success());

@@ -128,7 +128,7 @@ impl NewBackup {
     /// Fails if this client is no administrator, or if a node does not know the digest yet: all of the copy would be in vain.
     async fn new(client: Client, place: Place, prefix: &[u8]) -> Result<Self, Failure> {
         client.admin().settings().await?;
-        digest(&client, &KeyRange::point(prefix), None, prefix.len()).await?;
+        digest(&client, &[KeyRange::point(prefix)], None, prefix.len()).await?;
         Ok(Self { client, place, span: KeyRange::prefix(prefix), based_on: None, base: Vec::new() })
     }
 

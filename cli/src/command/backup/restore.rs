@@ -65,7 +65,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let target = Target::of(&manifest, into)?;
     tokio::task::block_in_place(|| check_rows(&chain, &target))?;
     // Fails if a node does not know the digest yet.
-    digest(&client, &KeyRange::point(&target.new), None, target.new.len()).await?;
+    digest(&client, &[KeyRange::point(&target.new)], None, target.new.len()).await?;
     let is_empty = is_empty(&client, &target.span).await?;
     if !is_empty && !args.overwrite && !args.resume {
         let why = "there are rows where the backup would be restored to: remove them with --overwrite, choose another \
@@ -88,19 +88,22 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let restored = async {
         let bounds: Vec<Key> = manifest.range_bounds().iter().map(|key| target.key(key)).collect();
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
+        // A digest of all ranges at once would delay other clients.
+        let one_by_one = target.span.split_at(&bounds).filter(|_| args.speed.gentle);
+        let spans = one_by_one.unwrap_or_else(|| vec![target.span.clone()]);
         presplit(&client, bounds, pieces).await?;
         write(Lanes::new(client.clone(), args.speed), &chain, &target).await?;
-        Ok::<_, Failure>(digest(&client, &target.span, None, target.new.len()).await?)
+        Ok::<_, Failure>(digest(&client, &spans, None, target.new.len()).await?)
     };
     let Some(found) = stop.run_until_cancelled(restored).await else {
         return Err(Failure::new(INTERRUPTED, "interrupted: complete it with --resume"));
     };
-    let found = found?;
-    if found != (manifest.rows, manifest.digest.clone()) {
+    let (rows, digest) = found?;
+    if rows != manifest.rows || digest.to_string() != manifest.digest {
         let why = format!(
-            "the cluster has {} rows now, and the backup {}, or their content differs: another client has written these \
+            "the cluster has {rows} rows now, and the backup {}, or their content differs: another client has written these \
              keys meanwhile",
-            found.0, manifest.rows
+            manifest.rows
         );
         return Err(Failure::new(UNHEALTHY, why));
     }

@@ -5,14 +5,13 @@
 //! a key replaces the earlier ones. If a response is lost, the client repeats the batch under the same number
 //! and ranges apply it once, so that a repetition does not restore an old value.
 
+use super::throttle::Throttle;
 use crate::args::Speed;
 use bytes::Bytes;
 use isotherm_client::{Client, ClientError, ErrorKind, Write};
 use isotherm_types::Key;
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::time::Duration;
+use std::ops::Range;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -21,64 +20,44 @@ use tokio::time::{Instant, sleep_until};
 struct Pace {
     lanes: usize,
     /// Lines per batch, including those that a later line of the same key replaced.
-    batch_lines: u64,
+    batch_lines: usize,
     batch_bytes: usize,
 }
 
-const FAST: Pace = Pace { lanes: 16, batch_lines: 500, batch_bytes: 512 << 10 };
+/// The rows that a batch has for one range share a log entry, which costs as much CPU time as dozens of rows.
+const FAST: Pace = Pace { lanes: 8, batch_lines: 4000, batch_bytes: 1 << 20 };
 /// The write of another client waits for at most one small batch.
 const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
 
-/// Spaces batches evenly. Time that was not used is lost, so no burst follows a stall of the cluster.
-struct RateLimit {
-    mb_per_s: u32,
-    next: Instant,
-}
-
-impl RateLimit {
-    /// The time at which a batch of `bytes` may be sent.
-    fn reserve(&mut self, bytes: usize, now: Instant) -> Instant {
-        let start = self.next.max(now);
-        self.next = start + Duration::from_micros(bytes as u64) / self.mb_per_s;
-        start
-    }
-}
-
-/// Rows of one request, at most one per key.
+/// Rows of one request, in the order of their lines.
 #[derive(Default)]
 struct Batch {
-    writes: Vec<Write>,
-    /// Index of each key in `writes`.
-    positions: HashMap<Key, usize>,
+    rows: Vec<(Key, Bytes)>,
     bytes: usize,
-    /// Number of lines in the batch, and the number of the first one in the file.
-    lines: u64,
+    /// Number of the first line in the file.
     first_line: u64,
 }
 
 impl Batch {
     fn push(&mut self, line: u64, key: Key, value: Bytes) {
-        if self.lines == 0 {
+        if self.rows.is_empty() {
             self.first_line = line;
         }
-        self.lines += 1;
         self.bytes += key.len() + value.len();
-        let write = Write::Put { key: key.clone(), value };
-        match self.positions.entry(key) {
-            Entry::Vacant(position) => {
-                position.insert(self.writes.len());
-                self.writes.push(write);
-            }
-            Entry::Occupied(position) => {
-                if let Some(earlier) = self.writes.get_mut(*position.get()) {
-                    *earlier = write;
-                }
-            }
-        }
+        self.rows.push((key, value));
+    }
+
+    /// The last row of each key, in the order of the keys, in which nodes insert them faster.
+    fn into_writes(mut self) -> Vec<Write> {
+        // The sort is stable, and the first of equal keys is kept.
+        self.rows.reverse();
+        self.rows.sort_by(|a, b| a.0.cmp(&b.0));
+        self.rows.dedup_by(|a, b| a.0 == b.0);
+        self.rows.into_iter().map(|(key, value)| Write::Put { key, value }).collect()
     }
 
     fn is_full(&self, pace: Pace) -> bool {
-        self.lines >= pace.batch_lines || self.bytes >= pace.batch_bytes
+        self.rows.len() >= pace.batch_lines || self.bytes >= pace.batch_bytes
     }
 }
 
@@ -89,14 +68,20 @@ struct Lane {
     sent: Option<u64>,
 }
 
-/// The result of a batch: index of its lane, number of its lines, outcome.
-type Sent = (usize, u64, Result<(), ClientError>);
+/// The result of a batch.
+struct Sent {
+    lane: usize,
+    lines: usize,
+    /// From the request to the response.
+    time: Range<Instant>,
+    outcome: Result<(), ClientError>,
+}
 
 /// All lanes of an import.
 pub struct Lanes {
     client: Client,
     pace: Pace,
-    rate_limit: Option<RateLimit>,
+    throttle: Option<Throttle>,
     lanes: Vec<Lane>,
     in_flight: JoinSet<Sent>,
     rows: u64,
@@ -107,9 +92,8 @@ impl Lanes {
     pub fn new(client: Client, speed: Speed) -> Self {
         let pace = if speed.gentle { GENTLE } else { FAST };
         let lanes = (0..pace.lanes).map(|_| Lane::default()).collect();
-        let rate_limit =
-            speed.max_rate.map(|mb_per_s| RateLimit { mb_per_s, next: Instant::now() });
-        Self { client, pace, rate_limit, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
+        let throttle = speed.gentle.then(|| Throttle::new(speed.max_rate, Instant::now()));
+        Self { client, pace, throttle, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
     }
 
     /// Number of rows that were written.
@@ -120,7 +104,7 @@ impl Lanes {
     /// The last line up to which all rows are written.
     pub fn written_up_to(&self) -> u64 {
         let open = self.lanes.iter().flat_map(|lane| {
-            let next = (lane.next.lines > 0).then_some(lane.next.first_line);
+            let next = (!lane.next.rows.is_empty()).then_some(lane.next.first_line);
             lane.sent.into_iter().chain(next)
         });
         open.min().map_or(self.last_line, |first| first.saturating_sub(1))
@@ -163,7 +147,7 @@ impl Lanes {
     /// the lane has no batch in flight.
     fn send(&mut self, at: usize, even_partial: bool) {
         let Some(lane) = self.lanes.get_mut(at) else { return };
-        let is_due = lane.next.is_full(self.pace) || (even_partial && lane.next.lines > 0);
+        let is_due = lane.next.is_full(self.pace) || (even_partial && !lane.next.rows.is_empty());
         if !is_due || lane.sent.is_some() {
             return;
         }
@@ -171,13 +155,14 @@ impl Lanes {
         lane.sent = Some(batch.first_line);
         let client = self.client.clone();
         let start =
-            self.rate_limit.as_mut().map(|limit| limit.reserve(batch.bytes, Instant::now()));
+            self.throttle.as_mut().map(|throttle| throttle.reserve(batch.bytes, Instant::now()));
         self.in_flight.spawn(async move {
             if let Some(start) = start {
                 sleep_until(start).await;
             }
-            let done = client.write_all(batch.writes).await;
-            (at, batch.lines, done.map(drop))
+            let (lines, began) = (batch.rows.len(), Instant::now());
+            let outcome = client.write_all(batch.into_writes()).await.map(drop);
+            Sent { lane: at, lines, time: began..Instant::now(), outcome }
         });
     }
 
@@ -188,7 +173,7 @@ impl Lanes {
 
     /// Whether a lane without a batch in flight has rows that were not sent.
     pub fn has_unsent_rows(&self) -> bool {
-        self.lanes.iter().any(|lane| lane.next.lines > 0 && lane.sent.is_none())
+        self.lanes.iter().any(|lane| !lane.next.rows.is_empty() && lane.sent.is_none())
     }
 
     /// Sends the next batch of every lane, also if it is not full.
@@ -198,15 +183,18 @@ impl Lanes {
 
     /// Waits for the result of one batch. A lane whose batch failed sends no further ones. Cancel-safe.
     pub async fn wait_for_batch(&mut self) -> Result<(), ClientError> {
-        let (at, lines, done) = match self.in_flight.join_next().await {
+        let Sent { lane: at, lines, time, outcome } = match self.in_flight.join_next().await {
             None => return Ok(()),
             Some(Ok(sent)) => sent,
             Some(Err(error)) => {
                 return Err(ClientError::new(ErrorKind::Internal, error.to_string()));
             }
         };
-        done?;
-        self.rows += lines;
+        outcome?;
+        self.rows += lines as u64;
+        if let Some(throttle) = &mut self.throttle {
+            throttle.pause_after(time);
+        }
         if let Some(lane) = self.lanes.get_mut(at) {
             lane.sent = None;
         }
@@ -221,22 +209,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rate_limit_spaces_batches_and_saves_up_no_time() {
-        let zero = Instant::now();
-        let at = |ms| zero + Duration::from_millis(ms);
-        let mut limit = RateLimit { mb_per_s: 2, next: zero };
-        let starts = [0, 1, 500, 501].map(|ms| limit.reserve(20_000, at(ms)));
-        assert_eq!(starts, [0, 10, 500, 510].map(at));
-    }
-
-    #[test]
-    fn last_row_of_a_key_replaces_earlier_rows() {
+    fn batch_has_the_last_row_of_each_key_in_the_order_of_the_keys() {
         let mut batch = Batch::default();
-        for (line, key, value) in [(3, "a", "1"), (4, "b", "2"), (5, "a", "3")] {
+        for (line, key, value) in [(3, "b", "9"), (4, "a", "2"), (5, "b", "3"), (6, "c", "4")] {
             batch.push(line, Key::from(key), Bytes::from(value));
         }
-        let expected = [Write::put("a", "3"), Write::put("b", "2")];
-        assert_eq!(batch.writes, expected);
-        assert_eq!((batch.lines, batch.first_line), (3, 3));
+        assert_eq!((batch.rows.len(), batch.first_line), (4, 3));
+        let expected = [Write::put("a", "2"), Write::put("b", "3"), Write::put("c", "4")];
+        assert_eq!(batch.into_writes(), expected);
     }
 }

@@ -8,9 +8,10 @@ use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-/// If no line arrives for this long, incomplete batches are written.
-const PIPE_IDLE: Duration = Duration::from_millis(100);
+/// Incomplete batches are written at this interval, so that the rows of a slow pipe do not wait for more.
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of bad lines that are reported individually.
 const REPORTED_MAX: u64 = 20;
 
@@ -20,11 +21,14 @@ pub struct LineWriter {
     /// Number of bad lines.
     pub bad: u64,
     bar: ProgressBar,
+    send_timer: Interval,
 }
 
 impl LineWriter {
     pub fn new(client: Client, speed: Speed) -> Self {
-        Self { lanes: Lanes::new(client, speed), bad: 0, bar: super::bar(None, "rows") }
+        let mut send_timer = interval_at(Instant::now() + SEND_INTERVAL, SEND_INTERVAL);
+        send_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self { lanes: Lanes::new(client, speed), bad: 0, bar: super::bar(None, "rows"), send_timer }
     }
 
     /// Adds the lines of `first`, then those of `queue` until it ends. The last batches are not awaited. If
@@ -55,10 +59,7 @@ impl LineWriter {
                     done?;
                     self.bar.set_position(self.lanes.rows());
                 }
-                // The rows of a slow pipe are written before a batch is full.
-                () = tokio::time::sleep(PIPE_IDLE), if self.lanes.has_unsent_rows() => {
-                    self.lanes.send_all();
-                }
+                _ = self.send_timer.tick(), if self.lanes.has_unsent_rows() => self.lanes.send_all(),
             }
         }
     }

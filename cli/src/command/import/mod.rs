@@ -14,6 +14,7 @@ mod line_writer;
 pub(super) mod lines;
 mod presplit;
 mod separated;
+mod throttle;
 
 pub use lanes::Lanes;
 pub use presplit::presplit;
