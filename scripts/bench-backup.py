@@ -21,8 +21,6 @@ MB = int(os.environ.get("BENCH_MB", 1000))
 VALUE_BYTES = 4096
 WRITES_PER_S = 2000
 ROUNDS = 3
-# Long enough for several flushes, which delay writers without a restore, too.
-ALONE_SECONDS = 30
 
 
 def beside_writers(cluster, work):
@@ -42,7 +40,7 @@ def measure(cluster, what, *command):
 
 
 def alone(cluster, seconds):
-    row("writers alone", "", "", beside_writers(cluster, partial(time.sleep, seconds))[1])
+    row("writers alone", round(seconds, 1), "", beside_writers(cluster, partial(time.sleep, seconds))[1])
 
 
 with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
@@ -62,7 +60,7 @@ with tempfile.TemporaryDirectory(prefix="isotherm-bench.") as work:
             command = ["backup", "create", backup, "--prefix", "row/", *pace]
             alone(source, measure(source, " ".join(["backup", *pace]), *command))
     with Cluster() as target:
-        alone(target, ALONE_SECONDS)
-        measure(target, "restore, with its checks", "restore", backup, *sys.argv[1:])
-        # The restore has divided the ranges, and the speed of the machine may have changed meanwhile.
-        alone(target, ALONE_SECONDS)
+        restore_seconds = measure(target, "restore, with its checks", "restore", backup, *sys.argv[1:])
+    # The compactions of the writers' own history grow with the age of a cluster, so both must have the same age.
+    with Cluster() as control:
+        alone(control, restore_seconds)
