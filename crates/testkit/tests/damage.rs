@@ -159,6 +159,13 @@ fn needle(n: usize) -> String {
     value(n)[20..60].to_owned()
 }
 
+/// Flips a bit in the value of row `n` in the log below `dir`. RocksDB puts a header into its log every 32 KiB,
+/// which can interrupt one part of a value, but not two.
+fn flip_in_log(dir: &Path, n: usize) {
+    let parts = [needle(n), value(n)[100..140].to_owned()];
+    assert!(parts.iter().any(|part| flip(dir, "log", part) > 0), "row {n} is not in the log");
+}
+
 /// Flips a bit in a table of the leader or of a follower while it runs, and checks the repair.
 async fn bit_flip_in_a_table(of_leader: bool) {
     let d = Damaged::start(4, &[]).await;
@@ -202,7 +209,7 @@ async fn replicas_of_a_node_with_a_damaged_log_are_rebuilt_elsewhere() {
     let of = range.replica_on(leader).unwrap();
     let member = d.member(leader).await;
     d.cluster.kill(&[member]).unwrap();
-    assert!(flip(&d.dir(member, "raft"), "log", &needle(100)) > 0);
+    flip_in_log(&d.dir(member, "raft"), 100);
     d.cluster.start_member(member).unwrap();
     let process = d.cluster.process_mut(member);
     let ended = process.wait_ended(Duration::from_secs(20)).await.unwrap();
@@ -263,7 +270,7 @@ async fn without_a_spare_node_the_status_says_what_to_do() {
     let node = d.leader().await;
     let member = d.member(node).await;
     d.cluster.kill(&[member]).unwrap();
-    assert!(flip(&d.dir(member, "raft"), "log", &needle(100)) > 0);
+    flip_in_log(&d.dir(member, "raft"), 100);
     d.cluster.start_member(member).unwrap();
     d.status_reports_damage(node).await;
     d.read_all().await;
