@@ -165,10 +165,17 @@ impl MetaLink {
             let response = response.map_err(|status| failure("meta service", &status))?;
             Ok(response.into_inner())
         };
-        let late = |_| Err(unavailable("the meta service did not answer in time".to_owned()));
+        let late = |_| Err(unavailable(self.cause_of_timeout(limit)));
         let response = tokio::time::timeout(limit, asking).await.unwrap_or_else(late);
         guard.end(response.as_ref().err());
         response
+    }
+
+    /// The last attempt before a deadline may have hardly any time. Its timeout says nothing about the service, and
+    /// must not hide why the attempt before it failed.
+    fn cause_of_timeout(&self, limit: Duration) -> String {
+        let earlier = self.state.lock().trouble.clone().filter(|_| limit < UNANSWERED_AFTER);
+        earlier.unwrap_or_else(|| "the meta service did not answer in time".to_owned())
     }
 
     /// The seeds, and the members that other members have named.

@@ -169,3 +169,22 @@ async fn hanging_leader_is_forgotten_when_the_caller_gives_up() {
     *service.reported[0].lock() = (2, 7);
     assert_eq!(service.leader().await.unwrap(), 2);
 }
+
+#[tokio::test]
+async fn short_last_attempt_does_not_hide_why_the_service_cannot_be_reached() {
+    // A socket that is bound refuses connections until it listens.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let link = MetaLink::new(vec![socket.local_addr().unwrap().to_string()]);
+    let cause_within = async |limit| {
+        let call = |mut leader: MetaClient| async move { leader.members(MembersRequest {}).await };
+        let error = link.ask(limit, call).await.unwrap_err();
+        assert!(link.trouble().unwrap().ends_with(&error.0.message));
+        error.0.message
+    };
+    let refused = cause_within(Duration::from_secs(10)).await;
+    assert!(refused.contains("refused"), "{refused}");
+    let _silent = socket.listen(8).unwrap();
+    assert_eq!(cause_within(Duration::from_millis(5)).await, refused);
+    assert!(cause_within(UNANSWERED_AFTER).await.contains("in time"));
+}
