@@ -1,12 +1,12 @@
 //! Remembered results of writes, so that a retry gets the earlier result and is not evaluated again.
 //!
-//! On disk they are one `local` row per entry under `(origin range, ts)`, in memory a hash table that is
-//! rebuilt at start. A split copies nothing: the parent's table becomes an immutable layer that parent and
+//! On disk they are one `local` row per entry under `(origin range, ts)`, in memory a map that is
+//! rebuilt at start. A split copies nothing: the parent's map becomes an immutable layer that parent and
 //! child share.
 
 use crate::command::WriteOutcome;
 use isotherm_types::{SessionId, Timestamp};
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Results of one entry: `(session, seq, outcome)` per write.
@@ -24,7 +24,9 @@ pub struct Sessions {
 
 #[derive(Debug, Default)]
 struct Layer {
-    results: HashMap<(SessionId, u64), WriteOutcome>,
+    /// Not a hash table: removals leave tombstones in one, and after some minutes of steady writes it doubles its
+    /// memory although the number of results stays the same.
+    results: BTreeMap<(SessionId, u64), WriteOutcome>,
     by_age: VecDeque<(Timestamp, SessionId, u64)>,
     newest: Timestamp,
 }
@@ -32,9 +34,8 @@ struct Layer {
 impl Layer {
     /// Releases memory after the number of results has dropped.
     fn shrink(&mut self) {
-        let enough = self.results.len() * 2 + 64;
-        if self.results.capacity() > enough * 4 {
-            self.results.shrink_to(enough);
+        let enough = self.by_age.len() * 2 + 64;
+        if self.by_age.capacity() > enough * 4 {
             self.by_age.shrink_to(enough);
         }
     }
@@ -98,7 +99,7 @@ impl Sessions {
         }
     }
 
-    /// Creates the table of a child of a split. It shares all results so far.
+    /// Creates the results of a child of a split. It shares all results so far.
     pub fn fork(&mut self) -> Sessions {
         let own = std::mem::take(&mut self.own);
         if !own.results.is_empty() {
