@@ -32,8 +32,8 @@ fn rows(list: &[(&str, usize, &str)]) -> Vec<SizeRow> {
 
 #[test]
 fn sizes_document_matches_the_records() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sizes.md");
-    let document = std::fs::read_to_string(path).unwrap();
+    let path = std::env::var("CARGO_MANIFEST_DIR").unwrap() + "/../../docs/sizes.md";
+    let document = std::fs::read_to_string(&path).unwrap();
     let wanted = with_rows(&document, "crates/rangestore", &rows(RECORDS)).unwrap();
     let wanted = with_rows(&wanted, "crates/rangestore layouts", &rows(LAYOUTS)).unwrap();
     if std::env::var_os("WRITE_SIZES").is_some() {

@@ -129,8 +129,8 @@ mod tests {
             why: (*why).to_owned(),
         };
         let rows: Vec<_> = LAYOUTS.iter().map(row).collect();
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sizes.md");
-        let document = std::fs::read_to_string(path).unwrap();
+        let path = std::env::var("CARGO_MANIFEST_DIR").unwrap() + "/../../docs/sizes.md";
+        let document = std::fs::read_to_string(&path).unwrap();
         let wanted = with_rows(&document, "crates/storage", &rows).unwrap();
         if std::env::var_os("WRITE_SIZES").is_some() {
             std::fs::write(path, wanted).unwrap();
@@ -164,7 +164,8 @@ mod tests {
     /// compares it with the document.
     #[test]
     fn records_are_listed_only_by_the_macro() {
-        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let root =
+            std::path::Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../..");
         let mut lists = Vec::new();
         let mut folders: Vec<_> = ["crates", "meta", "node", "client", "cli", "jepsen-like-tests"]
             .map(|folder| root.join(folder))

@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../..")
 }
 
 /// Whether `probe` succeeds. It must in `make api-pages`; elsewhere the test ends without a result if not.
@@ -151,7 +151,8 @@ async fn grpc_increments_count_once_while_nodes_are_killed() {
     let (mut cluster, addresses) = start().await;
     let dir = tempfile::tempdir().unwrap();
     python_stubs(dir.path());
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/common/increments.py");
+    let script =
+        Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("tests/common/increments.py");
     std::fs::copy(script, dir.path().join("increments.py")).unwrap();
     let clients = python()
         .arg("increments.py")

@@ -124,7 +124,7 @@ fn every_command_and_every_exit_code_has_a_row() {
     ];
     assert_eq!(without_row(&all, &done), exceptions, "commands without a successful row");
 
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../README.md");
+    let readme = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../README.md");
     let readme = std::fs::read_to_string(readme).unwrap();
     let documented = readme.lines().skip_while(|line| !line.starts_with("| exit code")).skip(2);
     let documented = documented.take_while(|line| line.starts_with("| "));

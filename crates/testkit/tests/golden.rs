@@ -43,7 +43,7 @@ async fn assert_data_is_there(client: &Client) {
 #[tokio::test(flavor = "multi_thread")]
 async fn directories_of_an_earlier_release_are_served_and_upgraded() {
     let parent = tempfile::tempdir().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(ARCHIVE);
+    let archive = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join(ARCHIVE);
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).current_dir(&parent).status();
     assert!(unpacked.unwrap().success());
     let parents = [Member::Meta(0), Member::Node(0)].map(|m| (m, parent.path().to_owned()));

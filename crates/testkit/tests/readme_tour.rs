@@ -21,7 +21,7 @@ struct Step {
 }
 
 fn readme() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../README.md");
+    let path = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../README.md");
     fs::read_to_string(path).unwrap()
 }
 
@@ -60,7 +60,8 @@ impl Sandbox {
         fs::create_dir(sandbox.root.path().join("bin")).unwrap();
         fs::create_dir(sandbox.home()).unwrap();
         symlink(isotherm_binary().unwrap(), sandbox.root.path().join("bin/isotherm")).unwrap();
-        let packages = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/readme_tour/packages.tsv");
+        let packages = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap())
+            .join("tests/readme_tour/packages.tsv");
         let list = sandbox.root.path().join("bin/dpkg-query");
         fs::write(&list, format!("#!/bin/sh\ncat '{}'\n", packages.display())).unwrap();
         fs::set_permissions(&list, fs::Permissions::from_mode(0o755)).unwrap();

@@ -106,8 +106,8 @@ mod tests {
             why: (*why).to_owned(),
         };
         let rows: Vec<_> = RECORDS.iter().map(row).collect();
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/sizes.md");
-        let document = std::fs::read_to_string(path).unwrap();
+        let path = std::env::var("CARGO_MANIFEST_DIR").unwrap() + "/../docs/sizes.md";
+        let document = std::fs::read_to_string(&path).unwrap();
         let wanted = with_rows(&document, "meta", &rows).unwrap();
         if std::env::var_os("WRITE_SIZES").is_some() {
             std::fs::write(path, wanted).unwrap();

@@ -276,8 +276,8 @@ mod tests {
             why: "90 nodes and 5 members by their paths and arguments (`cli/src/command/local/cluster.rs`)"
                 .to_owned(),
         };
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/sizes.md");
-        let document = fs::read_to_string(path).unwrap();
+        let path = std::env::var("CARGO_MANIFEST_DIR").unwrap() + "/../docs/sizes.md";
+        let document = fs::read_to_string(&path).unwrap();
         let wanted = with_rows(&document, "cli", &[row]).unwrap();
         if std::env::var_os("WRITE_SIZES").is_some() {
             fs::write(path, wanted).unwrap();
