@@ -15,6 +15,9 @@ BIN = os.environ["BIN"]
 PORT = int(os.environ.get("BENCH_PORT", 27700))
 IDLE_CORES = 0.15
 
+# By default SIGTERM would end Python without leaving the `with` blocks, and their clusters would keep running.
+signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+
 
 class Cluster:
     """Three nodes without a scheduler, for the duration of a `with` block. `flags` are those of `up`."""
