@@ -92,10 +92,16 @@ impl Driver {
             NewOperation::Merge { left, right } => (vec![left, right], Vec::new()),
         };
         let state = self.meta.state();
-        if let Some(range) = ranges.into_iter().find(|range| state.ranges().get(*range).is_none()) {
+        if let Some(range) = ranges.iter().find(|range| state.ranges().get(**range).is_none()) {
             return Err(not_found(format!("there is no range {range}")));
         }
-        if let Some(node) = nodes.into_iter().find(|node| !state.nodes().contains_key(node)) {
+        // A node that was replaced can have a replica that was reported late. It must be possible to move that away.
+        let has_replica = |node: NodeId| {
+            let mut descriptors = ranges.iter().filter_map(|range| state.ranges().get(*range));
+            descriptors.any(|d| d.replica_on(node).is_some())
+        };
+        let exists = |node: &NodeId| state.nodes().contains_key(node) || has_replica(*node);
+        if let Some(node) = nodes.into_iter().find(|node| !exists(node)) {
             return Err(not_found(format!("there is no node {node}")));
         }
         Ok(())

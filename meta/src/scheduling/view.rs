@@ -7,7 +7,7 @@ use isotherm_scheduler::{
     ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
 };
 use isotherm_types::{NodeId, RangeDescriptor};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,12 @@ impl Views {
         let states = known.node_states();
         let nodes = state.nodes().keys();
         let nodes = nodes.filter(|id| state.intent(**id) != NodeIntent::Decommissioned);
-        let nodes = nodes.map(|id| (*id, self.node(*id, &known, states[id]))).collect();
+        let mut nodes: BTreeMap<_, _> =
+            nodes.map(|id| (*id, self.node(*id, &known, states[id]))).collect();
+        let hosts = state.ranges().iter().flat_map(|d| &d.replicas).map(|replica| replica.node);
+        for id in hosts.chain(state.moves().running().map(|operation| operation.to)) {
+            nodes.entry(id).or_insert_with(|| self.former_node(id, &known));
+        }
         let wanted = state.replicas_wanted();
         let ranges =
             state.ranges().iter().map(|d| self.range(d, &known, &states, wanted)).collect();
@@ -106,6 +111,25 @@ impl Views {
             disk_free_bytes: heartbeat.disk_free_bytes,
             is_read_only: heartbeat.read_only,
             is_quiet,
+        }
+    }
+
+    /// A node that has left the cluster, but is the target of a move or has a replica. That happens if the map did
+    /// not show its new replica yet when it left, for example because another node registered at its address. It
+    /// cannot return, so the scheduler must give up the move and replace the replica.
+    fn former_node(&self, id: NodeId, known: &View<'_>) -> NodeView {
+        let since_ms = self.clock(known.reports.nodes.silent_since(id, known.now));
+        NodeView {
+            id,
+            liveness: Liveness::Down { since_ms },
+            intent: Intent::Decommissioning,
+            labels: Arc::default(),
+            capacity_cores: CAPACITY_DEFAULT,
+            load_cores: 0.0,
+            disk_total_bytes: 0,
+            disk_free_bytes: 0,
+            is_read_only: false,
+            is_quiet: true,
         }
     }
 

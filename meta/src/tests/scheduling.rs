@@ -1,11 +1,12 @@
 //! The input of the scheduler.
 #![allow(clippy::unwrap_used)]
 
-use super::fixtures::{beat, bootstrapped, member};
+use super::fixtures::{beat, bootstrapped, leader_report, member, register};
+use super::test_member::eventually;
 use crate::scheduling::Views;
 use isotherm_proto::internal as pb;
 use isotherm_scheduler::Liveness;
-use isotherm_types::NodeId;
+use isotherm_types::{NodeId, RangeId, ReplicaDescriptor, ReplicaId};
 use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,5 +35,50 @@ async fn silent_node_is_quiet_before_it_counts_as_down() {
     }
     seen.dedup();
     assert!(seen.ends_with(&[(true, true), (false, true)]), "{seen:?}");
+    member.close().await;
+}
+
+/// The map shows no replica on the target yet, so the registration of another node at its address removes it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn move_to_a_node_that_was_replaced_is_given_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let member = member(dir.path()).await;
+    let nodes = bootstrapped(&member).await;
+    let to_node = register(&member, 0, "node:4").await.node_id;
+    let from_node = nodes[0].node_id;
+    let request = pb::MoveRangeRequest { range_id: 1, from_node, to_node, limit_ms: 3_600_000 };
+    let id = member.service.move_range(request).await.unwrap().operation.unwrap().id;
+    register(&member, 0, "node:4").await;
+    assert!(!member.state().nodes().contains_key(&NodeId(to_node)));
+    let is_cancelled = || {
+        let listed = member.service.list_operations(pb::ListOperationsRequest { id });
+        listed.unwrap().operations[0].state == "cancelled"
+    };
+    eventually("the move is given up", is_cancelled).await;
+    member.close().await;
+}
+
+/// The report of the new voter arrives after its node was removed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_on_a_node_that_was_replaced_is_moved() {
+    let dir = tempfile::tempdir().unwrap();
+    let member = member(dir.path()).await;
+    let mut nodes = bootstrapped(&member).await;
+    let replaced = NodeId(register(&member, 0, "node:4").await.node_id);
+    nodes.push(register(&member, 0, "node:4").await);
+    let mut d = member.state().ranges().get(RangeId(1)).unwrap().clone();
+    d.replicas[2] = ReplicaDescriptor { id: ReplicaId(4), node: replaced, ..d.replicas[2] };
+    d.next_replica_id = ReplicaId(5);
+    d.epoch.conf_ver += 3;
+    let is_moved = || {
+        for node in &nodes {
+            let leads = NodeId(node.node_id) == d.replicas[0].node;
+            let reports = leads.then(|| leader_report(&d, 3)).into_iter().collect();
+            let heartbeat = pb::HeartbeatRequest { seeded: 1, reports, ..beat(node) };
+            member.service.heartbeat(heartbeat).unwrap();
+        }
+        member.state().moves().running().any(|operation| operation.from == replaced)
+    };
+    eventually("the replica is moved", is_moved).await;
     member.close().await;
 }
