@@ -288,6 +288,6 @@ pub trait LogEngine: Send + Sync + 'static {
     /// that the disk hangs.
     fn waiting(&self) -> Duration;
 
-    /// Writes all queued operations and stops. Blocks until then.
+    /// Writes all queued operations and stops. Blocks until then, unless a callback calls it.
     fn close(&self);
 }

@@ -290,6 +290,10 @@ impl LogEngine for RocksLog {
         }
         let Some(writer) = self.writer.lock().take() else { return };
         let _ = self.queue.send(Message::Stop);
+        // A callback can drop the last reference to the log. The writer cannot wait for itself; it stops afterwards.
+        if writer.thread().id() == std::thread::current().id() {
+            return;
+        }
         if writer.join().is_err() {
             tracing::error!("the log writer panicked");
         }

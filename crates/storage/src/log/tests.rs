@@ -72,6 +72,19 @@ fn entries_are_readable_as_soon_as_they_are_submitted() {
 }
 
 #[test]
+fn callback_may_drop_the_last_reference_to_the_log() {
+    let tmp = tempfile::tempdir().unwrap();
+    let log = Arc::new(open(tmp.path()));
+    let (give, take) = mpsc::channel::<Arc<RocksLog>>();
+    log.submit(LogOp::Barrier { done: Box::new(move |_| drop(take.recv().unwrap())) });
+    let (sender, written) = mpsc::channel();
+    let done = Box::new(move |result| sender.send(result).unwrap());
+    log.submit(LogOp::Append { replica: replica(1), records: vec![record(1, "a")], done });
+    give.send(log).unwrap();
+    written.recv().unwrap().expect("what was queued is still written");
+}
+
+#[test]
 fn acknowledged_operations_survive_a_crash() {
     let tmp = tempfile::tempdir().unwrap();
     let (dir, copy) = (tmp.path().join("log"), tmp.path().join("copy"));
