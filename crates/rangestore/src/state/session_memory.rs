@@ -48,7 +48,8 @@ impl SessionMemory {
         }
         for (slot, count) in &right.slots {
             match self.slots.binary_search_by_key(slot, |(slot, _)| *slot) {
-                Ok(at) => self.slots[at].1 += count,
+                // Both halves of a split keep the whole weight, so it doubles when they are merged again.
+                Ok(at) => self.slots[at].1 = self.slots[at].1.saturating_add(*count),
                 Err(at) => self.slots.insert(at, (*slot, *count)),
             }
         }
@@ -77,7 +78,7 @@ impl SessionMemory {
     ) {
         let slot = ts.physical_ms() / Self::SLOT_MS;
         match self.slots.back_mut() {
-            Some((last, n)) if *last == slot => *n += count,
+            Some((last, n)) if *last == slot => *n = n.saturating_add(count),
             _ => self.slots.push_back((slot, count)),
         }
         self.floor = self.floor.max(ts.minus_ms(retention_ms));
@@ -112,6 +113,20 @@ mod tests {
         let total: u32 = left.slots.iter().map(|(_, n)| n).sum();
         assert_eq!(total, 22);
         assert!(left.slots.iter().is_sorted());
+    }
+
+    #[test]
+    fn repeated_splits_and_merges_do_not_overflow_the_weight() {
+        let at = Timestamp::from_physical_ms;
+        let mut memory = SessionMemory::default();
+        memory.remember(at(100_000), 20_000, 60_000, 100_000, 2);
+        for range in 2..42 {
+            let child = memory.clone();
+            memory.absorb(&child, RangeId(range), at(100_000));
+        }
+        memory.remember(at(100_001), 1, 60_000, 100_000, 2);
+        assert_eq!(memory.slots, [(100_000 / 4096, u32::MAX)]);
+        assert!(memory.floor < at(100_000), "the results are still consulted");
     }
 
     #[test]
