@@ -272,6 +272,9 @@ mod tests {
     use clap::ValueEnum;
     use futures::future::join_all;
 
+    /// On a busy machine a second has too few operations for a defect to show.
+    const EVENTS_MIN: usize = 2000;
+
     async fn verdict(workload: Workload, defect: Defect) -> Verdict {
         let target = MemoryTarget::new(defect);
         let recorder = Arc::new(Recorder::default());
@@ -279,6 +282,9 @@ mod tests {
         let mut running =
             Running::start(workload, targets, Arc::clone(&recorder), 7, Pace::default());
         tokio::time::sleep(Duration::from_millis(1000)).await;
+        while recorder.events().len() < EVENTS_MIN {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
         running.join().await.unwrap();
         running.finish(target, Duration::from_secs(1)).await.unwrap();
         check(workload, &recorder.events())
