@@ -63,16 +63,16 @@ async fn explain_says_what_answered_and_splits_need_no_build() {
         "{inside}"
     );
 
+    let builds = || metric(cluster.process(Member::Node(0)).http(), "isotherm_index_builds_total");
+    let builds_before = builds().await;
+    assert!(builds_before >= 1.0);
     run(&script, "range split row/010000");
     let split = total("");
     assert!(split["sum"] == 40_000 && ways(&split).iter().all(|(by, _)| *by != "scan"), "{split}");
     run(&script, "range merge r1 --wait");
     run(&script, "put row/000001 1e40");
     assert_eq!(ways(&total("")), [("edge", "some numbers have too many digits for an index")]);
-    assert_eq!(
-        metric(cluster.process(Member::Node(0)).http(), "isotherm_index_builds_total").await,
-        1.0
-    );
+    assert_eq!(builds().await, builds_before);
     assert!(cluster.log_alarms().unwrap().is_empty());
 }
 
