@@ -39,7 +39,7 @@ pub enum StoreMethod {
     CheckVotes = 110,
     /// Whether the node has free disk space and gets timestamps. Nodes that do not know this request refuse it.
     AcceptsWrites = 111,
-    /// Reports that the sender has started and accepts entries. Nodes that do not know this request refuse it.
+    /// Reports that the sender has started, accepts entries and votes. Nodes that do not know this request refuse it.
     Started = 112,
     /// Orders a lossy replica to disable voting.
     DisableVoting = 131,

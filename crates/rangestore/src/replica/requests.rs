@@ -5,7 +5,7 @@ use crate::context::StoreMethod;
 use bytes::Bytes;
 use futures::future::join_all;
 use isotherm_raft::SendError;
-use isotherm_types::{ReplicaDescriptor, fault};
+use isotherm_types::{ReplicaDescriptor, ReplicaId, fault};
 use std::time::Duration;
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -40,8 +40,26 @@ impl Replica {
         for other in descriptor.voters().filter(|voter| voter.id != self.id) {
             requests.push(self.request(other, StoreMethod::Started, Bytes::new()));
         }
-        // If one is lost, the leader tries again by itself.
+        // If one is lost, the timers of its receiver do the same later.
         join_all(requests).await;
+    }
+
+    /// Handles [`Self::announce_start`] of the replica `other`. A leader replicates to it now. A replica that has lost its
+    /// leader campaigns now, because it may have lacked only this vote.
+    pub(crate) async fn note_start_of(&self, other: ReplicaId) -> Result<(), String> {
+        let instance = self.instance().ok_or("the replica does not run")?;
+        instance.retry_replication(other).await;
+        // The first election of a child belongs to the leader of its parent. A sleeping follower has no valid lease,
+        // although its leader is alive. Otherwise the pre-vote protects a leader; it may restart an election that is running.
+        let is_new =
+            instance.built.elapsed() < Duration::from_millis(self.ctx.timing.election_max_ms);
+        if is_new || !self.hibernation.is_awake() || !self.may_lead_now() {
+            return Ok(());
+        }
+        if fault!("ISOTHERM_FAULT_CAMPAIGN_ONLY_BY_TIMER") {
+            return Ok(());
+        }
+        instance.campaign().await
     }
 
     /// Whether the replica `other` reports that it leads the range.

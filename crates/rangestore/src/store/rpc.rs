@@ -64,9 +64,7 @@ impl Store {
             }),
             StoreMethod::AcceptsWrites => self.check_accepts_writes().await.map(done),
             StoreMethod::Started => {
-                let instance = self.named(header)?.instance().ok_or("the replica does not run")?;
-                instance.retry_replication(header.from_replica).await;
-                Ok(Bytes::new())
+                self.named(header)?.note_start_of(header.from_replica).await.map(done)
             }
             StoreMethod::DisableVoting => {
                 let replica = self.named(header)?;
