@@ -282,7 +282,9 @@ mod tests {
         let mut running =
             Running::start(workload, targets, Arc::clone(&recorder), 7, Pace::default());
         tokio::time::sleep(Duration::from_millis(1000)).await;
+        let deadline = std::time::Instant::now() + Duration::from_secs(60);
         while recorder.events().len() < EVENTS_MIN {
+            assert!(std::time::Instant::now() < deadline, "{workload:?} makes no progress");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         running.join().await.unwrap();
