@@ -14,6 +14,7 @@ pub(crate) type Diversity = u64;
 pub(crate) struct Refusals {
     nodes: usize,
     has_replica: usize,
+    same_address: usize,
     down: usize,
     leaving: usize,
     full: usize,
@@ -28,6 +29,7 @@ impl fmt::Display for Refusals {
         write!(f, "of {} nodes", self.nodes)?;
         let why = [
             (self.has_replica, "with a replica already"),
+            (self.same_address, "at the address of another replica"),
             (self.down, "down or not known yet"),
             (self.leaving, "draining, leaving or read-only"),
             (self.full, "with too full a disk"),
@@ -98,6 +100,8 @@ impl SchedulingRound<'_> {
             let has_one = self.range(i).descriptor.replica_on(node_state.id()).is_some();
             if has_one || members.contains(&n) {
                 refused.has_replica += 1;
+            } else if self.is_address_taken(i, from, node_state) {
+                refused.same_address += 1;
             } else if node_state.view.liveness != crate::Liveness::Up {
                 refused.down += 1;
             } else if !node_state.may_receive || node_state.view.intent != Intent::Active {
@@ -138,6 +142,14 @@ impl SchedulingRound<'_> {
             Some((_, _, n)) if n != NO_NODE => Ok(n),
             _ => Err(refused),
         }
+    }
+
+    /// Whether a replica of range `i` on `to`, instead of the one on `from`, would be a further one at the address
+    /// of `to`. Two nodes have one address after a machine has lost its disk. If it got an intact replica while the
+    /// range still counts the lost one, the next fault of that one machine would leave the range without a quorum.
+    pub fn is_address_taken(&self, i: usize, from: u32, to: &NodeState<'_>) -> bool {
+        let is_there = |n: u32| self.node(n).is_some_and(|node| node.has_address_of(to));
+        self.members(i).iter().any(|&n| is_there(n)) && !is_there(from)
     }
 
     /// Whether the node receives as many replicas as it may at once.

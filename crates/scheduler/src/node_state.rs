@@ -53,6 +53,11 @@ impl<'a> NodeState<'a> {
         self.view.id
     }
 
+    /// Whether both nodes are known to have the same address.
+    pub fn has_address_of(&self, other: &Self) -> bool {
+        self.view.address.is_some() && self.view.address == other.view.address
+    }
+
     /// CPU capacity in cores; never zero.
     pub fn capacity(&self) -> f64 {
         self.view.capacity_cores.max(0.01)

@@ -36,6 +36,9 @@ pub enum Intent {
 pub struct NodeView {
     /// Id of the node.
     pub id: NodeId,
+    /// Advertised address; `None` if it is not known. A node that was started with an empty directory has a new id,
+    /// and the address of its former one.
+    pub address: Option<String>,
     /// Whether the node is up.
     pub liveness: Liveness,
     /// State that the operator wants.

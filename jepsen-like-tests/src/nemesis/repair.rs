@@ -3,8 +3,7 @@
 //! Only one node may have damaged data at a time, because a range survives the loss of one replica of
 //! three. This node is the suspect. Another disk is damaged only when the suspect got an empty directory,
 //! its former id is decommissioned, and every range has all of its replicas again. The suspect itself may be hit
-//! again before that, unless a range depends on it: the scheduler can move an intact replica to its new id while
-//! the range still has the lost one.
+//! again before that, unless a range depends on it.
 
 use std::fs;
 use std::time::{Duration, Instant};

@@ -87,8 +87,10 @@ impl Views {
             last.is_some_and(|(at, _)| known.now.saturating_duration_since(at) >= QUIET_AFTER);
         let heartbeat = last.map(|(_, h)| h).unwrap_or_default();
         let silent_since = || self.clock(known.reports.nodes.silent_since(id, known.now));
+        let details = &known.state.nodes()[&id].details;
         NodeView {
             id,
+            address: Some(details.address.clone()),
             liveness: match state {
                 // A node whose process is about to end counts as unknown.
                 NodeState::Up | NodeState::ReadOnly if heartbeat.draining => Liveness::Unknown,
@@ -101,7 +103,7 @@ impl Views {
                 NodeIntent::Draining => Intent::Draining,
                 NodeIntent::Decommissioning | NodeIntent::Decommissioned => Intent::Decommissioning,
             },
-            labels: Arc::new(known.state.nodes()[&id].details.labels.clone()),
+            labels: Arc::new(details.labels.clone()),
             capacity_cores: match heartbeat.capacity_cores {
                 cores if cores > 0.0 => cores,
                 _ => CAPACITY_DEFAULT,
@@ -121,6 +123,7 @@ impl Views {
         let since_ms = self.clock(known.reports.nodes.silent_since(id, known.now));
         NodeView {
             id,
+            address: None,
             liveness: Liveness::Down { since_ms },
             intent: Intent::Decommissioning,
             labels: Arc::default(),

@@ -167,6 +167,7 @@ fn align(
         round.node(**n).is_some_and(|node_state| {
             node_state.may_receive
                 && !round.is_receiving_enough(node_state)
+                && !round.is_address_taken(small, from, node_state)
                 && !node_state.is_full_for(round.range(small).size_bytes, round.settings)
         }) && round.diversity(&members, from, **n) >= before
     };
@@ -174,7 +175,7 @@ fn align(
         decline(round, small, |_| {
             format!(
                 "{summary}; but its replicas cannot be brought to the nodes of its neighbour now: \
-                 they are full, busy, or the spread over labels would suffer"
+                 they are full, busy, or the spread over machines or labels would suffer"
             )
         });
         return false;

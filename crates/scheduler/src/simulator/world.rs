@@ -47,6 +47,7 @@ impl Setup {
     pub(super) fn node(&self, id: u64) -> NodeView {
         NodeView {
             id: NodeId(id),
+            address: None,
             liveness: Liveness::Up,
             intent: Intent::Active,
             labels: Arc::new(BTreeMap::new()),

@@ -296,3 +296,47 @@ fn a_move_to_a_decommissioned_node_that_is_down_is_cancelled_at_once() {
     let actions = world.actions();
     assert!(actions.contains("give up the move of r1: n4, where"), "{actions}");
 }
+
+#[test]
+fn a_replaced_node_gets_only_the_replicas_of_its_former_id() {
+    let mut world = World::new(3);
+    for start in ["", "b", "c", "d", "e", "f"] {
+        world.range(start, &[1, 2, 3]);
+    }
+    world.replace_node(3, 4);
+    let actions = world.run(2000);
+    let moves: Vec<_> = actions.iter().filter(|a| matches!(a, Action::Move { .. })).collect();
+    assert!(!moves.is_empty());
+    let is_of_former_id = |a: &&Action| matches!(a, Action::Move { from: NodeId(3), .. });
+    assert!(moves.iter().all(is_of_former_id), "{moves:?}");
+}
+
+#[test]
+fn no_second_replica_is_added_at_the_address_of_a_replaced_node() {
+    let mut world = World::new(2);
+    world.range("", &[1, 2]);
+    world.replace_node(2, 3);
+    expect(
+        &world.decided_by(Rule::Repair),
+        r#"
+         Repair: leave r1: 2 replicas of 3; no node can take a new one: of 3 nodes: 2 with a replica already, 1 at the address of another replica
+        "#,
+    );
+}
+
+#[test]
+fn a_replaced_node_takes_over_although_the_range_has_two_of_its_former_ids() {
+    let mut world = World::new(4);
+    world.replace_node(4, 5);
+    world.replace_node(4, 6);
+    world.view.replicas_wanted = 5;
+    world.range("", &[1, 2, 3, 4, 5]);
+    for former in [4, 5] {
+        world.take_down(former);
+        world.node(former).intent = Intent::Decommissioning;
+    }
+    expect(
+        &world.actions(),
+        "Evacuate: move r1 from n5 to n6: n5 is decommissioned; n6 has 0 replicas",
+    );
+}

@@ -89,6 +89,17 @@ fn replicas_are_aligned_before_a_merge() {
 }
 
 #[test]
+fn aligning_puts_no_second_replica_at_the_address_of_a_replaced_node() {
+    let mut world = two(&[1, 2, 5], &[2, 3, 4]);
+    world.replace_node(4, 5);
+    world.node(1).is_read_only = true;
+    world.get(1).leader = Some(2.into());
+    world.wait(COLD);
+    let decided = world.decided_by(Rule::Merge);
+    assert!(decided.contains("cannot be brought to the nodes of its neighbour"), "{decided}");
+}
+
+#[test]
 fn a_merge_waits_for_moves_and_for_all_replicas() {
     let mut world = two(&[1, 2, 3], &[2, 3, 1]);
     world.moving(2, 3, 4);

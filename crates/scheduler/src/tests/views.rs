@@ -40,9 +40,10 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
     ];
     let labels = prop::collection::btree_map("[zr]", "[abc]", 0..3);
     let disk = (bytes(), bytes(), prop::bool::weighted(0.1), prop::bool::weighted(0.1));
-    (liveness, intent, labels, cores(), cores(), disk).prop_map(
-        move |(liveness, intent, labels, capacity_cores, load_cores, disk)| NodeView {
+    (prop::option::of("[a-f]"), liveness, intent, labels, cores(), cores(), disk).prop_map(
+        move |(address, liveness, intent, labels, capacity_cores, load_cores, disk)| NodeView {
             id: NodeId(id),
+            address,
             liveness,
             intent,
             labels: Arc::new(labels),
@@ -232,6 +233,10 @@ fn check(view: &ClusterView, settings: &Settings, decisions: &[Decision]) {
         let has = |node: &NodeId| d.replica_on(*node).is_some();
         let is_up =
             |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.liveness == Liveness::Up);
+        let address = |node: &NodeId| view.nodes.get(node).and_then(|node| node.address.as_ref());
+        let is_taken = |to| {
+            address(to).is_some() && d.replicas.iter().any(|r| address(&r.node) == address(to))
+        };
         match action {
             Action::Split { keys, .. } => {
                 assert!(!keys.is_empty() && keys.is_sorted_by(|a, b| a < b), "{decision:?}");
@@ -251,8 +256,11 @@ fn check(view: &ClusterView, settings: &Settings, decisions: &[Decision]) {
             Action::Move { from, to, .. } => {
                 assert!(view.nodes.contains_key(from) && has(from), "{decision:?}");
                 assert!(is_up(to) && !has(to), "{decision:?}");
+                assert!(!is_taken(to) || address(from) == address(to), "{decision:?}");
             }
-            Action::Add { to, .. } => assert!(is_up(to) && !has(to), "{decision:?}"),
+            Action::Add { to, .. } => {
+                assert!(is_up(to) && !has(to) && !is_taken(to), "{decision:?}");
+            }
             Action::CancelMove { range } => {
                 assert!(view.moves.iter().any(|m| m.range == *range), "{decision:?}");
             }

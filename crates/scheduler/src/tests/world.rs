@@ -42,6 +42,7 @@ impl World {
     pub fn add_node(&mut self, id: u64) {
         let node = NodeView {
             id: NodeId(id),
+            address: Some(format!("host-{id}:7410")),
             liveness: Liveness::Up,
             intent: Intent::Active,
             labels: Arc::default(),
@@ -53,6 +54,12 @@ impl World {
             is_quiet: false,
         };
         self.view.nodes.insert(NodeId(id), node);
+    }
+
+    /// Adds a node at the address of `former`, whose silence has not been noticed yet.
+    pub fn replace_node(&mut self, former: u64, id: u64) {
+        self.add_node(id);
+        self.node(id).address = self.node(former).address.clone();
     }
 
     pub fn node(&mut self, id: u64) -> &mut NodeView {
