@@ -152,6 +152,15 @@ impl SchedulingRound<'_> {
         self.members(i).iter().any(|&n| is_there(n)) && !is_there(from)
     }
 
+    /// Whether another node that may receive replicas has the address of node `n`. Of several replicas that must leave,
+    /// the one on such a node goes first: its successor can take no other, and there may be no further node.
+    pub fn has_successor(&self, n: u32) -> bool {
+        let Some(former) = self.node(n) else { return false };
+        let is_successor =
+            |node: &NodeState<'_>| node.id() != former.id() && node.has_address_of(former);
+        self.nodes.iter().any(|node| node.may_receive && is_successor(node))
+    }
+
     /// Whether the node receives as many replicas as it may at once.
     pub fn is_receiving_enough(&self, node_state: &NodeState<'_>) -> bool {
         node_state.incoming >= self.settings.moves_per_node

@@ -28,8 +28,10 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             transfer_leader(round, i);
         }
         let leaving = round.members(i).iter().copied();
-        let leaving = leaving.filter(|&n| goes.get(n as usize).copied().unwrap_or(false)).max();
-        if let Some(from) = leaving {
+        let leaving = leaving.filter(|&n| goes.get(n as usize).copied().unwrap_or(false));
+        let key = |n: u32| (round.has_successor(n), n);
+        // Unlike `max_by_key`, this searches no successor if only one replica leaves.
+        if let Some(from) = leaving.max_by(|&a, &b| key(a).cmp(&key(b))) {
             move_away(round, i, from);
         }
     }

@@ -34,7 +34,8 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     let mut damaged = Vec::new();
     for i in 0..round.view.ranges.len() {
         let members = round.members(i);
-        let dead = members.iter().copied().find(|&n| is(&is_dead, n));
+        let dead = members.iter().copied().filter(|&n| is(&is_dead, n));
+        let dead = dead.reduce(|first, n| if round.has_successor(n) { n } else { first });
         let is_thin = members.len() < wanted.min(round.nodes.len());
         if dead.is_some() || is_thin {
             let live = round.range(i).live.len();

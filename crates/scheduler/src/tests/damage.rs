@@ -340,3 +340,22 @@ fn a_replaced_node_takes_over_although_the_range_has_two_of_its_former_ids() {
         "Evacuate: move r1 from n5 to n6: n5 is decommissioned; n6 has 0 replicas",
     );
 }
+
+#[test]
+fn a_replaced_node_takes_over_although_another_lost_replica_has_no_place() {
+    for (gone, replaced) in [(4, 5), (5, 4)] {
+        for (intent, wait_ms) in [(Intent::Active, 300_000), (Intent::Decommissioning, 0)] {
+            let mut world = World::new(5);
+            world.view.replicas_wanted = 5;
+            world.range("", &[1, 2, 3, 4, 5]);
+            world.replace_node(replaced, 6);
+            for lost in [gone, replaced] {
+                world.take_down(lost);
+                world.node(lost).intent = intent;
+            }
+            world.wait(wait_ms);
+            let wanted = Action::Move { range: 1.into(), from: replaced.into(), to: 6.into() };
+            assert_eq!(world.run(1000), [wanted], "{intent:?}");
+        }
+    }
+}
