@@ -151,12 +151,14 @@ struct MetaLine {
 #[derive(Debug)]
 pub struct Recorder {
     start: Instant,
+    /// The last result of [`Self::now`].
+    latest: Mutex<u64>,
     events: Mutex<Vec<Event>>,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
-        Self { start: Instant::now(), events: Mutex::new(Vec::new()) }
+        Self { start: Instant::now(), latest: Mutex::new(0), events: Mutex::new(Vec::new()) }
     }
 }
 
@@ -174,9 +176,15 @@ impl Recorder {
         events.push(event);
     }
 
-    /// Nanoseconds since the start of the run.
+    /// Nanoseconds since the start of the run; always more than at the previous call.
+    ///
+    /// A simulated clock stands still while a host has its turn. The checkers treat operations with equal times as
+    /// concurrent, so they would accept a read that misses the write that its client has just completed.
     pub fn now(&self) -> u64 {
-        u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        let elapsed = u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        let mut latest = self.latest.lock();
+        *latest = elapsed.max(latest.saturating_add(1));
+        *latest
     }
 
     /// Number of events recorded so far.
@@ -264,13 +272,28 @@ mod tests {
         recorder.record(event(&line));
         recorder.record(event(&line));
         let events = recorder.events();
-        assert!(events[0].time <= events[1].time);
+        assert!(events[0].time < events[1].time);
         let file = tempfile::NamedTempFile::new().unwrap();
         let meta = Meta { workload: "set".into(), nemesis: "kill".into(), seed: 1, seconds: 2 };
         save(file.path(), &meta, &events).unwrap();
         assert_eq!(load(file.path()).unwrap(), events);
         let text = std::fs::read_to_string(file.path()).unwrap();
         assert!(text.starts_with(r#"{"type":"meta","workload":"set""#), "{text}");
+    }
+
+    #[test]
+    fn events_keep_their_order_while_the_clock_stands_still() {
+        // No time elapses before a start in the future.
+        let start = Instant::now() + std::time::Duration::from_secs(3600);
+        let recorder = Recorder { start, ..Recorder::default() };
+        let line = json!({"process":0,"type":"invoke","f":"write","key":"k","value":7,"time":0});
+        recorder.record(event(&line));
+        recorder.record(event(&line));
+        let between = recorder.now();
+        recorder.record(event(&line));
+        let events = recorder.events();
+        let times = [events[0].time, events[1].time, between, events[2].time];
+        assert!(times.is_sorted_by(|earlier, later| earlier < later), "{times:?}");
     }
 
     #[test]
