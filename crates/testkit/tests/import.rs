@@ -297,3 +297,16 @@ async fn unusual_files_keep_their_bytes_or_their_lines_are_reported() {
         export_and_import_again(&cluster, &client, case).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn import_is_not_faster_than_its_max_rate() {
+    let (cluster, _) = started().await;
+    // 4 MB. Without the limit, the pauses of a gentle import of so few batches add up to about a second.
+    let rows: String = (0..16).map(|n| format!("k{n}\t{}\n", "v".repeat(250_000))).collect();
+    let args = ["import", "-", "--format", "tsv", "--gentle", "--max-rate", "1"];
+    let began = Instant::now();
+    let output = output_of(spawn(&cluster, &args, Some(rows.into_bytes()))).await;
+    assert!(output.status.success(), "{output:?}");
+    // The first batch does not wait.
+    assert!(began.elapsed() >= Duration::from_millis(3750), "{:?}", began.elapsed());
+}

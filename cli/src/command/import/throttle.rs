@@ -3,9 +3,10 @@
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The pause after a batch, as a multiple of the time that the batch took. The import then occupies the cluster for a fifth
-/// of the time, and slows down when other clients make the cluster slower.
-const PAUSE_FACTOR: u32 = 4;
+/// The pause after a batch, as a multiple of the time that the batch took. The import then occupies the cluster for a tenth
+/// of the time, and slows down when other clients make the cluster slower. The pause also pays for the flushes and
+/// compactions of the rows, which delay other clients more than the batch does (benches/README.md).
+const PAUSE_FACTOR: u32 = 9;
 /// A batch that has waited for an election must not cause a much longer pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -56,7 +57,7 @@ mod tests {
         let zero = Instant::now();
         let at = |ms| zero + Duration::from_millis(ms);
         // The limit of the rate alone would start the second batch after 10 ms.
-        for (took, next) in [(1, 10), (5, 25), (100, 500), (3000, 4000)] {
+        for (took, next) in [(1, 10), (5, 50), (100, 1000), (3000, 4000)] {
             let mut throttle = Throttle::new(Some(2), zero);
             throttle.reserve(20_000, zero);
             throttle.pause_after(zero..at(took));
