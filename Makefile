@@ -1,12 +1,11 @@
 # Isotherm: builds, checks, tests, benchmarks and the demo.
 #
-#   make demo     build, run a real cluster, import real data, kill a node, verify every key
-#   make test     all tests that take minutes at most
+# `make help` lists the targets.
 #
 # RocksDB's library is compiled once for all profiles, target directories and clones of a user (`make deps`,
-# scripts/rocksdb.sh) and linked from there. check, test, demo and bench share one cargo profile and one
-# target directory, and every cargo call selects the whole workspace: with another selection cargo resolves
-# features differently and compiles half of the dependencies again.
+# scripts/rocksdb.sh) and linked from there. check, quick and test share the cargo profile `quick`, which has debug
+# assertions. Every cargo call selects the whole workspace: with another selection cargo resolves features differently and
+# compiles half of the dependencies again.
 
 export ISOTHERM_CACHE ?= $(HOME)/.cache/isotherm
 export CARGO_TARGET_DIR ?= $(ISOTHERM_CACHE)/target
@@ -23,6 +22,10 @@ PROFILE = $(ISOTHERM_CACHE)/profile-$(shell rustc -V | cat - Cargo.toml Cargo.lo
 FAULTS_BIN := $(CARGO_TARGET_DIR)/release/examples/isotherm-faults
 CARGO := cargo
 ALL := --release --workspace
+CHECKED := --profile quick --workspace
+TESTS := --cargo-profile quick --workspace
+TEST_DIR := $(CARGO_TARGET_DIR)/quick
+TEST_BIN := $(TEST_DIR)/isotherm
 
 SECONDS ?= 60
 SEEDS ?= 500
@@ -31,12 +34,16 @@ FROM ?= 1
 .PHONY: deps tools network env build binary dist dist-binary faults console demo test check tidy advisories fix bench bench-hotspot bench-append bench-index compare simulate-scheduler jepsen seeds abuse api-pages negative-controls fuzz clean
 
 # Installs libclang and a C++ compiler if they are missing, and builds RocksDB's library.
-deps:
+deps: ## install the compilers and build RocksDB
 	@scripts/deps.sh
 	@scripts/rocksdb.sh
 
+.PHONY: help
+help: ## list the targets
+	@sed -n 's/^\([a-z0-9 -]*\):.* ## /\1|/p' Makefile | sort | awk -F '|' '{ printf "%-24s%s\n", $$1, $$2 }'
+
 # Installs cargo-deny, cargo-nextest and the programs of `make tidy`.
-tools:
+tools: ## install the linters and the test runner
 	@scripts/tools.sh || scripts/skip.sh "the programs of scripts/tools.txt could not be installed"
 
 # Installs what tests need to cut the network between processes. Only root can do that.
@@ -44,43 +51,43 @@ network:
 	@[ "$$(id -u)" != 0 ] || scripts/deps-network.sh || scripts/skip.sh "ip, nft, iptables and nsenter could not be installed"
 
 # Prints the environment for calling cargo without make: `eval "$$(make -s env)"`.
-env:
+env: ## print the environment for calling cargo
 	@echo 'export CARGO_TARGET_DIR=$(CARGO_TARGET_DIR) ROCKSDB_LIB_DIR=$(ROCKSDB_LIB_DIR) ROCKSDB_STATIC=1'
 	@echo 'export PATH=$(shell scripts/tools.sh --dir):"$$PATH"'
 
-build: deps
+build: deps ## build all programs
 	$(CARGO) build $(ALL) --bins
 
 # Builds the product, and the same program with switches that break invariants on purpose.
-faults: deps
+faults: deps ## build the product with fault switches
 	$(CARGO) build $(ALL) --bin isotherm --example isotherm-faults
 
 # Builds a binary that tokio-console can observe, in a target directory of its own: its flags apply to every
 # crate. Tasks are visible only with debug assertions, because releases leave out everything below DEBUG.
-console: deps
+console: deps ## build for tokio-console
 	RUSTFLAGS="--cfg tokio_unstable -C debug-assertions=on" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/console \
 	  $(CARGO) build --release -p isotherm --features console
 
 # Builds what is measured and packaged: optimized as a whole, and by how often a cluster under load runs each part. That is
 # recorded the first time, which takes as long as the build. `make record-profile` does it again, after large changes.
-dist: deps
+dist: deps ## build the optimized binary
 	@[ -f $(PROFILE) ] || scripts/record-profile.sh $(PROFILE)
 	RUSTFLAGS="$$([ ! -f $(PROFILE) ] || echo -Cprofile-use=$(PROFILE))" CARGO_INCREMENTAL=0 \
 	  $(CARGO) build --profile dist --workspace $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
 	@[ ! -f $(PROFILE) ] || scripts/check-profile.sh $(PROFILE) $(DIST_BIN)
 
 .PHONY: record-profile
-record-profile: deps
+record-profile: deps ## record the profile that dist is optimized by
 	scripts/record-profile.sh $(PROFILE)
 
 dist-binary:
 	@echo $(DIST_BIN)
 
 # Builds only the product, and not the tools and tests beside it.
-binary: deps
+binary: deps ## build only the product
 	$(CARGO) build $(ALL) --bin isotherm
 
-demo: binary
+demo: binary ## run a real cluster, kill a node, verify every key
 	@BIN=$(BIN) scripts/demo.sh
 
 # With SECURE=1 the clusters of test, jepsen and demo use certificates.
@@ -88,29 +95,39 @@ ifneq ($(filter-out 0,$(SECURE)),)
 export ISOTHERM_TEST_CERTS := $(ISOTHERM_CACHE)/test-certs
 export DEMO_SECURE := 1
 test jepsen: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
-$(ISOTHERM_TEST_CERTS)/admin/ca.crt: | binary
+$(ISOTHERM_TEST_CERTS)/admin/ca.crt: | test-binary
 	rm -rf $(ISOTHERM_TEST_CERTS)
-	$(BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
-	$(BIN) cert create-client root --admin --days 3650 --ca $(ISOTHERM_TEST_CERTS)/ca --out $(@D)
+	$(TEST_BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
+	$(TEST_BIN) cert create-client root --admin --days 3650 --ca $(ISOTHERM_TEST_CERTS)/ca --out $(@D)
 endif
 
 # Tests start processes of the binary, so it is built first. The other programs that they start are built with them.
 # What the compiler wrote is synced before: its writeback would stall the logs of the first clusters for a second.
-test: export ISOTHERM_BIN = $(BIN)
-test: export ISOTHERM_FAULTS_BIN = $(FAULTS_BIN)
-test: binary tools
+test: export ISOTHERM_BIN = $(TEST_BIN)
+test: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
+test: test-binary tools ## all tests that take minutes at most; TEST=name selects some
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run $(ALL) --no-run && sync && \
-	  scripts/count-skips.sh $(CARGO) nextest run $(ALL); \
+	  $(CARGO) nextest run $(TESTS) --no-run && sync && \
+	  scripts/count-skips.sh $(CARGO) nextest run $(TESTS) $(if $(TEST),-E 'test($(TEST))'); \
 	else \
-	  $(CARGO) build $(ALL) --examples && \
-	  scripts/count-skips.sh $(CARGO) test $(ALL) --lib --bins --tests -- --test-threads=2; \
+	  scripts/count-skips.sh $(CARGO) test $(CHECKED) --lib --bins --tests -- --test-threads=2 '$(TEST)'; \
 	fi
 
-check: deps tools
+# With the examples, so that cargo selects the features that the tests need, and compiles nothing twice.
+.PHONY: test-binary
+test-binary: deps
+	$(CARGO) build $(CHECKED) --bin isotherm --examples
+
+# Leaves out the tests that wait for elections and timeouts in real time (.config/nextest.toml).
+.PHONY: quick
+quick: deps tools ## unit tests and a few simulated clusters, with debug assertions
+	$(CARGO) nextest run $(TESTS) --profile quick --lib --test seeds
+	$(TEST_DIR)/seeds --from $(FROM) --count 6
+
+check: deps tools ## format, lints, documentation, licences
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy $(ALL) --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" $(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
+	$(CARGO) clippy $(CHECKED) --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" $(CARGO) doc $(CHECKED) --no-deps --document-private-items --quiet
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
 	  $(CARGO) deny --log-level error check bans licenses sources; \
 	else \
@@ -118,60 +135,60 @@ check: deps tools
 	fi
 
 # Checks spelling, unused dependencies, the format of TOML files, documents and terms. Compiles nothing.
-tidy: tools
+tidy: tools ## spelling, unused dependencies, documents
 	@scripts/tidy.sh
 
 # Checks the dependencies for known vulnerabilities. Downloads the list of them from GitHub.
-advisories: tools
+advisories: tools ## known vulnerabilities of dependencies
 	$(CARGO) deny --log-level error check advisories
 
-fix: tools
+fix: tools ## format the code and apply lints
 	$(CARGO) fmt --all
 	taplo fmt --config .config/taplo.toml
-	$(CARGO) clippy $(ALL) --all-targets --fix --allow-dirty --allow-staged
+	$(CARGO) clippy $(CHECKED) --all-targets --fix --allow-dirty --allow-staged
 
 bench: DIST_TOOLS = disk-sync etcd-sum rocksdb-scan
-bench: dist
+bench: dist ## measure puts, gets, aggregates and indexes
 	@BIN=$(DIST_BIN) scripts/bench.sh
 	@BIN=$(DIST_BIN) scripts/bench-aggregate.sh
 	@BIN=$(DIST_BIN) scripts/bench-index.py
 
-bench-hotspot: dist
+bench-hotspot: dist ## measure a moving hot spot
 	@BIN=$(DIST_BIN) scripts/bench-hotspot.sh
 
 # Packs the optimized binary and its services for Debian.
 .PHONY: deb
-deb: dist
+deb: dist ## build the package for Debian
 	@BIN=$(DIST_BIN) scripts/deb.sh
 
 compare: DIST_TOOLS = compare disk-sync
-compare: dist
+compare: dist ## compare with etcd and other systems
 	@BIN=$(DIST_BIN) scripts/compare.sh
 
 # Compares totals from an index with scans.
-bench-index: dist
+bench-index: dist ## compare totals from an index with scans
 	@BIN=$(DIST_BIN) scripts/bench-index.py
 
 # Measures the cost of TLS; and backup and restore beside writers.
 .PHONY: bench-tls bench-backup
-bench-tls bench-backup: dist
+bench-tls bench-backup: dist ## measure TLS; backup and restore
 	@BIN=$(DIST_BIN) scripts/$@.py
 
 # Measures writes under the conditions that `compare` leaves out, or only PARTS of them. BASELINE is an older binary.
 .PHONY: bench-writes
-bench-writes: dist
+bench-writes: dist ## measure writes under further conditions
 	@BIN=$(DIST_BIN) scripts/bench-writes.py $(PARTS)
 
 # Writes to benches/RESULTS.md where the CPU time of a put goes. Needs perf.
 .PHONY: profile
-profile: dist
+profile: dist ## show where the CPU time of a put goes
 	@BIN=$(DIST_BIN) OUT=$(or $(OUT),benches/RESULTS.md) scripts/profile.py
 
-bench-append: dist
+bench-append: dist ## measure ascending keys
 	@BIN=$(DIST_BIN) scripts/bench-append.sh
 
 # Runs the scheduler's simulator at full size: 1,000 nodes and 100,000 ranges.
-simulate-scheduler: build
+simulate-scheduler: build ## the scheduler with 1,000 nodes
 	$(CARGO) nextest run $(ALL) --run-ignored only -E 'package(isotherm-scheduler)'
 
 # With WORKLOAD or NEMESIS: runs a workload under faults for SECONDS, on NODES nodes with RANGES ranges and META_NODES
@@ -180,7 +197,7 @@ simulate-scheduler: build
 # 10 minutes (jepsen-like-tests/README.md).
 JEPSEN := scripts/own-network.sh $(CARGO_TARGET_DIR)/release/jepsen
 RESULTS := jepsen-like-tests/results
-jepsen: build
+jepsen: build ## workloads under faults, on real processes
 ifeq ($(WORKLOAD)$(NEMESIS),)
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --results $(RESULTS) $(if $(LONG),--long,--seconds $(SECONDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) \
@@ -201,19 +218,19 @@ test jepsen: disks network
 # Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the first SEEDS seeds are
 # run, as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
 # protocol is broken, and a seed must fail (crates/simulation/src/rules.rs).
-seeds: build
+seeds: build ## simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
 	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM))
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
-abuse: build
+abuse: build ## misbehaving clients, and memory over time
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} ISOTHERM_ABUSE_SECONDS=$(SECONDS) \
 	  $(CARGO) test $(ALL) --test processes -- abuse:: --nocapture
 
 # Tests the programs of docs/api/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
 # libraries for Python and Node.js are installed in $(API_LIBRARIES), those for Go from Debian's packages.
 API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
-api-pages: build
+api-pages: build ## test the programs of docs/api
 	@scripts/deps-go.sh
 	python3 -m venv $(API_LIBRARIES)/python
 	$(API_LIBRARIES)/python/bin/pip install --quiet grpcio grpcio-tools grpcio-status
@@ -224,40 +241,40 @@ api-pages: build
 
 # Tests the console in Chromium, while a hot spot moves and a node is killed. PICTURE=FILE keeps a picture.
 .PHONY: test-pages
-test-pages: binary
+test-pages: binary ## test the console in Chromium
 	@BIN=$(BIN) scripts/test-pages.sh
 
 # Installs the package on a new Debian system, and stops its services under load. Only root can do that.
 .PHONY: test-deb
-test-deb: binary
+test-deb: binary ## test the package on a new Debian system
 	@BIN=$(BIN) scripts/test-deb.sh
 
 # Runs every command against a new cluster, and writes their output to docs/book/commands.md.
 .PHONY: book-commands
-book-commands: binary
+book-commands: binary ## write docs/book/commands.md
 	@BIN=$(BIN) scripts/book-commands.sh
 
 # Tests backups in a bucket of SeaweedFS, if it is installed.
 .PHONY: test-s3
-test-s3: binary
+test-s3: binary ## test backups in a bucket of SeaweedFS
 	@BIN=$(BIN) scripts/test-s3.sh
 
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault of an earlier version (jepsen-like-tests/README.md).
-negative-controls: build faults tools
+negative-controls: build faults tools ## show that the checks can fail
 	ISOTHERM_BIN=$(BIN) ISOTHERM_FAULTS_BIN=$(FAULTS_BIN) $(CARGO) nextest run $(ALL) \
 	  -E 'test(/^negative_controls::|lying_disks|at_different_times|(^|::)without_/)'
 	@SEEDS_BIN=$(CARGO_TARGET_DIR)/release/seeds ISOTHERM_FAULTS_BIN=$(FAULTS_BIN) scripts/negative-controls.sh
 
 # Runs TEST with FAULT, a fault of an earlier version: the test must fail (jepsen-like-tests/README.md).
 .PHONY: bring-back
-bring-back: faults tools
+bring-back: faults tools ## run a TEST with a FAULT switched on
 	ISOTHERM_BIN=$(FAULTS_BIN) ISOTHERM_FAULT_$(FAULT)=1 $(CARGO) nextest run $(ALL) -E 'test($(TEST))'
 
 # Lets libFuzzer run the decoders and parsers, or one TARGET of them, on damaged inputs for SECONDS each. The build
 # has coverage counters and a target directory of its own (scripts/fuzz.sh).
-fuzz: deps
+fuzz: deps ## fuzz the decoders and parsers
 	@scripts/fuzz.sh $(SECONDS) $(TARGET)
 
-clean:
+clean: ## remove what was built
 	$(CARGO) clean
