@@ -1,5 +1,6 @@
 //! Invariants that are checked after each entry that any replica applies.
 
+use crate::network::{STRAY_NODE, current};
 use anyhow::ensure;
 use isotherm_rangestore::{AppliedEntry, observe_applied_entries};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
@@ -26,7 +27,12 @@ pub struct Invariants {
 impl Invariants {
     /// Begins to observe all replicas of this process.
     pub fn observe() -> Self {
-        observe_applied_entries(|entry| UNCHECKED.with_borrow_mut(|entries| entries.push(entry)));
+        observe_applied_entries(|entry| {
+            // Another cluster has other ranges under the same ids.
+            if current() != STRAY_NODE {
+                UNCHECKED.with_borrow_mut(|entries| entries.push(entry));
+            }
+        });
         Self::default()
     }
 
@@ -56,7 +62,17 @@ impl Invariants {
         }
         log.insert(entry.index, entry.clone());
         self.check_writes(&entry)?;
+        self.check_ids(&entry)?;
         self.check_spans(entry)
+    }
+
+    /// A split gives its children ids that no range has had.
+    fn check_ids(&self, entry: &AppliedEntry) -> anyhow::Result<()> {
+        for child in &entry.children {
+            let is_used = self.spans.contains_key(&child.id) || self.absorbed.contains(&child.id);
+            ensure!(!is_used, "the id {} names two ranges after {entry:?}", child.id);
+        }
+        Ok(())
     }
 
     /// Only the range that owns a key writes it, and a new owner continues above the timestamps of the last one.

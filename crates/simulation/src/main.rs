@@ -29,6 +29,7 @@
 //! seeds --count 10000 --results F runs the seeds that have not passed according to the folder F
 //! seeds --seed 17                 runs one, with its log
 //! seeds --without dedup           breaks a rule: a life must fail
+//! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
 //! ```
 
 #![allow(clippy::print_stderr)]
@@ -43,6 +44,7 @@ mod invariants;
 mod large_results;
 mod leaders;
 mod life;
+mod mistakes;
 mod network;
 mod pipe;
 mod rules;
@@ -55,6 +57,7 @@ mod world;
 
 use crate::error_count::ErrorCount;
 use crate::life::Life;
+use crate::mistakes::Mistake;
 use crate::rules::{is_any_broken, rule};
 use crate::runner::Runner;
 use crate::situations::Situation;
@@ -105,6 +108,9 @@ struct Args {
     /// unless the code of the cluster has changed
     #[arg(long, conflicts_with_all = ["seed", "from", "without"])]
     results: Option<PathBuf>,
+    /// Instead of the other faults, let an operator make a mistake: this one, or all kinds in turn
+    #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results"])]
+    mistakes: Option<Option<Mistake>>,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
@@ -128,10 +134,10 @@ fn end_if_it_hangs() {
 }
 
 fn run_many(args: Args) -> anyhow::Result<ExitCode> {
-    let Args { from, count, jobs, without, results, keep_going, .. } = args;
+    let Args { from, count, jobs, without, results, mistakes, keep_going, .. } = args;
     let without = without.as_deref().map(rule).transpose()?;
     let record = results.as_deref().map(Record::load).transpose()?;
-    Runner { from, count, jobs, without, record, keeps_going: keep_going }.run()
+    Runner { from, count, jobs, without, mistakes, record, keeps_going: keep_going }.run()
 }
 
 fn main() -> ExitCode {
@@ -157,13 +163,17 @@ fn main() -> ExitCode {
     // It calibrates its clock for a while, which would never end by simulated time.
     system::with_fast_clock(isotherm_telemetry::MetricsHandle::install);
     std::thread::spawn(end_if_it_hangs);
+    let mistake = args.mistakes.map(|kind| kind.unwrap_or(Mistake::of(seed)));
     // A new thread, which has not used any randomness yet.
-    let life = std::thread::Builder::new()
-        .stack_size(64 << 20)
-        .spawn(move || life::live(Life { seed, events: args.events, situation: args.situation }));
+    let life = std::thread::Builder::new().stack_size(64 << 20).spawn(move || match mistake {
+        Some(mistake) => mistakes::live(seed, mistake),
+        None => life::live(Life { seed, events: args.events, situation: args.situation }),
+    });
     let lived = match life {
         Ok(thread) => thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked"))),
         Err(error) => Err(error.into()),
     };
-    runner::report(seed, lived.and_then(|summary| errors.check().map(|()| summary)))
+    // A mistake needs an operator, so processes are right to log errors.
+    let logged = if mistake.is_some() { Ok(()) } else { errors.check() };
+    runner::report(seed, lived.and_then(|summary| logged.map(|()| summary)))
 }

@@ -20,6 +20,9 @@ use xxhash_rust::xxh3::Xxh3;
 /// Number of a host; also the last byte of its address.
 pub type HostId = u8;
 
+/// The host of a node that belongs to another cluster.
+pub const STRAY_NODE: HostId = 150;
+
 thread_local! {
     /// The host whose runtime is running.
     static CURRENT: Cell<HostId> = const { Cell::new(0) };

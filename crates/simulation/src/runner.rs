@@ -2,6 +2,7 @@
 #![allow(clippy::print_stdout)]
 
 use crate::life::Life;
+use crate::mistakes::Mistake;
 use crate::rules::Rule;
 use clap::ValueEnum;
 use isotherm_jepsen::lives::Record;
@@ -54,6 +55,8 @@ pub struct Runner {
     pub jobs: usize,
     /// The rule that is broken.
     pub without: Option<Rule>,
+    /// Whether an operator makes a mistake in each life, and which one if it is always the same.
+    pub mistakes: Option<Option<Mistake>>,
     /// Where the lives are recorded.
     pub record: Option<Record>,
     /// Whether the other lives still run after one has failed.
@@ -129,6 +132,9 @@ impl Runner {
         if let Some(events) = events {
             command.args(["--events", &events.to_string()]);
         }
+        if let Some(kind) = self.mistakes {
+            command.arg("--mistakes").arg(kind.unwrap_or(Mistake::of(seed)).name());
+        }
         if let Some(rule) = self.without {
             command.envs(rule.switches.iter().copied());
             if let Some(situation) = rule.situation().and_then(|one| one.to_possible_value()) {
@@ -145,7 +151,9 @@ impl Runner {
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
-        let counts: Vec<_> = (0..EVENTS_MAX).collect();
+        // A life with a mistake has no events to leave out.
+        let events_max = if self.mistakes.is_some() { 0 } else { EVENTS_MAX };
+        let counts: Vec<_> = (0..events_max).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();
         let life = Life { events, ..Life::of(seed) };
         let ended = if life.events.is_some() { self.live(life) } else { ended };

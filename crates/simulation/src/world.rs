@@ -3,9 +3,9 @@
 use crate::disk::{self, Crash};
 use crate::host::Host;
 use crate::invariants::Invariants;
-use crate::network::{HostId, SimulatedNetwork, address};
+use crate::network::{HostId, STRAY_NODE, SimulatedNetwork, address};
 use crate::system;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_node::{NodeConfig, NodeTuning};
 use parking_lot::Mutex;
@@ -62,6 +62,18 @@ pub enum Event {
     Wall(HostId, i64),
     /// Sets the longest duration of work of a host that may wait for its disk.
     Disk(HostId, Duration),
+    /// Starts a process that may end by itself, because its directory or its arguments are wrong.
+    StartWrongly(HostId),
+    /// Copies the directory of a process, as a snapshot of its disk would.
+    CopyDirectory(HostId),
+    /// Replaces the directory of a killed process by that copy.
+    RestoreDirectory(HostId),
+    /// Empties the directory of a killed process.
+    EmptyDirectory(HostId),
+    /// Sets the ids and hosts in `--join` for the next start of a member. It gets the id that its host has there.
+    Join(HostId, Vec<(u64, HostId)>),
+    /// Adds the host [`STRAY_NODE`], whose node knows only this member.
+    AddStrayNode(HostId),
 }
 
 impl Event {
@@ -74,13 +86,22 @@ impl Event {
 
 /// Sends events to the driver.
 #[derive(Debug, Clone, Default)]
-pub struct Control(Arc<Mutex<Vec<Event>>>);
+pub struct Control {
+    events: Arc<Mutex<Vec<Event>>>,
+    /// Hosts on which a process that was started wrongly has ended.
+    ended: Arc<Mutex<BTreeSet<HostId>>>,
+}
 
 impl Control {
     /// Makes `event` happen before the next turn.
     pub fn send(&self, event: Event) {
         tracing::info!(?event, "fault");
-        self.0.lock().push(event);
+        self.events.lock().push(event);
+    }
+
+    /// Whether a process of `host` has ended by itself after [`Event::StartWrongly`].
+    pub fn has_ended(&self, host: HostId) -> bool {
+        self.ended.lock().contains(&host)
     }
 }
 
@@ -122,6 +143,9 @@ pub struct World {
     control: Control,
     /// Processes that ended by themselves, and why.
     ended: Arc<Mutex<Vec<(HostId, String)>>>,
+    /// Hosts whose current process may end by itself.
+    started_wrongly: BTreeSet<HostId>,
+    size: Size,
     root: TempDir,
     kills: usize,
 }
@@ -188,6 +212,8 @@ impl World {
             clients,
             control: Control::default(),
             ended: Arc::default(),
+            started_wrongly: BTreeSet::new(),
+            size,
             root,
             kills: 0,
         })
@@ -233,14 +259,19 @@ impl World {
             self.clients.run_if_due();
             invariants.check()?;
             system::advance(TURN);
-            if let Some((id, why)) = self.ended.lock().first() {
-                bail!("host {id} ended by itself: {why}");
+            let ended = std::mem::take(&mut *self.ended.lock());
+            for (id, why) in ended {
+                ensure!(self.started_wrongly.contains(&id), "host {id} ended by itself: {why}");
+                tracing::info!(host = id, %why, "a process that was started wrongly has ended");
+                // Its other tasks end with it, as in a real process.
+                self.apply(Event::Kill(id, Crash::Process))?;
+                self.control.ended.lock().insert(id);
             }
             if let Some(output) = output.borrow_mut().take() {
                 let output = output?;
                 return invariants.finish().map(|()| output);
             }
-            let events = std::mem::take(&mut *self.control.0.lock());
+            let events = std::mem::take(&mut *self.control.events.lock());
             for event in events {
                 self.apply(event)?;
             }
@@ -265,6 +296,7 @@ impl World {
         match event {
             Event::Kill(id, crash) => {
                 self.kills += 1;
+                self.started_wrongly.remove(&id);
                 let copy = self.root.path().join(format!("{id}-{}", self.kills));
                 let (host, program) = self.hosts.get_mut(&id).context("no such host")?;
                 if host.is_running() {
@@ -281,8 +313,70 @@ impl World {
             Event::Slow(id) => self.network.set_slow(id),
             Event::Wall(id, ms) => self.host(id)?.wall_offset_ns = ms * 1_000_000,
             Event::Disk(id, work_max) => self.host(id)?.work_max = work_max,
+            Event::StartWrongly(id) => {
+                self.started_wrongly.insert(id);
+                self.start(id)?;
+            }
+            Event::CopyDirectory(id) => {
+                let copy = self.older_copy(id);
+                disk::copy(self.program(id)?.dir(), &copy, Crash::Process)?;
+            }
+            Event::RestoreDirectory(id) => {
+                let dir = self.empty_directory(id)?;
+                disk::copy(&self.older_copy(id), &dir, Crash::Process)?;
+            }
+            Event::EmptyDirectory(id) => {
+                self.empty_directory(id)?;
+            }
+            Event::Join(id, members) => self.set_join(id, &members)?,
+            Event::AddStrayNode(member) => self.add_stray_node(member)?,
         }
         Ok(())
+    }
+
+    fn older_copy(&self, id: HostId) -> PathBuf {
+        self.root.path().join(format!("{id}-older"))
+    }
+
+    /// Empties the directory of a killed process, and returns it.
+    fn empty_directory(&mut self, id: HostId) -> anyhow::Result<PathBuf> {
+        ensure!(!self.host(id)?.is_running(), "host {id} still uses its directory");
+        let dir = self.program(id)?.dir().clone();
+        std::fs::remove_dir_all(&dir)?;
+        std::fs::create_dir(&dir)?;
+        Ok(dir)
+    }
+
+    fn set_join(&mut self, id: HostId, members: &[(u64, HostId)]) -> anyhow::Result<()> {
+        let Program::Meta(config) = self.program(id)? else { bail!("host {id} is no member") };
+        let own = members.iter().find(|(_, host)| *host == id);
+        config.id = own.context("--join lacks the member itself")?.0;
+        config.peers =
+            members.iter().map(|(id, host)| (*id, address(*host, PORT).to_string())).collect();
+        Ok(())
+    }
+
+    fn add_stray_node(&mut self, member: HostId) -> anyhow::Result<()> {
+        // The cluster that the member founds at its next start must not wait for more nodes.
+        if let Program::Meta(config) = self.program(member)? {
+            config.bootstrap = BootstrapConfig { nodes: 1, ranges: 1, replicas: 1 };
+        }
+        let Some((_, Program::Node(usual))) = self.hosts.values().next_back() else {
+            bail!("there is no node")
+        };
+        let config = NodeConfig {
+            listen: address(STRAY_NODE, PORT),
+            data_dir: self.root.path().join("stray-node"),
+            meta: vec![address(member, PORT).to_string()],
+            ..usual.clone()
+        };
+        let host = Host::new(STRAY_NODE, self.size.timers_every, self.size.work_max);
+        self.hosts.insert(STRAY_NODE, (host, Program::Node(config)));
+        Ok(())
+    }
+
+    fn program(&mut self, id: HostId) -> anyhow::Result<&mut Program> {
+        self.hosts.get_mut(&id).map(|(_, program)| program).context("no such host")
     }
 
     fn host(&mut self, id: HostId) -> anyhow::Result<&mut Host> {

@@ -47,3 +47,18 @@ fn other_lives_at_the_same_time_do_not_change_a_life() {
     assert!(lives[0].contains("messages"), "{}", lives[0]);
     assert!(lives.iter().all(|life| *life == lives[0]), "{lives:#?}");
 }
+
+#[test]
+fn clusters_survive_the_mistakes_of_an_operator() {
+    // Three of each kind.
+    let output = seeds(&["--mistakes", "--count", "27", "--keep-going"]);
+    assert!(output.status.success(), "{}", text(&output));
+    assert_eq!(text(&output).lines().last(), Some("27 seeds green"));
+}
+
+#[test]
+fn one_seed_with_a_mistake_always_gives_the_same_messages() {
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "1", "--mistakes", "older-member"])));
+    assert!(runs[0].contains("\"messages\"") && runs[0].contains("older-member"), "{}", runs[0]);
+    assert_eq!(runs[0], runs[1]);
+}

@@ -1,0 +1,108 @@
+//! The steps that mistakes and their corrections consist of.
+
+use crate::disk::Crash;
+use crate::leaders::{Leaders, LedRange};
+use crate::network::HostId;
+use crate::world::{Control, Event};
+use anyhow::{Context, anyhow, ensure};
+use fastrand::Rng;
+use isotherm_client::Client;
+use isotherm_jepsen::nemesis::changes::move_one;
+use isotherm_types::Timestamp;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// Longest wait for anything. It exceeds the time limit of a move.
+pub const RECOVERY_MAX: Duration = Duration::from_secs(90);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Repeats `attempt` until it succeeds, for [`RECOVERY_MAX`] at most. `what`: what is waited for.
+pub async fn wait_for<T>(
+    what: &str,
+    mut attempt: impl AsyncFnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let deadline = Instant::now() + RECOVERY_MAX;
+    loop {
+        let ended = attempt().await;
+        if ended.is_ok() || Instant::now() >= deadline {
+            return ended.with_context(|| format!("waited {RECOVERY_MAX:?} for {what}"));
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Starts and stops processes, and gives commands.
+pub struct Operator {
+    pub client: Client,
+    pub control: Control,
+    /// Hosts of the meta service. The id of a member is the number of its host.
+    pub members: Vec<HostId>,
+}
+
+impl Operator {
+    /// Kills the processes of `hosts` at once, and lets a moment pass.
+    pub async fn stop(&self, hosts: &[HostId], rng: &mut Rng) {
+        for host in hosts {
+            self.control.send(Event::Kill(*host, Crash::Process));
+        }
+        sleep(Duration::from_millis(rng.u64(50..=2_000))).await;
+    }
+
+    /// Starts processes that must keep running.
+    pub fn start(&self, hosts: &[HostId]) {
+        for host in hosts {
+            self.control.send(Event::Start(*host));
+        }
+    }
+
+    /// Starts a process that must end with an error, and waits for that.
+    pub async fn start_refused(&self, host: HostId) -> anyhow::Result<()> {
+        self.control.send(Event::StartWrongly(host));
+        wait_for("the end of a process that was started wrongly", async || {
+            ensure!(self.control.has_ended(host), "host {host} still runs");
+            anyhow::Ok(())
+        })
+        .await
+    }
+
+    /// A random range with a leader.
+    pub async fn any_range(&self, rng: &mut Rng) -> anyhow::Result<LedRange> {
+        let leaders = Leaders::new(self.client.clone());
+        wait_for("a leader", async || {
+            leaders.of_any_range(&mut *rng).await.ok_or_else(|| anyhow!("no range has one"))
+        })
+        .await
+    }
+
+    /// Waits until a write is acknowledged, which needs a leader of the meta service. Returns its timestamp.
+    pub async fn write(&self) -> anyhow::Result<Timestamp> {
+        wait_for("a write", async || anyhow::Ok(self.client.put("operator", "1").await?)).await
+    }
+
+    /// Splits some ranges and moves a replica, which uses up ids of both.
+    pub async fn change_ranges(&self, rng: &mut Rng) -> anyhow::Result<()> {
+        for _ in 0..rng.usize(2..=3) {
+            wait_for("a split", async || {
+                let key: String = (0..3).map(|_| char::from(rng.u8(b'!'..=b'~'))).collect();
+                self.client.admin().split(key).await?;
+                anyhow::Ok(())
+            })
+            .await?;
+        }
+        wait_for("a move", async || move_one(&self.client, &mut *rng).await).await?;
+        self.wait_until_healthy().await
+    }
+
+    /// Waits until `status` says healthy, and no operation runs.
+    pub async fn wait_until_healthy(&self) -> anyhow::Result<()> {
+        wait_for("a healthy cluster", async || {
+            let status = self.client.admin().status().await?;
+            ensure!(status.is_healthy(), "its problems are {:?}", status.problems);
+            let mut running = self.client.admin().operations().await?;
+            running.retain(|operation| !operation.state.has_ended());
+            ensure!(running.is_empty(), "operations have not ended: {running:?}");
+            anyhow::Ok(())
+        })
+        .await
+    }
+}
