@@ -94,7 +94,7 @@ demo: binary ## run a real cluster, kill a node, verify every key
 ifneq ($(filter-out 0,$(SECURE)),)
 export ISOTHERM_TEST_CERTS := $(ISOTHERM_CACHE)/test-certs
 export DEMO_SECURE := 1
-test jepsen: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
+test jepsen jepsen-sample: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
 $(ISOTHERM_TEST_CERTS)/admin/ca.crt: | test-binary
 	rm -rf $(ISOTHERM_TEST_CERTS)
 	$(TEST_BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
@@ -194,14 +194,14 @@ simulate-scheduler: build ## the scheduler with 1,000 nodes
 # With WORKLOAD or NEMESIS: runs a workload under faults for SECONDS, on NODES nodes with RANGES ranges and META_NODES
 # members of the meta service; LULLS=1 lets ranges hibernate. Without both: runs every workload under every fault, as
 # far as no result is valid yet, JOBS runs at a time, CELLS runs or MINUTES at most; with LONG=1 the six runs of
-# 10 minutes (jepsen-like-tests/README.md).
+# 10 minutes; with THIS_COMMIT=1 results of other commits do not count (jepsen-like-tests/README.md).
 JEPSEN := scripts/own-network.sh $(CARGO_TARGET_DIR)/release/jepsen
 RESULTS := jepsen-like-tests/results
 jepsen: build ## workloads under faults, on real processes
 ifeq ($(WORKLOAD)$(NEMESIS),)
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --results $(RESULTS) $(if $(LONG),--long,--seconds $(SECONDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) \
-	  $(if $(MINUTES),--minutes $(MINUTES))
+	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit)
 else
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} $(JEPSEN) --workload $(or $(WORKLOAD),register) \
 	  --nemesis $(or $(NEMESIS),kill) --seconds $(SECONDS) --seed $(or $(SEED),1) --keep-failed $(RESULTS)/failed \
@@ -209,18 +209,26 @@ else
 	  $(if $(META_NODES),--meta-nodes $(META_NODES)) $(if $(filter-out 0,$(LULLS)),--lulls)
 endif
 
+# Runs every fault once, with all workloads in turn, in about 20 minutes: JOBS runs at a time, for SECONDS (25) each.
+.PHONY: jepsen-sample
+jepsen-sample: build ## every fault and workload once, in about 20 minutes
+	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --sample --results $(RESULTS) $(if $(JOBS),--jobs $(JOBS)) \
+	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED))
+
 # Installs what tests need to disturb the disks of processes. Only root can do that.
 .PHONY: disks
 disks:
 	@[ "$$(id -u)" != 0 ] || scripts/deps-disks.sh || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
-test jepsen: disks network
+test jepsen jepsen-sample: disks network
 
 # Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the first SEEDS seeds are
 # run, as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
-# protocol is broken, and a seed must fail (crates/simulation/src/rules.rs).
+# protocol is broken, and a seed must fail (crates/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
+# commits do not count. With MISTAKES=1 or MISTAKES=KIND an operator makes a mistake in each cluster.
 seeds: build ## simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
-	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM))
+	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
+	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES)))
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
 abuse: build ## misbehaving clients, and memory over time

@@ -105,9 +105,11 @@ struct Args {
     #[arg(long, conflicts_with = "seed")]
     without: Option<String>,
     /// Run the first seeds, and record in this folder of the repository which of them have passed. Continues from there
-    /// unless the code of the cluster has changed
     #[arg(long, conflicts_with_all = ["seed", "from", "without"])]
     results: Option<PathBuf>,
+    /// With --results: begin again unless all recorded seeds ran with the current code of the cluster
+    #[arg(long, requires = "results")]
+    this_commit: bool,
     /// Instead of the other faults, let an operator make a mistake: this one, or all kinds in turn
     #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results"])]
     mistakes: Option<Option<Mistake>>,
@@ -134,9 +136,9 @@ fn end_if_it_hangs() {
 }
 
 fn run_many(args: Args) -> anyhow::Result<ExitCode> {
-    let Args { from, count, jobs, without, results, mistakes, keep_going, .. } = args;
+    let Args { from, count, jobs, without, results, this_commit, mistakes, keep_going, .. } = args;
     let without = without.as_deref().map(rule).transpose()?;
-    let record = results.as_deref().map(Record::load).transpose()?;
+    let record = results.as_deref().map(|folder| Record::load(folder, this_commit)).transpose()?;
     Runner { from, count, jobs, without, mistakes, record, keeps_going: keep_going }.run()
 }
 

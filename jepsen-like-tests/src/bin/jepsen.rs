@@ -92,7 +92,7 @@ enum Command {
         #[arg(long, value_enum)]
         workload: Workload,
     },
-    /// Runs every workload under every fault, except for the pairs that have a result for this commit.
+    /// Runs every workload under every fault, except for the pairs that have a result.
     Matrix(MatrixArgs),
 }
 
@@ -104,7 +104,13 @@ struct MatrixArgs {
     /// Do the long runs, some of them with several faults.
     #[arg(long)]
     long: bool,
-    /// Duration of each run under faults, in seconds [default: 60, and 600 for the long runs].
+    /// Do one short run for each fault, with all workloads in turn, whatever results there are.
+    #[arg(long, conflicts_with = "long")]
+    sample: bool,
+    /// Count only the results of the current code of the cluster, which must be committed.
+    #[arg(long)]
+    this_commit: bool,
+    /// Duration of each run under faults, in seconds [default: 60; 600 for the long runs, 25 for the sample].
     #[arg(long)]
     seconds: Option<u64>,
     /// Seed of every run [default: another random one for each].
@@ -152,10 +158,13 @@ impl RunArgs {
 
 impl MatrixArgs {
     fn options(self) -> SessionOptions {
+        let short = if self.sample { 25 } else { 60 };
         SessionOptions {
             results: self.results,
             long: self.long,
-            seconds: self.seconds.unwrap_or(if self.long { 600 } else { 60 }),
+            sample: self.sample,
+            this_commit: self.this_commit,
+            seconds: self.seconds.unwrap_or(if self.long { 600 } else { short }),
             seed: self.seed,
             jobs: self.jobs.get(),
             runs: self.cells,

@@ -1,4 +1,4 @@
-//! The lives that have run since the code of the cluster changed, in a file: thousands of them take hours.
+//! The lives that have run, and with which commits, in a file: thousands of them take hours.
 
 use super::summary::{Counts, Summary};
 use crate::matrix::tested_commit;
@@ -14,8 +14,11 @@ const FILE: &str = "seeds.json";
 /// The content of the file. Its totals are over the lives that have passed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Totals {
-    /// The last commit that changed the code of the cluster.
+    /// The last commit that changed the code of the cluster before the first seed ran.
     commit: String,
+    /// The seeds that ran with other commits, in the order of their runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    later: Vec<Span>,
     /// All seeds from 1 to this one have run.
     seeds: u64,
     /// Those of them that have not passed.
@@ -30,7 +33,35 @@ struct Totals {
     events: Counts,
 }
 
+/// Consecutive seeds that ran with one commit.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Span {
+    commit: String,
+    first: u64,
+    last: u64,
+}
+
 impl Totals {
+    /// What a run with `commit` continues from. `this_commit`: seeds of other commits do not count.
+    fn continued(self, commit: &str, this_commit: bool) -> Self {
+        let is_current = self.commit == commit && self.later.is_empty();
+        if self.seeds > 0 && (is_current || !this_commit) {
+            return self;
+        }
+        Self { commit: commit.to_owned(), ..Self::default() }
+    }
+
+    fn note_commit(&mut self, seed: u64, commit: &str) {
+        if let Some(span) = self.later.last_mut()
+            && span.commit == commit
+            && span.last + 1 == seed
+        {
+            span.last = seed;
+        } else if self.commit != commit {
+            self.later.push(Span { commit: commit.to_owned(), first: seed, last: seed });
+        }
+    }
+
     fn add(&mut self, life: Summary) {
         self.operations += life.operations;
         self.simulated_seconds += life.seconds;
@@ -44,22 +75,24 @@ impl Totals {
 #[derive(Debug)]
 pub struct Record {
     file: PathBuf,
+    /// The commit of the lives that are added.
+    commit: String,
     totals: Totals,
     /// Lives that ended before one with a smaller seed; `None` if they failed.
     early: BTreeMap<u64, Option<Summary>>,
 }
 
 impl Record {
-    /// Reads the file in `folder`. Begins again if the code of the cluster has changed since.
-    pub fn load(folder: &Path) -> anyhow::Result<Self> {
-        let (commit, file) = (tested_commit(folder)?, folder.join(FILE));
+    /// Reads the file in `folder`. With `this_commit` it begins again, unless all seeds ran with the current code of the
+    /// cluster.
+    pub fn load(folder: &Path, this_commit: bool) -> anyhow::Result<Self> {
+        let (commit, file) = (tested_commit(folder, this_commit)?, folder.join(FILE));
         let totals = match std::fs::read(&file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Totals::default(),
             read => serde_json::from_slice(&read?).with_context(|| file.display().to_string())?,
         };
-        let is_valid = totals.commit == commit;
-        let totals = if is_valid { totals } else { Totals { commit, ..Totals::default() } };
-        Ok(Self { file, totals, early: BTreeMap::new() })
+        let totals = totals.continued(&commit, this_commit);
+        Ok(Self { file, commit, totals, early: BTreeMap::new() })
     }
 
     /// The seeds up to `last` that have not passed yet: first those that failed, then those that have not run.
@@ -75,10 +108,12 @@ impl Record {
         } else if let Some(life) = life
             && self.totals.failed.remove(&seed)
         {
+            self.totals.note_commit(seed, &self.commit);
             self.totals.add(life);
         }
         while let Some(next) = self.early.remove(&(self.totals.seeds + 1)) {
             self.totals.seeds += 1;
+            self.totals.note_commit(self.totals.seeds, &self.commit);
             match next {
                 Some(life) => self.totals.add(life),
                 None => _ = self.totals.failed.insert(self.totals.seeds),
@@ -99,7 +134,12 @@ mod tests {
     use super::*;
 
     fn empty() -> Record {
-        Record { file: PathBuf::new(), totals: Totals::default(), early: BTreeMap::new() }
+        Record {
+            file: PathBuf::new(),
+            commit: String::new(),
+            totals: Totals::default(),
+            early: BTreeMap::new(),
+        }
     }
 
     fn life(seed: u64) -> Summary {
@@ -123,6 +163,36 @@ mod tests {
         assert_eq!(seeds, [0, 2, 2, 4]);
         let Totals { operations, simulated_seconds, events, .. } = record.totals;
         assert_eq!((operations, simulated_seconds, events["kill"]), (1200, 6.0, 8));
+    }
+
+    /// A file in which all seeds are of one commit.
+    fn recorded() -> Totals {
+        let text = r#"{"commit": "abc", "seeds": 3, "failed": [2], "operations": 600,
+            "simulated_seconds": 3.0, "seconds": 1.0, "events": {}}"#;
+        serde_json::from_str(text).expect("a record")
+    }
+
+    #[test]
+    fn seeds_outlast_their_commit_and_later_ones_name_theirs() {
+        let totals = recorded().continued("def", false);
+        let mut record = Record { commit: "def".to_owned(), totals, ..empty() };
+        assert_eq!(record.missing(5), [2, 4, 5]);
+        for seed in [2, 5, 4] {
+            record.add(seed, Some(life(seed)));
+        }
+        let span = |first, last| Span { commit: "def".to_owned(), first, last };
+        assert_eq!(record.totals.commit, "abc");
+        assert_eq!(record.totals.later, [span(2, 2), span(4, 5)]);
+    }
+
+    #[test]
+    fn only_seeds_of_this_commit_count_for_a_release() {
+        assert_eq!(recorded().continued("abc", true), recorded());
+        let anew = recorded().continued("def", true);
+        assert_eq!((anew.commit.as_str(), anew.seeds), ("def", 0));
+        let mut mixed = recorded();
+        mixed.note_commit(2, "def");
+        assert_eq!(mixed.continued("abc", true).seeds, 0);
     }
 
     #[test]

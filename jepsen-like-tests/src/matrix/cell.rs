@@ -54,6 +54,8 @@ pub(super) struct Tested {
     pub(super) commit: String,
     /// Whether the clusters use certificates.
     pub(super) secure: bool,
+    /// Whether results of other commits are ignored.
+    pub(super) this_commit: bool,
 }
 
 impl Cell {
@@ -91,15 +93,20 @@ impl Cell {
             && self.long == pair.is_long
     }
 
-    /// Whether this result makes a run of `seconds` unnecessary. A failure does so as well, however short it
-    /// was: another run that passes would only hide it. A run with certificates also counts for a session without
-    /// them, but not the other way round.
+    /// Whether a session looks at this result at all.
+    pub(super) fn is_relevant(&self, tested: &Tested) -> bool {
+        !tested.this_commit || self.commit == tested.commit
+    }
+
+    /// Whether this result makes a run of `seconds` unnecessary. A failure of the same commit does so as well, however
+    /// short it was: another run that passes would only hide it. A run with certificates also counts for a session
+    /// without them, but not the other way round.
     pub(super) fn counts(&self, tested: &Tested, seconds: u64) -> bool {
         let is_enough = match self.verdict {
             CellVerdict::Passed => self.seconds >= seconds && (self.secure || !tested.secure),
-            CellVerdict::Failed => true,
+            CellVerdict::Failed => self.commit == tested.commit,
             CellVerdict::Skipped => false,
         };
-        self.commit == tested.commit && is_enough
+        self.is_relevant(tested) && is_enough
     }
 }

@@ -24,12 +24,13 @@ const CODE: [&str; 14] = [
     ":(top,exclude,glob)**/*_tests.rs",
 ];
 
-/// The last commit that changed the code of the cluster, in the repository that contains `folder`. Fails if the
-/// code has changes that are not committed: a result would belong to no commit.
-pub fn tested_commit(folder: &Path) -> anyhow::Result<String> {
+/// The last commit that changed the code of the cluster, in the repository that contains `folder`. If the code has
+/// changes that are not committed, the name ends in `-dirty`; with `must_be_clean` they are an error.
+pub fn tested_commit(folder: &Path, must_be_clean: bool) -> anyhow::Result<String> {
     let changes = git(folder, &["status", "--porcelain"])?;
-    ensure!(changes.is_empty(), "commit these changes first, or name a workload:\n{changes}");
-    git(folder, &["log", "-1", "--abbrev=10", "--format=%h"])
+    ensure!(changes.is_empty() || !must_be_clean, "commit these changes first:\n{changes}");
+    let commit = git(folder, &["log", "-1", "--abbrev=10", "--format=%h"])?;
+    Ok(if changes.is_empty() { commit } else { format!("{commit}-dirty") })
 }
 
 fn git(folder: &Path, command: &[&str]) -> anyhow::Result<String> {

@@ -1,5 +1,5 @@
 //! The matrix: one run for every workload under every fault. It takes longer than an hour, so its results are kept
-//! in a file, and count until the code of the cluster changes. Each session runs the cells that are missing.
+//! in a file, each with the commit that it is from. Each session runs the cells that are missing.
 
 mod cell;
 mod commit;

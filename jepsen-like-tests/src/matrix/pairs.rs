@@ -46,6 +46,20 @@ pub(super) fn long_pairs() -> Vec<Pair> {
     LONG.map(pair).to_vec()
 }
 
+/// One run for every fault under which a run can pass, with the workloads in turn. None has a least duration.
+pub(super) fn sample_pairs() -> Vec<Pair> {
+    let mut sample: Vec<Pair> = Vec::new();
+    for pair in pairs() {
+        // In one short run, `kill` may never choose a member of the meta service.
+        let is_useful = pair.why_not().is_none() || matches!(pair.faults, [Fault::MetaKill]);
+        let is_new = sample.iter().all(|other| other.faults != pair.faults);
+        if is_useful && is_new && pair.seconds(0) == 0 {
+            sample.push(pair);
+        }
+    }
+    sample
+}
+
 impl Pair {
     /// Names of the faults, separated by commas.
     pub(super) fn faults(&self) -> String {
@@ -95,6 +109,19 @@ impl Pair {
 mod tests {
     use super::*;
     use std::collections::BTreeMap;
+
+    #[test]
+    fn sample_has_every_fault_once_and_every_workload() {
+        let sample = sample_pairs();
+        for fault in Fault::value_variants() {
+            let runs = sample.iter().filter(|pair| pair.faults.contains(fault)).count();
+            assert_eq!(runs, usize::from(*fault != Fault::DiskLies), "{fault:?}");
+        }
+        for workload in Workload::value_variants() {
+            assert!(sample.iter().any(|pair| pair.workload == *workload), "{workload:?}");
+        }
+        assert!(sample.iter().all(|pair| pair.seconds(10) == 10), "{sample:?}");
+    }
 
     #[test]
     fn first_runs_cover_every_workload_and_fault() {

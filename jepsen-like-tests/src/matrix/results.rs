@@ -13,25 +13,37 @@ use super::table::tables;
 /// Names of the files in the folder with the results.
 const LINES: &str = "matrix.jsonl";
 const TABLE: &str = "matrix.md";
+const SAMPLE_LINES: &str = "sample.jsonl";
 
 /// The newest result of every cell that was ever run, from the oldest to the newest.
 #[derive(Debug)]
 pub(super) struct Results {
     folder: PathBuf,
+    /// Name of the file with the cells.
+    file: &'static str,
     cells: Vec<Cell>,
 }
 
 impl Results {
     /// Reads the results in `folder`, which may have none yet.
     pub(super) fn load(folder: &Path) -> anyhow::Result<Self> {
-        let path = folder.join(LINES);
+        Self::read(folder, LINES)
+    }
+
+    /// The same for the sample. It has a file of its own, so that its short runs do not replace longer ones.
+    pub(super) fn load_sample(folder: &Path) -> anyhow::Result<Self> {
+        Self::read(folder, SAMPLE_LINES)
+    }
+
+    fn read(folder: &Path, file: &'static str) -> anyhow::Result<Self> {
+        let path = folder.join(file);
         let at = || path.display().to_string();
         let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             read => read.with_context(at)?,
         };
         let cells = text.lines().map(serde_json::from_str).collect::<Result<_, _>>();
-        Ok(Self { folder: folder.to_owned(), cells: cells.with_context(at)? })
+        Ok(Self { folder: folder.to_owned(), file, cells: cells.with_context(at)? })
     }
 
     pub(super) fn get(&self, pair: &Pair) -> Option<&Cell> {
@@ -52,12 +64,15 @@ impl Results {
             lines += &serde_json::to_string(cell)?;
             lines.push('\n');
         }
-        self.write(LINES, &lines)?;
+        self.write(self.file, &lines)?;
         self.write_table()
     }
 
-    /// Writes the tables, which also list the cells without a result.
+    /// Writes the tables, which also list the cells without a result. The sample has none.
     pub(super) fn write_table(&self) -> anyhow::Result<()> {
+        if self.file == SAMPLE_LINES {
+            return Ok(());
+        }
         self.write(TABLE, &tables(|pair| self.get(pair)))
     }
 
@@ -102,7 +117,7 @@ mod tests {
     }
 
     fn plain(commit: &str) -> Tested {
-        Tested { commit: commit.to_owned(), secure: false }
+        Tested { commit: commit.to_owned(), secure: false, this_commit: false }
     }
 
     #[test]
@@ -136,10 +151,27 @@ mod tests {
     }
 
     #[test]
-    fn result_counts_until_the_commit_changes_unless_it_was_skipped() {
+    fn sample_leaves_the_results_of_the_matrix_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut sample = Results::load_sample(folder.path()).unwrap();
+        sample.record(&KILL, cell(&KILL, CellVerdict::Passed)).unwrap();
+        assert!(Results::load_sample(folder.path()).unwrap().get(&KILL).is_some());
+        assert!(!folder.path().join(LINES).exists() && !folder.path().join(TABLE).exists());
+    }
+
+    #[test]
+    fn only_results_of_this_commit_count_for_a_release() {
+        let passed = cell(&KILL, CellVerdict::Passed);
+        assert!(passed.counts(&Tested { this_commit: true, ..plain("abc") }, 60));
+        assert!(!passed.counts(&Tested { this_commit: true, ..plain("def") }, 60));
+    }
+
+    #[test]
+    fn pass_outlasts_its_commit_and_failure_is_repeated_with_the_next_one() {
         assert!(cell(&KILL, CellVerdict::Passed).counts(&plain("abc"), 60));
         assert!(cell(&KILL, CellVerdict::Failed).counts(&plain("abc"), 61));
-        assert!(!cell(&KILL, CellVerdict::Passed).counts(&plain("def"), 60));
+        assert!(cell(&KILL, CellVerdict::Passed).counts(&plain("def"), 60));
+        assert!(!cell(&KILL, CellVerdict::Failed).counts(&plain("def"), 60));
         assert!(!cell(&KILL, CellVerdict::Passed).counts(&plain("abc"), 61));
         assert!(!cell(&KILL, CellVerdict::Skipped).counts(&plain("abc"), 60));
     }

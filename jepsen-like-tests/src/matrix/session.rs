@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cell::{Cell, CellVerdict, Tested};
 use super::commit::tested_commit;
-use super::pairs::{Pair, long_pairs, pairs};
+use super::pairs::{Pair, long_pairs, pairs, sample_pairs};
 use super::results::Results;
 use crate::options::RunOptions;
 use crate::report::Report;
@@ -40,6 +40,10 @@ pub struct SessionOptions {
     pub results: PathBuf,
     /// Whether to do the long runs instead of those of every workload under every fault.
     pub long: bool,
+    /// Whether to do one run for each fault instead, whatever results there are.
+    pub sample: bool,
+    /// Whether only results of the current code of the cluster count, which must be committed.
+    pub this_commit: bool,
     /// Duration of most runs under faults, in seconds.
     pub seconds: u64,
     /// Seed of every run; the default is another random one for each.
@@ -61,11 +65,20 @@ pub fn run_session(options: &SessionOptions) -> LocalBoxFuture<'_, anyhow::Resul
 
 async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
     let started = Instant::now();
-    let tested = Tested { commit: tested_commit(&options.results)?, secure: are_clusters_secure() };
-    let mut results = Results::load(&options.results)?;
+    let tested = Tested {
+        commit: tested_commit(&options.results, options.this_commit)?,
+        secure: are_clusters_secure(),
+        this_commit: options.this_commit || options.sample,
+    };
+    let (pairs, mut results) = if options.sample {
+        (sample_pairs(), Results::load_sample(&options.results)?)
+    } else {
+        let mut all = if options.long { long_pairs() } else { pairs() };
+        all.retain(|pair| pair.why_not().is_none());
+        (all, Results::load(&options.results)?)
+    };
     results.write_table()?;
-    let pairs = if options.long { long_pairs() } else { pairs() };
-    let missing = missing(&pairs, &results, &tested, options.seconds);
+    let missing = missing(&pairs, &results, &tested, options);
     let is_in_time = |pair: &Pair| {
         let usual = Duration::from_secs(pair.seconds(options.seconds)) + OVERHEAD_USUAL;
         ready(options.limit.is_none_or(|limit| started.elapsed() + usual <= limit))
@@ -94,10 +107,15 @@ async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
 }
 
 /// The cells to run, in this order.
-fn missing(pairs: &[Pair], results: &Results, tested: &Tested, seconds: u64) -> Vec<Pair> {
+fn missing(
+    pairs: &[Pair],
+    results: &Results,
+    tested: &Tested,
+    options: &SessionOptions,
+) -> Vec<Pair> {
     let is_missing = |pair: &&Pair| {
         let cell = results.get(pair);
-        pair.why_not().is_none() && !cell.is_some_and(|c| c.counts(tested, pair.seconds(seconds)))
+        options.sample || !cell.is_some_and(|c| c.counts(tested, pair.seconds(options.seconds)))
     };
     let mut missing: Vec<Pair> = pairs.iter().filter(is_missing).copied().collect();
     missing.sort_by_key(|pair| results.age_order(pair));
@@ -150,18 +168,23 @@ fn conclude(
     seconds: u64,
     mut failed: Vec<String>,
 ) -> anyhow::Result<()> {
-    let (mut passed, mut skipped, mut missing) = (0, 0, 0);
-    for pair in pairs.iter().filter(|pair| pair.why_not().is_none()) {
+    let (mut passed, mut skipped, mut missing, mut older) = (0, 0, 0, 0);
+    for pair in pairs {
         let named = |what: &str| format!("{}: {what}", pair.name());
-        match results.get(pair).filter(|cell| cell.commit == tested.commit) {
+        match results.get(pair).filter(|cell| cell.is_relevant(tested)) {
             Some(cell) if cell.verdict == CellVerdict::Skipped => {
                 skipped += 1;
                 say(&named(&format!("SKIPPED: {}", cell.reason.as_deref().unwrap_or_default())));
             }
-            Some(cell) if !cell.counts(tested, pair.seconds(seconds)) => missing += 1,
-            Some(cell) if cell.verdict == CellVerdict::Passed => passed += 1,
-            Some(cell) => failed.push(named(cell.reason.as_deref().unwrap_or_default())),
-            None => missing += 1,
+            Some(cell) if cell.verdict == CellVerdict::Failed => {
+                let reason = cell.reason.as_deref().unwrap_or_default();
+                failed.push(named(&format!("at {}: {reason}", cell.commit)));
+            }
+            Some(cell) if cell.counts(tested, pair.seconds(seconds)) => {
+                passed += 1;
+                older += usize::from(cell.commit != tested.commit);
+            }
+            _ => missing += 1,
         }
     }
     say(&format!(
@@ -169,6 +192,9 @@ fn conclude(
         tested.commit,
         failed.len()
     ));
+    if older > 0 {
+        say(&format!("{older} of the passes are from other commits: --this-commit repeats them"));
+    }
     if !failed.is_empty() {
         bail!("failed:\n{}", failed.join("\n"));
     }
