@@ -6,6 +6,8 @@
 
 mod envelope;
 mod reply;
+#[cfg(test)]
+mod stored_tests;
 mod write;
 mod write_op;
 
