@@ -1,0 +1,179 @@
+//! The place and the type of each field in the JSON of commands, and of the console's routes.
+
+use crate::common::script::{CommandOutput, Script};
+use isotherm_compat::{Lines, Snapshot};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, http};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Commands that run once, in this order. Each line is the name of its fields in the snapshot.
+const CHANGES: &[&str] = &[
+    "config set scheduler.enabled false",
+    "put k1 1 --trace",
+    "cas k2 2 --absent",
+    "incr k3",
+    "import rows.tsv",
+    "delete gone1",
+    "delete --prefix gone --yes",
+    "index create total --prefix k --fn count,sum --group-by prefix:2",
+    "user create shop",
+    "grant shop read --prefix k",
+    "token create shop",
+    "range split m",
+    "range merge r1 --wait",
+    "range transfer-leader r1 --to 1",
+    "backup create backups/full --prefix k",
+    "backup create backups/next --prefix k --base backups/full",
+    "restore backups/next --into copy/",
+    "backup prune backups --keep 2 --yes",
+    "cert create-ca ca",
+    "cert create-client shop --read k --ca ca --out shop",
+    "upgrade finalize",
+    "bench put --seconds 1 --clients 1 --keys 10 --prefix b/",
+];
+
+/// Commands and routes that are repeated: some fields appear only after a heartbeat.
+const READS: &[&str] = &[
+    "get k1 --trace",
+    "scan --prefix k",
+    "export --prefix k",
+    "aggregate --prefix k --fn count,sum,avg,min,max --explain",
+    "top total --once",
+    "status",
+    "node list",
+    "node show 1",
+    "range list",
+    "range show r1",
+    "range checksum r1",
+    "range explain r1",
+    "operation list",
+    "operation show 1",
+    "upgrade status",
+    "hot --once",
+    "heatmap",
+    "index list",
+    "index show total",
+    "config show",
+    "user list",
+    "token list",
+    "backup list backups",
+    "backup show backups/next",
+    "backup verify backups/next --deep",
+    "cert list shop",
+    "version",
+    "/api/load/0",
+    "/api/ranges",
+    "/api/ranges/1",
+    "/api/keys/6b",
+    "/api/indexes",
+    "/api/indexes/total",
+    "/api/settings",
+];
+
+/// Commands that run after the processes have ended.
+const DUMPS: &[&str] = &["debug dump meta-1-data", "debug dump node-1-data --range r1"];
+
+/// Fields whose content depends on timing or on the machine: only their presence is compared.
+const VARYING: &[&str] = &[
+    "split m: $[].leader",
+    "split m: $[].load",
+    "split m: $[].size",
+    ".blockers",
+    ".committed",
+    ".decision",
+    ".entries",
+    ".environment",
+    ".events",
+    ".keys",
+    ".problems",
+    ".purged",
+    ".why",
+];
+
+fn describe(path: &str, value: &Value, lines: &mut Lines) {
+    if VARYING.iter().any(|end| path.ends_with(*end)) {
+        lines.insert(path.to_owned());
+        return;
+    }
+    let kind = match value {
+        Value::Null => None,
+        Value::Bool(_) => Some("boolean"),
+        Value::Number(_) => Some("number"),
+        Value::String(_) => Some("string"),
+        Value::Array(items) => {
+            for item in items {
+                describe(&format!("{path}[]"), item, lines);
+            }
+            Some("array")
+        }
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                describe(&format!("{path}.{name}"), field, lines);
+            }
+            Some("object")
+        }
+    };
+    lines.insert(path.to_owned());
+    lines.extend(kind.map(|kind| format!("{path} is {kind}")));
+}
+
+async fn observe(cluster: &ProcessCluster, requests: &[&str], lines: &mut Lines) {
+    let script = Script { meta: cluster.meta_addresses().join(",") };
+    for &request in requests {
+        let text = if request.starts_with('/') {
+            let address = cluster.process(Member::Node(0)).http();
+            let (status, body) = http::get(address, request, TIMEOUT).await.unwrap();
+            assert_eq!(status, 200, "{request}: {body}");
+            body
+        } else {
+            let args: Vec<&str> = request.split(' ').chain(["-o", "json"]).collect();
+            let output = script.command(&args).current_dir(cluster.dir()).output().unwrap();
+            let output = CommandOutput::from(output);
+            assert!(output.code == 0 || request == "status", "{request}: {output:?}");
+            output.out
+        };
+        for value in text.lines().filter_map(|line| line.parse::<Value>().ok()) {
+            describe(&format!("{request}: $"), &value, lines);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn json_fields_keep_their_places_and_types() {
+    let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
+    std::fs::write(cluster.dir().join("rows.tsv"), "gone1\t1\ngone2\t2\n").unwrap();
+    let (snapshot, mut lines) = (Snapshot::open("json-fields"), Lines::new());
+    observe(&cluster, CHANGES, &mut lines).await;
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        observe(&cluster, READS, &mut lines).await;
+        let is_awaited = |line: &String| READS.iter().any(|read| line.starts_with(*read));
+        if !snapshot.lines().difference(&lines).any(is_awaited) || Instant::now() > deadline {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+    for member in [Member::Node(0), Member::Meta(0)] {
+        cluster.process_mut(member).terminate().unwrap();
+        cluster.process_mut(member).wait_ended(TIMEOUT).await.unwrap();
+    }
+    observe(&cluster, DUMPS, &mut lines).await;
+    snapshot.check(&lines);
+}
+
+#[test]
+fn moved_or_retyped_json_field_is_a_break() {
+    let of = |text: &str| {
+        let mut lines = Lines::new();
+        describe("$", &text.parse().unwrap(), &mut lines);
+        lines
+    };
+    let before = of(r#"{"a": [{"b": 1}]}"#);
+    assert!(before.is_subset(&of(r#"{"a": [{"b": 2, "c": 3}]}"#)));
+    assert!(!before.is_subset(&of(r#"{"a": [{"b": "1"}]}"#)));
+    assert!(!before.is_subset(&of(r#"{"a": [{}], "b": 1}"#)));
+}
