@@ -1,8 +1,10 @@
 //! Data directories of earlier releases open, serve their data and can be upgraded.
 //!
-//! `golden/cluster-version-N.tar.gz` holds the directories of one meta member and one node, written by the last
-//! software before cluster version N + 1: 40 imported rows, an overwritten and a deleted key, a counter, a
+//! `golden/cluster-version-5.tar.gz` holds the directories of one meta member and one node, written by the last
+//! software before cluster version 6: 40 imported rows, an overwritten and a deleted key, a counter, a
 //! split, a changed setting, and a write that was not flushed before the processes were stopped.
+
+mod release;
 
 use crate::common::{client, eventually, ranges, replicas_are_equal};
 use isotherm_client::{Client, ScanOptions};

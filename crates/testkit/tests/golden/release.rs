@@ -1,0 +1,119 @@
+//! What the release with cluster version 8 has stored opens whole. `scripts/golden.py` wrote the archive.
+
+use crate::common::operator::{DENIED, DISCONNECTED, Operator};
+use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
+use isotherm_types::ClusterVersion;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::Command;
+
+const ARCHIVE: &str = "tests/golden/cluster-version-8.tar.gz";
+
+/// Unpacks `names`, or everything, into `dir`, and starts a cluster there. Also returns what the release printed.
+fn start(dir: &Path, names: &[&str], options: ClusterOptions) -> (Operator, ProcessCluster, Value) {
+    let archive = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join(ARCHIVE);
+    let unpacked =
+        Command::new("tar").arg("-xzf").arg(archive).args(names).current_dir(dir).status();
+    assert!(unpacked.unwrap().success());
+    let expected = std::fs::read_to_string(dir.join("expected.json")).unwrap();
+    let (root, cluster) = Operator::start(isotherm_binary().unwrap(), dir.to_owned(), options);
+    (root, cluster, serde_json::from_str(&expected).unwrap())
+}
+
+/// Whether `found` is `expected`, but for further fields of objects.
+fn extends(found: &Value, expected: &Value) -> bool {
+    match (found, expected) {
+        (Value::Object(found), Value::Object(expected)) => {
+            expected.iter().all(|(key, value)| found.get(key).is_some_and(|f| extends(f, value)))
+        }
+        (Value::Array(found), Value::Array(expected)) => {
+            found.len() == expected.len() && found.iter().zip(expected).all(|(f, e)| extends(f, e))
+        }
+        _ => found == expected,
+    }
+}
+
+fn assert_answers(root: &Operator, answers: &Value) {
+    for answer in answers.as_array().unwrap() {
+        let (line, expected) = (answer["command"].as_str().unwrap(), &answer["output"]);
+        let out = root.ok(&format!("{line} -o json")).out;
+        let found: Value = out.lines().map(|text| text.parse::<Value>().unwrap()).collect();
+        assert!(extends(&found, expected), "{line}\n  expected: {expected}\n  found: {found}");
+    }
+    // The nodes of tests compare every answer of an index with the rows.
+    root.until("index show sales", |output| {
+        output.code == 0
+            && output.json().as_array().unwrap().iter().all(|range| range["state"] == "ready")
+    });
+    root.ok("aggregate --prefix sales/ --fn count,sum --group-by prefix:7");
+}
+
+fn assert_rights(root: &Operator) {
+    let holder = |name: &str| root.with_token(&format!("golden-{name}"));
+    let shop = holder("shop");
+    // A process that has just started may refuse users until it knows the policy.
+    assert_eq!(shop.until_ok("get sales/a/000").out, "1000\n");
+    assert_eq!(shop.until_ok("get counter").out, "42\n");
+    shop.until_ok("put cart/1 pears");
+    shop.until_ok("delete cart/1");
+    holder("ops").until_ok("user list");
+    root.acting_as("trusted").until_ok("get counter");
+    for line in ["put sales/a/000 0", "get overwritten", "user create other"] {
+        assert_eq!(shop.run(line).code, DENIED, "{line}");
+    }
+    for name in ["idle", "revoked", "dropped"] {
+        assert_eq!(holder(name).run("get counter").code, DENIED, "{name}");
+    }
+    assert_eq!(root.acting_as("stolen").run("get counter --timeout 1s").code, DISCONNECTED);
+}
+
+#[test]
+fn released_cluster_keeps_everything_through_an_upgrade_and_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = ClusterOptions { meta_nodes: 3, ranges: 2, ..ClusterOptions::default() };
+    let (root, mut cluster, expected) = start(dir.path(), &[], options);
+    for name in ["trusted", "stolen"] {
+        root.ok(&format!("cert create-client {name} --ca ca --out {name}"));
+    }
+    // Not `status`, which reports the protected timestamp once it is a day old.
+    let check = |version: ClusterVersion| {
+        assert_eq!(root.cluster_version(), version.0);
+        assert_answers(&root, &expected["cluster"]);
+        assert_rights(&root);
+    };
+    check(ClusterVersion(8));
+    root.finalize();
+    check(ClusterVersion::CURRENT);
+
+    cluster.kill(&cluster.members()).unwrap();
+    cluster.start_all().unwrap();
+    root.wait_ready(&cluster);
+    check(ClusterVersion::CURRENT);
+
+    // The chain of backups goes on, and pruning keeps the bases that the release wrote.
+    root.ok("backup create backups/next --base backups/incremental");
+    root.ok("backup prune backups --keep 1 --yes");
+    root.ok("backup verify backups/next --deep");
+}
+
+#[test]
+fn released_backups_restore_rows_settings_indexes_and_users() {
+    for name in ["full", "incremental"] {
+        let dir = tempfile::tempdir().unwrap();
+        let options =
+            ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+        let (root, _cluster, expected) = start(dir.path(), &["expected.json", "backups"], options);
+        root.ok(&format!("backup verify backups/{name} --deep"));
+        root.ok(&format!("restore backups/{name} --settings --yes"));
+        assert_answers(&root, &expected[name]);
+    }
+}
+
+#[test]
+fn answer_may_gain_fields_and_nothing_else() {
+    let expected = json!([{"key": "a"}]);
+    assert!(extends(&json!([{"key": "a", "more": 1}]), &expected));
+    for other in [json!([]), json!([{}]), json!([{"key": "b"}]), json!([{"key": "a"}, {}])] {
+        assert!(!extends(&other, &expected), "{other}");
+    }
+}

@@ -1,0 +1,234 @@
+#!/usr/bin/env python3
+"""Lets a released binary write the archive that crates/testkit/tests/golden/release.rs opens.
+
+    scripts/golden.py "$(scripts/released.sh)" crates/testkit/tests/golden/cluster-version-8.tar.gz
+
+The archive has the directories of three meta members and three nodes, a full and an incremental backup, and
+expected.json: commands, with what the release printed for them. It has no certificates: the test makes its own.
+"""
+
+import hashlib
+import json
+import os
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+from typing import Any
+
+# The directories remember their addresses, and no other test listens on this one.
+HOST = "127.77.0.1"
+PORT = 11400
+META = [f"{HOST}:{PORT + n}" for n in range(3)]
+MEMBERS = [f"{kind}-{n}" for kind in ("meta", "node") for n in (1, 2, 3)]
+# The meta service logs the absolute path of a backup. This one is the same on every machine.
+BACKUPS = "/proc/self/cwd/backups"
+# Tokens and the protected timestamp last until the year 3000.
+END, END_SECONDS = "3000-01-01T00:00:00.000Z", 32503680000
+META_SNAPSHOT_ENTRIES = 5000
+TOTALS = "--prefix sales/ --fn count,sum --group-by prefix:7"
+
+
+class Cluster:
+    """Processes with certificates in the current directory."""
+
+    def __init__(self, binary: Path) -> None:
+        self.binary = binary
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.env = {"ISOTHERM_META": ",".join(META)}
+        self.run("cert create-ca ca")
+        self.run(f"cert create-node --ca ca --out node {HOST}")
+        self.run("cert create-client root --admin --ca ca --out root")
+        self.env["ISOTHERM_CERTS"] = "root"
+
+    def run(self, line: str, *more: str, stdin: str = "") -> str:
+        command = [str(self.binary), *line.split(), *more]
+        done = subprocess.run(command, env=self.env, input=stdin, capture_output=True, text=True, timeout=60, check=False)
+        if done.returncode != 0:
+            raise RuntimeError(f"{line}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def values(self, line: str) -> list[Any]:
+        return [json.loads(text) for text in self.run(line, "-o", "json").splitlines()]
+
+    def start(self) -> None:
+        join = ",".join(f"{n + 1}={address}" for n, address in enumerate(META))
+        for n, member in enumerate(MEMBERS):
+            line = f"meta --id {n + 1} --join {join} --bootstrap-ranges 2" if n < 3 else f"node --label zone=z{n - 2}"
+            line += f" --listen {HOST}:{PORT + n} --data-dir {member}-data --certs node --log error"
+            self.processes[member] = subprocess.Popen([self.binary, *line.split()], env=self.env)
+        deadline = time.monotonic() + 60
+        while True:
+            try:
+                self.run("status")
+                self.run("range checksum --all")
+                return
+            except RuntimeError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.2)
+
+    def stop(self) -> None:
+        for process in reversed(self.processes.values()):
+            process.terminate()
+            process.wait(60)
+
+    def kill(self) -> None:
+        for process in self.processes.values():
+            process.kill()
+        for process in self.processes.values():
+            process.wait()
+
+    def token(self, name: str, user: str) -> str:
+        """Stores the token `golden-NAME` as `token create` would, whose tokens last ten years at most. Returns its id."""
+        digest = hashlib.sha256(f"golden-{name}".encode()).hexdigest()
+        self.run(f"config set token.{digest[:12]}", f"{digest} {END_SECONDS} {user}")
+        return digest[:12]
+
+    def answer(self, line: str, fields: str = "") -> dict[str, Any]:
+        """A command with its output: all of it, or the `fields` that stay the same."""
+
+        def select(value: Any) -> Any:
+            if isinstance(value, list):
+                return [select(item) for item in value]
+            return {field: value[field] for field in fields.split()} if fields else value
+
+        return {"command": line, "output": select(self.values(line))}
+
+
+def write_first_half(cluster: Cluster) -> str:
+    """Writes what the full backup contains. Returns the protected timestamp."""
+    cluster.run("config set scheduler.enabled false")
+    cluster.run("config set history.retention 20m")
+    cluster.run("import -", stdin="".join(f"sales/{'abc'[n % 3]}/{n:03}\t{n}\n" for n in range(60)))
+    for line in [
+        f"index create sales {TOTALS}",
+        "put overwritten old",
+        "put deleted soon",
+        "put 00ff 80fe00 --hex",
+        "incr counter 40",
+        "user create shop",
+        "grant shop read --prefix sales/",
+        "grant shop write --prefix cart/",
+        "user create ops",
+        "grant ops admin",
+        "user create idle",
+        "range split sales/b",
+        "range split t",
+    ]:
+        cluster.run(line)
+    left = cluster.values("range show sales/b")[0]["id"]
+    cluster.run(f"range merge r{left} --wait")
+    for user in ("shop", "ops", "idle"):
+        cluster.token(user, user)
+    at = str(cluster.values("cas swapped first --absent")[0]["ts"])
+    cluster.run("config set protected.golden", f"{at} until {END} for the golden cluster")
+    return at
+
+
+def fill_meta_log(cluster: Cluster) -> None:
+    """Repeats a change until the members store a snapshot of their state. A process for each would take minutes."""
+    leader = META[cluster.values("status")[0]["meta"]["leader"] - 1]
+    request = b"\x0a\x11history.retention\x12\x0320m"
+    Path("request").write_bytes(len(request).to_bytes(5, "big") + request)
+    curl = "curl -sSf --http2 --noproxy * --cacert root/ca.crt --cert root/tls.crt --key root/tls.key"
+    curl += " -H content-type:application/grpc --data-binary @request"
+    urls = [f"https://{leader}/isotherm.internal.v1.MetaService/SetSetting"] * META_SNAPSHOT_ENTRIES
+    responses = subprocess.check_output([*curl.split(), *urls], timeout=300)
+    # A success is an empty message, of which only the frame is sent.
+    if responses != bytes(5 * META_SNAPSHOT_ENTRIES):
+        raise RuntimeError(f"changes were refused: {responses[-200:]!r}")
+
+
+def write_second_half(cluster: Cluster) -> None:
+    cluster.run("user create dropped")
+    cluster.run("grant dropped read")
+    cluster.token("dropped", "dropped")
+    for line in [
+        "user drop dropped",
+        f"token revoke {cluster.token('revoked', 'shop')}",
+        "config set certificate.revoked lost,stolen",
+        "grant shop read --prefix counter",
+        "index create everything",
+        "put overwritten new",
+        "delete deleted",
+        "cas swapped first second",
+        "incr counter 2",
+        "put sales/a/000 1000",
+        "delete --prefix sales/c/05 --yes",
+    ]:
+        cluster.run(line)
+
+
+def contents(cluster: Cluster) -> list[dict[str, Any]]:
+    """What a backup of this moment has to restore."""
+    return [
+        cluster.answer("scan --hex", "key value"),
+        cluster.answer(f"aggregate {TOTALS}", "rows groups"),
+        cluster.answer("user list"),
+        cluster.answer("index list", "name fn value group_by from to"),
+        cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked"),
+    ]
+
+
+def write(cluster: Cluster) -> dict[str, Any]:
+    cluster.start()
+    at = write_first_half(cluster)
+    cluster.run(f"backup create {BACKUPS}/full")
+    expected = {"full": contents(cluster)}
+    fill_meta_log(cluster)
+    # A clean stop flushes the first half into tables. The second half stays in the logs.
+    cluster.stop()
+    cluster.start()
+    write_second_half(cluster)
+    cluster.run(f"backup create {BACKUPS}/incremental --base {BACKUPS}/full")
+    expected["incremental"] = contents(cluster)
+    cluster.run("put unflushed yes")
+    expected["cluster"] = [
+        *contents(cluster),
+        cluster.answer("scan --hex"),
+        cluster.answer(f"scan --hex --at {at}"),
+        cluster.answer(f"aggregate {TOTALS} --at {at}", "rows groups"),
+        cluster.answer("token list"),
+        cluster.answer("config show", "protected.golden backup.last"),
+        cluster.answer("range list --hex", "id start end"),
+        cluster.answer("node list", "id intent"),
+        cluster.answer("operation list", "id kind range state"),
+    ]
+    # Nodes store the policy that their next heartbeat returns.
+    time.sleep(3)
+    return expected
+
+
+def portable(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """Leaves out the owner of a file, and the text logs, which describe this machine."""
+    name = Path(entry.name).name
+    if name == "audit" or name.startswith("LOG"):
+        return None
+    entry.uid = entry.gid = 0
+    entry.uname = entry.gname = ""
+    return entry
+
+
+def main() -> None:
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    binary, out = (Path(argument).resolve() for argument in sys.argv[1:])
+    if out.exists():
+        sys.exit(f"{out} exists: what a release has written is never replaced")
+    with tempfile.TemporaryDirectory() as directory:
+        os.chdir(directory)
+        cluster = Cluster(binary)
+        try:
+            Path("expected.json").write_text(json.dumps(write(cluster), indent=1))
+        finally:
+            cluster.kill()
+        with tarfile.open(out, "w:gz") as archive:
+            for name in ["expected.json", "backups", *(f"{member}-data" for member in MEMBERS)]:
+                archive.add(name, filter=portable)
+
+
+if __name__ == "__main__":
+    main()
