@@ -3,6 +3,8 @@
 //! The newer software is the program with fault switches: it supports a later cluster version than a release does,
 //! with another log entry (a request for a checksum).
 
+mod release;
+
 use crate::common::load::{Load, counted};
 use crate::common::{client, eventually, replicas_are_equal};
 use isotherm_client::{Client, ErrorKind, UpgradeStatus};
