@@ -262,6 +262,12 @@ test-deb: binary ## test the package on a new Debian system
 book-commands: binary ## write docs/book/commands.md
 	@BIN=$(BIN) scripts/book-commands.sh
 
+# Upgrades a cluster of the released binary process by process, under load. The first call builds that binary.
+.PHONY: test-upgrade
+test-upgrade: binary tools
+	released=$$(scripts/released.sh) && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(BIN) \
+	  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
+
 # Tests backups in a bucket of SeaweedFS, if it is installed.
 .PHONY: test-s3
 test-s3: binary ## test backups in a bucket of SeaweedFS

@@ -20,6 +20,8 @@ mod environment;
 mod failure;
 mod numbers;
 mod output;
+#[cfg(test)]
+mod surface_tests;
 mod text;
 
 use clap::{CommandFactory, FromArgMatches};

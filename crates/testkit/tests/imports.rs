@@ -103,6 +103,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-testkit", &["client", "net", "node", "meta", "types"]),
     // The tests of all other crates use it.
     ("isotherm-fuzz", &["codec"]),
+    ("isotherm-compat", &["codec"]),
     ("isotherm-jepsen", &["client", "testkit", "types"]),
     // Runs whole clusters inside of one process, and sends some requests as other processes would.
     (

@@ -36,6 +36,7 @@ mod refusals;
 mod returning_nodes;
 mod secure;
 mod service_manager;
+mod surface;
 mod time_limits;
 mod up_down;
 mod upgrade;

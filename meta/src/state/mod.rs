@@ -18,6 +18,8 @@ mod reply;
 pub mod sizes;
 mod snapshot;
 #[cfg(test)]
+mod stored_tests;
+#[cfg(test)]
 mod tests;
 mod window;
 

@@ -1,6 +1,7 @@
 //! Helpers of the tests that run a whole cluster.
 
 pub mod load;
+pub mod operator;
 pub mod script;
 
 use hyper_util::rt::TokioIo;
