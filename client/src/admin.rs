@@ -56,8 +56,8 @@ macro_rules! ask_meta {
                     Err(error) if error.code() == Code::Unavailable => error,
                     Err(error) => break Err(ClientError::from(error)),
                 },
-                // The certificate of this client does not suffice.
-                Err(error) if error.code() == Code::Condition => {
+                // The certificate of this client does not suffice, or the client belongs to another cluster.
+                Err(error) if matches!(error.code(), Code::Condition | Code::Incompatible) => {
                     break Err(ClientError::from(error));
                 }
                 Err(error) => {

@@ -24,7 +24,6 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,8 +54,6 @@ pub(crate) struct Router {
     state: RwLock<State>,
     fetching: SharedLookup,
     addresses_refreshed: Mutex<Option<Instant>>,
-    /// The cluster of the client; 0: that of the next response.
-    cluster: AtomicU64,
     /// Channels for unary RPCs, by address.
     pub(super) channels: Mutex<HashMap<String, Channel>>,
 }
@@ -64,20 +61,18 @@ pub(crate) struct Router {
 impl Router {
     pub fn new(meta: Arc<MetaLink>) -> Self {
         let (state, fetching) = (RwLock::default(), SharedLookup::default());
-        let (cluster, channels) = (AtomicU64::new(0), Mutex::default());
-        Self { meta, state, fetching, addresses_refreshed: Mutex::default(), cluster, channels }
+        let channels = Mutex::default();
+        Self { meta, state, fetching, addresses_refreshed: Mutex::default(), channels }
     }
 
     /// The id of the cluster; 0: not known yet.
     pub fn cluster(&self) -> u64 {
-        self.cluster.load(Ordering::Acquire)
+        self.meta.cluster()
     }
 
     /// Whether `id` is the cluster of this client. The first id becomes it; 0 (unknown) is accepted.
     pub fn is_our_cluster(&self, id: u64) -> bool {
-        let cluster = &self.cluster;
-        let first = || cluster.compare_exchange(0, id, Ordering::AcqRel, Ordering::Acquire);
-        id == 0 || first().map_or_else(|known| known == id, |_| true)
+        self.meta.pin(id)
     }
 
     pub fn address(&self, node: NodeId) -> Option<String> {
@@ -242,8 +237,8 @@ impl Router {
         let ask = |mut leader: MetaClient| async move { leader.get_ranges(request).await };
         let response = self.meta.ask(FETCH_TIMEOUT, ask).await;
         let response = response.map_err(|error| match error.code() {
-            // This client has no right to ask.
-            Code::Condition => MetaError::Refused(error),
+            // This client has no right to ask, or belongs to another cluster.
+            Code::Condition | Code::Incompatible => MetaError::Refused(error),
             _ => MetaError::Unreachable(error),
         })?;
         self.meta.check(response.error.clone()).map_err(MetaError::Refused)?;

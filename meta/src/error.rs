@@ -67,6 +67,20 @@ pub enum MetaError {
         /// Cluster of the other members.
         ours: ClusterId,
     },
+    /// The member was started with other members than the service has.
+    #[error(
+        "the members of this meta service are {actual}, but --id and --join name {}. The members cannot be changed: \
+         start this one with a --join of {actual}. A member that replaces a lost one takes its id. If this member \
+         founded a cluster of its own by mistake, move its data directory away first",
+        ids(configured),
+        actual = ids(actual)
+    )]
+    OtherMembers {
+        /// The members that vote.
+        actual: Vec<NodeId>,
+        /// The members that this one was started with.
+        configured: Vec<NodeId>,
+    },
     /// The Raft group of the member does not start.
     #[error("the meta group does not start")]
     Open(#[from] GroupOpenError),
@@ -78,4 +92,9 @@ pub enum MetaError {
         /// Error of the server.
         why: String,
     },
+}
+
+fn ids(members: &[NodeId]) -> String {
+    let ids: Vec<_> = members.iter().map(|id| id.get().to_string()).collect();
+    format!("[{}]", ids.join(", "))
 }

@@ -29,6 +29,7 @@ pub(crate) fn error(dir: &DataDir, what: String) -> NodeError {
 /// `REPORT_TIMEOUT`: the next start reports it again.
 pub(crate) async fn report(meta: &[String], identity: Identity, what: &str) {
     let link = MetaLink::new(meta.to_vec());
+    link.pin(identity.cluster.get());
     let mut what = what.to_owned();
     cut_text(&mut what);
     let request = ReportDamageRequest {

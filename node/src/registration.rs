@@ -142,6 +142,7 @@ impl Registrar {
                             node: NodeId(response.node_id),
                             timing,
                         });
+                        self.meta.pin(identity.cluster.get());
                         if self.dir.identity().is_none() {
                             self.dir.set_identity(identity)?;
                         }

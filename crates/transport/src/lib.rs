@@ -52,7 +52,7 @@ pub use health::health_service;
 pub use incarnations::Incarnations;
 pub use isotherm_net::Listener;
 pub use isotherm_proto::internal::Header;
-pub use meta_link::{MetaClient, MetaLink};
+pub use meta_link::{MetaClient, MetaLink, NameCluster, check_named_cluster};
 pub use options::PeersOptions;
 pub use peers::Peers;
 pub use principal::Principal;

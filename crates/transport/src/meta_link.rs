@@ -1,4 +1,13 @@
 //! Requests to the leader of the meta service.
+//!
+//! A link belongs to one cluster. The address of a member can pass to another cluster at any time, for example when the
+//! member starts empty and without `--join`. So the search for the leader skips members of other clusters (`search.rs`), and
+//! every request names its cluster (`named_cluster.rs`).
+
+mod named_cluster;
+mod search;
+
+pub use named_cluster::{NameCluster, check_named_cluster};
 
 use crate::channel::{Channel, channel};
 use crate::error::status_text;
@@ -11,9 +20,13 @@ use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_proto::internal::{self as pb, MembersRequest};
 use isotherm_types::limits;
 use parking_lot::Mutex;
+use search::{Found, Search};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use tonic::service::interceptor::InterceptedService;
 use tonic::{Response, Status};
 
 /// Timeout for asking the members for the leader.
@@ -26,11 +39,13 @@ const OTHERS_TIMEOUT: Duration = Duration::from_millis(150);
 const UNANSWERED_AFTER: Duration = Duration::from_millis(300);
 
 /// A client of one member.
-pub type MetaClient = MetaServiceClient<Channel>;
+pub type MetaClient = MetaServiceClient<InterceptedService<Channel, NameCluster>>;
 
 /// Finds the leader, and remembers it until a member names another one.
 pub struct MetaLink {
     seeds: Vec<String>,
+    /// 0: not known yet.
+    cluster: Arc<AtomicU64>,
     state: Mutex<State>,
 }
 
@@ -46,10 +61,26 @@ struct State {
 impl MetaLink {
     /// A link to the service with these addresses of some of its members.
     pub fn new(seeds: Vec<String>) -> Self {
-        Self { seeds, state: Mutex::default() }
+        Self { seeds, cluster: Arc::default(), state: Mutex::default() }
     }
 
+    /// The id of the cluster; 0: not known yet.
+    pub fn cluster(&self) -> u64 {
+        self.cluster.load(Ordering::Acquire)
+    }
+
+    /// Restricts the link to the cluster `id`, unless it has one. Returns whether `id` is its cluster, or 0 (unknown).
+    pub fn pin(&self, id: u64) -> bool {
+        let first = || self.cluster.compare_exchange(0, id, Ordering::AcqRel, Ordering::Acquire);
+        id == 0 || first().map_or_else(|known| known == id, |_| true)
+    }
+
+    /// A client whose requests only a member of this link's cluster accepts.
     fn client(&self, address: &str) -> Result<MetaClient, WireError> {
+        self.client_naming(address, NameCluster(self.cluster.clone()))
+    }
+
+    fn client_naming(&self, address: &str, name: NameCluster) -> Result<MetaClient, WireError> {
         let mut state = self.state.lock();
         let found = match state.channels.get(address) {
             Some(found) => found.clone(),
@@ -60,7 +91,7 @@ impl MetaLink {
                 made
             }
         };
-        Ok(MetaServiceClient::new(found)
+        Ok(MetaServiceClient::with_interceptor(found, name)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
     }
@@ -106,44 +137,23 @@ impl MetaLink {
         let addresses = self.addresses();
         let mut asked: FuturesUnordered<_> =
             addresses.iter().map(|address| self.ask_member(address)).collect();
-        let mut best: Option<LeaderReport> = None;
-        let (mut why_not, mut refusal) = (Vec::new(), None);
+        let mut search = Search::new(self.cluster(), addresses.len());
         let mut deadline = Instant::now() + MEMBERS_TIMEOUT;
         while let Ok(Some(response)) = tokio::time::timeout_at(deadline, asked.next()).await {
-            let (address, report) = match response {
-                Ok(report) => report,
-                Err(error) => {
-                    why_not.push(error.0.message.clone());
-                    refusal =
-                        Some(error).filter(|error| error.code() == Code::Condition).or(refusal);
-                    continue;
-                }
-            };
-            let Some(report) = report else {
-                why_not.push(format!("{address}: no leader is known"));
-                continue;
-            };
-            if best.as_ref().is_none_or(|best| best.rank() < report.rank()) {
-                best = Some(report);
-            }
-            deadline = deadline.min(Instant::now() + OTHERS_TIMEOUT);
-        }
-        match best {
-            Some(LeaderReport { leader, .. }) => {
-                let client = self.client(&leader)?;
-                self.state.lock().leader = Some(leader);
-                Ok(client)
-            }
-            // The members respond, but not to this client.
-            None if let Some(refusal) = refusal => Err(refusal),
-            None => {
-                if why_not.is_empty() {
-                    why_not.push("no member answered in time".to_owned());
-                }
-                let why = format!("no leader of the meta service: {}", why_not.join("; "));
-                Err(WireError::new(Code::Unavailable, why))
+            search.note(response);
+            if search.is_conclusive() {
+                deadline = deadline.min(Instant::now() + OTHERS_TIMEOUT);
             }
         }
+        let Found { cluster, members, leader } = search.result()?;
+        if !self.pin(cluster) {
+            return Err(WireError::new(Code::Unavailable, "another cluster responded meanwhile"));
+        }
+        self.set_members(members);
+        let leader = leader?;
+        let client = self.client(&leader)?;
+        self.state.lock().leader = Some(leader);
+        Ok(client)
     }
 
     /// Sends a request to the leader and waits up to `limit` for the response. A leader that does not respond
@@ -201,24 +211,14 @@ impl MetaLink {
         state.members = members;
     }
 
-    /// Asks one member for the leader. The report is `None` if the member knows no leader. Records the
-    /// members that it names.
+    /// Asks one member, of whichever cluster, for the members and their leader.
     async fn ask_member<'a>(
         &self,
         address: &'a str,
-    ) -> Result<(&'a str, Option<LeaderReport>), WireError> {
-        let mut client = self.client(address)?;
+    ) -> Result<(&'a str, pb::MembersResponse), WireError> {
+        let mut client = self.client_naming(address, NameCluster::default())?;
         let response = client.members(MembersRequest {}).await;
-        let response = response.map_err(|status| failure(address, &status))?;
-        let pb::MembersResponse { term, leader, members, .. } = response.into_inner();
-        let members: Vec<_> = members.into_iter().map(|m| (m.id, m.address)).collect();
-        let leading = members.iter().find(|(id, _)| *id == leader);
-        let report =
-            leading.map(|(_, address)| LeaderReport { term, id: leader, leader: address.clone() });
-        if !members.is_empty() {
-            self.set_members(members);
-        }
-        Ok((address, report))
+        Ok((address, response.map_err(|status| failure(address, &status))?.into_inner()))
     }
 }
 
@@ -263,20 +263,6 @@ impl Drop for RequestGuard<'_> {
             let why = || "no response before the caller gave up".to_owned();
             self.link.state.lock().trouble.get_or_insert_with(why);
         }
-    }
-}
-
-/// The leader, as reported by one member.
-struct LeaderReport {
-    term: u64,
-    id: u64,
-    leader: String,
-}
-
-impl LeaderReport {
-    /// A term can have several leaders, each with a higher id than the one before.
-    fn rank(&self) -> (u64, u64) {
-        (self.term, self.id)
     }
 }
 

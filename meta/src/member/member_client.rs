@@ -9,6 +9,8 @@ pub(crate) struct MemberReport {
     pub member: NodeId,
     /// `None`: the member knows no cluster.
     pub cluster: Option<ClusterId>,
+    /// The members that it was started with, ascending.
+    pub members: Vec<NodeId>,
     /// The leader that the member knows.
     pub leader: Option<NodeId>,
     pub term: u64,

@@ -25,6 +25,8 @@ pub(crate) struct Meta {
     /// All members with their addresses, by id.
     members: Vec<(NodeId, String)>,
     group: Arc<Group<MetaState>>,
+    /// The cluster of the data directory, which is known before the state is applied; 0: none yet.
+    stored_cluster: Arc<AtomicU64>,
     /// The term in which this member leads and has applied all entries of earlier terms; else 0.
     serving: AtomicU64,
     /// As of the last call of [`Self::settings`].
@@ -73,6 +75,7 @@ impl Meta {
         me: NodeId,
         members: Vec<(NodeId, String)>,
         group: Arc<Group<MetaState>>,
+        stored_cluster: Arc<AtomicU64>,
     ) -> Self {
         let settings = {
             let state = group.state().read();
@@ -80,7 +83,15 @@ impl Meta {
         };
         let (serving, settings) = (AtomicU64::new(0), Mutex::new(Arc::new(settings)));
         let setting_change = tokio::sync::Mutex::default();
-        Self { me, members, group, serving, settings, setting_change }
+        Self { me, members, group, stored_cluster, serving, settings, setting_change }
+    }
+
+    /// The cluster that this member belongs to, if it knows one.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        match self.stored_cluster.load(Ordering::Acquire) {
+            0 => self.state().cluster(),
+            id => Some(ClusterId(id)),
+        }
     }
 
     pub(crate) fn me(&self) -> NodeId {
@@ -226,7 +237,8 @@ impl Meta {
     pub(crate) fn report(&self) -> MemberReport {
         MemberReport {
             member: self.me,
-            cluster: self.state().cluster(),
+            cluster: self.cluster(),
+            members: self.members.iter().map(|(id, _)| *id).collect(),
             leader: self.known_leader(),
             term: self.leadership().term,
             last_log_index: self.group.last_log_index(),

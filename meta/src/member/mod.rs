@@ -15,4 +15,4 @@ mod voter_readmission;
 pub(crate) use disk_watch::DiskWatch;
 pub(crate) use member_client::{MemberClient, MemberReport};
 pub(crate) use meta::{Meta, unexpected};
-pub(crate) use voter_readmission::{VoterReadmission, initial_role};
+pub(crate) use voter_readmission::{Admission, VoterReadmission, initial_role};

@@ -40,6 +40,18 @@ enum Others {
     New,
     /// All members report this leader, whose log ends at `last_index`.
     Led { leader: NodeId, last_index: u64 },
+    /// A running service has these members, which are not those of `--join`.
+    OtherMembers(Vec<NodeId>),
+}
+
+/// How a member with an empty data directory goes on.
+pub(crate) enum Admission {
+    /// The service is new: the caller initializes the group.
+    New,
+    /// The member has caught up, and votes.
+    Readmitted,
+    /// The service has these members, which are not those that this member was started with.
+    OtherMembers(Vec<NodeId>),
 }
 
 /// Lets a member with an empty data directory vote as soon as that is safe.
@@ -52,15 +64,15 @@ pub(crate) struct VoterReadmission {
 }
 
 impl VoterReadmission {
-    /// Returns when the member may vote. `true`: the service is new, and the caller initializes the
-    /// group.
-    pub async fn run(self) -> Result<bool, StorageError> {
+    /// Returns when the member may vote, or never will. `ids`: all members that it was started with, ascending.
+    pub async fn run(self, ids: &[NodeId]) -> Result<Admission, StorageError> {
         let mut attempts = 0;
         loop {
-            match self.query_others().await {
+            match self.query_others(ids).await {
+                Others::OtherMembers(members) => return Ok(Admission::OtherMembers(members)),
                 Others::New => {
                     self.group.take(MemberRole::Votes);
-                    return Ok(true);
+                    return Ok(Admission::New);
                 }
                 Others::Led { leader, last_index } => {
                     tracing::warn!(
@@ -75,7 +87,7 @@ impl VoterReadmission {
                     self.mark(VOTES).await?;
                     self.group.take(MemberRole::Votes);
                     tracing::info!(leader = leader.get(), last_index, "this member votes again");
-                    return Ok(false);
+                    return Ok(Admission::Readmitted);
                 }
                 Others::Undecided(why) => {
                     if attempts % LOG_EVERY == 0 {
@@ -91,12 +103,13 @@ impl VoterReadmission {
         }
     }
 
-    async fn query_others(&self) -> Others {
+    async fn query_others(&self, ids: &[NodeId]) -> Others {
         let queries = self.others.iter().map(|(id, address)| async move {
             let response = tokio::time::timeout(QUERY_TIMEOUT, self.client.report(address)).await;
             (*id, response.unwrap_or_else(|_| Err("no response in time".to_owned())))
         });
-        evaluate(&futures::future::join_all(queries).await)
+        let responses = futures::future::join_all(queries).await;
+        compare_members(ids, &responses).unwrap_or_else(|| evaluate(&responses))
     }
 
     async fn mark(&self, record: &'static [u8]) -> Result<(), StorageError> {
@@ -108,6 +121,22 @@ impl VoterReadmission {
 }
 
 type Responses = [(NodeId, Result<MemberReport, String>)];
+
+/// `None` if no other member was started with other members than `ids`.
+fn compare_members(ids: &[NodeId], responses: &Responses) -> Option<Others> {
+    let reports = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
+    let other = reports().find(|report| report.members != ids)?;
+    // A member that is silent, or of another cluster, may be the one that was started correctly.
+    let agrees =
+        |report: &MemberReport| report.cluster.is_none() || report.members == other.members;
+    let is_certain = other.leader.is_some()
+        && reports().filter(|report| agrees(report)).count() == responses.len();
+    Some(if is_certain {
+        Others::OtherMembers(other.members.clone())
+    } else {
+        Others::Undecided(format!("member {} was started with another --join", other.member.get()))
+    })
+}
 
 fn evaluate(responses: &Responses) -> Others {
     let mut valid = Vec::new();
@@ -146,6 +175,7 @@ mod tests {
     fn response(by: u64, cluster: u64, leader: u64, term: u64) -> MemberReport {
         MemberReport {
             member: NodeId(by),
+            members: [1, 2, 3].map(NodeId).into(),
             cluster: (cluster != 0).then_some(ClusterId(cluster)),
             leader: (leader != 0).then_some(NodeId(leader)),
             term,

@@ -40,6 +40,15 @@ impl Founder {
 
     /// Founds the cluster if it is new.
     pub(crate) async fn found(&self, term: u64) {
+        let replicas = self.meta.state().founding().map(|founding| founding.replicas);
+        if let Some(replicas) = replicas.filter(|replicas| *replicas != self.configured.replicas) {
+            tracing::warn!(
+                replicas,
+                configured = self.configured.replicas,
+                "--replicas has no effect on a cluster that exists: for another number, restore a backup into a \
+                 new cluster"
+            );
+        }
         while self.meta.state().cluster().is_none() {
             let founding = self.configured;
             let timing = bootstrap::timing(founding.nodes, founding.ranges, founding.replicas);

@@ -1,6 +1,7 @@
 //! How a member without data becomes part of the group.
 
-use crate::member::VoterReadmission;
+use crate::error::MetaError;
+use crate::member::{Admission, VoterReadmission};
 use crate::state::MetaState;
 use isotherm_raft::Group;
 use isotherm_types::NodeId;
@@ -11,19 +12,32 @@ use tokio_util::sync::CancellationToken;
 /// How much longer each member waits than the one before it until it initializes the group itself.
 const INITIALIZE_STEP: Duration = Duration::from_secs(2);
 
+/// Refuses a start with other members than the group has stored. They would be listed, but would never vote.
+pub(super) fn check_members(group: &Group<MetaState>, ids: &[NodeId]) -> Result<(), MetaError> {
+    let actual = group.voters();
+    if actual.is_empty() || actual == ids {
+        return Ok(());
+    }
+    Err(MetaError::OtherMembers { actual, configured: ids.to_vec() })
+}
+
 /// Readmits member `me`, whose data directory is empty, or initializes a new group of `ids`.
 pub(super) async fn join_group(
     readmission: VoterReadmission,
     ids: Vec<NodeId>,
     me: NodeId,
     stop: CancellationToken,
-) {
+) -> Result<(), MetaError> {
     let group = readmission.group.clone();
-    match stop.run_until_cancelled(readmission.run()).await {
-        Some(Ok(true)) => initialize(group, ids, me, stop).await,
+    match stop.run_until_cancelled(readmission.run(&ids)).await {
+        Some(Ok(Admission::New)) => initialize(group, ids, me, stop).await,
+        Some(Ok(Admission::OtherMembers(actual))) => {
+            return Err(MetaError::OtherMembers { actual, configured: ids });
+        }
         Some(Err(error)) => tracing::error!(%error, "this member cannot be readmitted"),
-        Some(Ok(false)) | None => {}
+        Some(Ok(Admission::Readmitted)) | None => {}
     }
+    Ok(())
 }
 
 /// Initializes a new group with its members. Every member may do it, and each then campaigns: so the

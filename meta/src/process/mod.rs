@@ -18,6 +18,7 @@ mod founder;
 mod health;
 mod join;
 mod leader;
+mod own_members;
 mod run;
 mod storage;
 

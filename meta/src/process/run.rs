@@ -1,8 +1,9 @@
 //! The lifecycle of a member: open, serve, transfer leadership, close.
 
 use super::health::MemberHealth;
-use super::join::join_group;
+use super::join::{check_members, join_group};
 use super::leader::Leader;
+use super::own_members::OwnMembers;
 use super::storage::{Storage, blocking, close_log};
 use crate::config::MetaConfig;
 use crate::error::MetaError;
@@ -11,7 +12,7 @@ use crate::oracle::Oracle;
 use crate::parts::{Connections, Parts};
 use crate::service::{GrpcMembers, GrpcNodes, Service, routes};
 use crate::state::{Founding, MetaState};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_raft_transport::{Inbox, Outbox};
 use isotherm_storage::{DataDir, Identity, LogEngine};
@@ -47,8 +48,8 @@ pub fn run(
         config.check()?;
         // The ports are bound first, so that a port in use is reported before the group starts.
         let (grpc, http) = (listen(config.listen)?, listen(config.http_addr())?);
-        let member = Member::open(&config).await?;
-        let ended = member.serve(grpc, http, stop).await;
+        let (member, joining) = Member::open(&config).await?;
+        let ended = member.serve(grpc, http, joining, stop).await;
         member.close().await;
         tracing::info!(member = config.id, "meta member stopped");
         ended
@@ -58,6 +59,9 @@ pub fn run(
 fn listen(address: SocketAddr) -> Result<Listener, MetaError> {
     bind(address).map_err(|source| MetaError::Listen { address, source })
 }
+
+/// The task that makes a member part of the group, if its data directory is empty.
+type Joining = Option<JoinHandle<Result<(), MetaError>>>;
 
 /// A running member.
 struct Member {
@@ -87,7 +91,7 @@ fn connect(config: &MetaConfig, cluster: Arc<AtomicU64>) -> Peers {
 }
 
 impl Member {
-    async fn open(config: &MetaConfig) -> Result<Self, MetaError> {
+    async fn open(config: &MetaConfig) -> Result<(Self, Joining), MetaError> {
         // Before any task starts: a gauge that is set earlier is lost.
         MetricsHandle::install();
         let me = config.member();
@@ -103,17 +107,23 @@ impl Member {
         let (state, sender) = (Arc::new(RwLock::default()), Arc::new(Outbox(peers.clone())));
         let group = Group::open(options, log.clone(), state, sender).await?;
         let members = config.members();
+        let ids: Vec<_> = members.iter().map(|(id, _)| *id).collect();
+        if let Err(error) = check_members(&group, &ids) {
+            group.shutdown().await;
+            drop(group);
+            close_log(log).await;
+            return Err(error);
+        }
         let client: Arc<dyn MemberClient> = Arc::new(GrpcMembers);
-        if role != MemberRole::Votes {
-            let ids = members.iter().map(|(id, _)| *id).collect();
+        let joining = (role != MemberRole::Votes).then(|| {
             let others = members.iter().filter(|(id, _)| *id != me).cloned().collect();
             let (group, log, client) = (group.clone(), log.clone(), client.clone());
             let readmission = VoterReadmission { group, log, others, client };
             let join = join_group(readmission, ids, me, work.clone());
-            tasks.spawn(guarded("readmission to the meta group", join));
-        }
+            tasks.spawn(guarded("readmission to the meta group", join))
+        });
         let oracle = Oracle::start(me, group.clone(), &tasks, work.clone());
-        let meta = Arc::new(Meta::new(me, members, group.clone()));
+        let meta = Arc::new(Meta::new(me, members, group.clone(), cluster.clone()));
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (history, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes));
         let connections = Connections { peers, members: client, history, nodes };
@@ -121,7 +131,7 @@ impl Member {
         let servers = CancellationToken::new();
         let member = Self { parts, group, dir, log, cluster, tasks, work, servers };
         member.spawn_tasks(config);
-        Ok(member)
+        Ok((member, joining))
     }
 
     /// Starts the tasks that last until shutdown.
@@ -156,6 +166,7 @@ impl Member {
         &self,
         grpc: Listener,
         http: Listener,
+        joining: Joining,
         stop: CancellationToken,
     ) -> Result<(), MetaError> {
         let members = self.parts.meta.members().iter().map(|(_, address)| address.clone());
@@ -176,6 +187,7 @@ impl Member {
             ended = &mut grpc => Err(server_ended("gRPC", ended)),
             ended = &mut http => Err(server_ended("HTTP", ended)),
             Err(error) = self.remember_cluster() => Err(error),
+            Some(Ok(Err(error))) = OptionFuture::from(joining) => Err(error),
         };
         // The tasks end first. Then leadership is transferred, while the transport still works.
         self.work.cancel();
@@ -196,6 +208,7 @@ impl Member {
         let mut routes = routes(service, move || health.ready().is_ok(), self.servers.clone())?;
         let frames = Inbox::default();
         frames.open(self.group.clone());
+        let frames = OwnMembers::new(frames, self.parts.meta.clone(), Arc::new(GrpcMembers));
         let (cluster, me) = (self.cluster.clone(), self.parts.meta.me());
         let (incarnations, servers) = (Incarnations::default(), self.servers.clone());
         routes.add_service(raft_server(Arc::new(frames), cluster, me, incarnations, servers));

@@ -20,6 +20,7 @@ impl From<pb::MembersResponse> for MemberReport {
             member: NodeId(response.answered_by),
             cluster: (response.cluster_id != 0).then_some(ClusterId(response.cluster_id)),
             leader: (response.leader != 0).then_some(NodeId(response.leader)),
+            members: response.members.iter().map(|member| NodeId(member.id)).collect(),
             term: response.term,
             last_log_index: response.last_log_index,
             supports: ClusterVersion::from_wire(response.supports_version),

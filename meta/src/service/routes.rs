@@ -4,10 +4,12 @@ use super::grpc::Service;
 use crate::error::MetaError;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::meta_service_server::MetaServiceServer;
-use isotherm_transport::{health_service, process_service};
+use isotherm_transport::{check_named_cluster, health_service, process_service};
 use isotherm_types::limits::MESSAGE_BYTES_MAX;
 use tokio_util::sync::CancellationToken;
+use tonic::Request;
 use tonic::server::NamedService;
+use tonic::service::interceptor::InterceptedService;
 use tonic::service::{Routes, RoutesBuilder};
 
 /// Services whose health the gRPC health service reports.
@@ -19,9 +21,13 @@ pub(crate) fn routes(
     is_ready: impl Fn() -> bool + Send + Sync + 'static,
     stop: CancellationToken,
 ) -> Result<RoutesBuilder, MetaError> {
+    let meta = service.parts.meta.clone();
     let service = MetaServiceServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let service = InterceptedService::new(service, move |request: Request<()>| {
+        check_named_cluster(&request, meta.cluster()).map(|()| request)
+    });
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)

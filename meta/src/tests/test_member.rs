@@ -66,7 +66,7 @@ impl TestMember {
         let (cluster, incarnations) = (Arc::default(), Incarnations::default());
         let peers = Peers::new(PeersOptions { cluster, from: me, incarnations });
         let members = members.into_iter().map(|id| (id, format!("meta:{}", id.get()))).collect();
-        let meta = Arc::new(Meta::new(me, members, group.clone()));
+        let meta = Arc::new(Meta::new(me, members, group.clone(), Arc::default()));
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (members, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes));
         let connections = Connections { peers, members, history: Arc::new(GrpcMembers), nodes };

@@ -36,7 +36,10 @@ impl Upgrader {
                 Some(self.meta.report())
             } else {
                 let report = tokio::time::timeout(QUERY_TIMEOUT, self.client.report(address)).await;
-                report.ok().and_then(Result::ok).filter(|report| report.member == *id)
+                report.ok().and_then(Result::ok).filter(|report| {
+                    report.member == *id
+                        && report.cluster.is_none_or(|of| Some(of) == self.meta.cluster())
+                })
             };
             let supports = report.as_ref().map(|report| report.supports);
             let mut software = report.map_or_else(String::new, |report| report.software);

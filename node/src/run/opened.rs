@@ -42,6 +42,7 @@ impl Opened {
         };
         damage::check(&dir, config.clear_damage)?;
         let meta = Arc::new(MetaLink::new(config.meta.clone()));
+        meta.pin(dir.identity().map_or(0, |identity| identity.cluster.get()));
         let address = config.address(grpc_address);
         let health = Arc::new(NodeHealth::default());
         let servers = CancellationToken::new();

@@ -169,6 +169,12 @@ impl<M: StateMachine> Group<M> {
         self.has_disk_space.load(Ordering::Acquire)
     }
 
+    /// The members that vote, ascending. Empty until the group is initialized.
+    pub fn voters(&self) -> Vec<NodeId> {
+        let Some(instance) = self.instance.load_full() else { return Vec::new() };
+        instance.status().membership().voter_ids().map(NodeId).collect()
+    }
+
     /// Index of the last log entry. 0 if the member is not running.
     pub fn last_log_index(&self) -> u64 {
         let instance = self.instance.load_full();
