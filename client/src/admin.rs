@@ -110,7 +110,7 @@ pub use operations::{Operation, OperationKind, OperationState};
 pub use ranges::RangeLocation;
 pub use scheduler::{Decision, Explanation, Rule};
 pub use settings::Setting;
-pub use status::{ClusterStatus, Member};
+pub use status::{ClusterHealth, ClusterStatus, Member, Redundancy};
 pub use upgrade::{ProcessKind, ProcessVersion, UpgradeStatus};
 pub use users::{User, UserToken};
 

@@ -58,11 +58,11 @@ pub use isotherm_types::request::Write;
 pub use isotherm_types::{Key, KeyRange, Timestamp};
 
 pub use admin::{
-    Admin, BackupPiece, ClusterStatus, Decision, Explanation, HotRange, Index, IndexState,
-    KeySample, LoadColumn, LoadEvent, LoadHistory, Member, NodeIntent, NodeState, NodeStatus,
-    Operation, OperationKind, OperationState, ProcessKind, ProcessVersion, RangeIndex, RangeLoad,
-    RangeLocation, ReloadedCertificates, ReplicaChecksum, Rule, Setting, SpanLoad, UpgradeStatus,
-    User, UserToken,
+    Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotRange, Index,
+    IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member, NodeIntent, NodeState,
+    NodeStatus, Operation, OperationKind, OperationState, ProcessKind, ProcessVersion, RangeIndex,
+    RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum, Rule, Setting,
+    SpanLoad, UpgradeStatus, User, UserToken,
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};

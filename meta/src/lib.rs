@@ -20,6 +20,7 @@
 //! | `recording` | records the load history |
 //! | `scheduling` | execution of the decisions of `crates/scheduler`, and their journal |
 //! | `problems` | problems of the cluster for operators |
+//! | `can_stop` | whether a process may stop now |
 //! | `parts` | all of these together |
 //! | `service` | the RPCs; the only module that knows the messages on the wire |
 //! | `process` | start and shutdown of a member, and the tasks of the leader |
@@ -28,6 +29,7 @@
 //! Only the leader serves requests; the other members respond with the id of the leader.
 
 mod bootstrap;
+mod can_stop;
 mod config;
 mod error;
 mod history;

@@ -1,7 +1,7 @@
 //! The parts of one member, each with state of its own.
 
 use crate::history::SafePoint;
-use crate::member::{DiskWatch, MemberClient, Meta};
+use crate::member::{DiskWatch, MemberClient, Meta, VoterWatch};
 use crate::node_logs::LogPositions;
 use crate::nodes::NodeDirectory;
 use crate::operations::Driver;
@@ -21,6 +21,7 @@ pub(crate) struct Parts {
     pub meta: Arc<Meta>,
     pub oracle: Oracle,
     pub disk: Arc<DiskWatch>,
+    pub voters: Arc<VoterWatch>,
     pub registry: Arc<Registry>,
     pub log_positions: Arc<LogPositions>,
     pub nodes: Arc<NodeDirectory>,
@@ -61,6 +62,7 @@ impl Parts {
                 log_positions.clone(),
                 oracle.clone(),
             )),
+            voters: Arc::new(VoterWatch::new(meta.clone())),
             upgrader: Arc::new(Upgrader::new(meta.clone(), registry.clone(), members)),
             safe_point: Arc::new(SafePoint::new(meta.clone(), oracle.clone())),
             dispatcher: Arc::new(Dispatcher::new(

@@ -42,6 +42,11 @@ fn range_problem(what: &str, count: u64, total: u64, ids: &[RangeId]) -> Option<
     (count > 0).then(|| format!("{count} of {total} ranges {what}: {}", names(ids, count)))
 }
 
+fn catch_up_problem(ranges: &RangeCounts) -> Option<String> {
+    let (count, ids) = (ranges.catching_up, &ranges.catching_up_ids);
+    (count > 0).then(|| format!("{count} replicas need a snapshot or are far behind, of {}: stop no node until they have caught up", names(ids, count)))
+}
+
 /// The oldest timestamp that a setting protects, if that keeps much history.
 fn history_problem(settings: &Settings, now: Timestamp) -> Option<String> {
     let (name, protection) = settings.protections().min_by_key(|(_, protection)| protection.at)?;
@@ -155,6 +160,7 @@ impl Problems {
         view: &View<'_>,
         states: &HashMap<NodeId, NodeState>,
         ranges: &RangeCounts,
+        not_voting: &[NodeId],
     ) -> Vec<String> {
         let nodes = Nodes { view, states };
         // Not those of `Meta::settings`, which would lock the state a second time.
@@ -167,11 +173,13 @@ impl Problems {
         problems.extend(nodes.down());
         let ids = &ranges.degraded_ids;
         problems.extend(range_problem("are under-replicated", degraded, total, ids));
+        problems.extend(catch_up_problem(ranges));
         problems.extend(nodes.damaged_ranges());
         problems.extend(nodes.read_only());
         problems.extend(nodes.full(settings.scheduler.disk_full));
         problems.extend(self.disk_problem());
         problems.extend(self.member_problem());
+        problems.extend(self.vote_problem(not_voting));
         problems.extend(self.clock_problem());
         // The end of the window is at most a few seconds ahead of the time.
         problems.extend(history_problem(&settings, view.state.window().high));
@@ -185,14 +193,25 @@ impl Problems {
         self.disk.is_nearly_full().then(why)
     }
 
+    fn is_unreachable(&self, member: NodeId) -> bool {
+        let down = self.peers.link_down_since(member);
+        down.is_some_and(|since| since.elapsed() > LINK_DOWN_AFTER)
+    }
+
+    fn vote_problem(&self, not_voting: &[NodeId]) -> Option<String> {
+        let reached = not_voting.iter().filter(|id| !self.is_unreachable(**id));
+        let ids: Vec<_> = reached.map(|id| id.get()).collect();
+        let (count, members, which) = (ids.len(), self.meta.members().len(), names(&ids, 0));
+        (count > 0).then(|| {
+            format!("{count} of {members} meta members do not vote: {which}; their logs say why")
+        })
+    }
+
     fn member_problem(&self) -> Option<String> {
         let members = self.meta.members();
         let others = members.iter().filter(|(id, _)| *id != self.meta.me());
         let unreachable: Vec<_> = others
-            .filter(|(id, _)| {
-                let down = self.peers.link_down_since(*id);
-                down.is_some_and(|since| since.elapsed() > LINK_DOWN_AFTER)
-            })
+            .filter(|(id, _)| self.is_unreachable(*id))
             .map(|(id, address)| format!("{} ({address})", id.get()))
             .collect();
         (!unreachable.is_empty()).then(|| {

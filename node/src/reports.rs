@@ -38,6 +38,7 @@ struct Reported {
     is_leader: bool,
     term: u64,
     live: Vec<ReplicaId>,
+    catching_up: Vec<ReplicaId>,
 }
 
 impl From<&ReplicaStatus> for Reported {
@@ -47,6 +48,7 @@ impl From<&ReplicaStatus> for Reported {
             is_leader: status.is_leader,
             term: status.term,
             live: status.intact_replicas(),
+            catching_up: status.catching_up.clone(),
         }
     }
 }
@@ -199,6 +201,7 @@ impl Reports {
             live_replicas: status.intact_replicas().iter().map(|id| id.get()).collect(),
             size_bytes: 0,
             replica_id: status.replica.get(),
+            catching_up: status.catching_up.iter().map(|id| id.get()).collect(),
         }
     }
 

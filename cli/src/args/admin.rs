@@ -21,6 +21,14 @@ pub enum NodeAdmin {
         #[arg(value_parser = node)]
         id: u64,
     },
+    /// Show whether all ranges keep a quorum if a node stops now (exit code 0), or why not (6)
+    CanStop {
+        #[arg(value_parser = node)]
+        id: u64,
+        /// Wait until the node may stop
+        #[arg(long)]
+        wait: bool,
+    },
     /// Transfer all leaderships away from a node; its replicas stay
     Drain {
         #[arg(value_parser = node)]

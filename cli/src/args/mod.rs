@@ -212,6 +212,12 @@ pub enum Command {
         /// Address of its HTTP server: HOST:PORT
         #[arg(value_parser = address, default_value = "127.0.0.1:8410")]
         address: String,
+        /// Ask instead whether the cluster keeps its quorums if this process stops now
+        #[arg(long)]
+        can_stop: bool,
+        /// With --can-stop: wait until the process may stop
+        #[arg(long)]
+        wait: bool,
     },
     /// Show and manage ranges
     Range {

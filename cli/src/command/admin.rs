@@ -17,10 +17,11 @@ const LISTED_WITHIN: Duration = Duration::from_secs(2);
 const LISTED_POLL: Duration = Duration::from_millis(20);
 
 pub async fn status(global: &Global) -> Result<(), Failure> {
-    let status = client(global)?.admin().status().await?;
+    let health = client(global)?.admin().health().await?;
+    let (status, redundancy) = (&health.status, health.redundancy.as_ref());
     let healthy = status.is_healthy();
     match global.format() {
-        Format::Json => output::json(&console::status(&status))?,
+        Format::Json => output::json(&console::status(&health))?,
         Format::Table => {
             output::line(if healthy { "healthy" } else { "NOT HEALTHY" })?;
             for problem in &status.problems {
@@ -35,11 +36,21 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
                 .meta_members
                 .iter()
                 .map(|m| {
-                    let leads = if m.id == status.meta_leader { " (leads)" } else { "" };
-                    format!("{} at {}{leads}", m.id.get(), m.address)
+                    let role = match redundancy {
+                        _ if m.id == status.meta_leader => " (leads)",
+                        Some(r) if r.members_not_voting.contains(&m.id) => " (does not vote)",
+                        _ => "",
+                    };
+                    format!("{} at {}{role}", m.id.get(), m.address)
                 })
                 .collect();
             output::line(&format!("meta: {}", members.join(", ")))?;
+            if let Some(redundancy) = redundancy {
+                let nodes = output::count(redundancy.tolerated_node_failures as usize, "node");
+                let members =
+                    output::count(redundancy.tolerated_member_failures as usize, "meta member");
+                output::line(&format!("survives the failure of: {nodes}, {members}"))?;
+            }
             output::line("")?;
             output::table(&NODE_HEADER, status.nodes.iter().map(node_row).collect())?;
         }

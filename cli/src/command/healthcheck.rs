@@ -21,9 +21,14 @@ pub async fn run(address: &str) -> Result<(), Failure> {
 
 /// Whether the process whose HTTP server listens at `address` is ready, and its own words.
 pub async fn readiness(address: &str) -> io::Result<(bool, String)> {
+    check(address, "/ready", TIMEOUT).await
+}
+
+/// Whether the check at `path` of the HTTP server at `address` succeeds, and the text of the response.
+pub async fn check(address: &str, path: &str, limit: Duration) -> io::Result<(bool, String)> {
     let request = async {
         let mut socket = connect(address, Protocol::Http).await?;
-        socket.write_all(b"GET /ready HTTP/1.0\r\n\r\n").await?;
+        socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
         let mut response = Vec::new();
         socket.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await?;
         let response = String::from_utf8_lossy(&response);
@@ -31,5 +36,5 @@ pub async fn readiness(address: &str) -> io::Result<(bool, String)> {
         let is_ready = head.split(' ').nth(1) == Some("200");
         Ok((is_ready, text.to_owned()))
     };
-    tokio::time::timeout(TIMEOUT, request).await?
+    tokio::time::timeout(limit, request).await?
 }

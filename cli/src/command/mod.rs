@@ -5,6 +5,7 @@ mod aggregate;
 mod at;
 mod backup;
 mod bench;
+mod can_stop;
 mod cert;
 mod checksum;
 mod console;
@@ -114,7 +115,8 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
             NodeAdmin::Drain { wait: true, .. } | NodeAdmin::Decommission { wait: true, .. } => {
                 return None;
             }
-            NodeAdmin::List | NodeAdmin::Show { .. } => UNREACHABLE,
+            NodeAdmin::CanStop { wait: true, .. } => return None,
+            NodeAdmin::List | NodeAdmin::Show { .. } | NodeAdmin::CanStop { .. } => UNREACHABLE,
             _ => UNKNOWN,
         },
         Command::Heatmap { .. } | Command::Cert { command: CertCommand::Reload } => UNREACHABLE,
@@ -179,7 +181,10 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Export(export) => export::run(global, export).await,
         Command::Backup { command } => backup::run(global, command).await,
         Command::Restore(restore) => backup::restore(global, restore).await,
-        Command::Healthcheck { address } => healthcheck::run(&address).await,
+        Command::Healthcheck { address, can_stop: true, wait } => {
+            can_stop::process(global, &address, wait).await
+        }
+        Command::Healthcheck { address, .. } => healthcheck::run(&address).await,
         Command::Status => admin::status(global).await,
         Command::Range { command } => admin::range(global, command).await,
         Command::Operation { command } => operation::run(global, command).await,

@@ -1,7 +1,7 @@
 //! `node list`, `show`, `drain`, `decommission` and their opposites.
 
 use super::wait::Wait;
-use super::{client, hot};
+use super::{can_stop, client, hot};
 use crate::args::{Global, NodeAdmin};
 use crate::failure::{Failure, NOT_FOUND};
 use crate::output::{self, Format};
@@ -45,6 +45,7 @@ pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
                 Format::Table => output::table(&NODE_HEADER, nodes.iter().map(node_row).collect()),
             }
         }
+        NodeAdmin::CanStop { id, wait } => can_stop::node(global, &client, NodeId(id), wait).await,
         NodeAdmin::Show { id } => show(global, &find(&client, id).await?),
         NodeAdmin::Drain { id, wait } => {
             let remaining = wait.then_some(Remaining::Leaders);

@@ -44,12 +44,54 @@ impl ClusterStatus {
     }
 }
 
+/// How far a cluster is from losing a quorum.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Redundancy {
+    /// How many more nodes may fail now, whichever they are, before a range loses its quorum.
+    pub tolerated_node_failures: u64,
+    /// How many more members may fail now before the meta service loses its quorum.
+    pub tolerated_member_failures: u64,
+    /// Number of voting replicas that need a snapshot or are far behind their leader.
+    pub replicas_catching_up: u64,
+    /// Members that do not respond to the leader of the meta service, or do not keep up with it.
+    pub members_not_voting: Vec<NodeId>,
+}
+
+/// The state of a cluster with its redundancy, both of one moment.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct ClusterHealth {
+    /// Problems, members, nodes and ranges.
+    pub status: ClusterStatus,
+    /// `None` while the leader of the meta service runs a release that does not report it.
+    pub redundancy: Option<Redundancy>,
+}
+
 impl Admin<'_> {
     /// The state of the cluster.
     pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
+        Ok(self.health().await?.status)
+    }
+
+    /// Why `node` must not stop now; `None` if all of its ranges keep a quorum without it. Takes up to two seconds, because
+    /// only nodes count that are heard of after the question. It reserves nothing: stop one node at a time.
+    pub async fn stop_obstacle(&self, node: NodeId) -> Result<Option<String>, ClientError> {
+        let request = pb::CanStopRequest { id: node.get(), is_member: false };
+        Ok(ask_meta!(self, can_stop, request)?.obstacle)
+    }
+
+    /// The state of the cluster, and how many failures it survives now.
+    pub async fn health(&self) -> Result<ClusterHealth, ClientError> {
         let status = ask_meta!(self, status, pb::StatusRequest {})?;
         let member = |m: pb::Member| Member { id: NodeId(m.id), address: m.address };
-        Ok(ClusterStatus {
+        let redundancy = status.redundancy.map(|r| Redundancy {
+            tolerated_node_failures: r.tolerated_node_failures,
+            tolerated_member_failures: r.tolerated_member_failures,
+            replicas_catching_up: r.replicas_catching_up,
+            members_not_voting: r.members_not_voting.into_iter().map(NodeId).collect(),
+        });
+        let status = ClusterStatus {
             cluster_id: ClusterId(status.cluster_id),
             bootstrapped: status.bootstrapped,
             problems: status.problems,
@@ -59,6 +101,7 @@ impl Admin<'_> {
             ranges_total: status.ranges_total,
             ranges_unavailable: status.ranges_unavailable,
             ranges_under_replicated: status.ranges_under_replicated,
-        })
+        };
+        Ok(ClusterHealth { status, redundancy })
     }
 }

@@ -2,7 +2,7 @@
 
 use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
-    ClusterStatus, Decision, Index, LoadEvent, LoadHistory, NodeStatus, Operation, RangeIndex,
+    ClusterHealth, Decision, Index, LoadEvent, LoadHistory, NodeStatus, Operation, RangeIndex,
     RangeLoad, RangeLocation, Rates, Rule, Setting, SpanLoad,
 };
 use isotherm_types::{NodeId, ReplicaId};
@@ -19,7 +19,9 @@ pub fn key(key: &[u8]) -> String {
 }
 
 /// The state of the whole cluster.
-pub fn status(status: &ClusterStatus) -> Value {
+pub fn status(health: &ClusterHealth) -> Value {
+    let (status, redundancy) = (&health.status, health.redundancy.as_ref());
+    let votes = |id| redundancy.map(|r| !r.members_not_voting.contains(&id));
     let members = status.meta_members.iter();
     json!({
         "healthy": status.is_healthy(),
@@ -29,7 +31,7 @@ pub fn status(status: &ClusterStatus) -> Value {
         "meta": {
             "leader": status.meta_leader.get(),
             "members": members
-                .map(|m| json!({"id": m.id.get(), "address": m.address}))
+                .map(|m| json!({"id": m.id.get(), "address": m.address, "votes": votes(m.id)}))
                 .collect::<Vec<_>>(),
         },
         "nodes": status.nodes.iter().map(node).collect::<Vec<_>>(),
@@ -37,6 +39,11 @@ pub fn status(status: &ClusterStatus) -> Value {
             "total": status.ranges_total,
             "unavailable": status.ranges_unavailable,
             "under_replicated": status.ranges_under_replicated,
+            "replicas_catching_up": redundancy.map(|r| r.replicas_catching_up),
+        },
+        "tolerated_failures": {
+            "nodes": redundancy.map(|r| r.tolerated_node_failures),
+            "meta_members": redundancy.map(|r| r.tolerated_member_failures),
         },
     })
 }

@@ -124,7 +124,7 @@ async fn only_own_requests(request: Request, next: Next) -> Response {
 /// The state of the cluster, or why it is unknown.
 async fn cluster(client: &Client) -> Value {
     let admin = client.admin();
-    match tokio::try_join!(admin.status(), admin.operations()) {
+    match tokio::try_join!(admin.health(), admin.operations()) {
         Ok((status, operations)) => json!({
             "status": json::status(&status),
             "operations": operations.iter().map(json::operation).collect::<Vec<_>>(),

@@ -170,6 +170,27 @@ const METRICS: &[(Kind, &str, &str)] = &[
         "isotherm_meta_down_nodes",
         "Nodes that send no heartbeats, without decommissioned ones",
     ),
+    (
+        Gauge,
+        "isotherm_meta_catching_up_replicas",
+        "Voting replicas that need a snapshot or are far behind their leader",
+    ),
+    (
+        Gauge,
+        "isotherm_meta_members_not_voting",
+        "Members of the meta service that do not respond to its leader, or do not keep up",
+    ),
+    (
+        Gauge,
+        "isotherm_meta_tolerated_node_failures",
+        "How many more nodes may fail before a range loses its quorum",
+    ),
+    (
+        Gauge,
+        "isotherm_meta_tolerated_member_failures",
+        "How many more members may fail before the meta service loses its quorum",
+    ),
+    (Gauge, "isotherm_meta_problems", "Problems that `isotherm status` lists"),
     (Gauge, "isotherm_meta_holds", "Protected timestamps of long reads, for which history is kept"),
     (
         Gauge,

@@ -1,4 +1,4 @@
-//! HTTP server for `/health`, `/ready`, `/metrics` and the console.
+//! HTTP server for `/health`, `/ready`, `/can-stop`, `/metrics` and the console.
 
 use crate::http_access::{Caller, only_administrators, only_known};
 use crate::incoming::Incoming;
@@ -8,15 +8,20 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::routing::get;
+use futures::future::BoxFuture;
 use isotherm_net::Listener;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of connections. Health checks and scrapes need only a few.
 const CONNECTIONS_MAX: usize = 256;
+
+/// Maximum requests for `/can-stop` at a time. They need no credentials, and each is work for the meta service.
+const STOP_CHECKS_MAX: usize = 4;
 
 /// Health checks of a process.
 pub trait Health: Send + Sync + 'static {
@@ -24,9 +29,12 @@ pub trait Health: Send + Sync + 'static {
     fn alive(&self) -> Result<(), String>;
     /// Whether the process serves its clients. An error is the reason why it does not.
     fn ready(&self) -> Result<(), String>;
+    /// Whether the cluster keeps all of its quorums if the process stops now. An error is the reason why it may not.
+    fn can_stop(&self) -> BoxFuture<'_, Result<(), String>>;
 }
 
 struct Shared {
+    stop_checks: Semaphore,
     health: Arc<dyn Health>,
     metrics: MetricsHandle,
 }
@@ -36,6 +44,13 @@ fn response(state: Result<(), String>) -> (StatusCode, String) {
         Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
     }
+}
+
+async fn can_stop(State(shared): State<Arc<Shared>>) -> (StatusCode, String) {
+    response(match shared.stop_checks.try_acquire() {
+        Ok(_permit) => shared.health.can_stop().await,
+        Err(_) => Err("too many checks are running: ask again".to_owned()),
+    })
 }
 
 fn render(metrics: &MetricsHandle) -> String {
@@ -65,7 +80,7 @@ pub async fn serve_http(
     }));
     let info = build_info();
     metrics::gauge!("isotherm_build_info", "version" => info.version).set(1.0);
-    let shared = Arc::new(Shared { health, metrics });
+    let shared = Arc::new(Shared { health, metrics, stop_checks: Semaphore::new(STOP_CHECKS_MAX) });
     let routes = Router::new()
         .route(
             "/health",
@@ -75,6 +90,7 @@ pub async fn serve_http(
             "/ready",
             get(|State(s): State<Arc<Shared>>| async move { response(s.health.ready()) }),
         )
+        .route("/can-stop", get(can_stop))
         .route(
             "/metrics",
             get(|State(s): State<Arc<Shared>>| async move { render(&s.metrics) })
@@ -101,6 +117,10 @@ mod tests {
     struct Half;
 
     impl Health for Half {
+        fn can_stop(&self) -> BoxFuture<'_, Result<(), String>> {
+            Box::pin(async { Ok(()) })
+        }
+
         fn alive(&self) -> Result<(), String> {
             Ok(())
         }

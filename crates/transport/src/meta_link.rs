@@ -4,6 +4,7 @@
 //! member starts empty and without `--join`. So the search for the leader skips members of other clusters (`search.rs`), and
 //! every request names its cluster (`named_cluster.rs`).
 
+mod can_stop;
 mod named_cluster;
 mod search;
 

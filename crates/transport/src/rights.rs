@@ -67,6 +67,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("SetSetting", Role::Admin),
             ("Status", Role::Admin),
             ("MoveRange", Role::Admin),
+            ("CanStop", Role::Admin),
             ("MergeRanges", Role::Admin),
             ("ListOperations", Role::Admin),
             ("CancelOperation", Role::Admin),

@@ -134,6 +134,22 @@ impl Meta {
         self.group.leadership()
     }
 
+    pub(crate) fn last_log_index(&self) -> u64 {
+        self.group.last_log_index()
+    }
+
+    /// On the leader: the other members that lack the entry `index`, or have not responded `within` the last moments.
+    pub(crate) fn members_behind(&self, index: u64, within: Duration) -> Vec<NodeId> {
+        let following = self.group.followers_with(index, within);
+        let members = self.members.iter().map(|(id, _)| *id);
+        members.filter(|id| *id != self.me && !following.contains(id)).collect()
+    }
+
+    /// How many members may be missing from a quorum.
+    pub(crate) fn minority(&self) -> usize {
+        (self.members.len() - 1) / 2
+    }
+
     /// Whether a quorum acknowledges this member as the leader.
     pub(crate) fn is_acknowledged(&self) -> bool {
         self.group.is_acknowledged()

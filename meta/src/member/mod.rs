@@ -5,14 +5,17 @@
 //! | `meta` | the agreed state, the leader, proposals |
 //! | `member_client` | what members ask each other |
 //! | `voter_readmission` | when a member with an empty data directory votes again |
+//! | `voter_watch` | which members keep up with the leader |
 //! | `disk_watch` | the free space of the member's disk |
 
 mod disk_watch;
 mod member_client;
 mod meta;
 mod voter_readmission;
+mod voter_watch;
 
 pub(crate) use disk_watch::DiskWatch;
 pub(crate) use member_client::{MemberClient, MemberReport};
 pub(crate) use meta::{Meta, unexpected};
 pub(crate) use voter_readmission::{Admission, VoterReadmission, initial_role};
+pub(crate) use voter_watch::VoterWatch;

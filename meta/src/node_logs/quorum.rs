@@ -60,7 +60,7 @@ mod tests {
         let mut reports = reports(now);
         let live = live.iter().copied().map(ReplicaId).collect();
         let (node, replica) = (NodeId(node), ReplicaId(node));
-        let report = LeaderReport { node, term: 1, replica, live, size_bytes: 0 };
+        let report = LeaderReport { node, term: 1, replica, live, ..Default::default() };
         reports.leaders.report(node, RANGE, 1, Some(report));
         reports
     }

@@ -1,7 +1,10 @@
 //! Health of a member for HTTP, gRPC and the service manager.
 
 use crate::member::Meta;
+use futures::future::BoxFuture;
 use isotherm_telemetry::Health;
+use isotherm_transport::MetaLink;
+use isotherm_types::ClusterId;
 use std::sync::Arc;
 
 /// Health of one member.
@@ -10,6 +13,13 @@ pub(super) struct MemberHealth(pub Arc<Meta>);
 impl Health for MemberHealth {
     fn alive(&self) -> Result<(), String> {
         Ok(())
+    }
+
+    fn can_stop(&self) -> BoxFuture<'_, Result<(), String>> {
+        let link =
+            MetaLink::new(self.0.members().iter().map(|(_, address)| address.clone()).collect());
+        link.pin(self.0.cluster().map_or(0, ClusterId::get));
+        Box::pin(async move { link.can_member_stop(self.0.me()).await })
     }
 
     /// Ready as soon as a leader is known, even while the cluster waits for its first nodes.

@@ -2,20 +2,17 @@
 
 use super::backups::Backups;
 use super::founder::Founder;
+use super::gauges::HealthGauges;
 use crate::metrics as names;
 use crate::parts::Parts;
-use crate::registry::NodeState;
 use crate::request_error::RequestError;
-use crate::state::{Founding, NodeIntent};
-use isotherm_types::NodeId;
+use crate::state::Founding;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 const TICK: Duration = Duration::from_millis(250);
 /// Delay before a failed round is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// Interval at which problems are counted for the metrics.
-const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Leads whenever this member is elected.
 pub(crate) struct Leader {
@@ -46,7 +43,7 @@ impl Leader {
                 self.parts.meta.serve(0);
                 metrics::gauge!(names::IS_LEADER).set(0.0);
                 // Only the leader knows them.
-                set_problems(0, 0, 0);
+                HealthGauges::default().publish();
                 metrics::gauge!(names::PROTECTED_AGE_SECONDS).set(0.0);
                 metrics::gauge!(names::LAST_BACKUP_SECONDS).set(0.0);
                 tracing::info!(term = now.term, "meta leadership ended");
@@ -89,23 +86,9 @@ impl Leader {
             operations.drive(term),
             dispatcher.run(term),
             Backups::new(&self.parts).run(),
-            self.measure_problems()
+            self.parts.voters.run(),
+            HealthGauges::run(&self.parts)
         );
-    }
-
-    /// Updates the metrics that alerts are based on.
-    async fn measure_problems(&self) {
-        loop {
-            tokio::time::sleep(MEASURE_INTERVAL).await;
-            let view = self.parts.registry.view();
-            let states = view.node_states();
-            let ranges = view.range_counts(&states);
-            let is_down = |(id, state): &(&NodeId, &NodeState)| {
-                **state == NodeState::Down && view.state.intent(**id) != NodeIntent::Decommissioned
-            };
-            let down = states.iter().filter(is_down).count();
-            set_problems(ranges.unavailable, ranges.under_replicated, down as u64);
-        }
     }
 
     /// Brings the agreed state up to date with what nodes reported.
@@ -123,10 +106,4 @@ impl Leader {
         metrics::gauge!(names::NODES).set(state.nodes().len() as f64);
         Ok(())
     }
-}
-
-fn set_problems(unavailable: u64, under_replicated: u64, down: u64) {
-    metrics::gauge!(names::UNAVAILABLE_RANGES).set(unavailable as f64);
-    metrics::gauge!(names::UNDER_REPLICATED_RANGES).set(under_replicated as f64);
-    metrics::gauge!(names::DOWN_NODES).set(down as f64);
 }

@@ -15,6 +15,7 @@
 mod backup_attempts;
 mod backups;
 mod founder;
+mod gauges;
 mod health;
 mod join;
 mod leader;

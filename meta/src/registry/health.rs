@@ -17,7 +17,9 @@ pub struct RangeHealth<'a> {
     pub leader: Option<&'a LeaderReport>,
     /// The replicas that count as alive.
     pub live: Vec<ReplicaId>,
-    /// There is no leader, and either no live quorum or no election for a long time.
+    /// The live replicas that can acknowledge a write now.
+    pub in_sync: Vec<ReplicaId>,
+    /// There is no quorum, or there has been no leader for a long time.
     pub is_unavailable: bool,
     /// Fewer voters are alive than there should be.
     pub is_under_replicated: bool,
@@ -42,9 +44,18 @@ impl<'a> RangeHealth<'a> {
         let voters = d.voters().count();
         let are_nodes_alive = voters >= wanted && d.voters().all(|r| alive(r.node));
         let live_voters = d.voters().filter(|r| live.contains(&r.id)).count();
+        let keeps_up =
+            |id: &ReplicaId| leader.is_none_or(|leader| !leader.catching_up.contains(id));
+        let in_sync: Vec<_> = live.iter().copied().filter(keeps_up).collect();
+        // A leader without a quorum still reports that it leads.
+        let has_quorum = match reports.leaders.is_new(d.id) {
+            true => is_quorum(d, |r| alive(r.node)),
+            false => is_quorum(d, |r| in_sync.contains(&r.id)),
+        };
         Self {
-            is_unavailable: leader.is_none()
-                && (!is_quorum(d, |r| live.contains(&r.id)) || reports.leaders.is_leaderless(d.id)),
+            is_unavailable: !has_quorum
+                || (leader.is_none() && reports.leaders.is_leaderless(d.id)),
+            in_sync,
             // Learners do not count.
             is_under_replicated: live_voters < voters.max(wanted),
             has_silent_replica: are_nodes_alive && live_voters < voters,
@@ -58,11 +69,16 @@ impl<'a> RangeHealth<'a> {
 /// of the old and a majority of the new configuration (Ongaro and Ousterhout, "In Search of an Understandable
 /// Consensus Algorithm", section 6).
 pub fn is_quorum(d: &RangeDescriptor, counts: impl Fn(&ReplicaDescriptor) -> bool) -> bool {
-    let has_majority_without = |role| {
+    spare_voters(d, counts).is_some()
+}
+
+/// How many of the voters that `counts` selects may fail, so that the others are a quorum; `None`: they are none.
+fn spare_voters(d: &RangeDescriptor, counts: impl Fn(&ReplicaDescriptor) -> bool) -> Option<usize> {
+    let spare_without = |role| {
         let voters = || d.voters().filter(|r| r.role != role);
-        voters().filter(|r| counts(r)).count() > voters().count() / 2
+        voters().filter(|r| counts(r)).count().checked_sub(voters().count() / 2 + 1)
     };
-    has_majority_without(ReplicaRole::Incoming) && has_majority_without(ReplicaRole::Outgoing)
+    spare_without(ReplicaRole::Incoming).min(spare_without(ReplicaRole::Outgoing))
 }
 
 /// The leader counts as alive even if it does not list itself as such.
@@ -83,6 +99,12 @@ pub struct RangeCounts {
     pub degraded: u64,
     /// The first [`EXAMPLES`] of these.
     pub degraded_ids: Vec<RangeId>,
+    /// Live voters that need a snapshot or many entries, according to a leader that is not new.
+    pub catching_up: u64,
+    /// The first [`EXAMPLES`] ranges with such a voter.
+    pub catching_up_ids: Vec<RangeId>,
+    /// How many more nodes may fail, whichever they are, before a range loses its quorum.
+    pub tolerated_failures: u64,
 }
 
 impl RangeCounts {
@@ -94,9 +116,18 @@ impl RangeCounts {
         wanted: usize,
     ) -> Self {
         let mut counts = Self::default();
+        let mut least_spare = None;
         for d in map.iter() {
             let health = RangeHealth::of(d, reports, states, wanted);
             counts.total += 1;
+            let spare = spare_voters(d, |r| health.in_sync.contains(&r.id));
+            let spare = spare.filter(|_| !health.is_unavailable).unwrap_or(0) as u64;
+            least_spare = Some(spare.min(least_spare.unwrap_or(spare)));
+            let catching_up = health.live.len() - health.in_sync.len();
+            if catching_up > 0 && !reports.leaders.is_new(d.id) {
+                counts.catching_up += catching_up as u64;
+                note(&mut counts.catching_up_ids, d.id);
+            }
             if health.is_unavailable {
                 counts.unavailable += 1;
                 note(&mut counts.unavailable_ids, d.id);
@@ -109,7 +140,7 @@ impl RangeCounts {
                 }
             }
         }
-        counts
+        Self { tolerated_failures: least_spare.unwrap_or(0), ..counts }
     }
 }
 
@@ -121,7 +152,7 @@ fn note(examples: &mut Vec<RangeId>, id: RangeId) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::leaders::REPLICA_GRACE;
+    use super::super::leaders::{ESTABLISHED_AFTER, REPLICA_GRACE};
     use super::*;
     use isotherm_types::KeyRange;
     use std::time::{Duration, Instant};
@@ -139,7 +170,7 @@ mod tests {
         let mut reports = Reports::new(Instant::now());
         let live = live.iter().copied().map(ReplicaId).collect();
         let (node, replica) = (NodeId(node), ReplicaId(node));
-        let report = LeaderReport { node, term: 1, replica, live, size_bytes: 0 };
+        let report = LeaderReport { node, term: 1, replica, live, ..Default::default() };
         reports.leaders.report(node, RangeId(1), 1, Some(report));
         reports
     }
@@ -192,6 +223,34 @@ mod tests {
         assert!(!electing.is_unavailable && electing.leader.is_none());
         let lost = RangeHealth::of(&d, &reports, &states(&[2, 3]), 3);
         assert!(lost.is_unavailable);
+    }
+
+    #[test]
+    fn leader_without_a_quorum_in_sync_does_not_make_its_range_available() {
+        let mut map = RangeMap::default();
+        map.apply(&[descriptor()]).expect("one range for all keys");
+        let counts = |live: &[u64], behind: &[u64], down: &[u64], led_for| {
+            let (mut reports, now) = (led_by(1, live), Instant::now());
+            let mut led = reports.leaders.of(RangeId(1)).cloned().expect("a leader");
+            led.catching_up = behind.iter().copied().map(ReplicaId).collect();
+            reports.leaders.report(led.node, RangeId(1), 1, Some(led));
+            for at in [now, now + led_for] {
+                reports.update_ranges(std::iter::empty(), std::iter::empty(), at);
+            }
+            let counts = RangeCounts::of(&map, &reports, &states(down), 3);
+            (counts.unavailable, counts.catching_up, counts.tolerated_failures)
+        };
+        let (all, new, old) = (&[1, 2, 3], Duration::ZERO, ESTABLISHED_AFTER);
+        assert_eq!(counts(all, &[], &[], old), (0, 0, 1));
+        assert_eq!(counts(all, &[], &[2, 3], new), (1, 0, 0));
+        assert_eq!(counts(all, &[3], &[], old), (0, 1, 0));
+        assert_eq!(counts(all, &[3], &[2], old), (1, 1, 0));
+        assert_eq!(
+            counts(&[1], &[], &[], old),
+            (1, 0, 0),
+            "the nodes run, but do not reach each other"
+        );
+        assert_eq!(counts(&[1, 2], &[2], &[], new), (0, 0, 0), "responses are on their way");
     }
 
     #[test]

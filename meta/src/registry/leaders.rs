@@ -11,8 +11,11 @@ const LEADERLESS_AFTER: Duration = Duration::from_secs(5);
 /// start the children of a split one after the other.
 pub(super) const REPLICA_GRACE: Duration = Duration::from_secs(10);
 
+/// A new leader has heard of all followers that keep up, and has reported that, after this time.
+pub(super) const ESTABLISHED_AFTER: Duration = Duration::from_secs(3);
+
 /// A report of the leader of a range.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeaderReport {
     pub node: NodeId,
     pub term: u64,
@@ -21,6 +24,8 @@ pub struct LeaderReport {
     pub replica: ReplicaId,
     /// The replicas that respond to the leader.
     pub live: Vec<ReplicaId>,
+    /// The live voters that need a snapshot or many entries.
+    pub catching_up: Vec<ReplicaId>,
     pub size_bytes: u64,
 }
 
@@ -35,6 +40,8 @@ impl LeaderReport {
 #[derive(Debug)]
 pub struct Leaders {
     by_range: HashMap<RangeId, LeaderReport>,
+    /// Ranges whose leader was first reported less than [`ESTABLISHED_AFTER`] ago; with the first update since.
+    new_leaders: HashMap<RangeId, Option<Instant>>,
     /// Ranges without a leader, and since when.
     leaderless: HashMap<RangeId, Instant>,
     /// Ranges with a replica on a live node that does not respond to its leader, and since when.
@@ -57,6 +64,7 @@ impl Leaders {
     pub fn new(now: Instant) -> Self {
         Self {
             by_range: HashMap::new(),
+            new_leaders: HashMap::new(),
             leaderless: HashMap::new(),
             silent_replicas: HashMap::new(),
             updated: now,
@@ -68,6 +76,9 @@ impl Leaders {
         let known = self.by_range.get(&range);
         match led {
             Some(report) if known.is_none_or(|known| known.order_key() <= report.order_key()) => {
+                if known.is_none_or(|known| known.order_key() != report.order_key()) {
+                    self.new_leaders.insert(range, None);
+                }
                 self.by_range.insert(range, report);
             }
             // The node stepped down. The leader of a newer term will report itself.
@@ -107,7 +118,13 @@ impl Leaders {
     ) {
         track(&mut self.leaderless, leaderless, now);
         track(&mut self.silent_replicas, silent_replicas, now);
+        self.new_leaders.retain(|_, since| now < *since.get_or_insert(now) + ESTABLISHED_AFTER);
         self.updated = now;
+    }
+
+    /// Whether the leader of a range may not have heard of all of its followers yet, as of the last update.
+    pub fn is_new(&self, range: RangeId) -> bool {
+        self.new_leaders.contains_key(&range)
     }
 
     /// Whether the replicas of a range have all responded to their leader within [`REPLICA_GRACE`], as of
@@ -132,7 +149,7 @@ mod tests {
 
     fn led(node: u64, term: u64) -> Option<LeaderReport> {
         let (node, replica) = (NodeId(node), ReplicaId(node));
-        Some(LeaderReport { node, term, replica, live: Vec::new(), size_bytes: 0 })
+        Some(LeaderReport { node, term, replica, live: Vec::new(), ..Default::default() })
     }
 
     #[test]

@@ -111,7 +111,8 @@ mod tests {
     /// A heartbeat of a node that leads `led` and no longer has `gone`.
     fn report(led: &[RangeId], gone: &[RangeId]) -> NodeReport {
         let replica = ReplicaId(1);
-        let leads = || LeaderReport { node: N, term: 4, replica, live: Vec::new(), size_bytes: 0 };
+        let leads =
+            || LeaderReport { node: N, term: 4, replica, live: Vec::new(), ..Default::default() };
         let replicas = led.iter().map(|range| ReplicaReport {
             replica,
             term: 4,

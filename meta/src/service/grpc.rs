@@ -103,6 +103,13 @@ impl MetaService for Service {
         respond(self.status()).await
     }
 
+    async fn can_stop(
+        &self,
+        request: Request<pb::CanStopRequest>,
+    ) -> RpcResult<pb::CanStopResponse> {
+        respond(self.can_stop(request.into_inner())).await
+    }
+
     async fn move_range(
         &self,
         request: Request<pb::MoveRangeRequest>,

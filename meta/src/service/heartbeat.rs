@@ -19,6 +19,7 @@ fn replica_report(node: NodeId, report: pb::RangeReport) -> Result<ReplicaReport
     for (what, n, max) in [
         ("split_children", report.split_children.len(), SPLIT_KEYS_MAX),
         ("live_replicas", report.live_replicas.len(), REPLICAS_MAX),
+        ("catching_up", report.catching_up.len(), REPLICAS_MAX),
     ] {
         if n > max {
             return Err(invalid(format!(
@@ -41,6 +42,7 @@ fn replica_report(node: NodeId, report: pb::RangeReport) -> Result<ReplicaReport
         term: report.term,
         replica,
         live: report.live_replicas.into_iter().map(ReplicaId).collect(),
+        catching_up: report.catching_up.into_iter().map(ReplicaId).collect(),
         size_bytes: report.size_bytes,
     });
     Ok(ReplicaReport { replica, term: report.term, led, descriptor, children })

@@ -47,6 +47,7 @@ responses! {
     HoldSnapshotResponse: Unavailable,
     ReleaseSnapshotResponse: Unavailable,
     ExplainRangeResponse: Unavailable,
+    CanStopResponse: Unavailable,
     HotResponse: Unavailable,
     LoadHistoryResponse: Unavailable,
     SetIntentResponse: Indeterminate,

@@ -2,10 +2,13 @@
 
 use super::addresses::member_list;
 use super::grpc::Service;
+use crate::can_stop::{member_obstacle, node_obstacle};
+use crate::parts::Parts;
 use crate::registry::{NodeState, View};
 use crate::state::NodeIntent;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
+use isotherm_types::limits::cut_text;
 use isotherm_types::{ClusterId, NodeId};
 use std::collections::HashMap;
 
@@ -51,6 +54,7 @@ impl Service {
 
     pub(crate) async fn status(&self) -> Result<pb::StatusResponse, WireError> {
         self.parts.meta.ensure_leading().await?;
+        let not_voting = self.parts.voters.not_voting();
         let view = self.parts.registry.view();
         let states = view.node_states();
         let ranges = view.range_counts(&states);
@@ -58,13 +62,33 @@ impl Service {
             error: None,
             cluster_id: view.state.cluster().map_or(0, ClusterId::get),
             bootstrapped: view.state.is_bootstrapped(),
-            problems: self.parts.problems.find(&view, &states, &ranges),
+            problems: self.parts.problems.find(&view, &states, &ranges, &not_voting),
             leader: self.parts.meta.me().get(),
             members: member_list(self.parts.meta.members()),
             nodes: node_list(&view, &states),
             ranges_total: ranges.total,
             ranges_unavailable: ranges.unavailable,
             ranges_under_replicated: ranges.under_replicated,
+            redundancy: Some(pb::Redundancy {
+                tolerated_node_failures: ranges.tolerated_failures,
+                tolerated_member_failures: self.parts.voters.tolerated_failures(not_voting.len()),
+                replicas_catching_up: ranges.catching_up,
+                members_not_voting: not_voting.iter().map(|id| id.get()).collect(),
+            }),
         })
+    }
+
+    pub(crate) async fn can_stop(
+        &self,
+        request: pb::CanStopRequest,
+    ) -> Result<pb::CanStopResponse, WireError> {
+        let (Parts { meta, registry, .. }, id) = (&self.parts, NodeId(request.id));
+        meta.leading()?;
+        let mut obstacle = match request.is_member {
+            true => member_obstacle(meta, id).await?,
+            false => node_obstacle(meta, registry, id).await?,
+        };
+        obstacle.iter_mut().for_each(cut_text);
+        Ok(pb::CanStopResponse { error: None, obstacle })
     }
 }

@@ -1,22 +1,42 @@
 //! Health of the node for load balancers, the service manager and clients.
 
 use crate::heartbeat::HeartbeatState;
+use futures::future::BoxFuture;
 use isotherm_rangestore::Store;
 use isotherm_telemetry::Health;
+use isotherm_transport::MetaLink;
+use isotherm_types::NodeId;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 /// The state from which the health checks respond.
-#[derive(Default)]
 pub struct NodeHealth {
     pub state: Arc<HeartbeatState>,
     /// Empty until the replicas run.
     pub store: OnceLock<Arc<Store>>,
+    /// Empty until the first registration of a new node.
+    pub node: OnceLock<NodeId>,
+    meta: Arc<MetaLink>,
+}
+
+impl NodeHealth {
+    pub fn new(meta: Arc<MetaLink>, node: Option<NodeId>) -> Self {
+        let node = node.map_or_else(OnceLock::new, OnceLock::from);
+        Self { state: Arc::default(), store: OnceLock::new(), node, meta }
+    }
 }
 
 impl Health for NodeHealth {
     fn alive(&self) -> Result<(), String> {
         Ok(())
+    }
+
+    fn can_stop(&self) -> BoxFuture<'_, Result<(), String>> {
+        match self.node.get() {
+            Some(node) => Box::pin(self.meta.can_node_stop(*node)),
+            // It has no replicas.
+            None => Box::pin(async { Ok(()) }),
+        }
     }
 
     fn ready(&self) -> Result<(), String> {

@@ -44,7 +44,8 @@ impl Opened {
         let meta = Arc::new(MetaLink::new(config.meta.clone()));
         meta.pin(dir.identity().map_or(0, |identity| identity.cluster.get()));
         let address = config.address(grpc_address);
-        let health = Arc::new(NodeHealth::default());
+        let health =
+            Arc::new(NodeHealth::new(meta.clone(), dir.identity().map(|identity| identity.node)));
         let servers = CancellationToken::new();
         let notifying = notify_service_manager(health.clone(), stop.clone());
         let notifier = tokio::spawn(until("service manager", stop.clone(), notifying));
@@ -81,6 +82,7 @@ impl Opened {
         };
         let start = started?;
         let Registration { identity, incarnation } = start.registration;
+        let _ = process.health.node.set(identity.node);
         if start.is_registered {
             record_start(&process.log, incarnation).await?;
         } else {

@@ -143,6 +143,13 @@ impl MetaService for Meta {
         Err(Status::unimplemented("not scripted"))
     }
 
+    async fn can_stop(
+        &self,
+        _: Request<pb::CanStopRequest>,
+    ) -> Result<Response<pb::CanStopResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn allocate_ids(
         &self,
         _: Request<pb::AllocateIdsRequest>,

@@ -280,6 +280,21 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Within((NODES_MAX + 128) * SENTENCE),
         "one sentence per node, and few more: meta/src/problems.rs",
     ),
+    (
+        "isotherm.internal.v1.RangeReport.catching_up",
+        Items(REPLICAS_MAX),
+        "meta/src/service/heartbeat.rs",
+    ),
+    (
+        "isotherm.internal.v1.Redundancy.members_not_voting",
+        Items(MEMBERS_MAX),
+        "meta/src/config.rs",
+    ),
+    (
+        "isotherm.internal.v1.CanStopResponse.obstacle",
+        Bytes(TEXT_BYTES_MAX),
+        "meta/src/service/status.rs",
+    ),
     ("isotherm.internal.v1.StatusResponse.members", Items(MEMBERS_MAX), "meta/src/config.rs"),
     (
         "isotherm.internal.v1.StatusResponse.nodes",

@@ -175,6 +175,16 @@ impl<M: StateMachine> Group<M> {
         instance.status().membership().voter_ids().map(NodeId).collect()
     }
 
+    /// On the leader: the other members that have the entry `index`, and have responded to a request that was sent
+    /// `within` the last moments.
+    pub fn followers_with(&self, index: u64, within: Duration) -> Vec<NodeId> {
+        let Some(instance) = self.instance.load_full() else { return Vec::new() };
+        let status = instance.status();
+        let heard = status.silences().filter(|(_, silence)| silence.is_some_and(|s| s <= within));
+        let follow = heard.filter(|(id, _)| status.matched_index(*id) >= Some(index));
+        follow.map(|(id, _)| NodeId(id.get())).filter(|id| *id != self.member).collect()
+    }
+
     /// Index of the last log entry. 0 if the member is not running.
     pub fn last_log_index(&self) -> u64 {
         let instance = self.instance.load_full();

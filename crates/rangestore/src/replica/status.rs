@@ -4,6 +4,9 @@ use super::Replica;
 use isotherm_types::{RangeDescriptor, ReplicaId};
 use std::time::Duration;
 
+/// A follower that lacks more entries is catching up. Far more than are in flight to one that keeps up.
+const LAG_MAX: u64 = 1000;
+
 /// Status of a replica, for the `status` command, heartbeats and metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaStatus {
@@ -29,6 +32,9 @@ pub struct ReplicaStatus {
     pub live_replicas: Vec<ReplicaId>,
     /// On the leader: the replicas that lost log entries or cannot be read. They are removed and rebuilt.
     pub lossy_replicas: Vec<ReplicaId>,
+    /// On the leader: the live voters that need a snapshot or many entries, or have not acknowledged any yet. A write
+    /// that depends on one of them waits until it has caught up.
+    pub catching_up: Vec<ReplicaId>,
 }
 
 impl ReplicaStatus {
@@ -84,6 +90,7 @@ impl Replica {
             last_log_index: 0,
             live_replicas: Vec::new(),
             lossy_replicas: Vec::new(),
+            catching_up: Vec::new(),
             descriptor,
         };
         let Some(instance) = self.instance() else { return status };
@@ -112,6 +119,13 @@ impl Replica {
             if !status.live_replicas.contains(&self.id) {
                 status.live_replicas.push(self.id);
             }
+            let purged = status.first_log_index.saturating_sub(1).min(status.last_log_index);
+            let needed = purged.max(status.last_log_index.saturating_sub(LAG_MAX));
+            let voters = status.descriptor.voters().map(|voter| voter.id);
+            status.catching_up = voters
+                .filter(|id| *id != self.id && status.live_replicas.contains(id))
+                .filter(|id| current.matched_index(*id) < Some(needed))
+                .collect();
         }
         status
     }

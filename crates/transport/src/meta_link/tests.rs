@@ -80,6 +80,7 @@ member! {
     hold_snapshot: HoldSnapshotRequest -> HoldSnapshotResponse,
     release_snapshot: ReleaseSnapshotRequest -> ReleaseSnapshotResponse,
     explain_range: ExplainRangeRequest -> ExplainRangeResponse,
+    can_stop: CanStopRequest -> CanStopResponse,
     hot: HotRequest -> HotResponse,
     load_history: LoadHistoryRequest -> LoadHistoryResponse,
     set_intent: SetIntentRequest -> SetIntentResponse,
