@@ -66,7 +66,7 @@ pub(crate) struct VoterReadmission {
 impl VoterReadmission {
     /// Returns when the member may vote, or never will. `ids`: all members that it was started with, ascending.
     pub async fn run(self, ids: &[NodeId]) -> Result<Admission, StorageError> {
-        let mut attempts = 0;
+        let (mut attempts, mut logged) = (0, String::new());
         loop {
             match self.query_others(ids).await {
                 Others::OtherMembers(members) => return Ok(Admission::OtherMembers(members)),
@@ -90,13 +90,13 @@ impl VoterReadmission {
                     return Ok(Admission::Readmitted);
                 }
                 Others::Undecided(why) => {
-                    if attempts % LOG_EVERY == 0 {
+                    if attempts % LOG_EVERY == 0 || why != logged {
                         tracing::info!(
                             why,
                             "the data directory is empty: waiting for all other members"
                         );
                     }
-                    attempts += 1;
+                    (attempts, logged) = (attempts + 1, why);
                 }
             }
             tokio::time::sleep(PAUSE).await;
@@ -154,6 +154,12 @@ fn evaluate(responses: &Responses) -> Others {
     // A member that crashed early may not know its cluster yet, but its log is not empty.
     if valid.iter().all(|report| report.cluster.is_none() && report.last_log_index == 0) {
         return Others::New;
+    }
+    let with_state = valid.iter().filter(|report| report.last_log_index > 0).count();
+    if valid.iter().any(|report| report.cluster.is_some()) && with_state * 2 <= valid.len() + 1 {
+        let why = "most members have lost their state, so none can be elected: start all of them from copies of their \
+                   directories, or restore a backup into a new cluster";
+        return Others::Undecided(why.to_owned());
     }
     let Some(first) = valid.first() else { return Others::New };
     let leadership = |report: &MemberReport| (report.cluster, report.leader, report.term);

@@ -2,6 +2,7 @@
 
 pub mod load;
 pub mod operator;
+pub mod operated;
 pub mod script;
 
 use hyper_util::rt::TokioIo;
