@@ -67,7 +67,7 @@ pub use admin::{
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};
 pub use isotherm_aggregate as aggregate;
-pub use isotherm_net::{CertificateError, Grant, secure};
+pub use isotherm_net::{CertificateError, Grant, Right, secure};
 pub use options::ClientOptions;
 pub use request::{
     AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups, CasOutcome, Deleted,

@@ -86,7 +86,7 @@ pub fn read(dir: &ReadOnlyDir) -> io::Result<Option<StoredSummary>> {
         nodes: state.nodes().len(),
         moves: state.moves().running().count(),
         merges: state.merges().running().count(),
-        settings: state.settings().len(),
+        settings: state.settings().len() + state.catalog().entries().len(),
         window: (window.low, window.high),
         window_member: window.leader_id.member.get(),
         safe_point: state.safe_point(),

@@ -4,7 +4,7 @@ use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
 use crate::registry::{NodeState, RangeCounts, View};
 use crate::settings::Settings;
-use crate::state::NodeIntent;
+use crate::state::{MetaState, NodeIntent};
 use isotherm_transport::Peers;
 use isotherm_types::{NodeId, RangeId, Timestamp};
 use std::collections::HashMap;
@@ -48,8 +48,9 @@ fn catch_up_problem(ranges: &RangeCounts) -> Option<String> {
 }
 
 /// The oldest timestamp that a setting protects, if that keeps much history.
-fn history_problem(settings: &Settings, now: Timestamp) -> Option<String> {
-    let (name, protection) = settings.protections().min_by_key(|(_, protection)| protection.at)?;
+fn history_problem(state: &MetaState, now: Timestamp) -> Option<String> {
+    let (name, protection) =
+        state.protections().into_iter().min_by_key(|(_, protection)| protection.at)?;
     let age_ms = now.physical_ms().saturating_sub(protection.at.physical_ms());
     let hours = age_ms / (60 * 60 * 1000);
     (hours > PROTECTED_HOURS).then(|| {
@@ -182,7 +183,7 @@ impl Problems {
         problems.extend(self.vote_problem(not_voting));
         problems.extend(self.clock_problem());
         // The end of the window is at most a few seconds ahead of the time.
-        problems.extend(history_problem(&settings, view.state.window().high));
+        problems.extend(history_problem(&view.state, view.state.window().high));
         problems.extend(nodes.unknown());
         problems
     }

@@ -9,7 +9,10 @@ use crate::state::Founding;
 use isotherm_copier::LAST_BACKUP;
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Policy, Token, User};
-use isotherm_types::limits::{INDEXES_MAX, PROTECTIONS_MAX, SETTINGS_MAX, TOKENS_MAX, USERS_MAX};
+use isotherm_types::limits::{
+    CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, ORDINARY_SETTINGS_MAX, PROTECTIONS_MAX, TOKENS_MAX,
+    USERS_MAX,
+};
 use isotherm_types::{HibernateAfter, HistoryProtection, ReadConfirm};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -144,9 +147,10 @@ static DEFINITIONS: [Definition; 15] = [
     },
 ];
 
-const _: () = assert!(
-    DEFINITIONS.len() + INDEXES_MAX + USERS_MAX + TOKENS_MAX + PROTECTIONS_MAX <= SETTINGS_MAX
-);
+const _: () = assert!(DEFINITIONS.len() <= ORDINARY_SETTINGS_MAX);
+
+/// What to do about a limit that the catalog does not have.
+const FINALIZE: &str = "finish the upgrade with `isotherm upgrade finalize`";
 
 /// Settings that operators give a name: each defines something.
 struct Kind {
@@ -214,9 +218,13 @@ fn kind_of(name: &str) -> Option<(&'static Kind, &str)> {
 /// Refuses unknown names and invalid values.
 pub fn check(name: &str, value: &str) -> Result<(), RequestError> {
     let invalid = |why| RequestError::new(Reason::Invalid, why);
-    if name.len().max(value.len()) > TEXT_MAX {
+    let is_list = name == Policy::REVOKED || name.starts_with(User::SETTING);
+    if name.len() > TEXT_MAX || (value.len() > TEXT_MAX && !is_list) {
         let why = format!("a setting has at most {TEXT_MAX} bytes, in its name and in its value");
         return Err(invalid(why));
+    }
+    if value.len() > CATALOG_VALUE_BYTES_MAX {
+        return Err(invalid(format!("{name} has at most {CATALOG_VALUE_BYTES_MAX} bytes")));
     }
     if let Some((kind, own)) = kind_of(name) {
         return (kind.check)(own, value).map_err(invalid);
@@ -286,26 +294,19 @@ impl Settings {
         self.changed.iter().filter(|(name, value)| kind_of(name).is_some() && !value.is_empty())
     }
 
-    /// Who is served, and what is recorded.
-    pub fn policy(&self) -> Policy {
-        Policy::parse(&self.changed)
-    }
-
-    /// The timestamps that settings protect, with the names of these settings.
-    pub fn protections(&self) -> impl Iterator<Item = (&String, HistoryProtection)> {
-        self.changed
-            .iter()
-            .filter_map(|(name, value)| Some((name, HistoryProtection::of_setting(name, value)?)))
-    }
-
     /// Refuses a change that other settings do not allow: if the setting does not have the value that is `expected`, if
-    /// there is another index or token with this name, too many of them, or no user for a token.
+    /// there is another index or token with this name, too many of them, or no user for a token. Not for entries of
+    /// the catalog, which has its own checks and limits.
     pub fn check_change(
         &self,
         name: &str,
         value: &str,
         expected: Option<&str>,
     ) -> Result<(), RequestError> {
+        if value.len() > TEXT_MAX {
+            let why = format!("{name} has at most {TEXT_MAX} bytes until you {FINALIZE}");
+            return Err(RequestError::new(Reason::Invalid, why));
+        }
         let refused = |why| Err(RequestError::new(Reason::Condition, why));
         let current = self.changed.get(name).map_or("", String::as_str);
         if expected.is_some_and(|expected| expected != current) {
@@ -330,7 +331,11 @@ impl Settings {
             let why = format!(
                 "there are {count_max} of the kind {what}, the most that are possible: drop one first"
             );
-            return refused(why);
+            return refused(if Policy::has_setting(name) {
+                format!("{why}, or {FINALIZE}")
+            } else {
+                why
+            });
         }
         if let Ok(Token { user, .. }) = value.parse()
             && !self.changed.contains_key(&format!("{}{user}", User::SETTING))
@@ -442,7 +447,7 @@ mod tests {
         }
         let all = (0..PROTECTIONS_MAX).map(|n| (format!("protected.{n}"), value(10)));
         let settings = Settings::parse(&all.collect(), None);
-        assert_eq!(settings.protections().count(), PROTECTIONS_MAX);
+        assert_eq!(settings.named().count(), PROTECTIONS_MAX);
         assert_eq!(settings.check_change("protected.0", &value(11), None), Ok(()));
         assert_eq!(settings.check_change("protected.0", "", None), Ok(()));
         let refused = settings.check_change("protected.more", &value(10), None);

@@ -3,12 +3,12 @@
 //! A change of a range triggers a heartbeat at once; `reports` and `loads` decide what it reports.
 
 use crate::NodeError;
+use crate::catalog::CatalogCopy;
 use crate::disk::Disk;
 use crate::loads::{Loads, Measured};
 use crate::policy::PolicyRecord;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
-use isotherm_index::IndexDefinition;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{HeartbeatRequest, HeartbeatResponse};
@@ -75,6 +75,7 @@ impl Heartbeat {
         let mut interval = FIRST_INTERVAL;
         let mut count = 0;
         let mut loads = Loads::default();
+        let mut catalog = CatalogCopy::default();
         loop {
             if self.state.report_all.swap(false, Ordering::AcqRel) {
                 reports.forget();
@@ -82,7 +83,10 @@ impl Heartbeat {
             }
             let measured = loads.measure(&self.store).await;
             let begun = Instant::now();
-            match stop.run_until_cancelled(self.send(count, &measured, &reports)).await {
+            match stop
+                .run_until_cancelled(self.send(count, &measured, &reports, &mut catalog))
+                .await
+            {
                 None => return Ok(()),
                 Some(Ok((wanted, changes))) => {
                     interval = if measured.is_hot { wanted.min(HOT_INTERVAL) } else { wanted };
@@ -134,6 +138,7 @@ impl Heartbeat {
         count: u64,
         measured: &Measured,
         reports: &Reports,
+        catalog: &mut CatalogCopy,
     ) -> Result<(Duration, ReportedChanges), WireError> {
         let Collected { replicas, leaders, reports, has_more, mut changes } =
             reports.collect(&self.store, count).await;
@@ -158,11 +163,12 @@ impl Heartbeat {
             replicas_behind: self.store.replicas_behind(),
             knows_version: self.store.cluster_version().to_wire(),
             cluster_id: self.cluster.get(),
+            catalog_digest: catalog.digest.clone(),
             damaged_ranges: self.damaged_ranges(),
             log_synced: self.log.synced_group(),
         };
         let response = self.exchange(request).await?;
-        self.learn(&response).await;
+        self.learn(&response, catalog).await;
         self.destroy_removed(response.removed);
         if let Err(error) = self.store.raise_safe_point(Timestamp(response.safe_point)).await {
             tracing::error!(%error, "raising the safe point failed: old versions are kept");
@@ -191,31 +197,29 @@ impl Heartbeat {
     }
 
     /// Learns the other nodes, the settings and the version of the cluster.
-    async fn learn(&self, response: &HeartbeatResponse) {
-        self.policy.update(&response.settings).await;
+    async fn learn(&self, response: &HeartbeatResponse, catalog: &mut CatalogCopy) {
+        let has_changed = catalog.learn(response);
+        self.policy.update(&catalog.policy, has_changed).await;
         let version = ClusterVersion::from_wire(response.cluster_version);
         // Recorded before it is used: a start without the meta service checks whether the software supports
         // this version.
         self.learn_peers(&response.nodes, version).await;
         // Nodes that are not in the list were removed for good: their connections are closed.
         self.peers.keep_only(&response.nodes.iter().map(|node| NodeId(node.id)).collect());
-        self.apply_settings(&response.settings);
+        self.apply_settings(&response.settings, catalog);
         self.store.set_cluster_version(version);
     }
 
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.
-    fn apply_settings(&self, settings: &HashMap<String, String>) {
+    fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
         let confirm = settings.get(ReadConfirm::NAME).and_then(|value| value.parse().ok());
         self.store.set_read_quorum(confirm == Some(ReadConfirm::Quorum));
         let idle = settings.get(HibernateAfter::NAME).and_then(|value| value.parse().ok());
         if let Some(HibernateAfter(idle)) = idle {
             self.store.set_hibernate_after(idle);
         }
-        let is_index = |name: &str| name.starts_with(IndexDefinition::SETTING);
         // In the order of their names, so that the same definitions are recognized.
-        let mut indexes: Vec<_> = settings.iter().filter(|(name, _)| is_index(name)).collect();
-        indexes.sort_unstable();
-        let parsed = indexes.into_iter().filter_map(|(_, definition)| definition.parse().ok());
+        let parsed = catalog.indexes.values().filter_map(|definition| definition.parse().ok());
         self.store.set_indexes(parsed.map(Arc::new).collect());
     }
 

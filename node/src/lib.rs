@@ -7,12 +7,14 @@
 //! | `log_check` | the position of the log, by which the meta service detects lost log entries |
 //! | `oracle` | timestamps: requests are batched, never prefetched |
 //! | `heartbeat` | reports to the meta service, and what it returns |
+//! | `catalog` | the copy of the users, tokens and indexes of the cluster |
 //! | `reports` | the ranges in a heartbeat: those that changed |
 //! | `loads` | CPU load of the node and of its ranges |
 //! | `disk` | the free-space watermarks |
 //! | `damage` | damaged data directories |
 //! | `service` | the RPCs: range services for clients that route, `isotherm.v1` for all others |
 
+mod catalog;
 mod config;
 mod damage;
 mod disk;

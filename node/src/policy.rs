@@ -3,21 +3,21 @@
 
 use isotherm_net::{Policy, is_secured};
 use isotherm_storage::DataDir;
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Keeps `policy.json` up to date. Does nothing in a cluster without certificates.
 pub struct PolicyRecord {
     dir: Arc<DataDir>,
-    written: Mutex<Option<BTreeMap<String, String>>>,
+    /// Whether the last policy was installed and stored.
+    is_current: AtomicBool,
     is_failing: AtomicBool,
 }
 
 impl PolicyRecord {
     pub fn new(dir: Arc<DataDir>) -> Self {
-        Self { dir, written: Mutex::default(), is_failing: AtomicBool::new(false) }
+        Self { dir, is_current: AtomicBool::new(false), is_failing: AtomicBool::new(false) }
     }
 
     /// Uses the policy that is stored in `dir`. Only for a start without the meta service, because it may be old.
@@ -36,20 +36,21 @@ impl PolicyRecord {
         }
     }
 
-    /// Uses the policy in the current `settings` of the cluster, and stores it if it has changed.
-    pub async fn update(&self, settings: &HashMap<String, String>) {
+    /// Uses and stores the `policy` of the cluster. `has_changed`: since the last call.
+    pub async fn update(&self, policy: &BTreeMap<String, String>, has_changed: bool) {
         if !is_secured() {
             return;
         }
-        let policy = settings.iter().filter(|(name, _)| Policy::has_setting(name));
-        let policy: BTreeMap<_, _> =
-            policy.map(|(name, value)| (name.clone(), value.clone())).collect();
-        Policy::parse(&policy).install();
-        if self.written.lock().as_ref() == Some(&policy) {
+        if !has_changed && self.is_current.load(Ordering::Relaxed) {
+            Policy::drop_expired();
             return;
         }
-        let dir = self.dir.clone();
-        let write = move || dir.set_policy(&policy).map(|()| policy);
+        self.is_current.store(false, Ordering::Relaxed);
+        let (dir, policy) = (self.dir.clone(), policy.clone());
+        let write = move || {
+            Policy::parse(&policy).install();
+            dir.set_policy(&policy)
+        };
         // An error means that the process is ending.
         let Ok(written) = isotherm_task::blocking(write).await else { return };
         if let (Err(error), false) =
@@ -57,6 +58,6 @@ impl PolicyRecord {
         {
             tracing::warn!(%error, "the policy was not stored: a start without the meta service would use an older one");
         }
-        *self.written.lock() = written.ok();
+        self.is_current.store(written.is_ok(), Ordering::Relaxed);
     }
 }

@@ -241,10 +241,8 @@ pub async fn config(global: &Global, command: ConfigCommand) -> Result<(), Failu
     let client = client(global)?;
     match command {
         ConfigCommand::Show => {
-            let mut settings = client.admin().settings().await?;
-            // They have commands of their own.
-            let of_users = [isotherm_net::User::SETTING, isotherm_net::Token::SETTING];
-            settings.retain(|s| !of_users.iter().any(|prefix| s.name.starts_with(prefix)));
+            // Users and tokens have commands of their own.
+            let settings = client.admin().settings_without_users().await?;
             match global.format() {
                 Format::Json => {
                     let all: Map<String, Value> =

@@ -146,7 +146,7 @@ impl Admin<'_> {
 
     /// All indexes, by name.
     pub async fn indexes(&self) -> Result<Vec<Index>, ClientError> {
-        let settings = self.settings().await?.into_iter();
+        let settings = self.settings_without_users().await?.into_iter();
         let index = |setting: crate::Setting| {
             let name = setting.name.strip_prefix(IndexDefinition::SETTING)?.to_owned();
             // A definition of a newer version may be unknown here.

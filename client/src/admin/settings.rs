@@ -2,6 +2,7 @@
 
 use super::Admin;
 use crate::ClientError;
+use isotherm_net::{Token, User};
 use isotherm_proto::internal as pb;
 
 /// A setting of the cluster.
@@ -20,7 +21,29 @@ pub struct Setting {
 impl Admin<'_> {
     /// Every setting of the cluster.
     pub async fn settings(&self) -> Result<Vec<Setting>, ClientError> {
-        let settings = ask_meta!(self, get_settings, pb::GetSettingsRequest {})?.settings;
+        self.list_settings(false).await
+    }
+
+    /// The settings without users and tokens, of which there can be many thousands.
+    pub async fn settings_without_users(&self) -> Result<Vec<Setting>, ClientError> {
+        let mut settings = self.list_settings(true).await?;
+        // A cluster without the catalog sends them nevertheless.
+        settings
+            .retain(|s| !s.name.starts_with(User::SETTING) && !s.name.starts_with(Token::SETTING));
+        Ok(settings)
+    }
+
+    /// The value of one setting, if there is one with this name, and whether the cluster has the catalog.
+    pub(super) async fn look_up(&self, name: &str) -> Result<(Option<String>, bool), ClientError> {
+        let request = pb::GetSettingsRequest { name: name.to_owned(), without_users: false };
+        let response = ask_meta!(self, get_settings, request.clone())?;
+        let found = response.settings.into_iter().find(|setting| setting.name == name);
+        Ok((found.map(|setting| setting.value), response.has_catalog))
+    }
+
+    async fn list_settings(&self, without_users: bool) -> Result<Vec<Setting>, ClientError> {
+        let request = pb::GetSettingsRequest { name: String::new(), without_users };
+        let settings = ask_meta!(self, get_settings, request.clone())?.settings;
         let setting = |s: pb::Setting| Setting {
             name: s.name,
             value: s.value,

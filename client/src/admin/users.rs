@@ -2,7 +2,9 @@
 
 use super::Admin;
 use crate::{ClientError, ErrorKind};
-use isotherm_net::{Grant, Peer, Role, Token, TokenDigest, User as UserSetting};
+use isotherm_net::{Grant, Peer, Right, Role, Token, TokenDigest, User as UserSetting};
+use isotherm_proto::internal as pb;
+use isotherm_proto::internal::change_user_request::Change;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -33,11 +35,18 @@ pub struct UserToken {
     pub expires: SystemTime,
 }
 
-impl User {
-    fn setting(name: &str) -> String {
-        format!("{}{name}", UserSetting::SETTING)
+impl UserToken {
+    /// The id of a token that [`Admin::create_token`] has returned.
+    pub fn id_of(token: &str) -> String {
+        hex::encode(&TokenDigest::of(token).0[..ID_CHARS / 2])
     }
+}
 
+fn no_user(name: &str) -> ClientError {
+    ClientError::new(ErrorKind::NotFound, format!("there is no user {name}"))
+}
+
+impl User {
     fn value(&self) -> String {
         let (role, grants): (_, Option<Arc<[Grant]>>) = match self.is_admin {
             true => (Role::Admin, None),
@@ -65,34 +74,79 @@ impl Admin<'_> {
 
     /// The user `name`. Fails with [`ErrorKind::NotFound`] if there is none.
     pub async fn user(&self, name: &str) -> Result<User, ClientError> {
-        let found = self.users().await?.into_iter().find(|user| user.name == name);
-        let missing = || ClientError::new(ErrorKind::NotFound, format!("there is no user {name}"));
-        found.ok_or_else(missing)
+        let (value, _) = self.look_up(&UserSetting::setting(name)).await?;
+        value.and_then(|value| User::parse(name, &value)).ok_or_else(|| no_user(name))
     }
 
     /// Creates a user without rights. Fails with [`ErrorKind::Condition`] if there is one with this name.
     pub async fn create_user(&self, name: &str) -> Result<(), ClientError> {
-        if self.users().await?.iter().any(|user| user.name == name) {
+        if self.look_up(&UserSetting::setting(name)).await?.0.is_some() {
             let why = format!("there is a user {name} already");
             return Err(ClientError::new(ErrorKind::Condition, why));
         }
         let user = User { name: name.to_owned(), is_admin: false, grants: Vec::new() };
-        self.replace_setting(&User::setting(name), &user.value(), "").await
+        self.replace_setting(&UserSetting::setting(name), &user.value(), "").await
     }
 
     /// Gives the user `old` the rights of `new`, within two seconds on all nodes. Fails with [`ErrorKind::Condition`] if
     /// the user has other rights than `old`.
     pub async fn change_user(&self, old: &User, new: &User) -> Result<(), ClientError> {
-        self.replace_setting(&User::setting(&old.name), &new.value(), &old.value()).await
+        self.replace_setting(&UserSetting::setting(&old.name), &new.value(), &old.value()).await
+    }
+
+    /// Gives a right to a user, within two seconds on all nodes. Fails with [`ErrorKind::NotFound`] if there is no such
+    /// user, and with [`ErrorKind::Invalid`] for keys if the user is an administrator.
+    pub async fn grant(&self, user: &str, right: &Right) -> Result<(), ClientError> {
+        self.change_right(user, right, true).await
+    }
+
+    /// Takes a right away. Fails like [`Self::grant`], and with [`ErrorKind::Invalid`] if the user does not have it.
+    pub async fn revoke(&self, user: &str, right: &Right) -> Result<(), ClientError> {
+        self.change_right(user, right, false).await
+    }
+
+    async fn change_right(
+        &self,
+        user: &str,
+        right: &Right,
+        is_given: bool,
+    ) -> Result<(), ClientError> {
+        let name = UserSetting::setting(user);
+        let (old, has_catalog) = self.look_up(&name).await?;
+        let old = old.ok_or_else(|| no_user(user))?;
+        let new = UserSetting::parse(user, &old).and_then(|old| old.with_right(right, is_given));
+        let new = new.map_err(|why| ClientError::new(ErrorKind::Invalid, why))?;
+        if !has_catalog {
+            return self.replace_setting(&name, &new.uri(), &old).await;
+        }
+        let right = match right {
+            Right::Admin => pb::UserRight { is_admin: true, ..Default::default() },
+            Right::Keys(Grant { prefix, may_write }) => pb::UserRight {
+                is_admin: false,
+                prefix: prefix.clone().into(),
+                may_write: *may_write,
+            },
+        };
+        let change = Some(if is_given { Change::Grant(right) } else { Change::Revoke(right) });
+        let request = pb::ChangeUserRequest { user: user.to_owned(), change };
+        ask_meta!(self, change_user, request.clone(), Effect::Once).map(drop)
     }
 
     /// Drops a user and revokes all of its tokens. Fails with [`ErrorKind::NotFound`] if there is none.
     pub async fn drop_user(&self, name: &str) -> Result<(), ClientError> {
-        self.user(name).await?;
+        let (value, has_catalog) = self.look_up(&UserSetting::setting(name)).await?;
+        if value.is_none() {
+            return Err(no_user(name));
+        }
+        if has_catalog {
+            let request =
+                pb::ChangeUserRequest { user: name.to_owned(), change: Some(Change::Drop(true)) };
+            return ask_meta!(self, change_user, request.clone(), Effect::Repeatable).map(drop);
+        }
         for token in self.tokens().await?.into_iter().filter(|token| token.user == name) {
             self.revoke_token(&token.id).await?;
         }
-        self.set_setting(&User::setting(name), "").await
+        self.set_setting(&UserSetting::setting(name), "").await
     }
 
     /// All tokens, also expired ones.
@@ -116,18 +170,23 @@ impl Admin<'_> {
         let secret = hex::encode(rand::random::<[u8; TOKEN_BYTES]>());
         let digest = TokenDigest::of(&secret);
         let token = Token { user: user.to_owned(), digest, expires: SystemTime::now() + lifetime };
-        let value = token.to_string();
-        let name = format!("{}{}", Token::SETTING, &value[..ID_CHARS]);
-        self.set_setting(&name, &value).await?;
-        Ok(secret)
+        let id = UserToken::id_of(&secret);
+        match self.set_setting(&format!("{}{id}", Token::SETTING), &token.to_string()).await {
+            Err(error) if error.kind == ErrorKind::Indeterminate => {
+                let why = format!("{error}; if the token {id} was created, revoke it");
+                Err(ClientError::new(ErrorKind::Indeterminate, why))
+            }
+            set => set.map(|()| secret),
+        }
     }
 
     /// Revokes a token, within two seconds on all nodes. Fails with [`ErrorKind::NotFound`] if there is none with this id.
     pub async fn revoke_token(&self, id: &str) -> Result<(), ClientError> {
-        if !self.tokens().await?.iter().any(|token| token.id == id) {
+        let name = format!("{}{id}", Token::SETTING);
+        if self.look_up(&name).await?.0.is_none() {
             return Err(ClientError::new(ErrorKind::NotFound, format!("there is no token {id}")));
         }
-        self.set_setting(&format!("{}{id}", Token::SETTING), "").await
+        self.set_setting(&name, "").await
     }
 }
 

@@ -95,6 +95,20 @@ impl IndexDefinition {
         Ok(definition)
     }
 
+    /// Start and end in Latin-1, functions, kind of value and grouping in the text of a definition. The query is not
+    /// checked, so all versions of the software return the same.
+    pub fn fields_of(text: &str) -> Option<[String; 5]> {
+        let text: DefinitionText = serde_json::from_str(text).ok()?;
+        Some([text.from, text.to, text.functions, text.value, text.group_by])
+    }
+
+    /// The reverse of [`Self::fields_of`].
+    pub fn text_of(fields: [&str; 5]) -> String {
+        let [from, to, functions, value, group_by] = fields.map(str::to_owned);
+        serde_json::to_string(&DefinitionText { from, to, functions, value, group_by })
+            .expect("texts are JSON")
+    }
+
     /// Checks the name of an index: letters, digits, `_` and `-`.
     pub fn check_name(name: &str) -> Result<(), DefinitionError> {
         let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');

@@ -23,6 +23,7 @@ mod network;
 mod peer;
 mod policy;
 mod protocol;
+mod right;
 mod security;
 mod users;
 
@@ -36,6 +37,7 @@ pub use network::{Boxed, ByteStream, Network, NetworkListener, replace_network, 
 pub use peer::{Peer, Role};
 pub use policy::Policy;
 pub use protocol::Protocol;
+pub use right::Right;
 pub use security::{
     check_certificates, connect, connect_within, connection_age, is_secured, own_identity,
     own_token, reload_certificates, renew_certificates, secure, serve_as, valid_until,

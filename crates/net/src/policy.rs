@@ -1,6 +1,6 @@
 //! The policy of the cluster: valid tokens, revoked certificates, and audited keys.
 //!
-//! The meta service keeps it as settings, and every response to a heartbeat contains them. A process that knows no policy
+//! The meta service keeps it, and sends its changes in the responses to heartbeats. A process that knows no policy
 //! yet serves only other processes of the cluster.
 
 use crate::{Peer, Role, Token, TokenDigest, User};
@@ -16,10 +16,12 @@ static POLICY: ArcSwapOption<Policy> = ArcSwapOption::const_empty();
 static VERSION: AtomicU64 = AtomicU64::new(0);
 
 /// Who is served, and what is recorded.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
     /// Users, and the ends of their tokens, by the digests of the tokens.
     tokens: BTreeMap<TokenDigest, (Peer, SystemTime)>,
+    /// The earliest of these ends.
+    first_end: Option<SystemTime>,
     revoked: BTreeSet<String>,
     audited: Vec<Vec<u8>>,
 }
@@ -45,19 +47,25 @@ impl Policy {
     /// The policy in `settings`, without tokens that have expired.
     pub fn parse(settings: &BTreeMap<String, String>) -> Self {
         let list = |name| Self::items(settings.get(name).map_or("", String::as_str));
+        // Each is parsed once, so that its tokens share its grants.
+        let users: BTreeMap<&str, Peer> = settings
+            .iter()
+            .filter_map(|(name, rights)| {
+                let name = name.strip_prefix(User::SETTING)?;
+                // A newer version may have rights that this one does not know: then the user has none.
+                Some((name, User::parse(name, rights).ok()?))
+            })
+            .collect();
+        let now = SystemTime::now();
         let valid = |(_, value): (_, &String)| {
-            let token =
-                value.parse::<Token>().ok().filter(|token| token.expires > SystemTime::now())?;
-            let rights = settings.get(&format!("{}{}", User::SETTING, token.user))?;
-            // A newer version may have rights that this one does not know: then the user has none.
-            Some((token.digest, (User::parse(&token.user, rights).ok()?, token.expires)))
+            let token = value.parse::<Token>().ok().filter(|token| token.expires > now)?;
+            Some((token.digest, (users.get(token.user.as_str())?.clone(), token.expires)))
         };
+        let tokens = settings.iter().filter(|(name, _)| name.starts_with(Token::SETTING));
+        let tokens: BTreeMap<TokenDigest, (Peer, SystemTime)> = tokens.filter_map(valid).collect();
         Self {
-            tokens: settings
-                .iter()
-                .filter(|(name, _)| name.starts_with(Token::SETTING))
-                .filter_map(valid)
-                .collect(),
+            first_end: tokens.values().map(|(_, end)| *end).min(),
+            tokens,
             revoked: list(Self::REVOKED).map(str::to_owned).collect(),
             audited: list(Self::AUDITED)
                 .map(|prefix| percent_decode_str(prefix).collect())
@@ -72,6 +80,25 @@ impl Policy {
             POLICY.store(Some(self.into()));
             VERSION.fetch_add(1, Ordering::Release);
         }
+    }
+
+    /// Removes expired tokens from the policy of this process, which ends their connections. Costs nothing while there are
+    /// none. Only for the task that installs policies.
+    pub fn drop_expired() {
+        if let Some(policy) =
+            Self::current().and_then(|policy| policy.without_expired(SystemTime::now()))
+        {
+            policy.install();
+        }
+    }
+
+    /// `None` if no token has expired at `now`.
+    fn without_expired(&self, now: SystemTime) -> Option<Self> {
+        self.first_end.filter(|end| *end <= now)?;
+        let mut policy = self.clone();
+        policy.tokens.retain(|_, (_, end)| *end > now);
+        policy.first_end = policy.tokens.values().map(|(_, end)| *end).min();
+        Some(policy)
     }
 
     /// The policy of this process; `None` until it has learned one.
@@ -100,5 +127,28 @@ impl Policy {
         let (user, expires) = self.tokens.get(&digest)?;
         // While the meta service is unavailable, expired tokens stay in the map.
         (*expires > SystemTime::now()).then_some(user)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn policy_changes_when_a_token_expires_and_not_before() {
+        let after = |hours: u64| SystemTime::now() + Duration::from_secs(hours * 3600);
+        let token = |secret: &str, hours: u64| {
+            let token =
+                Token { user: "a".into(), digest: TokenDigest::of(secret), expires: after(hours) };
+            (format!("token.{secret}"), token.to_string())
+        };
+        let user = ("user.a".to_owned(), "isotherm:admin/a".to_owned());
+        let policy = Policy::parse(&[user, token("short", 2), token("long", 4)].into());
+        assert_eq!(policy.without_expired(after(1)), None);
+        let later = policy.without_expired(after(3)).expect("one has expired");
+        assert!(later.user_of(TokenDigest::of("short")).is_none());
+        assert!(later.user_of(TokenDigest::of("long")).is_some());
+        assert_eq!(later.without_expired(after(3)), None);
     }
 }

@@ -11,7 +11,7 @@ const NAME_BYTES_MAX: usize = 64;
 
 /// SHA-256 of a token. Tokens are long and random, so a digest does not reveal its token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TokenDigest([u8; 32]);
+pub struct TokenDigest(pub [u8; 32]);
 
 impl TokenDigest {
     /// The digest of `token`.
@@ -67,6 +67,11 @@ pub struct User;
 impl User {
     /// The settings with users have this prefix in front of the name. Their value is that of [`Peer::uri`].
     pub const SETTING: &str = "user.";
+
+    /// The name of the setting with the user `name`.
+    pub fn setting(name: &str) -> String {
+        format!("{}{name}", Self::SETTING)
+    }
 
     /// Refuses names that do not fit into a setting or a certificate.
     pub fn check_name(name: &str) -> Result<(), String> {

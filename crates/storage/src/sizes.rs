@@ -6,8 +6,8 @@ use crate::LocalKey;
 use crate::log::MARK_BYTES;
 use crate::log::StateKind;
 use isotherm_types::limits::{
-    ADDRESS_BYTES_MAX, KEY_BYTES_MAX, NODES_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, TEXT_BYTES_MAX,
-    VALUE_BYTES_MAX,
+    ADDRESS_BYTES_MAX, CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, KEY_BYTES_MAX, NODES_MAX,
+    TEXT_BYTES_MAX, VALUE_BYTES_MAX,
 };
 
 /// `FORMAT`: one line.
@@ -23,8 +23,8 @@ pub(crate) const DAMAGE_BYTES_MAX: usize = 6 * TEXT_BYTES_MAX + 256;
 /// `load-history`: one record (`meta/src/state/sizes.rs`).
 pub(crate) const LOAD_HISTORY_BYTES_MAX: usize = 16 << 20;
 
-/// `policy.json`: some of the settings. A byte of a text can take six.
-pub(crate) const POLICY_BYTES_MAX: usize = SETTINGS_MAX * (12 * SETTING_BYTES_MAX + 8);
+/// `policy.json`: most of the catalog. Only in the lists of revoked names and audited prefixes can a byte take six.
+pub(crate) const POLICY_BYTES_MAX: usize = CATALOG_BYTES_MAX + 6 * CATALOG_VALUE_BYTES_MAX;
 
 /// An encoded key: each byte can take two, and two more end it.
 const ENCODED_KEY: usize = 2 * KEY_BYTES_MAX + 2;

@@ -104,6 +104,17 @@ impl Principal {
         span.overlaps(wanted).then(|| pb::RangeLocation { size_bytes: 0, load: None, ..route })
     }
 
+    /// The nodes as this sender may see them: their loads and sizes tell about the data of others.
+    pub fn clip_nodes(&self, mut list: pb::ListNodesResponse) -> pb::ListNodesResponse {
+        if self.grants().is_some() {
+            for node in &mut list.nodes {
+                (node.disk_total_bytes, node.disk_free_bytes) = (0, 0);
+                (node.load, node.capacity_cores) = (0.0, 0.0);
+            }
+        }
+        list
+    }
+
     /// Clips the descriptors with which an error corrects the routes of a client.
     pub fn clip_error(&self, error: &mut pb::Error) {
         if self.grants().is_some() {

@@ -64,6 +64,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("HoldSnapshot", Role::Client),
             ("ReleaseSnapshot", Role::Client),
             ("GetSettings", Role::Admin),
+            ("ChangeUser", Role::Admin),
             ("SetSetting", Role::Admin),
             ("Status", Role::Admin),
             ("MoveRange", Role::Admin),

@@ -37,13 +37,16 @@ impl ClusterVersion {
     /// Settings can protect timestamps, and every leader of the meta service observes them; see
     /// `meta/src/history/safe_point.rs`.
     pub const PROTECTED_HISTORY: Self = Self(8);
+    /// Users, tokens, revoked certificates, indexes and protected timestamps are typed state of the meta service, and
+    /// nodes get them when they change; see `meta/src/state/catalog`.
+    pub const CATALOG: Self = Self(9);
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
-    pub const REHEARSAL: Self = Self(9);
+    pub const REHEARSAL: Self = Self(10);
     /// The oldest version that this software can run at.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that a release can run at.
-    pub const CURRENT: Self = Self::PROTECTED_HISTORY;
+    pub const CURRENT: Self = Self::CATALOG;
 
     /// The newest version that this process can run at.
     pub fn newest() -> Self {

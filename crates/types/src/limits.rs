@@ -53,14 +53,28 @@ pub const LABELS_MAX: usize = 64;
 pub const LABEL_BYTES_MAX: usize = 256;
 /// Total size of the names and values of a node's labels, in bytes.
 pub const LABELS_BYTES_MAX: usize = 4 * 1024;
-/// Most settings, with the indexes, users, tokens and protected timestamps, which are settings with a name of their
-/// own.
-pub const SETTINGS_MAX: usize = 358;
+/// Most settings with a fixed name: far more than there are.
+pub const ORDINARY_SETTINGS_MAX: usize = 128;
+/// Most settings, with the indexes, users, tokens and protected timestamps of a cluster that has no catalog yet.
+pub const SETTINGS_MAX: usize =
+    ORDINARY_SETTINGS_MAX + INDEXES_MAX + USERS_MAX + TOKENS_MAX + PROTECTIONS_MAX;
+/// Largest catalog of the meta service, in bytes. It fits into one message, because older clients cannot read it in pages.
+///
+/// The state machine enforces the limits of the catalog, also [`GRANTS_MAX`], [`INDEXES_MAX`] and [`PROTECTIONS_MAX`]: other
+/// values need a new cluster version.
+pub const CATALOG_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Size up to which users and tokens may fill the catalog, in bytes. The rest is for revoked certificates, indexes and
+/// protected timestamps, and for the names of removed entries in an update.
+pub const CATALOG_USERS_BYTES_MAX: usize = 7 * 1024 * 1024;
+/// Longest text of the rights of a user, and longest list of revoked certificates, in bytes.
+pub const CATALOG_VALUE_BYTES_MAX: usize = 256 * 1024;
+/// Most grants of one user.
+pub const GRANTS_MAX: usize = 1000;
 /// Most indexes.
 pub const INDEXES_MAX: usize = 51;
-/// Most users.
+/// Most users of a cluster that has no catalog yet.
 pub const USERS_MAX: usize = 64;
-/// Most tokens of all users.
+/// Most tokens of all users of such a cluster.
 pub const TOKENS_MAX: usize = 128;
 /// Most timestamps that settings protect.
 pub const PROTECTIONS_MAX: usize = 100;

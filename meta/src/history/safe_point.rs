@@ -76,7 +76,7 @@ impl SafePoint {
         let now = self.oracle.timestamps(1).await?;
         self.remove_expired(term, now).await?;
         let wanted = now.minus_ms(u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
-        let kept = self.meta.settings().protections().map(|(_, protection)| protection.at).min();
+        let kept = self.meta.state().protections().values().map(|protection| protection.at).min();
         let to = self.protected.lock().raise_to(kept.unwrap_or(wanted).min(wanted), Instant::now());
         let oldest = self.protected.lock().oldest().into_iter().chain(kept).min().unwrap_or(now);
         let age_ms = now.physical_ms().saturating_sub(oldest.physical_ms());
@@ -93,8 +93,8 @@ impl SafePoint {
     /// Removes the settings whose protection has ended at the time `now` of the oracle.
     async fn remove_expired(&self, term: u64, now: Timestamp) -> Result<(), RequestError> {
         let expired = || -> Vec<String> {
-            let settings = self.meta.settings();
-            let expired = settings.protections().filter(|(_, protection)| protection.until <= now);
+            let all = self.meta.state().protections();
+            let expired = all.iter().filter(|(_, protection)| protection.until <= now);
             expired.map(|(name, _)| name.clone()).collect()
         };
         if expired().is_empty() {

@@ -47,8 +47,9 @@ impl<'a> Backups<'a> {
     }
 
     fn next_abandoned(&self, attempts: &BackupAttempts<'_>) -> Option<(String, Registration)> {
-        self.parts.meta.settings().protections().find_map(|(name, protection)| {
-            let backup = Registration::of(name, &protection)?;
+        let protections = self.parts.meta.state().protections();
+        protections.iter().find_map(|(name, protection)| {
+            let backup = Registration::of(name, protection)?;
             (attempts.may_start(name) && !self.parts.safe_point.has_reader(protection.at))
                 .then(|| (name.clone(), backup))
         })
@@ -87,5 +88,5 @@ impl<'a> Backups<'a> {
 }
 
 fn is_registered(parts: &Parts, name: &str) -> bool {
-    parts.meta.settings().protections().any(|(known, _)| known == name)
+    parts.meta.state().protections().contains_key(name)
 }

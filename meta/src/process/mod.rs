@@ -6,6 +6,7 @@
 //! | leader | while the member leads: founds the cluster, updates the map and the safe point | at shutdown |
 //! | disk | watches the free space, and whether the disk responds | at shutdown |
 //! | identity | writes the cluster id into the data directory once it is known | when it is written |
+//! | policy | admits users once the member has caught up, and follows their rights | at shutdown |
 //! | oracle | see `oracle` | at shutdown |
 //! | gRPC and HTTP servers | | after leadership was transferred |
 //!
@@ -20,6 +21,7 @@ mod health;
 mod join;
 mod leader;
 mod own_members;
+mod policy;
 mod run;
 mod storage;
 

@@ -4,6 +4,7 @@ use super::health::MemberHealth;
 use super::join::{check_members, join_group};
 use super::leader::Leader;
 use super::own_members::OwnMembers;
+use super::policy::follow_rights;
 use super::storage::{Storage, blocking, close_log};
 use crate::config::MetaConfig;
 use crate::error::MetaError;
@@ -35,8 +36,6 @@ const SNAPSHOT_EVERY: u64 = 5_000;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 const IDENTITY_POLL: Duration = Duration::from_millis(100);
-/// Interval at which changes of users, tokens and revoked certificates are noticed.
-const REVOCATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs one member until `stop`, and returns after a clean shutdown. Boxed, so that crates which await it do not compile all
 /// of it again.
@@ -144,7 +143,7 @@ impl Member {
         };
         let lead = Leader::new(self.parts.clone(), founding).run(work.clone());
         tasks.spawn(until("meta leader", work.clone(), lead));
-        let following = follow_rights(self.parts.meta.clone(), work.clone());
+        let following = follow_rights(self.parts.meta.clone(), self.group.clone(), work.clone());
         tasks.spawn(until("rights of users", work.clone(), following));
         let (recorder, dir, stop) = (self.parts.recorder.clone(), self.dir.clone(), work.clone());
         let recording = async move { recorder.run(dir, stop).await };
@@ -256,16 +255,6 @@ impl Member {
         }
         drop((self.parts, self.group));
         close_log(self.log).await;
-    }
-}
-
-/// Learns which certificates are refused, and who has a token, until `stop`.
-async fn follow_rights(meta: Arc<Meta>, stop: CancellationToken) {
-    loop {
-        meta.settings().policy().install();
-        if stop.run_until_cancelled(tokio::time::sleep(REVOCATION_INTERVAL)).await.is_none() {
-            return;
-        }
     }
 }
 

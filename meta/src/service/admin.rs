@@ -4,11 +4,12 @@ use super::addresses::{cluster_named, member_list};
 use super::grpc::Service;
 use crate::member::unexpected;
 use crate::settings;
-use crate::state::{Command, Reply};
+use crate::state::{CatalogCommand, Command, Kind, Reply};
 use isotherm_net::AuditKind;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_transport::Principal;
+use isotherm_types::limits::SETTING_BYTES_MAX;
 use isotherm_types::{ClusterId, HistoryProtection, NodeId};
 
 impl Service {
@@ -36,24 +37,6 @@ impl Service {
         Ok(pb::AllocateIdsResponse { error: None, first: first.get() })
     }
 
-    pub(crate) fn get_settings(&self) -> Result<pb::GetSettingsResponse, WireError> {
-        self.parts.meta.leading()?;
-        let settings = self.parts.meta.settings();
-        let settings = settings.iter().map(|(definition, value)| pb::Setting {
-            name: definition.name.to_owned(),
-            value,
-            default_value: definition.default.to_owned(),
-            help: definition.help.to_owned(),
-        });
-        let all = self.parts.meta.settings();
-        let named = all.named().map(|(name, value)| pb::Setting {
-            name: name.clone(),
-            value: value.clone(),
-            ..pb::Setting::default()
-        });
-        Ok(pb::GetSettingsResponse { error: None, settings: settings.chain(named).collect() })
-    }
-
     /// Changes a setting, and records that in the audit log.
     pub(super) async fn set_setting_for(
         &self,
@@ -77,15 +60,28 @@ impl Service {
         self.parts.meta.leading()?;
         let pb::SetSettingRequest { name, value, expected } = request;
         settings::check(&name, &value)?;
-        let _in_turn = self.parts.meta.lock_settings().await;
-        self.parts.meta.settings().check_change(&name, &value, expected.as_deref())?;
+        let in_turn = self.parts.meta.lock_settings().await;
+        // In this order: if there is no catalog yet, these settings still have the users.
+        let settings = self.parts.meta.settings();
+        let kind = Kind::of(&name).filter(|_| self.parts.meta.state().has_catalog());
+        let command = if kind.is_some() {
+            Command::Catalog(CatalogCommand::set(name.clone(), &value, expected))
+        } else {
+            settings.check_change(&name, &value, expected.as_deref())?;
+            Command::SetSetting { name: name.clone(), value: value.clone() }
+        };
+        // The state machine checks these, so many can be proposed at once.
+        let _in_turn = (!kind.is_some_and(Kind::is_of_users)).then_some(in_turn);
         if let Some(HistoryProtection { at, .. }) = HistoryProtection::of_setting(&name, &value) {
             // Until the state contains the setting: see `history/safe_point.rs`.
             self.parts.safe_point.protect(0, at).await?;
         }
-        tracing::info!(name, value, "setting changed");
-        match self.parts.meta.propose(Command::SetSetting { name, value }, None).await? {
-            Reply::Done => Ok(pb::SetSettingResponse { error: None }),
+        match self.parts.meta.propose(command, None).await? {
+            Reply::Done => {
+                let value = &value[..value.floor_char_boundary(SETTING_BYTES_MAX)];
+                tracing::info!(name, value, "setting changed");
+                Ok(pb::SetSettingResponse { error: None })
+            }
             other => Err(unexpected(other).into()),
         }
     }

@@ -72,9 +72,10 @@ impl MetaService for Service {
 
     async fn list_nodes(
         &self,
-        _: Request<pb::ListNodesRequest>,
+        request: Request<pb::ListNodesRequest>,
     ) -> RpcResult<pb::ListNodesResponse> {
-        respond(async { self.list_nodes() }).await
+        let sender = Principal::of(&request);
+        respond(async { self.list_nodes().map(|list| sender.clip_nodes(list)) }).await
     }
 
     async fn allocate_ids(
@@ -86,9 +87,17 @@ impl MetaService for Service {
 
     async fn get_settings(
         &self,
-        _: Request<pb::GetSettingsRequest>,
+        request: Request<pb::GetSettingsRequest>,
     ) -> RpcResult<pb::GetSettingsResponse> {
-        respond(async { self.get_settings() }).await
+        respond(async { self.get_settings(request.into_inner()) }).await
+    }
+
+    async fn change_user(
+        &self,
+        request: Request<pb::ChangeUserRequest>,
+    ) -> RpcResult<pb::ChangeUserResponse> {
+        let sender = Principal::of(&request);
+        respond(self.change_user(request.into_inner(), &sender)).await
     }
 
     async fn set_setting(

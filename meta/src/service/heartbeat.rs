@@ -1,6 +1,7 @@
 //! Heartbeats: a node reports its replicas and gets instructions.
 
 use super::addresses::{cluster_named, node_addresses};
+use super::catalog::update_for;
 use super::error::invalid;
 use super::first_within::first_within;
 use super::grpc::Service;
@@ -104,8 +105,9 @@ impl Service {
         self.parts.meta.leading()?;
         self.check_sender(&request)?;
         let (node, seeded) = (NodeId(request.node_id), request.seeded);
+        let digest = request.catalog_digest.clone();
         let report_all = self.parts.nodes.heartbeat(node_report(request)?)?;
-        Ok(self.heartbeat_response(node, seeded, report_all))
+        Ok(self.heartbeat_response(node, seeded, report_all, &digest))
     }
 
     fn heartbeat_response(
@@ -113,7 +115,9 @@ impl Service {
         node: NodeId,
         seeded: u64,
         report_all: bool,
+        catalog_digest: &[u8],
     ) -> pb::HeartbeatResponse {
+        // Before the state: a response with a version from before the catalog has the users in its settings.
         let settings = self.parts.meta.settings();
         let view = self.parts.registry.view();
         let seed_number = if view.state.is_bootstrapped() { SEED_NUMBER } else { 0 };
@@ -130,6 +134,7 @@ impl Service {
                 .map(|(d, value)| (d.name.to_owned(), value))
                 .chain(settings.named().map(|(name, value)| (name.clone(), value.clone())))
                 .collect(),
+            catalog: update_for(&view.state, catalog_digest),
             safe_point: view.state.safe_point().get(),
             report_all,
             removed: first_within(removed, REMOVED_BYTES_MAX),

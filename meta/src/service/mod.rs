@@ -7,6 +7,7 @@
 
 mod addresses;
 mod admin;
+mod catalog;
 mod error;
 mod first_within;
 mod grpc;

@@ -38,6 +38,7 @@ responses! {
     ListNodesResponse: Unavailable,
     AllocateIdsResponse: Indeterminate,
     GetSettingsResponse: Unavailable,
+    ChangeUserResponse: Indeterminate,
     SetSettingResponse: Indeterminate,
     StatusResponse: Unavailable,
     MoveRangeResponse: Indeterminate,

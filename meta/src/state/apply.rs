@@ -1,5 +1,6 @@
 //! Applies commands to the state.
 
+use super::catalog::{CatalogCommand, Kind};
 use super::command::Command;
 use super::meta_state::MetaState;
 use super::reply::{Reply, refused};
@@ -70,6 +71,13 @@ impl MetaState {
             Command::ExtendTimestamps { member, to, by } => {
                 self.extend(LeaderId { term, member }, to, by)
             }
+            Command::Catalog(command) => self.change_catalog(command),
+            // Its proposer may not have known of the catalog yet.
+            Command::SetSetting { name, value }
+                if self.has_catalog() && Kind::of(&name).is_some() =>
+            {
+                self.change_catalog(CatalogCommand::set(name, &value, None))
+            }
             Command::SetSetting { name, value } => {
                 if value.is_empty() {
                     // A dropped index: no other setting can be empty.
@@ -114,7 +122,17 @@ impl MetaState {
             panic!("cluster version {to} is not known to this software");
         }
         self.version = self.version.max(to);
+        if self.has_catalog() {
+            self.catalog.migrate(&mut self.settings);
+        }
         Reply::Done
+    }
+
+    fn change_catalog(&mut self, command: CatalogCommand) -> Reply {
+        match self.catalog.apply(command) {
+            Ok(()) => Reply::Done,
+            Err(why) => refused(why),
+        }
     }
 
     fn bootstrap(&mut self, ranges: Vec<(KeyRange, Vec<NodeId>)>) -> Reply {

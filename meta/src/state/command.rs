@@ -1,5 +1,6 @@
 //! Changes of the replicated state.
 
+use super::catalog::CatalogCommand;
 use super::merges::MergeCommand;
 use super::moves::MoveCommand;
 use super::nodes::{LogPosition, NodeDetails, NodeIntent};
@@ -89,6 +90,8 @@ pub enum Command {
     },
     /// Notes how far the logs of nodes are synced. Positions that are not newer change nothing.
     NoteLogPositions { positions: Vec<(NodeId, LogPosition)> },
+    /// Changes the catalog.
+    Catalog(CatalogCommand),
 }
 
 impl Command {
@@ -99,6 +102,7 @@ impl Command {
         match self {
             Self::RaiseVersion { to, .. } => ClusterVersion::BOUNDED_WRITES.max(*to),
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
+            Self::Catalog(_) => ClusterVersion::CATALOG,
             // An older member can apply it, but would not observe it as the leader.
             Self::SetSetting { name, .. } if name.starts_with(HistoryProtection::SETTING) => {
                 ClusterVersion::PROTECTED_HISTORY

@@ -1,7 +1,9 @@
 //! Damaged commands and snapshots of the meta service.
 
+use super::catalog::Entry;
+use super::catalog_tests::migrated;
 use super::tests::bootstrapped;
-use super::{Command, MetaState, NodeDetails, Reply};
+use super::{CatalogCommand, Command, MetaState, NodeDetails, Reply};
 use crate::settings;
 use isotherm_codec as codec;
 use isotherm_fuzz::{check_record, fuzz};
@@ -9,7 +11,7 @@ use isotherm_types::{ClusterVersion, NodeId, Timestamp};
 
 #[test]
 fn damaged_command_is_refused_or_applied() {
-    let state = MetaState { version: ClusterVersion::CURRENT, ..bootstrapped() };
+    let state = MetaState { version: ClusterVersion::CURRENT, ..migrated() };
     let range = state.ranges().iter().next().expect("bootstrapped").clone();
     let details = NodeDetails { address: "127.0.0.1:7410".into(), ..Default::default() };
     let (name, value) = ("read.confirm".to_owned(), "quorum".to_owned());
@@ -20,6 +22,13 @@ fn damaged_command_is_refused_or_applied() {
         Command::AllocateIds { count: 3 },
         Command::ExtendTimestamps { member: NodeId(1), to: Timestamp(1 << 40), by: 7 },
         Command::SetSetting { name, value },
+        Command::Catalog(CatalogCommand::set("user.a".into(), "isotherm:limited/a?read=b", None)),
+        Command::Catalog(CatalogCommand::ChangeRight {
+            user: "shop".into(),
+            grant: None,
+            is_given: true,
+        }),
+        Command::Catalog(CatalogCommand::DropUser { user: "shop".into() }),
         Command::RaiseSafePoint { to: Timestamp(9) },
         Command::RaiseVersion { to: ClusterVersion::CURRENT, starts: 3 },
     ];
@@ -40,7 +49,7 @@ fn damaged_command_is_refused_or_applied() {
 #[test]
 fn damaged_snapshot_is_refused_or_read_the_same_again() {
     let first = bootstrapped();
-    let newest = MetaState { version: ClusterVersion::CURRENT, ..first.clone() };
+    let newest = MetaState { version: ClusterVersion::CURRENT, ..migrated() };
     fuzz("meta_snapshot", [first.to_snapshot(), newest.to_snapshot()], |input| {
         if let Ok(state) = MetaState::from_snapshot(input) {
             assert_eq!(MetaState::from_snapshot(&state.to_snapshot()), Ok(state));
@@ -54,12 +63,20 @@ fn setting_of_any_text_is_refused_or_parsed() {
     let samples = [
         "history.retention 1h 30m",
         "split.size 300 MiB",
+        "user.a isotherm:limited/a?read=b%2F&write=",
+        "certificate.revoked a, b",
+        r#"index.total {"from":"a","fn":"sum"}"#,
         "balance.tolerance 0.25",
         "protected.backup-1 77 until 2026-01-31T12:00:00Z for the backup /b",
     ];
     fuzz("setting", samples, |input| {
         let Ok(text) = std::str::from_utf8(input) else { return };
         let Some((name, value)) = text.split_once(' ') else { return };
-        let _ = settings::check(name, value);
+        if settings::check(name, value).is_ok()
+            && let Some(entry) = Entry::parse(name, value)
+        {
+            let text = entry.text(name);
+            assert_eq!(Entry::parse(name, &text).map(|again| again.text(name)), Some(text));
+        }
     });
 }

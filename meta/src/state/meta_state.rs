@@ -1,5 +1,6 @@
 //! The replicated state.
 
+use super::catalog::{Catalog, Kind};
 use super::command::Founding;
 use super::ledger::Ledger;
 use super::merges::Merge;
@@ -8,7 +9,8 @@ use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
 use super::operations::Operations;
 use super::window::Window;
 use isotherm_types::{
-    ClusterId, ClusterVersion, NodeId, RaftTiming, RangeDescriptor, RangeMap, Timestamp,
+    ClusterId, ClusterVersion, HistoryProtection, NodeId, RaftTiming, RangeDescriptor, RangeMap,
+    Timestamp,
 };
 use std::collections::BTreeMap;
 
@@ -33,6 +35,7 @@ pub struct MetaState {
     pub(super) last_range_id: u64,
     pub(super) window: Window,
     pub(super) settings: BTreeMap<String, String>,
+    pub(super) catalog: Catalog,
     pub(super) operations: Operations,
     /// Never decreases, and is never above the last window.
     pub(super) safe_point: Timestamp,
@@ -52,6 +55,7 @@ impl Default for MetaState {
             last_range_id: 0,
             window: Window::default(),
             settings: BTreeMap::new(),
+            catalog: Catalog::default(),
             operations: Operations::default(),
             safe_point: Timestamp::ZERO,
             version: ClusterVersion::FIRST,
@@ -149,7 +153,29 @@ impl MetaState {
         self.safe_point
     }
 
-    /// All settings that were changed.
+    /// Whether users, tokens and the like are in the catalog. Otherwise they are settings, and the catalog is empty.
+    pub fn has_catalog(&self) -> bool {
+        self.version >= ClusterVersion::CATALOG
+    }
+
+    pub fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    /// The protected timestamps of backups, by the names of their settings.
+    pub fn protections(&self) -> BTreeMap<String, HistoryProtection> {
+        let old = self
+            .settings
+            .iter()
+            .map(|(name, value)| (name, HistoryProtection::of_setting(name, value)));
+        let new =
+            self.catalog.of_kind(Kind::Protection).map(|(name, entry)| (name, entry.protection()));
+        old.chain(new)
+            .filter_map(|(name, found)| found.map(|found| (name.clone(), found)))
+            .collect()
+    }
+
+    /// All settings that were changed, without those in the catalog.
     pub fn settings(&self) -> &BTreeMap<String, String> {
         &self.settings
     }

@@ -4,6 +4,9 @@
 //! Every command is one Raft entry, and its proposer gets a [`Reply`].
 
 mod apply;
+mod catalog;
+#[cfg(test)]
+mod catalog_tests;
 mod command;
 #[cfg(test)]
 mod fuzz_tests;
@@ -23,6 +26,7 @@ mod stored_tests;
 mod tests;
 mod window;
 
+pub use catalog::{Catalog, CatalogCommand, Kind, StoredGrant};
 pub use command::{Command, Founding};
 pub use ledger::Ledger;
 pub use merges::{Merge, MergeCommand};

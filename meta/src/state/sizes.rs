@@ -5,13 +5,14 @@
 
 use super::command::Command;
 use super::reply::Reply;
-use super::snapshot::{V1, V2, V3, V4, V5, V6};
+use super::snapshot::{V1, V2, V3, V4, V5, V6, V7};
 use crate::load_history::LoadHistory;
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, STATE_BYTES_MAX};
 use isotherm_types::limits::{
-    ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX, LABELS_MAX,
-    META_COMMAND_BYTES_MAX, NODES_MAX, RANGES_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, TEXT_BYTES_MAX,
+    ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, CATALOG_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX,
+    LABELS_MAX, META_COMMAND_BYTES_MAX, NODES_MAX, RANGES_MAX, SETTING_BYTES_MAX, SETTINGS_MAX,
+    TEXT_BYTES_MAX,
 };
 
 /// Marks the records of this crate.
@@ -59,7 +60,8 @@ const fn fourth(ranges: usize, nodes: usize) -> usize {
 }
 
 const FIFTH: usize = VERSION + fourth(RANGES_MAX, NODES_MAX) + 3;
-const WHOLE: usize = FIFTH + list_bytes(NODES_MAX, 3 * U64);
+const SIXTH: usize = FIFTH + list_bytes(NODES_MAX, 3 * U64);
+const WHOLE: usize = SIXTH + CATALOG_BYTES_MAX;
 const _: () = assert!(WHOLE < STATE_BYTES_MAX, "it is one record, and travels in chunks");
 
 isotherm_codec::records! {
@@ -78,8 +80,10 @@ isotherm_codec::records! {
         "`V3`, a merge per range and 1,000 that have ended";
     V5 = FIFTH => usize::MAX,
         "`V4` and a number";
-    V6 = WHOLE => usize::MAX,
-        "`V5` and a position per node: the whole state, inside of `Saved`";
+    V6 = SIXTH => usize::MAX,
+        "`V5` and a position per node";
+    V7 = WHOLE => usize::MAX,
+        "`V6` and the catalog (`state/catalog/change.rs`): the whole state, inside of `Saved`";
     LoadHistory = VERSION + LoadHistory::BYTES_MAX,
         "1,116 columns of 192 spans and 1,000 events (`load_history/`)";
 }

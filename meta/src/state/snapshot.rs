@@ -2,6 +2,7 @@
 //! the cluster version allows is written, so that members with older software can read it until the upgrade
 //! is finalized.
 
+use super::catalog::{Catalog, Entry};
 use super::command::Founding;
 use super::ledger::Ledger;
 use super::merges::Merge;
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The newest layout.
-const FORMAT: u8 = 6;
+const FORMAT: u8 = 7;
 
 /// Layout 1.
 #[derive(Serialize, Deserialize)]
@@ -70,6 +71,13 @@ pub(super) struct V5 {
 pub(super) struct V6 {
     base: V5,
     log_positions: BTreeMap<NodeId, LogPosition>,
+}
+
+/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog.
+#[derive(Serialize, Deserialize)]
+pub(super) struct V7 {
+    base: V6,
+    catalog: BTreeMap<String, Entry>,
 }
 
 impl From<V5> for V6 {
@@ -128,7 +136,12 @@ impl MetaState {
                 (5, codec::encode(&base))
             } else {
                 let log_positions = self.nodes.log_positions.clone();
-                (FORMAT, codec::encode(&V6 { base, log_positions }))
+                let base = V6 { base, log_positions };
+                if self.has_catalog() {
+                    (FORMAT, codec::encode(&V7 { base, catalog: self.catalog.entries().clone() }))
+                } else {
+                    (6, codec::encode(&base))
+                }
             }
         };
         [vec![format], state].concat()
@@ -136,6 +149,7 @@ impl MetaState {
 
     pub(super) fn from_snapshot(bytes: &[u8]) -> Result<Self, String> {
         let (format, rest) = bytes.split_first().ok_or("the snapshot is empty")?;
+        let mut catalog = Catalog::default();
         let state: V6 = match *format {
             1 => {
                 let first = codec::decode::<V1, _>(rest).map_err(|e| e.to_string())?;
@@ -151,7 +165,15 @@ impl MetaState {
             }
             4 => V5::from(codec::decode::<V4, _>(rest).map_err(|e| e.to_string())?).into(),
             5 => codec::decode::<V5, _>(rest).map_err(|e| e.to_string())?.into(),
-            FORMAT => codec::decode(rest).map_err(|e| e.to_string())?,
+            6 => codec::decode::<V6, _>(rest).map_err(|e| e.to_string())?,
+            FORMAT => {
+                let seventh = codec::decode::<V7, _>(rest).map_err(|e| e.to_string())?;
+                if seventh.base.base.version < ClusterVersion::CATALOG {
+                    return Err("the snapshot is newer than its cluster version".to_owned());
+                }
+                catalog = Catalog::new(seventh.catalog);
+                seventh.base
+            }
             newer => {
                 return Err(format!("snapshot format {newer} is not known, only 1 to {FORMAT}"));
             }
@@ -185,6 +207,7 @@ impl MetaState {
             last_range_id: state.last_range_id,
             window: state.window,
             settings: state.settings,
+            catalog,
             operations: Operations { moves, merges },
             safe_point,
             version,
@@ -210,7 +233,7 @@ mod tests {
         let position = LogPosition { start: Incarnation(3), synced: 9 };
         let mut newest = MetaState { version: ClusterVersion::NODE_LOGS, ..meta_state.clone() };
         newest.nodes.log_positions.insert(NodeId(2), position);
-        assert_eq!(newest.to_snapshot()[0], FORMAT);
+        assert_eq!(newest.to_snapshot()[0], 6);
         assert_eq!(MetaState::from_snapshot(&newest.to_snapshot()), Ok(newest));
         let fourth = meta_state.to_snapshot();
         assert_eq!(fourth[0], 4, "members with older software can read it");

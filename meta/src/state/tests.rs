@@ -402,6 +402,7 @@ fn numbers_of_commands_stay() {
         (10, Command::SetIntent { node, intent: NodeIntent::Draining }),
         (12, Command::RaiseVersion { to: ClusterVersion::FIRST, starts: 0 }),
         (13, Command::NoteLogPositions { positions: Vec::new() }),
+        (14, Command::Catalog(CatalogCommand::DropUser { user: String::new() })),
     ];
     for (number, command) in commands {
         // Behind the version of the codec.

@@ -1,6 +1,7 @@
 //! Tests of whole members, by subject.
 
 mod bootstrap;
+mod catalog;
 mod fixtures;
 mod imports;
 mod leadership;

@@ -26,7 +26,7 @@ async fn settings_change_and_survive_a_restart() {
     let registered = register(&first, 0, "node:1").await;
     first.close().await;
     let second = member(dir.path()).await;
-    let settings = second.service.get_settings().unwrap().settings;
+    let settings = second.service.get_settings(Default::default()).unwrap().settings;
     assert!(settings.iter().any(|s| s.name == "read.confirm" && s.value == "quorum"));
     let again = register(&second, registered.node_id, "node:1").await;
     assert_eq!(again.cluster_id, registered.cluster_id);
@@ -106,7 +106,7 @@ async fn safe_point_does_not_pass_a_timestamp_of_a_setting_until_that_expires() 
     assert_eq!(second.state().safe_point(), at, "another leader observes it, too");
     second.service.set_setting(protection(at, at)).await.unwrap();
     eventually("the protection expires", || second.state().safe_point() > at).await;
-    assert!(!second.state().settings().contains_key("protected.backup-1"));
+    assert!(!second.state().protections().contains_key("protected.backup-1"));
     let refused = second.service.set_setting(request()).await.unwrap_err();
     assert_eq!(refused.code(), Code::SnapshotTooOld);
     second.close().await;

@@ -164,6 +164,13 @@ impl MetaService for Meta {
         Err(Status::unimplemented("not scripted"))
     }
 
+    async fn change_user(
+        &self,
+        _: Request<pb::ChangeUserRequest>,
+    ) -> Result<Response<pb::ChangeUserResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn set_setting(
         &self,
         _: Request<pb::SetSettingRequest>,

@@ -4,12 +4,12 @@ use super::bound::Bound::{Bytes, Cut, Items, Texts, Within};
 use super::bound::{FieldLimit, MessageLimit};
 use super::common::{DESCRIPTOR, WORD};
 use isotherm_types::limits::{
-    ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, DAMAGED_RANGES_MAX, GONE_MAX, KEY_BYTES_MAX,
-    LABEL_BYTES_MAX, LABELS_BYTES_MAX, LABELS_MAX, LISTED_BYTES_MAX, LOAD_EVENTS_MAX,
-    LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX, NODES_MAX, OPERATIONS_LISTED_MAX,
-    REMOVED_BYTES_MAX, REPLICAS_MAX, REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX,
-    SETTING_BYTES_MAX, SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX,
-    TEXT_BYTES_MAX,
+    ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX,
+    DAMAGED_RANGES_MAX, GONE_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX, LABELS_MAX,
+    LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX, NODES_MAX,
+    OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REPLICAS_MAX, REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX,
+    SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX,
+    SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
 };
 
 /// Length of the text that explains a setting.
@@ -249,11 +249,25 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.internal.v1.NodeStatus.intent", Bytes(WORD), "one of a few words"),
     (
         "isotherm.internal.v1.GetSettingsResponse.settings",
-        Items(SETTINGS_MAX),
+        Within(CATALOG_BYTES_MAX + SETTINGS_MAX * (3 * SETTING_BYTES_MAX + HELP_BYTES_MAX + 16)),
         "meta/src/settings.rs",
     ),
+    (
+        "isotherm.internal.v1.GetSettingsRequest.name",
+        Bytes(SETTING_BYTES_MAX),
+        "the name of a setting",
+    ),
+    ("isotherm.internal.v1.HeartbeatRequest.catalog_digest", Bytes(16), "a hash"),
+    ("isotherm.internal.v1.CatalogUpdate.digest", Bytes(16), "a hash"),
+    (
+        "isotherm.internal.v1.CatalogUpdate.entries",
+        Within(CATALOG_BYTES_MAX),
+        "meta/src/state/catalog/change.rs",
+    ),
+    ("isotherm.internal.v1.ChangeUserRequest.user", Bytes(64), "crates/net/src/users.rs"),
+    ("isotherm.internal.v1.UserRight.prefix", Bytes(KEY_BYTES_MAX), "meta/src/service/catalog.rs"),
     ("isotherm.internal.v1.Setting.name", Bytes(SETTING_BYTES_MAX), "meta/src/settings.rs"),
-    ("isotherm.internal.v1.Setting.value", Bytes(SETTING_BYTES_MAX), "meta/src/settings.rs"),
+    ("isotherm.internal.v1.Setting.value", Bytes(CATALOG_VALUE_BYTES_MAX), "meta/src/settings.rs"),
     (
         "isotherm.internal.v1.Setting.default_value",
         Bytes(SETTING_BYTES_MAX),
@@ -267,12 +281,12 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     (
         "isotherm.internal.v1.SetSettingRequest.value",
-        Bytes(SETTING_BYTES_MAX),
+        Bytes(CATALOG_VALUE_BYTES_MAX),
         "meta/src/settings.rs",
     ),
     (
         "isotherm.internal.v1.SetSettingRequest.expected",
-        Bytes(SETTING_BYTES_MAX),
+        Bytes(CATALOG_VALUE_BYTES_MAX),
         "meta/src/settings.rs",
     ),
     (

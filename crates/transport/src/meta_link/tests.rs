@@ -71,6 +71,7 @@ member! {
     list_nodes: ListNodesRequest -> ListNodesResponse,
     allocate_ids: AllocateIdsRequest -> AllocateIdsResponse,
     get_settings: GetSettingsRequest -> GetSettingsResponse,
+    change_user: ChangeUserRequest -> ChangeUserResponse,
     set_setting: SetSettingRequest -> SetSettingResponse,
     status: StatusRequest -> StatusResponse,
     move_range: MoveRangeRequest -> MoveRangeResponse,
@@ -163,7 +164,7 @@ async fn hanging_leader_is_forgotten_when_the_caller_gives_up() {
     let service = Service::start(1, &[(1, 6)]);
     let hours = Duration::from_secs(3600);
     let asking = service.link.ask(hours, |mut leader| async move {
-        leader.get_settings(pb::GetSettingsRequest {}).await
+        leader.get_settings(pb::GetSettingsRequest::default()).await
     });
     let given_up = tokio::time::timeout(Duration::from_millis(700), asking).await;
     assert!(given_up.is_err(), "member 1 never responds");
