@@ -3,9 +3,9 @@
 use super::cert::{grant_json, write_new};
 use super::client;
 use crate::args::{ChangeRight, Global, Right, TokenCommand, UserCommand};
-use crate::failure::{Failure, USAGE};
+use crate::failure::{CONDITION, Failure};
 use crate::output::{self, Format};
-use isotherm_client::{Grant, User, UserToken};
+use isotherm_client::{Client, ErrorKind, Grant, Right as UserRight, User, UserToken};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -60,47 +60,78 @@ pub async fn change(global: &Global, change: ChangeRight, is_given: bool) -> Res
         return Err(Failure::usage("an administrator has rights for all keys: omit --prefix"));
     }
     let client = client(global)?;
-    let old = client.admin().user(&user).await?;
-    let mut new = old.clone();
-    if right == Right::Admin {
-        new.is_admin = is_given;
-        new.grants.clear();
-    } else if old.is_admin {
-        let why = format!(
-            "{user} is an administrator, who may read and write all keys: first revoke admin"
-        );
-        return Err(Failure::usage(why));
+    let right = if right == Right::Admin {
+        UserRight::Admin
     } else {
         let prefix = prefix.map(|prefix| global.encoding().parse(&prefix)).transpose()?;
         let prefix = prefix.map_or_else(Vec::new, |prefix| prefix.to_vec());
-        let grant = Grant { prefix, may_write: right == Right::Write };
-        new.grants.retain(|known| *known != grant);
-        if is_given {
-            new.grants.push(grant);
-        } else if new.grants.len() == old.grants.len() {
-            let why = format!("{user} does not have this right; its rights are: {}", rights(&old));
-            return Err(Failure::new(USAGE, why));
+        UserRight::Keys(Grant { prefix, may_write: right == Right::Write })
+    };
+    let admin = client.admin();
+    if is_given {
+        return Ok(admin.grant(&user, &right).await?);
+    }
+    match admin.revoke(&user, &right).await {
+        Err(error) if error.kind == ErrorKind::Invalid => {
+            let known = rights(&admin.user(&user).await?);
+            Err(Failure::usage(format!("{error}; its rights are: {known}")))
+        }
+        revoked => Ok(revoked?),
+    }
+}
+
+/// Creates a token, and prints it or writes it into `out`. Revokes it if that fails, because it cannot be shown again.
+async fn create_token(
+    global: &Global,
+    client: &Client,
+    user: &str,
+    lifetime: Duration,
+    out: Option<&Path>,
+) -> Result<(), Failure> {
+    let authority = out.map(|_| authority(global)).transpose()?;
+    out.map(check_unused).transpose()?;
+    let token = client.admin().create_token(user, lifetime).await?;
+    let delivered = match (out.zip(authority), global.plain()) {
+        (Some((out, authority)), _) => write_token(out, &token, &authority),
+        (None, Format::Json) => output::json(&json!({"token": token})),
+        (None, Format::Table) => output::line(&token),
+    };
+    if delivered.is_err() {
+        let id = UserToken::id_of(&token);
+        if let Err(error) = client.admin().revoke_token(&id).await {
+            output::stderr_line(&format!(
+                "an unused token is left ({error}): run `isotherm token revoke {id}`"
+            ));
+        }
+        return delivered;
+    }
+    match out {
+        Some(out) => output::line(&format!("token of {user} in {}", out.display())),
+        None => Ok(()),
+    }
+}
+
+fn check_unused(out: &Path) -> Result<(), Failure> {
+    for path in [out.join("token"), out.join("ca.crt")] {
+        if path.symlink_metadata().is_ok() {
+            let why = format!("{} exists: name another directory with --out", path.display());
+            return Err(Failure::new(CONDITION, why));
         }
     }
-    Ok(client.admin().change_user(&old, &new).await?)
+    Ok(())
+}
+
+fn write_token(out: &Path, token: &str, authority: &str) -> Result<(), Failure> {
+    fs::create_dir_all(out)?;
+    write_new(&out.join("ca.crt"), authority, 0o644)?;
+    write_new(&out.join("token"), &format!("{token}\n"), 0o600)
 }
 
 pub async fn token(global: &Global, command: TokenCommand) -> Result<(), Failure> {
     let client = client(global)?;
     match command {
         TokenCommand::Create { user, days, out } => {
-            let authority = out.as_ref().map(|_| authority(global)).transpose()?;
-            let token = client.admin().create_token(&user, DAY * days).await?;
-            let Some((out, authority)) = out.zip(authority) else {
-                return match global.plain() {
-                    Format::Json => output::json(&json!({"token": token})),
-                    Format::Table => output::line(&token),
-                };
-            };
-            fs::create_dir_all(&out)?;
-            write_new(&out.join("token"), &format!("{token}\n"), 0o600)?;
-            write_new(&out.join("ca.crt"), &authority, 0o644)?;
-            output::line(&format!("token of {user} in {}", out.display()))
+            create_token(global, &client, &user, DAY * days, out.as_deref()).await
         }
         TokenCommand::Revoke { id } => Ok(client.admin().revoke_token(&id).await?),
         TokenCommand::List => {
