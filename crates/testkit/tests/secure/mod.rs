@@ -2,6 +2,7 @@
 
 mod policy;
 mod renewal;
+mod users;
 mod walk;
 
 use crate::common::eventually;
@@ -30,6 +31,8 @@ struct Secured {
     dir: TempDir,
     script: Script,
     port: u16,
+    /// More options of `up`.
+    options: &'static [&'static str],
     _ports: PortBlock,
 }
 
@@ -41,11 +44,20 @@ impl Drop for Secured {
 
 impl Secured {
     fn start() -> Self {
+        Self::start_with(&[])
+    }
+
+    fn start_with(options: &'static [&'static str]) -> Self {
         let mut ports = PortBlock::take().unwrap();
         let port = ports.next_address().unwrap().port();
         let dir = tempfile::Builder::new().prefix("isotherm-secure-").tempdir().unwrap();
-        let secured =
-            Self { dir, script: Script { meta: format!("127.0.0.1:{port}") }, port, _ports: ports };
+        let secured = Self {
+            dir,
+            script: Script { meta: format!("127.0.0.1:{port}") },
+            port,
+            options,
+            _ports: ports,
+        };
         secured.up();
         secured
     }
@@ -63,6 +75,7 @@ impl Secured {
             "--ranges",
             "2",
         ];
+        let up = [&up[..], self.options].concat();
         // So short that connections are replaced during every test.
         let up: CommandOutput =
             self.script.command(&up).env("ISOTHERM_CONNECTION_AGE", "2s").output().unwrap().into();
