@@ -3,8 +3,8 @@
 use crate::history::SafePoint;
 use crate::member::{DiskWatch, MemberClient, Meta, VoterWatch};
 use crate::node_logs::LogPositions;
-use crate::nodes::NodeDirectory;
-use crate::operations::Driver;
+use crate::nodes::{NodeDirectory, Witnesses};
+use crate::operations::{Driver, Orphans};
 use crate::oracle::Oracle;
 use crate::problems::Problems;
 use crate::recording::{HistorySource, Recorder};
@@ -25,9 +25,11 @@ pub(crate) struct Parts {
     pub registry: Arc<Registry>,
     pub log_positions: Arc<LogPositions>,
     pub nodes: Arc<NodeDirectory>,
+    pub witnesses: Arc<Witnesses>,
     pub upgrader: Arc<Upgrader>,
     pub safe_point: Arc<SafePoint>,
     pub operations: Arc<Driver>,
+    pub orphans: Arc<Orphans>,
     pub recorder: Arc<Recorder>,
     pub dispatcher: Arc<Dispatcher>,
     pub problems: Arc<Problems>,
@@ -63,6 +65,8 @@ impl Parts {
                 oracle.clone(),
             )),
             voters: Arc::new(VoterWatch::new(meta.clone())),
+            witnesses: Arc::new(Witnesses::new(meta.clone(), registry.clone(), oracle.clone())),
+            orphans: Arc::new(Orphans { registry: registry.clone(), leaders: leaders.clone() }),
             upgrader: Arc::new(Upgrader::new(meta.clone(), registry.clone(), members)),
             safe_point: Arc::new(SafePoint::new(meta.clone(), oracle.clone())),
             dispatcher: Arc::new(Dispatcher::new(

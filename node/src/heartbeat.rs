@@ -5,13 +5,14 @@
 use crate::NodeError;
 use crate::catalog::CatalogCopy;
 use crate::disk::Disk;
+use crate::high_water::HighWaterRecord;
 use crate::loads::{Loads, Measured};
 use crate::policy::PolicyRecord;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
-use isotherm_proto::internal::{HeartbeatRequest, HeartbeatResponse};
+use isotherm_proto::internal::{HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest};
 use isotherm_rangestore::Store;
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
 use isotherm_transport::{Incarnations, MetaLink, Peers};
@@ -44,6 +45,8 @@ pub struct Heartbeat {
     pub start_record: Arc<StartRecord>,
     pub policy: PolicyRecord,
     pub address: String,
+    pub registration: RegisterNodeRequest,
+    pub high_water: HighWaterRecord,
     pub store: Arc<Store>,
     pub log: Arc<RocksLog>,
     pub meta: Arc<MetaLink>,
@@ -166,8 +169,12 @@ impl Heartbeat {
             catalog_digest: catalog.digest.clone(),
             damaged_ranges: self.damaged_ranges(),
             log_synced: self.log.synced_group(),
+            high_water: Some(self.high_water.get().into()),
+            registration: (!self.state.connected.load(Ordering::Acquire))
+                .then(|| self.registration.clone()),
         };
         let response = self.exchange(request).await?;
+        self.high_water.raise(response.high_water.unwrap_or_default().into());
         self.learn(&response, catalog).await;
         self.destroy_removed(response.removed);
         if let Err(error) = self.store.raise_safe_point(Timestamp(response.safe_point)).await {

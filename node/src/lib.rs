@@ -20,6 +20,7 @@ mod damage;
 mod disk;
 mod error;
 mod heartbeat;
+mod high_water;
 mod loads;
 mod log_check;
 mod message_budget;

@@ -36,7 +36,7 @@ impl LogPosition {
 }
 
 /// Reads a record of `N` numbers.
-fn numbers<const N: usize>(
+pub fn numbers<const N: usize>(
     log: &impl LogEngine,
     key: &str,
 ) -> Result<Option<[u64; N]>, StorageError> {
@@ -49,7 +49,7 @@ fn numbers<const N: usize>(
 }
 
 /// Writes a record of numbers. Returns when it is durable.
-async fn record<const N: usize>(
+pub async fn record<const N: usize>(
     log: &Arc<RocksLog>,
     key: &'static str,
     numbers: [u64; N],

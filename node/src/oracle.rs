@@ -8,14 +8,16 @@
 //! The oracle is marked as down when it cannot be reached or does not respond in time. Callers are then
 //! refused at once instead of queueing, until a probe request of this task succeeds.
 
+use crate::high_water::HighWaterRecord;
 use crate::metrics as names;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{TimestampsRequest, TimestampsResponse};
 use isotherm_rangestore::{OracleError, TimestampSource};
+use isotherm_storage::Identity;
 use isotherm_transport::{Coalescer, MetaLink};
-use isotherm_types::{ClusterId, Timestamp};
+use isotherm_types::Timestamp;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -48,17 +50,18 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// Starts the task, which requests timestamps of `cluster` until `stop`. `is_up`: whether the meta
+    /// Starts the task, which requests timestamps until `stop`. `is_up`: whether the meta
     /// service has just responded to another request.
     pub fn start(
         meta: Arc<MetaLink>,
-        cluster: ClusterId,
+        identity: Identity,
+        high_water: HighWaterRecord,
         is_up: bool,
         stop: CancellationToken,
     ) -> Self {
         let (waiting, callers) = mpsc::channel(WAITING_MAX);
         let is_down = Arc::new(AtomicBool::new(!is_up));
-        let task = Task { meta, cluster, callers, is_down: is_down.clone() };
+        let task = Task { meta, identity, high_water, callers, is_down: is_down.clone() };
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
         tokio::spawn(isotherm_task::until("timestamps", stop, run));
@@ -86,7 +89,8 @@ impl TimestampSource for Oracle {
 
 struct Task {
     meta: Arc<MetaLink>,
-    cluster: ClusterId,
+    identity: Identity,
+    high_water: HighWaterRecord,
     callers: mpsc::Receiver<Caller>,
     is_down: Arc<AtomicBool>,
 }
@@ -143,11 +147,16 @@ impl Task {
         let mut in_flight: VecDeque<Request> = VecDeque::new();
         let mut coalescer = Coalescer::default();
         let mut next = 1;
-        let cluster_id = self.cluster.get();
+        let mut request = TimestampsRequest {
+            cluster_id: self.identity.cluster.get(),
+            node_id: self.identity.node.get(),
+            high_water: Some(self.high_water.get().into()),
+            ..TimestampsRequest::default()
+        };
         if self.is_down.load(Ordering::Acquire) {
             // A probe without callers: they are refused until it succeeds.
             in_flight.push_back(Request { id: next, sent: Instant::now(), callers: Vec::new() });
-            let probe = TimestampsRequest { id: next, count: 1, cluster_id };
+            let probe = TimestampsRequest { id: next, count: 1, ..request };
             if requests.send(probe).await.is_err() {
                 return "closed by the meta service".to_owned();
             }
@@ -169,6 +178,7 @@ impl Task {
                         if let Err(error) = self.deliver(response, &mut in_flight) {
                             break error;
                         }
+                        request.high_water = None;
                     }
                     Ok(None) => break "closed by the meta service".to_owned(),
                     Err(status) => break status.message().to_owned(),
@@ -190,7 +200,7 @@ impl Task {
                     metrics::counter!(names::TIMESTAMP_REQUESTS).increment(1);
                     metrics::counter!(names::TIMESTAMPS).increment(u64::from(count));
                     in_flight.push_back(Request { id: next, sent: Instant::now(), callers });
-                    if requests.send(TimestampsRequest { id: next, count, cluster_id }).await.is_err() {
+                    if requests.send(TimestampsRequest { id: next, count, ..request }).await.is_err() {
                         break "closed by the meta service".to_owned();
                     }
                     next += 1;

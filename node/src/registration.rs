@@ -5,6 +5,7 @@
 //! done without the restart. A copy of the directory cannot start this way, because the record has the
 //! location of the original. The node keeps trying to register meanwhile, and ends when it is refused.
 
+use crate::high_water::HighWaterRecord;
 use crate::log_check::LogPosition;
 use crate::{NodeConfig, NodeError};
 use isotherm_proto::WireError;
@@ -60,6 +61,7 @@ pub struct Registrar {
     pub start_record: Arc<StartRecord>,
     /// Position of the log when it was opened, without the entries written since.
     pub log: LogPosition,
+    pub high_water: HighWaterRecord,
     /// The log is behind, and the meta service is still checking whether the node may join.
     pub is_pending: AtomicBool,
 }
@@ -109,25 +111,35 @@ impl Registrar {
         self.register(PAUSE_MAX_WHILE_SERVING).await
     }
 
+    /// The request for a registration, without the ids of node and cluster.
+    pub fn request(&self) -> RegisterNodeRequest {
+        RegisterNodeRequest {
+            node_id: 0,
+            cluster_id: 0,
+            address: self.address.clone(),
+            http_address: self.http_address.clone(),
+            labels: self.config.labels.clone().into_iter().collect(),
+            version: build_info().version.to_owned(),
+            supports_version: ClusterVersion::newest().to_wire(),
+            supports_from: ClusterVersion::OLDEST.to_wire(),
+            log_start: self.log.start.get(),
+            log_synced: self.log.synced,
+            high_water: Some(self.high_water.get().into()),
+        }
+    }
+
     /// Tries to register until it succeeds or the meta service refuses for good.
     async fn register(&self, pause_max: Duration) -> Result<Registration, NodeError> {
         let mut pause = PAUSE;
         let mut known = self.dir.identity();
         // At the first start the meta service may assign the id before it knows the timing of the cluster.
         let mut node_id = known.map_or(0, |i| i.node.get());
-        let mut is_logged = false;
+        let mut logged = None;
         loop {
             let request = RegisterNodeRequest {
                 node_id,
                 cluster_id: known.map_or(0, |i| i.cluster.get()),
-                address: self.address.clone(),
-                http_address: self.http_address.clone(),
-                labels: self.config.labels.clone().into_iter().collect(),
-                version: build_info().version.to_owned(),
-                supports_version: ClusterVersion::newest().to_wire(),
-                supports_from: ClusterVersion::OLDEST.to_wire(),
-                log_start: self.log.start.get(),
-                log_synced: self.log.synced,
+                ..self.request()
             };
             match self.register_once(request).await {
                 Ok(response) if response.log_check() == LogCheck::Pending => {
@@ -159,9 +171,9 @@ impl Registrar {
                 }
                 Err(error) => {
                     self.meta.forget_leader();
-                    if !is_logged {
+                    if logged.as_ref() != Some(&error) {
                         tracing::warn!(error = %error, "registration at the meta service failed, retrying");
-                        is_logged = true;
+                        logged = Some(error);
                     }
                 }
             }

@@ -201,6 +201,8 @@ impl Reports {
             live_replicas: status.intact_replicas().iter().map(|id| id.get()).collect(),
             size_bytes: 0,
             replica_id: status.replica.get(),
+            frozen_into: status.frozen_into.map_or(0, |(range, _)| range.get()),
+            frozen_into_epoch: status.frozen_into.map(|(_, epoch)| epoch.into()),
             catching_up: status.catching_up.iter().map(|id| id.get()).collect(),
         }
     }

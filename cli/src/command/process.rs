@@ -120,7 +120,8 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         serve(args.security, &own, &args.data_dir, |stop| isotherm_meta::run(config, stop)).await?;
     ended.map_err(|error| {
         let code = match &error {
-            isotherm_meta::MetaError::Config { .. } => USAGE,
+            isotherm_meta::MetaError::Config { .. }
+            | isotherm_meta::MetaError::OtherMembers { .. } => USAGE,
             _ => UNEXPECTED,
         };
         Failure::new(code, chain(&error))

@@ -6,8 +6,9 @@ mod write;
 
 use crate::internal as pb;
 use isotherm_types::{
-    KeyRange, KeyRangeError, NodeId, RaftTiming, RangeDescriptor, RangeEpoch, RangeId,
-    ReplicaDescriptor, ReplicaId, ReplicaRole, SessionId, Timestamp, WriteId, limits,
+    HighWater, Incarnation, KeyRange, KeyRangeError, NodeId, RaftTiming, RangeDescriptor,
+    RangeEpoch, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole, SessionId, Timestamp, WriteId,
+    limits,
 };
 use thiserror::Error;
 
@@ -44,6 +45,28 @@ impl ConvertError {
     /// Fails if `field` has more than `max` items or bytes.
     pub fn check_max(field: &'static str, n: usize, max: usize) -> Result<(), Self> {
         if n > max { Err(Self::TooLarge { field, n, max }) } else { Ok(()) }
+    }
+}
+
+impl From<HighWater> for pb::HighWater {
+    fn from(marks: HighWater) -> Self {
+        Self {
+            range_id: marks.range.get(),
+            node_id: marks.node.get(),
+            incarnation: marks.incarnation.get(),
+            timestamp: marks.timestamp.get(),
+        }
+    }
+}
+
+impl From<pb::HighWater> for HighWater {
+    fn from(marks: pb::HighWater) -> Self {
+        Self {
+            range: RangeId(marks.range_id),
+            node: NodeId(marks.node_id),
+            incarnation: Incarnation(marks.incarnation),
+            timestamp: Timestamp(marks.timestamp),
+        }
     }
 }
 

@@ -386,8 +386,12 @@ async fn requests_for_another_cluster_are_refused() {
 
     let address = &cluster.meta_addresses()[0];
     let mut meta = MetaServiceClient::new(channel(address).await.unwrap());
-    let timestamp_requests =
-        [own, other].map(|cluster_id| TimestampsRequest { id: 1, count: 1, cluster_id });
+    let timestamp_requests = [own, other].map(|cluster_id| TimestampsRequest {
+        id: 1,
+        count: 1,
+        cluster_id,
+        ..Default::default()
+    });
     let stream = meta.timestamps(futures::stream::iter(timestamp_requests)).await;
     if crate::common::node_certs(&cluster).is_some() {
         return assert!(stream.is_err(), "only nodes get timestamps");

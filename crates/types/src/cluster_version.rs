@@ -40,6 +40,8 @@ impl ClusterVersion {
     /// Users, tokens, revoked certificates, indexes and protected timestamps are typed state of the meta service, and
     /// nodes get them when they change; see `meta/src/state/catalog`.
     pub const CATALOG: Self = Self(9);
+    /// The meta service can continue from an older copy of its state; see `meta/src/nodes/witnesses.rs`.
+    pub const OLDER_COPIES: Self = Self::CATALOG;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(10);

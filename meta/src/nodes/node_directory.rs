@@ -8,7 +8,7 @@ use crate::node_logs::{LogCheck, LogPositions};
 use crate::oracle::Oracle;
 use crate::registry::{NodeReport, Registry};
 use crate::request_error::{Reason, RequestError};
-use crate::state::{Command, LogPosition, NodeDetails, NodeIntent, Reply};
+use crate::state::{Command, LogPosition, NodeDetails, NodeIntent, NodeRecord, Reply};
 use isotherm_types::limits::NODES_MAX;
 use isotherm_types::{ClusterId, ClusterVersion, Incarnation, NodeId, RaftTiming, Timestamp};
 use std::ops::RangeInclusive;
@@ -163,6 +163,27 @@ impl NodeDirectory {
             check_new(state.nodes().len())?;
         }
         Ok(founded)
+    }
+
+    /// Whether the agreed state lacks this start of a node, because it is an older copy.
+    pub(crate) fn lacks(&self, node: NodeId, incarnation: Incarnation, address: &str) -> bool {
+        let state = self.meta.state();
+        let is_missing = match state.nodes().get(&node) {
+            Some(known) => known.incarnation < incarnation,
+            // Otherwise it was removed on purpose, when the later one registered.
+            None => !state.nodes().range(node..).any(|(_, later)| later.details.address == address),
+        };
+        is_missing && state.version() >= ClusterVersion::OLDER_COPIES
+    }
+
+    /// Registers a start that the agreed state [lacks](Self::lacks).
+    pub(crate) async fn adopt(&self, node: NodeId, record: NodeRecord) -> Result<(), RequestError> {
+        check_new(self.meta.state().nodes().keys().filter(|id| **id != node).count())?;
+        tracing::warn!(node_id = %node, incarnation = %record.incarnation, "adopting a node that the state lacks");
+        match self.meta.propose(Command::AdoptNode { node, record }, None).await? {
+            Reply::Done => Ok(()),
+            other => Err(unexpected(other)),
+        }
     }
 
     /// Refuses heartbeats of other clusters, of unknown nodes, and of incarnations that are not the last.

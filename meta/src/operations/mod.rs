@@ -9,6 +9,7 @@
 //! | `plan_move` | the next step of a move, from the descriptor of the range alone |
 //! | `plan_merge`, `merge_round` | the next round of a merge, and its steps |
 //! | `step_runner` | runs steps and keeps notes on them |
+//! | `orphans` | undoes operations that an older copy of the state lacks |
 //! | `ages` | time limits, by a clock that does not jump |
 //!
 //! The loop keeps no progress: after a crash of the leader or of a node, the next step is planned from the
@@ -19,6 +20,7 @@ mod driver;
 mod merge_round;
 mod operation;
 mod order;
+mod orphans;
 mod plan;
 mod plan_merge;
 mod plan_move;
@@ -27,3 +29,4 @@ mod step_runner;
 pub(crate) use driver::Driver;
 pub(crate) use operation::{Operation, now_ms};
 pub(crate) use order::{Listed, NewOperation};
+pub(crate) use orphans::Orphans;

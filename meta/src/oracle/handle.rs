@@ -3,6 +3,7 @@
 use super::extender;
 use super::faults::Faults;
 use super::issuer::Issuer;
+use super::physical_clock::wall_us;
 use super::refusal::Refusal;
 use super::rounds::{self, Request};
 use super::shared::Shared;
@@ -75,6 +76,11 @@ impl Oracle {
     pub async fn timestamps(&self, count: u32) -> Result<Timestamp, Refusal> {
         let stopping = Err(Refusal::Unavailable("this meta member is stopping"));
         self.request(count).await.unwrap_or(stopping)
+    }
+
+    /// Sets the clock to `to` at least, so that timestamps above it advance with the time.
+    pub fn skip_to(&self, to: Timestamp) {
+        self.shared.issuer.lock().clock.restart(to.physical_ms(), Instant::now(), wall_us());
     }
 
     #[cfg(test)]

@@ -69,6 +69,13 @@ impl PhysicalClock {
         self.physical_us = self.physical_us.max(high_us);
     }
 
+    /// Called when the state turns out to be from an older copy, and timestamps up to `high_ms` may have been issued.
+    /// The windows that this clock has followed say nothing about the time then.
+    pub fn restart(&mut self, high_ms: u64, now: Instant, wall_us: u64) {
+        self.is_cold = true;
+        self.take_over(high_ms.max(self.physical_us / 1000), now, wall_us);
+    }
+
     /// Updates the clock and returns the physical time in milliseconds.
     pub fn advance(&mut self, now: Instant, wall_us: u64) -> u64 {
         let elapsed = micros(now.saturating_duration_since(self.updated));

@@ -87,6 +87,7 @@ impl Leader {
             dispatcher.run(term),
             Backups::new(&self.parts).run(),
             self.parts.voters.run(),
+            self.parts.orphans.run(),
             HealthGauges::run(&self.parts)
         );
     }

@@ -1,6 +1,6 @@
 //! The leaders of ranges, and ranges that have problems with theirs.
 
-use isotherm_types::{NodeId, RangeId, ReplicaId};
+use isotherm_types::{NodeId, RangeEpoch, RangeId, ReplicaId};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
@@ -27,6 +27,8 @@ pub struct LeaderReport {
     /// The live voters that need a snapshot or many entries.
     pub catching_up: Vec<ReplicaId>,
     pub size_bytes: u64,
+    /// If the range is frozen for a merge: the range that may absorb it, and at which epoch.
+    pub frozen_into: Option<(RangeId, RangeEpoch)>,
 }
 
 impl LeaderReport {

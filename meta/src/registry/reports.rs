@@ -5,7 +5,7 @@ use super::leaders::Leaders;
 use super::loads::Loads;
 use super::nodes::Nodes;
 use crate::metrics as names;
-use isotherm_types::{Incarnation, NodeId, RangeId};
+use isotherm_types::{ClusterVersion, Incarnation, NodeId, RangeId};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -19,6 +19,8 @@ pub struct Reports {
     pub damaged_nodes: BTreeMap<NodeId, String>,
     /// For each node the ranges whose replicas there cannot be read.
     pub damaged_ranges: BTreeMap<NodeId, Vec<RangeId>>,
+    /// Nodes that wait because they know a newer state than the agreed one, with the version that each supports.
+    pub ahead: BTreeMap<NodeId, ClusterVersion>,
 }
 
 impl Reports {
@@ -30,6 +32,7 @@ impl Reports {
             loads: Loads::default(),
             damaged_nodes: BTreeMap::new(),
             damaged_ranges: BTreeMap::new(),
+            ahead: BTreeMap::new(),
         }
     }
 

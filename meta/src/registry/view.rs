@@ -24,6 +24,19 @@ impl View<'_> {
         self.reports.nodes.states(self.state.nodes(), self.now)
     }
 
+    /// What an operator has to do if nodes know a newer state than the agreed one.
+    pub fn outdated_state(&self) -> Option<String> {
+        let (node, _) = self.reports.ahead.first_key_value()?;
+        let otherwise = match self.state.is_bootstrapped() {
+            true => ", or continue from this one with `isotherm upgrade finalize`",
+            false => "",
+        };
+        Some(format!(
+            "the meta service was started from an older copy of its state than node {node} knows, and writes wait: \
+             start it from a newer one{otherwise}"
+        ))
+    }
+
     /// Health of all ranges, in numbers.
     pub fn range_counts(&self, states: &HashMap<NodeId, NodeState>) -> RangeCounts {
         RangeCounts::of(self.state.ranges(), &self.reports, states, self.state.replicas_wanted())

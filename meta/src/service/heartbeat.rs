@@ -45,6 +45,9 @@ fn replica_report(node: NodeId, report: pb::RangeReport) -> Result<ReplicaReport
         live: report.live_replicas.into_iter().map(ReplicaId).collect(),
         catching_up: report.catching_up.into_iter().map(ReplicaId).collect(),
         size_bytes: report.size_bytes,
+        frozen_into: report
+            .frozen_into_epoch
+            .map(|epoch| (RangeId(report.frozen_into), epoch.into())),
     });
     Ok(ReplicaReport { replica, term: report.term, led, descriptor, children })
 }
@@ -86,6 +89,7 @@ impl Service {
         request: pb::HeartbeatRequest,
     ) -> Result<pb::HeartbeatResponse, WireError> {
         self.parts.meta.leading()?;
+        self.learn_from_heartbeat(&request).await?;
         if self.check_sender(&request).is_err() {
             self.parts.meta.ensure_leading().await?;
         }
@@ -136,6 +140,7 @@ impl Service {
                 .collect(),
             catalog: update_for(&view.state, catalog_digest),
             safe_point: view.state.safe_point().get(),
+            high_water: Some(self.parts.witnesses.marks_for(node, &view.state).into()),
             report_all,
             removed: first_within(removed, REMOVED_BYTES_MAX),
             cluster_version: view.state.version().to_wire(),

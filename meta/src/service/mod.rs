@@ -17,6 +17,7 @@ mod load_history;
 mod loads;
 mod member_client;
 mod node_client;
+mod older_copy;
 mod operations;
 mod protected_timestamps;
 mod ranges;

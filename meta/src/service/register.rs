@@ -12,7 +12,7 @@ use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MA
 use isotherm_types::{ClusterVersion, Incarnation, NodeId};
 
 /// Validates the fields of a request.
-fn check(request: &pb::RegisterNodeRequest) -> Result<(), WireError> {
+pub(super) fn check(request: &pb::RegisterNodeRequest) -> Result<(), WireError> {
     let invalid = |why: &str| Err(invalid(why));
     let address = &request.address;
     if address.len() > ADDRESS_BYTES_MAX || check_reachable(address).is_err() {
@@ -38,17 +38,21 @@ fn check(request: &pb::RegisterNodeRequest) -> Result<(), WireError> {
     Ok(())
 }
 
+pub(super) fn details(request: &pb::RegisterNodeRequest) -> NodeDetails {
+    NodeDetails {
+        address: request.address.clone(),
+        http_address: request.http_address.clone(),
+        labels: request.labels.clone().into_iter().collect(),
+        version: request.version.clone(),
+    }
+}
+
 fn node_start(request: pb::RegisterNodeRequest) -> NodeStart {
     let supports = [request.supports_from, request.supports_version].map(ClusterVersion::from_wire);
     NodeStart {
         node: (request.node_id != 0).then_some(NodeId(request.node_id)),
         cluster: cluster_named(request.cluster_id),
-        details: NodeDetails {
-            address: request.address,
-            http_address: request.http_address,
-            labels: request.labels.into_iter().collect(),
-            version: request.version,
-        },
+        details: details(&request),
         supports: supports[0]..=supports[1],
         log: LogPosition { start: Incarnation(request.log_start), synced: request.log_synced },
     }
@@ -61,6 +65,7 @@ impl Service {
     ) -> Result<pb::RegisterNodeResponse, WireError> {
         self.parts.meta.leading()?;
         check(&request)?;
+        self.learn_from_start(&request).await?;
         let Some(registered) = self.parts.nodes.register(node_start(request)).await? else {
             let log_check = pb::LogCheck::Pending.into();
             return Ok(pb::RegisterNodeResponse { log_check, ..Default::default() });

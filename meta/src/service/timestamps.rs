@@ -11,6 +11,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
+use isotherm_types::{HighWater, NodeId};
 use std::time::Duration;
 use tonic::{Status, Streaming};
 
@@ -26,13 +27,21 @@ impl Service {
         &self,
         requests: Streaming<pb::TimestampsRequest>,
     ) -> BoxStream<'static, Result<pb::TimestampsResponse, Status>> {
-        let Parts { meta, oracle, .. } = self.parts.clone();
+        let Parts { meta, oracle, witnesses, .. } = self.parts.clone();
         let stop = self.stop.clone();
+        let mut is_compared = false;
         let serve = move |request: Result<pb::TimestampsRequest, Status>| match request {
             Err(status) => futures::future::ready(Err(status)).boxed(),
             Ok(request) => {
                 let cluster = cluster_named(request.cluster_id);
-                match meta.leading().and_then(|_| meta.check_cluster(cluster)) {
+                let mut checked = meta.leading().and_then(|_| meta.check_cluster(cluster));
+                // Once per stream: the state of a running member does not go back.
+                if checked.is_ok() && !is_compared {
+                    let marks = request.high_water.map(HighWater::from).unwrap_or_default();
+                    checked = witnesses.check_timestamps(NodeId(request.node_id), marks);
+                    is_compared = checked.is_ok();
+                }
+                match checked {
                     Ok(()) => begin(&oracle, request),
                     Err(error) => refuse(request.id, error.into()),
                 }

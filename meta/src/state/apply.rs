@@ -7,7 +7,9 @@ use super::reply::{Reply, refused};
 use super::window::LeaderId;
 use isotherm_codec as codec;
 use isotherm_raft::StateMachine;
-use isotherm_types::{ClusterVersion, KeyRange, NodeId, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{
+    ClusterVersion, HighWater, KeyRange, NodeId, RangeDescriptor, RangeId, Timestamp,
+};
 
 impl StateMachine for MetaState {
     /// # Panics
@@ -103,6 +105,8 @@ impl MetaState {
             Command::Merge(command) => self.operations.apply_merge(command, &self.ranges),
             Command::RaiseVersion { to, starts } => self.raise_version(to, starts),
             Command::NoteLogPositions { positions } => self.nodes.note_log_positions(positions),
+            Command::SkipTo(marks) => self.skip_to(marks),
+            Command::AdoptNode { node, record } => self.nodes.adopt(node, record),
         }
     }
 
@@ -133,6 +137,15 @@ impl MetaState {
             Ok(()) => Reply::Done,
             Err(why) => refused(why),
         }
+    }
+
+    fn skip_to(&mut self, marks: HighWater) -> Reply {
+        self.last_range_id = self.last_range_id.max(marks.range.get());
+        self.nodes.last_id = self.nodes.last_id.max(marks.node.get());
+        self.nodes.last_incarnation = self.nodes.last_incarnation.max(marks.incarnation.get());
+        self.window.low = self.window.low.max(marks.timestamp.next());
+        self.window.high = self.window.high.max(self.window.low);
+        Reply::Done
     }
 
     fn bootstrap(&mut self, ranges: Vec<(KeyRange, Vec<NodeId>)>) -> Reply {

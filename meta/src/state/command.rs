@@ -3,11 +3,11 @@
 use super::catalog::CatalogCommand;
 use super::merges::MergeCommand;
 use super::moves::MoveCommand;
-use super::nodes::{LogPosition, NodeDetails, NodeIntent};
+use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 use isotherm_codec as codec;
 use isotherm_types::{
-    ClusterId, ClusterVersion, HistoryProtection, KeyRange, NodeId, RaftTiming, RangeDescriptor,
-    Timestamp,
+    ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
+    RangeDescriptor, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +92,10 @@ pub enum Command {
     NoteLogPositions { positions: Vec<(NodeId, LogPosition)> },
     /// Changes the catalog.
     Catalog(CatalogCommand),
+    /// The state is from an older copy: ids and timestamps continue above these.
+    SkipTo(HighWater),
+    /// Registers a start of a node that an older copy of the state lacks. No change if a later one is known.
+    AdoptNode { node: NodeId, record: NodeRecord },
 }
 
 impl Command {
@@ -103,6 +107,7 @@ impl Command {
             Self::RaiseVersion { to, .. } => ClusterVersion::BOUNDED_WRITES.max(*to),
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
             Self::Catalog(_) => ClusterVersion::CATALOG,
+            Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,
             // An older member can apply it, but would not observe it as the leader.
             Self::SetSetting { name, .. } if name.starts_with(HistoryProtection::SETTING) => {
                 ClusterVersion::PROTECTED_HISTORY

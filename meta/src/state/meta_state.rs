@@ -9,8 +9,8 @@ use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
 use super::operations::Operations;
 use super::window::Window;
 use isotherm_types::{
-    ClusterId, ClusterVersion, HistoryProtection, NodeId, RaftTiming, RangeDescriptor, RangeMap,
-    Timestamp,
+    ClusterId, ClusterVersion, HighWater, HistoryProtection, Incarnation, NodeId, RaftTiming,
+    RangeDescriptor, RangeId, RangeMap, Timestamp,
 };
 use std::collections::BTreeMap;
 
@@ -141,6 +141,16 @@ impl MetaState {
     /// All merges, by id.
     pub fn merges(&self) -> &Ledger<Merge> {
         self.operations.merges()
+    }
+
+    /// The highest ids and the highest timestamp that may have been issued.
+    pub fn high_water(&self) -> HighWater {
+        HighWater {
+            range: RangeId(self.last_range_id),
+            node: NodeId(self.nodes.last_id),
+            incarnation: Incarnation(self.nodes.last_incarnation),
+            timestamp: self.window.high,
+        }
     }
 
     /// The last window of timestamps, and its leader.

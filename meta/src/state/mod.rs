@@ -32,7 +32,7 @@ pub use ledger::Ledger;
 pub use merges::{Merge, MergeCommand};
 pub use meta_state::{MetaState, SEED_NUMBER};
 pub use moves::{Move, MoveCommand};
-pub use nodes::{LogPosition, NodeDetails, NodeIntent};
+pub use nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 pub use operation::{OperationState, Progress, Tracked, Undo};
 pub use reply::Reply;
 pub use window::{LeaderId, Window};

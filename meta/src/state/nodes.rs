@@ -185,6 +185,21 @@ impl Nodes {
         Reply::Node { id, incarnation }
     }
 
+    pub(super) fn adopt(&mut self, node: NodeId, record: NodeRecord) -> Reply {
+        if node.get() > self.last_id || record.incarnation.get() > self.last_incarnation {
+            return refused(format!(
+                "{} of node {node} cannot have been issued",
+                record.incarnation
+            ));
+        }
+        if self.by_id.get(&node).is_none_or(|known| known.incarnation < record.incarnation) {
+            self.by_id.insert(node, record);
+            // It counts as a start for a concurrent raise of the version, which did not know this process.
+            self.last_incarnation += 1;
+        }
+        Reply::Done
+    }
+
     /// Removes nodes without replicas at the address of a new node. They are left from a registration whose
     /// response was lost, or their data directory was emptied. Decommissioned nodes are kept, so that their
     /// disks are refused.

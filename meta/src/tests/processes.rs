@@ -76,7 +76,8 @@ async fn leader(ports: &[u16]) -> (u64, Client) {
 /// The first timestamps of `requests` responses of one stream; `None` if the member lost its leadership
 /// meanwhile.
 async fn try_timestamps(client: &mut Client, requests: u64) -> Option<Vec<u64>> {
-    let requests = (1..=requests).map(|id| pb::TimestampsRequest { id, count: 2, cluster_id: 0 });
+    let requests =
+        (1..=requests).map(|id| pb::TimestampsRequest { id, count: 2, ..Default::default() });
     let sent: Vec<_> = requests.collect();
     let expected = sent.len();
     let mut responses = client.timestamps(tokio_stream::iter(sent)).await.ok()?.into_inner();

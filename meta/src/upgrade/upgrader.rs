@@ -68,7 +68,11 @@ impl Upgrader {
                 id: id.get(),
                 address: record.details.address.clone(),
                 software: record.details.version.clone(),
-                supports: heartbeat.map(|heartbeat| heartbeat.supports),
+                supports: heartbeat.map(|heartbeat| heartbeat.supports).or(view
+                    .reports
+                    .ahead
+                    .get(id)
+                    .copied()),
             });
         }
         let (version, starts) = (view.state.version(), view.state.starts());

@@ -35,7 +35,14 @@ impl Listening {
         let Process { dir, health, log, meta, servers, .. } = &self.process;
         let (is_registered, services) = (self.start.is_registered, &self.server.services);
         let Registration { identity, incarnation } = self.start.registration;
-        let oracle = Oracle::start(meta.clone(), identity.cluster, is_registered, servers.clone());
+        let high_water = self.registrar.high_water.clone();
+        let oracle = Oracle::start(
+            meta.clone(),
+            identity,
+            high_water.clone(),
+            is_registered,
+            servers.clone(),
+        );
         let opened = open_store(&self.process, identity, &services.peers, oracle.clone()).await;
         let store = opened.map_err(|error| damage::mark_if_damage(dir, error))?;
         damage::clear(dir)?;
@@ -57,6 +64,8 @@ impl Listening {
             policy: PolicyRecord::new(self.process.dir.clone()),
             start_record: self.registrar.start_record.clone(),
             address: self.process.address.clone(),
+            registration: self.registrar.request(),
+            high_water,
             store: store.clone(),
             log: log.clone(),
             meta: meta.clone(),
@@ -105,7 +114,13 @@ async fn report(
         heartbeat.incarnations.set_own(heartbeat.incarnation);
         let _ = registered.set(heartbeat.incarnation);
     }
-    heartbeat.run(stop).await
+    let log = heartbeat.log.clone();
+    tokio::select! {
+        // Subscribes to the marks before the first heartbeat raises them.
+        biased;
+        Err(error) = registrar.high_water.keep_in(&log) => Err(error),
+        ended = heartbeat.run(stop) => ended,
+    }
 }
 
 async fn open_store(

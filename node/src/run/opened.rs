@@ -5,6 +5,7 @@ use super::health::NodeHealth;
 use super::process::Process;
 use super::registered::Registered;
 use crate::damage;
+use crate::high_water::HighWaterRecord;
 use crate::log_check::{LogPosition, record_start, record_unchecked};
 use crate::policy::PolicyRecord;
 use crate::registration::{Registrar, Registration, StartRecord};
@@ -66,7 +67,10 @@ impl Opened {
     pub async fn register(self, stop: &CancellationToken) -> Result<Option<Registered>, NodeError> {
         let process = &self.process;
         let opened = LogPosition::of(&*process.log)?;
+        let (log, dir) = (process.log.clone(), process.dir.clone());
+        let high_water = blocking(move || HighWaterRecord::load(&log, &dir)).await??;
         let registrar = Registrar {
+            high_water,
             config: process.config.clone(),
             dir: process.dir.clone(),
             meta: process.meta.clone(),

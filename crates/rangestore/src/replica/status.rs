@@ -1,7 +1,7 @@
 //! The status of a replica.
 
 use super::Replica;
-use isotherm_types::{RangeDescriptor, ReplicaId};
+use isotherm_types::{RangeDescriptor, RangeEpoch, RangeId, ReplicaId};
 use std::time::Duration;
 
 /// A follower that lacks more entries is catching up. Far more than are in flight to one that keeps up.
@@ -35,6 +35,8 @@ pub struct ReplicaStatus {
     /// On the leader: the live voters that need a snapshot or many entries, or have not acknowledged any yet. A write
     /// that depends on one of them waits until it has caught up.
     pub catching_up: Vec<ReplicaId>,
+    /// If the range is frozen for a merge: the range that may absorb it, and at which epoch.
+    pub frozen_into: Option<(RangeId, RangeEpoch)>,
 }
 
 impl ReplicaStatus {
@@ -91,6 +93,7 @@ impl Replica {
             live_replicas: Vec::new(),
             lossy_replicas: Vec::new(),
             catching_up: Vec::new(),
+            frozen_into: self.frozen().map(|frozen| (frozen.into, frozen.into_epoch)),
             descriptor,
         };
         let Some(instance) = self.instance() else { return status };

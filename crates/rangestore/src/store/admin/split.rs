@@ -38,6 +38,11 @@ impl RangeAdmin {
             let why = "every split key must lie strictly inside the range, in ascending order";
             return Err(RangeError::Invalid(why.into()));
         }
+        if let Some(used) = children.iter().find(|id| self.replicas.find(**id).is_ok()) {
+            let why =
+                format!("the id {used} is in use: the meta service has lost a part of its state");
+            return Err(RangeError::Condition(why));
+        }
         if replica.is_frozen() {
             return Err(RangeError::Condition(format!("{range} is about to be merged")));
         }
