@@ -14,6 +14,16 @@ pub enum Line {
     Bad(u64, String),
 }
 
+impl Line {
+    /// Bytes of its key and value, or of its error.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Row(_, key, value) => key.len() + value.len(),
+            Self::Bad(_, why) => why.len(),
+        }
+    }
+}
+
 /// How to read the key and the value of a row.
 pub struct Columns {
     pub format: FileFormat,

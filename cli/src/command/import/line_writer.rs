@@ -2,12 +2,12 @@
 
 use super::columns::Line;
 use super::lanes::Lanes;
+use super::row_queue;
 use crate::args::Speed;
 use crate::output;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 /// Incomplete batches are written at this interval, so that the rows of a slow pipe do not wait for more.
@@ -36,7 +36,7 @@ impl LineWriter {
     pub async fn add_all(
         &mut self,
         first: Vec<Line>,
-        queue: &mut mpsc::Receiver<Line>,
+        queue: &mut row_queue::Receiver<Line>,
     ) -> Result<(), ClientError> {
         for line in first {
             self.add(line).await?;
@@ -50,7 +50,7 @@ impl LineWriter {
     /// Waits for the next line of `queue`, and writes batches meanwhile. `None`: the queue has ended.
     async fn next_line(
         &mut self,
-        queue: &mut mpsc::Receiver<Line>,
+        queue: &mut row_queue::Receiver<Line>,
     ) -> Result<Option<Line>, ClientError> {
         loop {
             tokio::select! {

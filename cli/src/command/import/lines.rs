@@ -6,7 +6,6 @@ use super::{jsonl, separated};
 use crate::args::FileFormat;
 use std::io::{BufReader, Read};
 use std::path::Path;
-use tokio::sync::mpsc;
 
 /// The format that matches the extension of a file; by default tsv.
 pub fn by_name(file: &Path) -> FileFormat {
@@ -18,14 +17,13 @@ pub fn by_name(file: &Path) -> FileFormat {
     }
 }
 
-/// Sends the rows of `input` to `lines`, until its end or until the receiver is dropped.
+/// Calls `send` for every row of `input`, until it returns `false`.
 pub fn read(
     input: Box<dyn Read + Send>,
     columns: &Columns,
-    lines: &mpsc::Sender<Line>,
+    send: impl FnMut(Line) -> bool,
 ) -> std::io::Result<()> {
     let file = FileLines::new(BufReader::new(input));
-    let send = |line| lines.blocking_send(line).is_ok();
     match columns.format {
         FileFormat::Jsonl => jsonl::read(file, columns, send),
         FileFormat::Csv => separated::read_csv(file, columns, send),
@@ -54,9 +52,9 @@ pub mod tests {
             prefix: bytes::Bytes::from_static(b"p/"),
             encoding: Encoding::Text,
         };
-        let (sender, mut queue) = mpsc::channel(2 << 20);
+        let (sender, queue) = std::sync::mpsc::channel();
         let text = std::io::Cursor::new(text.to_vec());
-        read(Box::new(text), &columns, &sender).unwrap();
+        read(Box::new(text), &columns, |line| sender.send(line).is_ok()).unwrap();
         drop(sender);
         std::iter::from_fn(|| queue.try_recv().ok())
             .map(|line| match line {

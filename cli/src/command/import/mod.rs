@@ -13,6 +13,7 @@ mod lanes;
 mod line_writer;
 pub(super) mod lines;
 mod presplit;
+pub(super) mod row_queue;
 mod separated;
 mod throttle;
 
@@ -33,10 +34,9 @@ use std::fs::File;
 use std::io::{IsTerminal, Read};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc;
 
-/// Capacity of the queue between the reader and the writer, in lines.
-const QUEUED_LINES_MAX: usize = 2000;
+/// The sample of a pipe ends at this size: its rows wait in memory until the ranges are split.
+const SAMPLE_BYTES_MAX: usize = 32 << 20;
 
 /// A progress bar on stderr; hidden if stderr is not a terminal.
 pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
@@ -78,14 +78,17 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         let open = File::open(&args.file);
         Box::new(open.map_err(|e| Failure::usage(format!("cannot read {shown}: {e}")))?)
     };
-    let (lines, mut queue) = mpsc::channel(QUEUED_LINES_MAX);
-    let reader = std::thread::spawn(move || read(input, &columns, &lines));
+    let (lines, mut queue) = row_queue::channel(Line::bytes);
+    let reader = std::thread::spawn(move || read(input, &columns, |line| lines.send(line)));
     let mut sample = Vec::new();
     // A pipe can be read only once: the sample consists of its first rows.
     if let Some(pieces) = args.presplit.filter(|_| !args.file.is_file()) {
+        let mut bytes = 0;
         while sample.len() < presplit::SAMPLE_ROWS
+            && bytes < SAMPLE_BYTES_MAX
             && let Some(line) = queue.recv().await
         {
+            bytes += line.bytes();
             sample.push(line);
         }
         let keys = sample.iter().filter_map(|line| match line {
@@ -145,7 +148,7 @@ fn resume_advice(rows: u64, line: u64) -> String {
 async fn write_all(
     mut writer: LineWriter,
     first: Vec<Line>,
-    queue: &mut mpsc::Receiver<Line>,
+    queue: &mut row_queue::Receiver<Line>,
 ) -> Result<Written, Failure> {
     let started = Instant::now();
     let stop = stop_signal()?;

@@ -3,6 +3,7 @@
 
 use super::columns::{Columns, Line};
 use super::lines::read;
+use super::row_queue;
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use futures::StreamExt;
@@ -15,7 +16,6 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 /// Number of keys in a sample.
 pub const SAMPLE_ROWS: usize = 20_000;
@@ -32,9 +32,9 @@ const TRANSFER_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// representative, because files are often sorted.
 pub async fn sample(file: &Path, columns: &Arc<Columns>) -> Result<Vec<Key>, Failure> {
     let input = Box::new(File::open(file)?);
-    let (lines, mut queue) = mpsc::channel(4096);
+    let (lines, mut queue) = row_queue::channel(Line::bytes);
     let columns = columns.clone();
-    let reader = std::thread::spawn(move || read(input, &columns, &lines));
+    let reader = std::thread::spawn(move || read(input, &columns, |line| lines.send(line)));
     let mut rng = SmallRng::seed_from_u64(1);
     let mut keys = Vec::new();
     let mut row_count = 0;
