@@ -1,11 +1,14 @@
 //! Output of the commands: tables and JSON on stdout, messages on stderr.
 
 use crate::failure::Failure;
-use crate::text::Encoding;
+use crate::text::{Encoding, escape_high_controls};
 use comfy_table::{Table, presets};
 pub use isotherm_console::json::digits;
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
+use std::sync::LazyLock;
+
+static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| std::io::stdout().is_terminal());
 
 /// Output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +31,9 @@ pub fn json(value: &Value) -> Result<(), Failure> {
     line(&value.to_string())
 }
 
-/// Prints one line.
+/// Prints one line. On a terminal it escapes the control characters that JSON leaves as they are.
 pub fn line(text: &str) -> Result<(), Failure> {
+    let text = if *IS_TERMINAL { escape_high_controls(text) } else { text.into() };
     let mut out = std::io::stdout().lock();
     Ok(writeln!(out, "{text}")?)
 }

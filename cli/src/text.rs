@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use isotherm_types::Timestamp;
 use serde_json::{Map, Value};
+use std::borrow::Cow;
 
 /// Encoding of keys and values on the command line and in the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +50,6 @@ impl Encoding {
     /// The text for a value on stdout: unchanged, with line breaks and tabs. Invalid UTF-8, and on a terminal
     /// other control characters, are escaped as in [`Encoding::show`].
     pub fn plain(self, bytes: &[u8], is_terminal: bool) -> String {
-        let is_unsafe = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
         match std::str::from_utf8(bytes) {
             _ if self != Self::Text => self.exact(bytes),
             Ok(text) if text.starts_with("b\"") || (is_terminal && text.contains(is_unsafe)) => {
@@ -77,6 +77,27 @@ impl Encoding {
             object.insert(name.to_owned(), self.exact(bytes).into());
         }
     }
+}
+
+/// Whether a terminal may take this character for a command.
+pub fn is_unsafe(c: char) -> bool {
+    c.is_control() && !matches!(c, '\n' | '\t')
+}
+
+/// Writes U+007F to U+009F as escapes of JSON. These are the control characters that JSON allows in strings.
+pub fn escape_high_controls(text: &str) -> Cow<'_, str> {
+    let is_high = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
+    if !text.contains(is_high) {
+        return Cow::Borrowed(text);
+    }
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        match is_high(c) {
+            true => shown.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => shown.push(c),
+        }
+    }
+    Cow::Owned(shown)
 }
 
 fn escaped(bytes: &[u8]) -> String {

@@ -5,10 +5,10 @@ use super::{client, limit_step, span};
 use crate::args::{Export, FileFormat, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use crate::text::Encoding;
+use crate::text::{Encoding, escape_high_controls, is_unsafe};
 use isotherm_client::ScanOptions;
 use serde_json::{Map, Value};
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::time::Instant;
 
 pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
@@ -23,7 +23,8 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
     };
     let options = |span| ScanOptions { span, at: Some(at), ..ScanOptions::default() };
     let mut scan = span.map(|span| client.scan(options(span)));
-    let mut rows = Rows::new(std::io::stdout(), args.format, global.encoding());
+    let is_terminal = std::io::stdout().is_terminal();
+    let mut rows = Rows::new(std::io::stdout(), args.format, global.encoding(), is_terminal);
     rows.begin()?;
     let mut count = 0u64;
     while let Some(scan) = &mut scan {
@@ -49,11 +50,12 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
 struct Rows<W: Write> {
     format: FileFormat,
     encoding: Encoding,
+    is_terminal: bool,
     out: csv::Writer<std::io::BufWriter<W>>,
 }
 
 impl<W: Write> Rows<W> {
-    fn new(out: W, format: FileFormat, encoding: Encoding) -> Self {
+    fn new(out: W, format: FileFormat, encoding: Encoding, is_terminal: bool) -> Self {
         let out = csv::WriterBuilder::new()
             .delimiter(if format == FileFormat::Csv { b',' } else { b'\t' })
             // Only csv has quoting: in tsv a quote is an ordinary character.
@@ -62,7 +64,7 @@ impl<W: Write> Rows<W> {
                 FileFormat::Tsv | FileFormat::Jsonl => csv::QuoteStyle::Never,
             })
             .from_writer(std::io::BufWriter::new(out));
-        Self { format, encoding, out }
+        Self { format, encoding, is_terminal, out }
     }
 
     fn begin(&mut self) -> Result<(), Failure> {
@@ -78,7 +80,11 @@ impl<W: Write> Rows<W> {
             self.encoding.field(&mut object, "key", key);
             self.encoding.field(&mut object, "value", value);
             object.insert("ts".to_owned(), output::digits(ts));
-            return self.record([Value::from(object).to_string()]);
+            let mut line = Value::from(object).to_string();
+            if self.is_terminal {
+                line = escape_high_controls(&line).into_owned();
+            }
+            return self.record([line]);
         }
         let record = [self.field(key, key)?, self.field(key, value)?];
         self.record(record)
@@ -105,6 +111,11 @@ impl<W: Write> Rows<W> {
             let why = "begins with a byte order mark: use --format csv, --format jsonl or --base64";
             return Err(refuse(why));
         }
+        if self.is_terminal && text.contains(is_unsafe) {
+            let why =
+                "contains a control character: write to a file, or use --format jsonl or --base64";
+            return Err(refuse(why));
+        }
         Ok(text)
     }
 
@@ -123,7 +134,6 @@ mod tests {
     use super::*;
     use crate::command::import::columns::{Columns, Line};
     use crate::command::import::lines::read;
-    use tokio::sync::mpsc;
 
     /// Keys and values.
     type Pairs<'a> = &'a [(&'a [u8], &'a [u8])];
@@ -134,7 +144,7 @@ mod tests {
         rows: Pairs<'_>,
     ) -> Result<Vec<u8>, String> {
         let mut out = Vec::new();
-        let mut writer = Rows::new(&mut out, format, encoding);
+        let mut writer = Rows::new(&mut out, format, encoding, false);
         writer.begin().unwrap();
         for (key, value) in rows {
             writer.row(key, value, 7).map_err(|failure| failure.message)?;
@@ -146,8 +156,9 @@ mod tests {
     fn imported(format: FileFormat, encoding: Encoding, text: Vec<u8>) -> Vec<(Vec<u8>, Vec<u8>)> {
         let columns =
             Columns { format, key: None, value: None, prefix: bytes::Bytes::new(), encoding };
-        let (sender, mut queue) = mpsc::channel(100);
-        read(Box::new(std::io::Cursor::new(text)), &columns, &sender).unwrap();
+        let (sender, queue) = std::sync::mpsc::channel();
+        read(Box::new(std::io::Cursor::new(text)), &columns, |line| sender.send(line).is_ok())
+            .unwrap();
         drop(sender);
         std::iter::from_fn(|| queue.try_recv().ok())
             .map(|line| match line {
