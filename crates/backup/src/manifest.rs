@@ -77,6 +77,9 @@ pub(crate) fn is_name(name: &str) -> bool {
 }
 
 impl Manifest {
+    /// Most bytes of the names and values of all settings in a new backup.
+    pub const SETTINGS_BYTES_MAX: usize = 32 << 20;
+
     /// The same manifest for a copy of `span` at `at`, without objects. `prefix` is common to all keys.
     pub fn of(self, at: Timestamp, span: &KeyRange, prefix: &[u8]) -> Self {
         Self {
@@ -126,7 +129,7 @@ impl Manifest {
         mut fields: Map<String, Value>,
         place: &str,
     ) -> Result<Self, BackupError> {
-        let damaged = |why: String| BackupError::damaged(MANIFEST, why);
+        let damaged = |why: String| BackupError::damaged(&format!("{place}/{MANIFEST}"), why);
         let (stored, mut json) = (fields.remove(CHECKSUM), Value::from(fields));
         if stored.is_some_and(|stored| stored != checksum(&mut json)) {
             return Err(damaged("its checksum does not match".to_owned()));

@@ -94,6 +94,8 @@ impl Layer {
                     return Ok(());
                 }
             }
+            // Frees this object before the next one is read.
+            self.current = None;
             let Some(object) = self.objects.next() else { return Ok(()) };
             self.current = Some(ObjectReader::new(&object, self.place.read_object(&object)?)?);
         }
@@ -118,7 +120,9 @@ mod tests {
         place.write_object(&object.name, file).unwrap();
         let (rows, bytes) = (object.rows, object.bytes);
         let base = base.map(|base| place.base(base).unwrap());
-        let mut manifest = Manifest { base, digest: rows.to_string(), ..Manifest::default() };
+        // Bases are found by their digest, so other rows need another one.
+        let digest = crc32c::crc32c(object.sha256.as_bytes()).to_string();
+        let mut manifest = Manifest { base, digest, ..Manifest::default() };
         manifest = manifest.of(Timestamp(1), &KeyRange::all(), b"");
         manifest.add(Piece { objects: vec![object], rows, bytes, digest: String::new() });
         place.complete(&manifest).unwrap();

@@ -41,8 +41,12 @@ impl BegunBackup {
         if let Some(known) = known.filter(is_same) {
             return Ok(known);
         }
-        let base = plan.base().map(|base| place.base_chain(base)).transpose()?;
-        Ok(Arc::new(Self::new(place, plan, base.unwrap_or_default())?))
+        let mut backup = Self::new(place, plan, Vec::new())?;
+        if let Some(base) = backup.plan.base() {
+            backup.base =
+                backup.place.base_chain(base, &KeyRange::prefix(backup.spans[0].start()))?;
+        }
+        Ok(Arc::new(backup))
     }
 
     /// Length of the prefix of all keys, which the digest leaves out. A backup has the keys with one prefix, and this prefix

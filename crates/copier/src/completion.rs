@@ -2,10 +2,11 @@
 
 use crate::{BegunBackup, CopyError, Pace, Registration, Result, digest};
 use isotherm_backup::{Manifest, Piece};
-use isotherm_client::Client;
 use isotherm_client::aggregate::Digest;
+use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_task::blocking;
 use isotherm_types::{HistoryProtection, KeyRange};
+use std::collections::BTreeMap;
 use std::slice;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -55,21 +56,35 @@ impl BegunBackup {
 
     /// A manifest with what its reader wants to know about its origin.
     async fn describe(&self, client: &Client) -> Result<Manifest> {
-        let mut settings = client.admin().settings().await?;
-        settings.retain(|setting| {
-            setting.value != setting.default_value
-                && !OF_CLUSTER.iter().any(|prefix| setting.name.starts_with(prefix))
-        });
         let time = UNIX_EPOCH + Duration::from_millis(self.at.physical_ms());
         Ok(Manifest {
             cluster: client.admin().status().await?.cluster_id.get().to_string(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
             time: humantime::format_rfc3339_seconds(time).to_string(),
-            settings: settings.into_iter().map(|setting| (setting.name, setting.value)).collect(),
+            settings: settings_to_copy(client).await?,
             base: self.plan.base().cloned(),
             ..Manifest::default()
         })
     }
+}
+
+/// The settings that a backup contains. Fails if they exceed [`Manifest::SETTINGS_BYTES_MAX`].
+pub async fn settings_to_copy(client: &Client) -> Result<BTreeMap<String, String>> {
+    let mut settings = client.admin().settings().await?;
+    settings.retain(|setting| {
+        setting.value != setting.default_value
+            && !OF_CLUSTER.iter().any(|prefix| setting.name.starts_with(prefix))
+    });
+    let bytes: usize =
+        settings.iter().map(|setting| setting.name.len() + setting.value.len()).sum();
+    if bytes > Manifest::SETTINGS_BYTES_MAX {
+        let why = format!(
+            "the settings have {bytes} bytes, and a backup holds {}: remove users or grants",
+            Manifest::SETTINGS_BYTES_MAX
+        );
+        return Err(ClientError::new(ErrorKind::TooLarge, why).into());
+    }
+    Ok(settings.into_iter().map(|setting| (setting.name, setting.value)).collect())
 }
 
 /// Raises [`LAST_BACKUP`] to `time`. Such times sort as texts.

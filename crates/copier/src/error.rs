@@ -42,3 +42,13 @@ pub enum CopyError {
     #[error("the copy failed: {0}")]
     Panicked(#[from] JoinError),
 }
+
+impl CopyError {
+    /// Whether another attempt with the same files would fail as well.
+    pub fn is_permanent(&self) -> bool {
+        matches!(
+            self,
+            Self::Differs(_) | Self::Backup(BackupError::Damaged { .. } | BackupError::BaseLost(_))
+        )
+    }
+}

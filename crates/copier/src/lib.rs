@@ -16,7 +16,7 @@ mod registration;
 mod resume;
 
 pub use begun::BegunBackup;
-pub use completion::LAST_BACKUP;
+pub use completion::{LAST_BACKUP, settings_to_copy};
 pub use copier::Copier;
 pub use digest::digest;
 pub use error::{CopyError, Result};

@@ -1,27 +1,24 @@
 //! A folder of a bucket with the protocol of S3.
+//!
+//! The library percent-encodes some characters of a name, such as `#` and all that are not ASCII, and stores the object
+//! under the encoded name. Other tools store names as they are. Addresses have the plain name in both cases.
 
+use super::s3_client::wait;
 use super::storage::{Entries, Storage};
+use crate::plan::LOCK;
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::path::Path;
-use object_store::{
-    ClientConfigKey, Error, GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutOptions,
-    RetryConfig,
-};
+use object_store::path::{Path, PathPart};
+use object_store::{Error, GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use std::fmt::{self, Display};
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::runtime::Handle;
-use tokio::task::block_in_place;
 
 /// Files that are removed at once.
 const REMOVED_AT_ONCE: usize = 16;
-/// Longest duration of one request: an object has up to 32 MiB.
-const REQUEST_MAX: &str = "2 minutes";
-/// How long a request is repeated after errors of the network or of the server.
-const RETRIES_MAX: Duration = Duration::from_secs(60);
+/// How often a conditional put is sent that has failed and left no object.
+const CREATE_ATTEMPTS: usize = 3;
 
 /// There are no locks. Two commands that copy to the same place use different names for their files (`plan.rs`), and
 /// only one can create the manifest.
@@ -34,25 +31,56 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// The folder with the address `s3://BUCKET/FOLDER`. Keys, region and endpoint are in the environment variables that
-    /// the tools of AWS use.
-    pub(super) fn new(bucket: &str, folder: &str) -> io::Result<Self> {
-        // The client for HTTPS takes the cryptography of the process.
-        #[expect(deprecated, reason = "only because of its key exchange")]
-        let provider = rustls::crypto::ring::default_provider();
-        // An error means that there is one already.
-        let _ = provider.install_default();
-        let retries = RetryConfig { retry_timeout: RETRIES_MAX, ..RetryConfig::default() };
-        let store = AmazonS3Builder::from_env()
-            .with_bucket_name(bucket)
-            .with_retry(retries)
-            .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_MAX)
-            .build();
-        Ok(Self::of(Arc::new(store.map_err(io_error)?), &format!("s3://{bucket}"), folder))
+    /// The folder with the address `s3://BUCKET/FOLDER`. Sends requests only for names that have two forms.
+    pub(super) fn open(
+        store: Arc<dyn ObjectStore>,
+        bucket: &str,
+        folder: &str,
+    ) -> io::Result<Self> {
+        let mut found = Self { store, address: format!("s3://{bucket}"), folder: Path::ROOT };
+        for name in folder.split('/').filter(|name| !name.is_empty()) {
+            let (encoded, literal) = (found.path(name), found.literal_path(name));
+            let is_literal =
+                literal != encoded && !found.is_used(&encoded)? && found.is_used(&literal)?;
+            found.folder = if is_literal { literal } else { encoded };
+        }
+        Ok(found)
     }
 
-    fn of(store: Arc<dyn ObjectStore>, address: &str, folder: &str) -> Self {
-        Self { store, address: address.to_owned(), folder: folder.into() }
+    /// Whether this client sees anything in `folder`.
+    fn is_used(&self, folder: &Path) -> io::Result<bool> {
+        match wait(|| self.store.list_with_delimiter(Some(folder))) {
+            Ok(found) => Ok(!found.objects.is_empty() || !found.common_prefixes.is_empty()),
+            // Its rights may begin further down.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The path of what is stored under exactly this name.
+    fn literal_path(&self, name: &str) -> Path {
+        self.folder.clone().join(PathPart::parse(name).unwrap_or_else(|_| PathPart::from(name)))
+    }
+
+    fn put(&self, name: &str, bytes: &Bytes, mode: &PutMode) -> io::Result<()> {
+        let path = self.path(name);
+        let options = || PutOptions { mode: mode.clone(), ..PutOptions::default() };
+        wait(|| self.store.put_opts(&path, bytes.clone().into(), options())).map(drop)
+    }
+
+    /// Writes an object that must not exist. After a lost response the put fails although it has taken effect, so the
+    /// content of the object decides.
+    fn put_new(&self, name: &str, bytes: &Bytes) -> io::Result<()> {
+        let mut left = CREATE_ATTEMPTS;
+        loop {
+            let Err(error) = self.put(name, bytes, &PutMode::Create) else { return Ok(()) };
+            left -= 1;
+            match self.read(name, bytes.len() as u64) {
+                Ok(found) if found[..] == bytes[..] => return Ok(()),
+                Err(absent) if absent.kind() == ErrorKind::NotFound && left > 0 => {}
+                _ => return Err(error),
+            }
+        }
     }
 
     fn path(&self, name: &str) -> Path {
@@ -66,34 +94,23 @@ impl Bucket {
 
 impl Display for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.folder)
+        let names: Vec<_> = self.folder.parts().map(|part| plain_name(part.as_ref())).collect();
+        write!(f, "{}/{}", self.address, names.join("/"))
     }
 }
 
-/// Waits for a request. The thread may belong to a runtime with several threads, or to its pool for blocking work.
-fn wait<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
-    block_in_place(|| Handle::current().block_on(request)).map_err(io_error)
-}
-
-fn io_error(error: Error) -> io::Error {
-    let kind = match &error {
-        Error::NotFound { .. } => ErrorKind::NotFound,
-        Error::AlreadyExists { .. } => ErrorKind::AlreadyExists,
-        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
-            ErrorKind::PermissionDenied
-        }
-        _ => ErrorKind::Other,
-    };
-    io::Error::new(kind, reason(&error.to_string()))
-}
-
-/// The message in the response of the server, or else the first line of the error.
-fn reason(error: &str) -> &str {
-    let message = error.split_once("<Message>").and_then(|(_, rest)| rest.split_once("</Message>"));
-    message.map_or_else(|| error.lines().next().unwrap_or(error), |(message, _)| message)
+/// The name in an address for a name in the bucket.
+fn plain_name(stored: &str) -> String {
+    let decoded = Path::from_url_path(stored).ok().map(|path| path.to_string());
+    let decoded = decoded.filter(|name| PathPart::from(name.as_str()).as_ref() == stored);
+    decoded.unwrap_or_else(|| stored.to_owned())
 }
 
 impl Storage for Bucket {
+    fn id(&self) -> String {
+        format!("{}/{}", self.address, self.folder)
+    }
+
     fn create(&self) -> io::Result<()> {
         Ok(())
     }
@@ -103,7 +120,9 @@ impl Storage for Bucket {
     }
 
     fn entries(&self) -> io::Result<Entries> {
-        let found = wait(self.store.list_with_delimiter(Some(&self.folder)))?;
+        let mut found = wait(|| self.store.list_with_delimiter(Some(&self.folder)))?;
+        // Web consoles create a folder as an empty object with its name.
+        found.objects.retain(|object| object.location != self.folder);
         let name = |path: &Path| path.filename().map(str::to_owned);
         Ok(Entries {
             files: found.objects.iter().filter_map(|object| name(&object.location)).collect(),
@@ -112,9 +131,9 @@ impl Storage for Bucket {
     }
 
     fn read(&self, name: &str, max: u64) -> io::Result<Vec<u8>> {
-        let path = self.path(name);
-        wait(async {
-            let found = self.store.get_opts(&path, GetOptions::default()).await?;
+        let path = &self.path(name);
+        wait(|| async move {
+            let found = self.store.get_opts(path, GetOptions::default()).await?;
             match found.meta.size > max {
                 true => Ok(Err(ErrorKind::FileTooLarge.into())),
                 false => Ok(Ok(found.bytes().await?.into())),
@@ -123,29 +142,45 @@ impl Storage for Bucket {
     }
 
     fn write(&self, name: &str, bytes: Vec<u8>, replaces: bool) -> io::Result<()> {
-        let mode = if replaces { PutMode::Overwrite } else { PutMode::Create };
-        let options = PutOptions { mode, ..PutOptions::default() };
-        wait(self.store.put_opts(&self.path(name), bytes.into(), options)).map(drop)
+        let bytes = Bytes::from(bytes);
+        if replaces {
+            self.put(name, &bytes, &PutMode::Overwrite)
+        } else {
+            self.put_new(name, &bytes)
+        }
     }
 
     fn remove(&self, names: Vec<String>) -> io::Result<()> {
-        let removals = stream::iter(names).map(|name| async move {
-            match self.store.delete(&self.path(&name)).await {
-                Err(Error::NotFound { .. }) => Ok(()),
-                removed => removed,
-            }
-        });
-        wait(removals.buffer_unordered(REMOVED_AT_ONCE).try_collect())
+        wait(|| {
+            let removals = stream::iter(names.clone()).map(move |name| async move {
+                match self.store.delete(&self.path(&name)).await {
+                    Err(Error::NotFound { .. }) => Ok(()),
+                    removed => removed,
+                }
+            });
+            removals.buffer_unordered(REMOVED_AT_ONCE).try_collect::<()>()
+        })
+    }
+
+    fn check_removal(&self) -> io::Result<()> {
+        // S3 has no request for rights. A backup in a bucket does not use this file.
+        self.remove(vec![LOCK.to_owned()])
     }
 
     fn folder(&self, name: &str) -> Arc<dyn Storage> {
-        self.with_folder(self.path(name))
+        self.with_folder(self.literal_path(name))
+    }
+
+    fn canonical(&self) -> io::Result<Arc<dyn Storage>> {
+        Ok(Arc::new(self.clone()))
+    }
+
+    fn parent(&self) -> io::Result<Arc<dyn Storage>> {
+        Ok(self.with_folder(self.folder.parent().unwrap_or_default()))
     }
 
     fn sibling(&self, name: &str) -> io::Result<Arc<dyn Storage>> {
-        let mut parts: Vec<_> = self.folder.parts().collect();
-        parts.pop();
-        Ok(self.with_folder(Path::from_iter(parts).join(name)))
+        Ok(self.with_folder(self.folder.parent().unwrap_or_default().join(name)))
     }
 }
 
@@ -159,7 +194,7 @@ mod tests {
     async fn folder_of_a_bucket_behaves_like_a_directory() {
         let dir = tempfile::tempdir().unwrap();
         let directory = super::super::directory::Directory(dir.path().join("backups"));
-        let bucket = Bucket::of(Arc::new(InMemory::new()), "s3://b", "backups");
+        let bucket = Bucket::open(Arc::new(InMemory::new()), "b", "backups").unwrap();
         for storage in [&directory as &dyn Storage, &bucket] {
             storage.create().unwrap();
             assert_eq!(storage.entries().unwrap(), Entries::default());

@@ -2,7 +2,7 @@
 
 use super::storage::{Entries, Storage};
 use crate::plan::LOCK;
-use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
+use rustix::fs::{Access, CWD, FlockOperation, RenameFlags, access, flock, renameat_with};
 use rustix::io::Errno;
 use std::fmt::{self, Display};
 use std::fs::{self, File};
@@ -24,6 +24,10 @@ impl Display for Directory {
 }
 
 impl Storage for Directory {
+    fn id(&self) -> String {
+        self.to_string()
+    }
+
     fn create(&self) -> io::Result<()> {
         fs::create_dir_all(&self.0)
     }
@@ -104,10 +108,22 @@ impl Storage for Directory {
         Arc::new(Self(self.0.join(name)))
     }
 
+    fn check_removal(&self) -> io::Result<()> {
+        Ok(access(&self.0, Access::WRITE_OK | Access::EXEC_OK)?)
+    }
+
+    fn canonical(&self) -> io::Result<Arc<dyn Storage>> {
+        Ok(Arc::new(Self(fs::canonicalize(&self.0)?)))
+    }
+
     fn sibling(&self, name: &str) -> io::Result<Arc<dyn Storage>> {
+        Ok(self.parent()?.folder(name))
+    }
+
+    fn parent(&self) -> io::Result<Arc<dyn Storage>> {
         // The path can be `.`, or a link.
         let path = fs::canonicalize(&self.0)?;
-        Ok(Arc::new(Self(path.parent().unwrap_or(&path).join(name))))
+        Ok(Arc::new(Self(path.parent().unwrap_or(&path).to_owned())))
     }
 }
 

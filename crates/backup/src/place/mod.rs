@@ -2,18 +2,21 @@
 
 #[cfg(feature = "s3")]
 mod bucket;
+mod chain;
 mod directory;
+#[cfg(feature = "s3")]
+mod s3_client;
 mod storage;
 
-use crate::manifest::{Base, MANIFEST, is_name};
+use crate::manifest::MANIFEST;
 use crate::plan::{LOCK, PLAN};
-use crate::{BackupError, Manifest, ObjectEntry, Piece, Plan, Result};
+use crate::{BackupError, Manifest, ObjectEntry, ObjectReader, Piece, Plan, Result};
 #[cfg(feature = "s3")]
 use bucket::Bucket;
 use directory::Directory;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt::{self, Display};
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -22,8 +25,6 @@ use storage::Storage;
 
 /// Largest manifest or plan: over a million objects.
 const JSON_BYTES_MAX: u64 = 512 << 20;
-/// Most backups that a restore reads together: each keeps an object in memory.
-const CHAIN_MAX: usize = 10;
 
 /// The directory of a backup, or of several backups. All methods block the thread; for a bucket it must be one of a
 /// runtime with several threads.
@@ -60,9 +61,10 @@ impl Place {
                 if bucket.is_empty() {
                     return refused(format!("{address:?} has no bucket: s3://BUCKET/FOLDER"));
                 }
-                let bucket = Bucket::new(bucket, folder);
-                let bucket =
-                    bucket.map_err(|error| BackupError::Address(format!("{address}: {error}")))?;
+                let store = s3_client::client(bucket)
+                    .map_err(|why| BackupError::Address(format!("{address}: {why}")))?;
+                let bucket = Bucket::open(Arc::new(store), bucket, folder)
+                    .map_err(|source| BackupError::File { path: address.to_owned(), source })?;
                 return Ok(Self { storage: Arc::new(bucket) });
             }
             Some((scheme, _)) => {
@@ -96,13 +98,10 @@ impl Place {
     }
 
     /// The backups in this directory: itself, or its subdirectories. An error for each that cannot be read, and for
-    /// copies that were begun and are not complete.
+    /// copies that were begun and are not complete. The manifests lack their settings.
     pub fn backups(&self) -> Result<Vec<Result<(Self, Manifest)>>> {
-        let mut folders = self.storage.entries().map_err(self.at(""))?.folders;
-        folders.retain(|name| name != "lost+found");
-        folders.sort_unstable();
-        let folders = folders.iter().map(|name| Self { storage: self.storage.folder(name) });
-        let found = [self.clone()].into_iter().chain(folders).map(|place| match place.manifest() {
+        let places = [self.clone()].into_iter().chain(self.folders()?);
+        let found = places.map(|place| match place.manifest_of_rows() {
             Err(BackupError::Incomplete(_)) if place.plan().is_ok_and(|plan| plan.is_none()) => {
                 None
             }
@@ -116,27 +115,18 @@ impl Place {
         self.to_string().trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned()
     }
 
-    /// The names of the backups in its subdirectories that are based on another one, each with that base. Includes those
-    /// that are not complete, but not those that are damaged. Fails if a newer format hides the base of a backup.
-    pub fn bases(&self) -> Result<Vec<(String, Base)>> {
-        let mut bases = Vec::new();
-        for name in self.storage.entries().map_err(self.at(""))?.folders {
-            let place = Self { storage: self.storage.folder(&name) };
-            // In this order, because the plan is removed after the manifest was written.
-            let base = match place.plan() {
-                Ok(Some(plan)) => Ok(plan.base().cloned()),
-                Err(error @ BackupError::File { .. }) => Err(error),
-                _ => place.manifest().map(|manifest| manifest.base),
-            };
-            match base {
-                Ok(base) => bases.extend(base.map(|base| (name, base))),
-                Err(BackupError::Incomplete(_) | BackupError::Damaged { .. }) => {}
-                // Only root can read this directory of a file system.
-                Err(_) if name == "lost+found" => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(bases)
+    /// A text that no other place has.
+    pub fn id(&self) -> String {
+        self.storage.id()
+    }
+
+    /// Its subdirectories, sorted.
+    fn folders(&self) -> Result<Vec<Self>> {
+        let mut names = self.storage.entries().map_err(self.at(""))?.folders;
+        // Only root can read this directory of a file system.
+        names.retain(|name| name != "lost+found");
+        names.sort_unstable();
+        Ok(names.iter().map(|name| Self { storage: self.storage.folder(name) }).collect())
     }
 
     /// Keeps other commands from copying into this directory until the result is dropped. Buckets have no locks.
@@ -166,6 +156,11 @@ impl Place {
         Ok(bytes)
     }
 
+    /// Reads an object, and compares it with its checksum.
+    pub fn check_object(&self, object: &ObjectEntry) -> Result<()> {
+        ObjectReader::new(object, self.read_object(object)?).map(drop)
+    }
+
     /// Reads a file of at most `max` bytes.
     fn read(&self, name: &str, max: u64) -> Result<Vec<u8>> {
         self.storage.read(name, max).map_err(|error| match error.kind() {
@@ -191,11 +186,16 @@ impl Place {
             bytes => bytes?,
         };
         let read = serde_json::from_slice(&bytes);
-        read.map(Some).map_err(|error| BackupError::damaged(name, error.to_string()))
+        read.map(Some)
+            .map_err(|error| BackupError::damaged(&format!("{self}/{name}"), error.to_string()))
     }
 
     fn write_json(&self, name: &str, value: &impl Serialize, replaces: bool) -> Result<()> {
         let bytes = serde_json::to_vec_pretty(value).expect("texts and numbers");
+        if bytes.len() as u64 > JSON_BYTES_MAX {
+            // It could not be read again.
+            return Err(self.at(name)(ErrorKind::FileTooLarge.into()));
+        }
         self.storage.write(name, bytes, replaces).map_err(self.at(name))
     }
 
@@ -216,77 +216,16 @@ impl Place {
         Manifest::from_json(fields, &self.to_string())
     }
 
-    /// This backup, the one that it is based on, and so on until a complete one. Fails if one of them is missing.
-    pub fn chain(&self) -> Result<Vec<(Self, Manifest)>> {
-        Self::chain_from((self.clone(), self.manifest()?))
-    }
-
-    /// The same for `base`, which the backup in this place is based on. This one need not be complete.
-    pub fn base_chain(&self, base: &Base) -> Result<Vec<(Self, Manifest)>> {
-        Self::chain_from(self.based_on(base)?)
-    }
-
-    fn chain_from(newest: (Self, Manifest)) -> Result<Vec<(Self, Manifest)>> {
-        let mut chain = vec![newest];
-        while let Some((place, Manifest { base: Some(base), .. })) = chain.last() {
-            if chain.len() == CHAIN_MAX {
-                let why = format!("more than {CHAIN_MAX} backups are based on each other");
-                return Err(BackupError::damaged(&place.to_string(), why));
-            }
-            let next = place.based_on(base)?;
-            chain.push(next);
-        }
-        Ok(chain)
-    }
-
-    /// The backup `base` beside this one.
-    fn based_on(&self, base: &Base) -> Result<(Self, Manifest)> {
-        let damaged = |why: String| Err(BackupError::damaged(&self.to_string(), why));
-        if !is_name(&base.name) {
-            return damaged(format!("{:?} is not the name of a backup beside it", base.name));
-        }
-        let found = self.sibling(&base.name)?;
-        let manifest = match found.manifest() {
-            Err(BackupError::Incomplete(_)) => {
-                return damaged(format!("the backup {found}, which it is based on, is missing"));
-            }
-            manifest => manifest?,
-        };
-        if Base::of(&base.name, &manifest) != *base {
-            return damaged(format!("it is based on another backup than the one in {found}"));
-        }
-        Ok((found, manifest))
-    }
-
-    /// The backup `name` beside this one.
-    fn sibling(&self, name: &str) -> Result<Self> {
-        Ok(Self { storage: self.storage.sibling(name).map_err(self.at(""))? })
-    }
-
-    /// What the manifest of a new backup in this place says about the backup `base` that it is based on. Fails if they are
-    /// not beside each other: a chain of backups is moved as a whole.
-    pub fn base(&self, base: &Self) -> Result<Base> {
-        let chain = base.chain()?;
-        let refused = |why: String| Err(BackupError::Address(why));
-        if chain.len() >= CHAIN_MAX {
-            return refused(format!(
-                "{base} is the last of {CHAIN_MAX} backups that are based on each other: make a complete backup"
-            ));
-        }
-        let (name, (_, manifest)) = (&base.name(), &chain[0]);
-        let beside = Base::of(name, manifest);
-        let found = self.sibling(name)?.manifest();
-        if !found.is_ok_and(|found| Base::of(name, &found) == beside) {
-            return refused(format!("{self} must be in the same directory as its base {base}"));
-        }
-        Ok(beside)
+    /// The manifest without its settings, which are too large to keep for many backups.
+    fn manifest_of_rows(&self) -> Result<Manifest> {
+        Ok(Manifest { settings: BTreeMap::new(), ..self.manifest()? })
     }
 
     /// Completes a backup, and removes all files that were needed only to make it. Fails if an object or the backup that it is
     /// based on does not exist any more.
     pub fn complete(&self, manifest: &Manifest) -> Result<()> {
-        if let Some(base) = &manifest.base {
-            self.base_chain(base).map_err(|error| match error.is_damage() {
+        if let (Some(base), Some(span)) = (&manifest.base, manifest.span()) {
+            self.base_chain(base, &span).map_err(|error| match error.is_damage() {
                 true => BackupError::BaseLost(error.to_string()),
                 false => error,
             })?;
@@ -313,6 +252,11 @@ impl Place {
     /// Begins a backup.
     pub fn begin(&self, plan: &Plan) -> Result<()> {
         self.write_json(PLAN, plan, false)
+    }
+
+    /// Fails if this process may not delete the backup.
+    pub fn check_deletion(&self) -> Result<()> {
+        self.storage.check_removal().map_err(self.at(""))
     }
 
     /// Deletes the backup. The manifest is deleted first: without it, the remaining files are not a backup.

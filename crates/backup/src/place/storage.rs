@@ -14,6 +14,9 @@ pub(super) struct Entries {
 
 /// A folder, whose text form is its address. All methods block the thread.
 pub(super) trait Storage: Debug + Display + Send + Sync {
+    /// A text that no other folder has.
+    fn id(&self) -> String;
+
     /// Creates the folder if it does not exist.
     fn create(&self) -> io::Result<()>;
 
@@ -34,7 +37,16 @@ pub(super) trait Storage: Debug + Display + Send + Sync {
     /// Removes files, and then the folder if nothing is left in it. Files that do not exist are no error.
     fn remove(&self, names: Vec<String>) -> io::Result<()>;
 
-    /// The folder `name` in this one.
+    /// Fails if this process may not remove files here.
+    fn check_removal(&self) -> io::Result<()>;
+
+    /// The same folder, by an address without links.
+    fn canonical(&self) -> io::Result<Arc<dyn Storage>>;
+
+    /// The folder that contains this one.
+    fn parent(&self) -> io::Result<Arc<dyn Storage>>;
+
+    /// The folder in this one that is listed as `name`.
     fn folder(&self, name: &str) -> Arc<dyn Storage>;
 
     /// The folder `name` beside this one.
