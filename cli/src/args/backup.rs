@@ -34,9 +34,12 @@ pub enum BackupCommand {
     Prune {
         /// Directory with a backup in each of its subdirectories
         place: String,
-        /// Number of newest backups to keep of each cluster and prefix, from 1 to 100000
+        /// Number of newest intact backups to keep of each cluster and prefix, from 1 to 100000
         #[arg(long, value_parser = number(1..=100_000_usize))]
         keep: usize,
+        /// Check the backups, name those that would be deleted, and delete nothing
+        #[arg(long)]
+        dry_run: bool,
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
@@ -80,7 +83,7 @@ pub struct Restore {
     /// Write the rows under this prefix, in place of the prefix that the backup was made with
     #[arg(long, value_name = "PREFIX")]
     pub into: Option<String>,
-    /// Check the backup and the cluster, and write nothing
+    /// Check the backup, the cluster and your rights, and change nothing
     #[arg(long)]
     pub dry_run: bool,
     /// Remove the rows that are in the place of the restored ones

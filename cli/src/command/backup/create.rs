@@ -9,7 +9,7 @@
 //! With a base, only the rows that differ from it are written. All rows are read from the cluster all the same, so the
 //! digest proves this backup and its base together.
 
-use super::size;
+use super::{size, with_note};
 use crate::args::{CreateBackup, Global};
 use crate::command::at::ReadTime;
 use crate::command::client;
@@ -20,8 +20,10 @@ use crate::output::{self, Format};
 use crate::text::When;
 use indicatif::ProgressBar;
 use isotherm_backup::{Base, Manifest, Place, Plan};
-use isotherm_client::{Client, ErrorKind, ProtectedTimestamp};
-use isotherm_copier::{BegunBackup, CopyError, Driver, Pace, Pieces, Registration, digest};
+use isotherm_client::{Client, ClientError, ErrorKind, ProtectedTimestamp};
+use isotherm_copier::{
+    BegunBackup, CopyError, Driver, Pace, Pieces, Registration, digest, settings_to_copy,
+};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde_json::json;
 use std::sync::{Arc, Once};
@@ -37,7 +39,7 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
     let mut new = NewBackup::new(client, place, &prefix).await?;
     new.place.create()?;
     let _lock = new.place.lock()?;
-    let begun = new.begun(args.restart).await?;
+    let begun = new.begun(args.restart)?;
     if let Some(address) = &args.base {
         new.base_on(address)?;
     }
@@ -57,11 +59,16 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
                    discard it with --restart";
         return Err(Failure::new(CONDITION, why));
     }
+    // Only now, so that a command with a wrong argument discards nothing.
+    if args.restart {
+        new.discard().await?;
+    }
     // Before the plan is written, so that every copy that was begun can be continued.
-    new.keep_history(&backup, &args.place, args.keep_history).await?;
+    if let Err(failure) = new.keep_history(&backup, &args.place, args.keep_history).await {
+        return Err(with_note(failure, &protection_note(&backup.plan)));
+    }
     if !is_continued && let Err(error) = new.place.begin(&backup.plan) {
-        Registration::remove(&new.client, &backup.plan).await;
-        return Err(error.into());
+        return Err(give_up(&new.client, &backup, error.into()).await);
     }
     let pace = if args.gentle { Pace::Gentle } else { Pace::Fast };
     let (manifest, by_nodes) =
@@ -90,7 +97,37 @@ async fn copy(
         );
         return Err(Failure::new(INTERRUPTED, why));
     };
-    Ok((manifest?, pieces.by_nodes()))
+    match manifest {
+        Ok(manifest) => Ok((manifest, pieces.by_nodes())),
+        Err(error) if error.is_permanent() => Err(give_up(client, &backup, error.into()).await),
+        Err(error) => {
+            let note = format!(
+                "The unfinished copy stays in {}: run the same command again to continue, or add --restart.\n{}",
+                backup.place,
+                protection_note(&backup.plan)
+            );
+            Err(with_note(error.into(), &note))
+        }
+    }
+}
+
+/// Releases the history of a copy that cannot be continued, and adds to `failure` what is left of it.
+async fn give_up(client: &Client, backup: &BegunBackup, failure: Failure) -> Failure {
+    let note =
+        format!("An unfinished copy may be left in {}: --restart discards it.", backup.place);
+    let failure = with_note(failure, &note);
+    match client.admin().set_setting(&Registration::name(&backup.plan), "").await {
+        Ok(()) => failure,
+        Err(_) => with_note(failure, &protection_note(&backup.plan)),
+    }
+}
+
+fn protection_note(plan: &Plan) -> String {
+    format!(
+        "The cluster may keep history for this backup until --keep-history has passed: \
+         `isotherm config set {} \"\"` releases it.",
+        Registration::name(plan)
+    )
 }
 
 /// Shows the progress, and says once why this command copies rows itself.
@@ -127,27 +164,28 @@ struct NewBackup {
 impl NewBackup {
     /// Fails if this client is no administrator, or if a node does not know the digest yet: all of the copy would be in vain.
     async fn new(client: Client, place: Place, prefix: &[u8]) -> Result<Self, Failure> {
-        client.admin().settings().await?;
+        settings_to_copy(&client).await?;
         digest(&client, &[KeyRange::point(prefix)], None, prefix.len()).await?;
         Ok(Self { client, place, span: KeyRange::prefix(prefix), based_on: None, base: Vec::new() })
     }
 
     /// Makes it contain only what differs from the backup at `address`.
     fn base_on(&mut self, address: &str) -> Result<(), Failure> {
-        let base = self.place.base(&Place::parse(address)?)?;
-        self.base = self.place.base_chain(&base)?;
-        if self.base.iter().any(|(_, manifest)| manifest.span().as_ref() != Some(&self.span)) {
+        let place = Place::parse(address)?;
+        let base = self.place.base(&place)?;
+        if place.manifest()?.span().as_ref() != Some(&self.span) {
             let why = format!(
                 "{address} has other keys: give it the same --prefix, or make a complete backup"
             );
             return Err(Failure::new(CONDITION, why));
         }
+        self.base = self.place.base_chain(&base, &self.span)?;
         self.based_on = Some(base);
         Ok(())
     }
 
     /// The copy that was begun in this directory; `None`: a new one can begin.
-    async fn begun(&self, restart: bool) -> Result<Option<Plan>, Failure> {
+    fn begun(&self, restart: bool) -> Result<Option<Plan>, Failure> {
         let place = &self.place;
         let names = place.names()?;
         if names.iter().any(|name| name == "manifest.json") {
@@ -157,14 +195,18 @@ impl NewBackup {
         if let Some(other) = names.iter().find(|name| !Plan::is_name(name)) {
             return Err(Failure::new(CONDITION, format!("{place} is not empty: it has {other}")));
         }
-        if restart {
-            // The plan may be damaged.
-            if let Ok(Some(plan)) = place.plan() {
-                Registration::remove(&self.client, &plan).await;
-            }
-            place.discard()?;
+        Ok(if restart { None } else { place.plan()? })
+    }
+
+    /// Removes the copy that was begun in this directory, if there is one.
+    async fn discard(&self) -> Result<(), Failure> {
+        // A bucket has no lock, so the cluster can have completed the copy meanwhile.
+        self.begun(true)?;
+        // The plan may be damaged.
+        if let Ok(Some(plan)) = self.place.plan() {
+            Registration::remove(&self.client, &plan).await;
         }
-        Ok(place.plan()?)
+        Ok(self.place.discard()?)
     }
 
     /// Makes the cluster keep the history of the timestamp of the copy while this command runs.
@@ -174,6 +216,15 @@ impl NewBackup {
         read_time: &ReadTime,
         is_continued: bool,
     ) -> Result<ProtectedTimestamp, Failure> {
+        // The cluster would protect a timestamp in the future, but cannot read at it.
+        if at > self.client.timestamp().await? {
+            if is_continued {
+                let why = "the interrupted copy is as of a time in the future: begin again with --restart";
+                return Err(Failure::new(REFUSED, why));
+            }
+            let error = ClientError::new(ErrorKind::TsTooNew, "the time is in the future");
+            return Err(read_time.failure(&self.client, error).await);
+        }
         match self.client.hold(at).await {
             Ok(protected) => Ok(protected),
             Err(error) if error.kind == ErrorKind::SnapshotTooOld && is_continued => {
@@ -219,7 +270,8 @@ impl NewBackup {
     fn is_other(&self, backup: &BegunBackup) -> bool {
         backup.spans.first().map(KeyRange::start) != Some(self.span.start())
             || backup.spans.last().map(KeyRange::end) != Some(self.span.end())
-            || backup.plan.base() != self.based_on.as_ref()
+            || backup.plan.base().map(|base| (&base.at, &base.digest))
+                != self.based_on.as_ref().map(|base| (&base.at, &base.digest))
     }
 }
 

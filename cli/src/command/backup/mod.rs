@@ -5,11 +5,15 @@
 //! | `create.rs` | makes a backup of the rows of a span as of one timestamp |
 //! | `prune.rs` | deletes old backups |
 //! | `restore.rs` | writes the rows of a backup |
+//! | `restore_plan.rs` | checks everything that a restore needs, before it changes a row |
+//! | `restore_settings.rs` | checks and writes the settings of a backup |
 //! | `verify.rs` | reads the files of a backup |
 
 mod create;
 mod prune;
 mod restore;
+mod restore_plan;
+mod restore_settings;
 mod verify;
 
 pub use restore::restore;
@@ -17,8 +21,10 @@ pub use restore::restore;
 use crate::args::{BackupCommand, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED, UNHEALTHY, USAGE};
 use crate::output::{self, Format};
+use crate::text::Encoding;
 use isotherm_backup::{BackupError, Manifest, Place};
 use isotherm_copier::CopyError;
+use isotherm_types::limits;
 use serde_json::{Value, json};
 
 pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure> {
@@ -27,8 +33,8 @@ pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure>
         BackupCommand::List { place } => list(global, &Place::parse(&place)?),
         BackupCommand::Show { place } => show(global, &Place::parse(&place)?),
         BackupCommand::Verify { place, deep } => verify::run(global, &Place::parse(&place)?, deep),
-        BackupCommand::Prune { place, keep, yes } => {
-            prune::run(global, &Place::parse(&place)?, keep, yes)
+        BackupCommand::Prune { place, keep, dry_run, yes } => {
+            prune::run(global, &Place::parse(&place)?, keep, dry_run, yes)
         }
     }
 }
@@ -57,6 +63,11 @@ impl From<CopyError> for Failure {
             error => Self::new(UNEXPECTED, error),
         }
     }
+}
+
+/// Adds a line to a failure, which says what the command has left behind.
+fn with_note(failure: Failure, note: &str) -> Failure {
+    Failure::new(failure.code, format!("{}\n{note}", failure.message))
 }
 
 /// The main facts of a backup, for JSON.
@@ -152,6 +163,10 @@ fn show(global: &Global, place: &Place) -> Result<(), Failure> {
         vec!["cluster".to_owned(), manifest.cluster.clone()],
         vec!["software".to_owned(), manifest.software.clone()],
     ];
-    rows.extend(manifest.settings.iter().map(|(name, value)| vec![name.clone(), value.clone()]));
+    for (name, mut value) in manifest.settings {
+        // Every row of a table is as wide as the widest.
+        limits::cut_to(&mut value, limits::SHOWN_TEXT_BYTES_MAX);
+        rows.push(vec![name, Encoding::Text.show(value.as_bytes())]);
+    }
     output::table(&["BACKUP", "VALUE"], rows)
 }

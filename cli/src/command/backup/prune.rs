@@ -1,65 +1,180 @@
 //! `backup prune`: deletes old backups that no other one needs.
+//!
+//! A backup counts as kept only after all files of its chain were read and found intact. Nothing is deleted while it is
+//! unknown what a remaining backup needs.
 
-use super::backups;
+use super::with_note;
 use crate::args::Global;
 use crate::command::data::confirm;
-use crate::failure::{CONDITION, Failure};
+use crate::failure::{CONDITION, Failure, NOT_FOUND};
 use crate::output::{self, Format};
 use isotherm_backup::{BackupError, Manifest, Place};
 use serde_json::json;
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-pub fn run(global: &Global, place: &Place, keep: usize, yes: bool) -> Result<(), Failure> {
-    let mut old = unneeded(place, keep)?;
-    if let Some((_, newest)) = old.first() {
+type Backup = (Place, Manifest);
+
+pub fn run(
+    global: &Global,
+    place: &Place,
+    keep: usize,
+    dry_run: bool,
+    yes: bool,
+) -> Result<(), Failure> {
+    let mut checks = Checks::default();
+    let mut old = unneeded(place, keep, &mut checks)?;
+    if !dry_run && let Some((_, newest)) = old.first() {
         let count = output::count(old.len(), "backup");
         confirm(&format!("delete {count}, up to the one of {}", newest.time), yes)?;
-        // A backup can have begun while the user was asked.
+        // Backups can have begun or vanished while files were read and the user was asked.
+        let confirmed = ids(&old);
+        old = surplus(place, keep, &mut checks)?;
+        old.retain(|(place, _)| confirmed.contains(&place.id()));
         spare_bases(place, &mut old)?;
+        for (done, (place, _)) in old.iter().enumerate() {
+            place.delete().map_err(|error| {
+                let count = output::count(done, "backup");
+                with_note(error.into(), &format!("{count} deleted; files of {place} are left."))
+            })?;
+        }
     }
-    old.iter().try_for_each(|(place, _)| place.delete())?;
+    let places: Vec<_> = old.iter().map(|(place, _)| place.to_string()).collect();
+    let count = output::count(old.len(), "backup");
+    let deleted = if dry_run { 0 } else { old.len() };
     match global.plain() {
-        Format::Json => output::json(&json!({"deleted": old.len()})),
-        Format::Table => output::line(&format!("{} deleted", output::count(old.len(), "backup"))),
+        Format::Json => output::json(
+            &json!({"deleted": deleted, "unneeded": places, "damaged": checks.damaged}),
+        ),
+        Format::Table if dry_run => {
+            places.iter().try_for_each(|place| output::line(place))?;
+            output::line(&format!("{count} would be deleted"))
+        }
+        Format::Table => output::line(&format!("{count} deleted")),
     }
 }
 
-/// The backups to delete, newest first. Fails if a backup has a newer format, because its base is unknown.
-fn unneeded(place: &Place, keep: usize) -> Result<Vec<(Place, Manifest)>, Failure> {
-    for backup in place.backups()? {
-        if let Err(error @ BackupError::NewerFormat { .. }) = backup {
-            let why =
-                format!("{error}; nothing was deleted, because it may need the other backups");
-            return Err(Failure::new(CONDITION, why));
-        }
-    }
-    let mut old = backups(place)?;
-    old.reverse();
-    // Of each cluster and span, the newest ones stay.
-    let mut newer: HashMap<_, usize> = HashMap::new();
-    old.retain(|(_, manifest)| {
-        let count = newer
-            .entry((manifest.cluster.clone(), manifest.start.clone(), manifest.end.clone()))
-            .or_default();
-        *count += 1;
-        *count > keep
-    });
+/// The backups to delete, newest first. Fails if that is uncertain, or if one of them may not be deleted.
+fn unneeded(place: &Place, keep: usize, checks: &mut Checks) -> Result<Vec<Backup>, Failure> {
+    let mut old = surplus(place, keep, checks)?;
     spare_bases(place, &mut old)?;
+    old.iter().try_for_each(|(place, _)| place.check_deletion()).map_err(refusal)?;
     Ok(old)
 }
 
-/// Removes from `old` what the other backups in `place` are based on, complete ones or not.
-fn spare_bases(place: &Place, old: &mut Vec<(Place, Manifest)>) -> Result<(), Failure> {
-    let bases = place.bases()?;
-    let position = |old: &[(Place, Manifest)], name: &str| {
-        old.iter().position(|(place, _)| place.name() == name)
-    };
+/// The backups that are older than `keep` restorable ones of their cluster and span, newest first.
+fn surplus(place: &Place, keep: usize, checks: &mut Checks) -> Result<Vec<Backup>, Failure> {
+    let mut all = Vec::new();
+    for backup in place.backups()?.into_iter().rev() {
+        match backup {
+            Err(error @ BackupError::Incomplete(_)) => checks.warn(error.to_string()),
+            backup => all.push(backup.map_err(refusal)?),
+        }
+    }
+    if all.is_empty() {
+        return Err(Failure::new(NOT_FOUND, format!("there is no complete backup in {place}")));
+    }
+    let mut old = Vec::new();
+    if all.len() <= keep {
+        return Ok(old);
+    }
+    all.sort_by_key(|(_, manifest)| Reverse(manifest.at.parse::<u64>().unwrap_or_default()));
+    let mut kept: HashMap<_, usize> = HashMap::new();
+    for (backup, manifest) in all {
+        let source = (manifest.cluster.clone(), manifest.start.clone(), manifest.end.clone());
+        let count = kept.entry(source).or_default();
+        if *count < keep {
+            *count += usize::from(checks.is_restorable(&backup).map_err(refusal)?);
+        } else if backup.id() != place.id() {
+            // The directory itself can be the base of backups beside it, which are not seen here.
+            old.push((backup, manifest));
+        }
+    }
+    Ok(old)
+}
+
+/// Removes from `old` what the other backups in `place` are based on, complete ones or not. Every backup with the content
+/// of a base stays, whatever its name is.
+fn spare_bases(place: &Place, old: &mut Vec<Backup>) -> Result<(), Failure> {
+    let bases = place.bases().map_err(refusal)?;
     loop {
-        let mut staying = bases.iter().filter(|(name, _)| position(old, name).is_none());
-        let Some(needed) = staying.find_map(|(_, base)| position(old, &base.name)) else {
+        let (leaving, before) = (ids(old), old.len());
+        let staying = bases.iter().filter(|(place, _)| !leaving.contains(&place.id()));
+        let needed: HashSet<_> =
+            staying.map(|(_, base)| (base.at.clone(), base.digest.clone())).collect();
+        old.retain(|(_, manifest)| {
+            !needed.contains(&(manifest.at.clone(), manifest.digest.clone()))
+        });
+        if old.len() == before {
             return Ok(());
+        }
+    }
+}
+
+fn ids(backups: &[Backup]) -> HashSet<String> {
+    backups.iter().map(|(place, _)| place.id()).collect()
+}
+
+/// The failure of a check before the first deletion.
+fn refusal(error: BackupError) -> Failure {
+    let advice = match error {
+        BackupError::Damaged { .. } => ": repair it, or move it out of the directory",
+        BackupError::NewerFormat { .. } => "",
+        _ => return with_note(error.into(), "Nothing was deleted."),
+    };
+    let why =
+        format!("{error}; nothing was deleted, because it may need the other backups{advice}");
+    Failure::new(CONDITION, why)
+}
+
+/// What was found out about backups, so that nothing is read or reported twice.
+#[derive(Default)]
+struct Checks {
+    /// The first damaged file of each backup that was read, by the id of its place and its timestamp.
+    damage: HashMap<(String, String), Option<String>>,
+    /// Addresses of the backups that did not count.
+    damaged: BTreeSet<String>,
+    warnings: HashSet<String>,
+}
+
+impl Checks {
+    /// Whether all files of a backup and of its bases are intact. Fails if a base is missing, or a file is out of reach.
+    fn is_restorable(&mut self, backup: &Place) -> Result<bool, BackupError> {
+        for (place, manifest) in backup.chain()? {
+            if let Some(why) = self.damage_of(&place, &manifest)? {
+                self.warn(format!(
+                    "{backup} cannot be restored, and does not count: in {place}, {why}"
+                ));
+                self.damaged.insert(backup.to_string());
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn damage_of(
+        &mut self,
+        place: &Place,
+        manifest: &Manifest,
+    ) -> Result<Option<String>, BackupError> {
+        let key = (place.canonical()?.id(), manifest.at.clone());
+        if let Some(known) = self.damage.get(&key) {
+            return Ok(known.clone());
+        }
+        let damage = match manifest.objects.iter().try_for_each(|object| place.check_object(object))
+        {
+            Ok(()) => None,
+            Err(error) if error.is_damage() => Some(error.to_string()),
+            Err(error) => return Err(error),
         };
-        old.remove(needed);
+        self.damage.insert(key, damage.clone());
+        Ok(damage)
+    }
+
+    fn warn(&mut self, text: String) {
+        if self.warnings.insert(text.clone()) {
+            output::stderr_line(&text);
+        }
     }
 }
 
@@ -83,10 +198,10 @@ mod tests {
             write(name, json!(manifest.of(Timestamp(at), &KeyRange::all(), b"")));
         }
         let place = Place::parse(dir.path().to_str().unwrap()).unwrap();
-        let mut old = unneeded(&place, 1).unwrap();
+        let mut old = unneeded(&place, 1, &mut Checks::default()).unwrap();
         assert_eq!(old.len(), 1);
         write("wednesday", json!({"format": 99, "bases": ["monday"]}));
-        assert_eq!(unneeded(&place, 1).unwrap_err().code, CONDITION);
+        assert_eq!(unneeded(&place, 1, &mut Checks::default()).unwrap_err().code, CONDITION);
         assert!(spare_bases(&place, &mut old).is_err(), "also after the confirmation");
     }
 }

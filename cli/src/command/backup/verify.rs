@@ -5,7 +5,7 @@ use crate::args::Global;
 use crate::command::import::bar;
 use crate::failure::{Failure, UNHEALTHY};
 use crate::output::{self, Format};
-use isotherm_backup::{Manifest, ObjectReader, Place, Rows};
+use isotherm_backup::{Manifest, Place, Rows};
 use isotherm_client::KeyRange;
 use isotherm_client::aggregate::Digest;
 use serde_json::json;
@@ -18,8 +18,7 @@ pub fn run(global: &Global, place: &Place, deep: bool) -> Result<(), Failure> {
     let mut damage = Vec::new();
     for (place, manifest) in &chain {
         for object in &manifest.objects {
-            let read = place.read_object(object).and_then(|file| ObjectReader::new(object, file));
-            damage.extend(read.err().map(|error| error.to_string()));
+            damage.extend(place.check_object(object).err().map(|error| error.to_string()));
             bar.inc(1);
         }
     }

@@ -1,0 +1,131 @@
+//! `restore --settings`: adds the settings of a backup to those of the cluster.
+
+use crate::failure::{CONDITION, Failure};
+use crate::output;
+use isotherm_backup::Manifest;
+use isotherm_client::{Client, ErrorKind};
+use isotherm_net::{Policy, Token, User};
+use isotherm_types::{ClusterVersion, limits};
+use std::collections::{BTreeMap, BTreeSet};
+
+type Settings = BTreeMap<String, String>;
+
+/// Fails if this client may not change settings, or if the users, revocations or audited prefixes do not fit into the
+/// cluster.
+pub async fn check(client: &Client, manifest: &Manifest) -> Result<(), Failure> {
+    let current = current(client).await?;
+    let version = client.admin().upgrade_status().await?.cluster_version;
+    let has_catalog = version >= ClusterVersion::CATALOG;
+    check_limits(&current, &changes(&current, &manifest.settings), has_catalog).map_err(|why| {
+        let upgrade = if has_catalog { "" } else { "run `isotherm upgrade finalize`, " };
+        let why = format!(
+            "nothing was restored, because {why}: {upgrade}remove entries from the cluster, or restore without --settings"
+        );
+        Failure::new(CONDITION, why)
+    })
+}
+
+/// Sets the settings of the backup. Fails if the cluster refuses a part of the policy. Other refusals are only reported,
+/// such as that of the number of replicas, which is chosen when a cluster is created.
+pub async fn write(client: &Client, manifest: &Manifest) -> Result<(), Failure> {
+    // Read again, because restoring the rows can have taken hours.
+    let before = current(client).await?;
+    let existing = manifest.settings.keys().filter(|name| before.contains_key(*name));
+    for user in existing.filter_map(|name| name.strip_prefix(User::SETTING)) {
+        output::stderr_line(&format!("the user {user} exists, and keeps its rights"));
+    }
+    let mut failure = None;
+    for (name, value) in changes(&before, &manifest.settings) {
+        if name == Policy::REVOKED {
+            continue;
+        }
+        match client.admin().set_setting(&name, &value).await {
+            Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
+                output::stderr_line(&format!("the setting {name} was not restored: {error}"));
+                if Policy::has_setting(&name) {
+                    failure =
+                        Some(Failure::new(CONDITION, "users or audited prefixes are missing"));
+                }
+            }
+            set => set?,
+        }
+    }
+    // Last, because the certificate of this client can be among them.
+    let left = changes(&current(client).await?, &manifest.settings);
+    if let Some(revoked) = left.get(Policy::REVOKED) {
+        client.admin().set_setting(Policy::REVOKED, revoked).await.map_err(|mut error| {
+            error.message = format!("the setting {} was not restored: {error}", Policy::REVOKED);
+            error
+        })?;
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+async fn current(client: &Client) -> Result<Settings, Failure> {
+    let settings = client.admin().settings().await?;
+    Ok(settings.into_iter().map(|setting| (setting.name, setting.value)).collect())
+}
+
+/// The settings to write. Users that exist keep their rights, and what was revoked or audited after the backup stays so.
+fn changes(current: &Settings, saved: &Settings) -> Settings {
+    let mut changes = Settings::new();
+    for (name, value) in saved {
+        let value = match current.get(name) {
+            Some(now) if now == value || name.starts_with(User::SETTING) => continue,
+            Some(now) if matches!(name.as_str(), Policy::REVOKED | Policy::AUDITED) => {
+                let both: BTreeSet<_> = Policy::items(value).chain(Policy::items(now)).collect();
+                Vec::from_iter(both).join(",")
+            }
+            _ => value.clone(),
+        };
+        changes.insert(name.clone(), value);
+    }
+    changes
+}
+
+fn check_limits(current: &Settings, changes: &Settings, has_catalog: bool) -> Result<(), String> {
+    for (name, value) in changes.iter().filter(|(name, _)| Policy::has_setting(name)) {
+        let max = match has_catalog && name != Policy::AUDITED {
+            true => limits::CATALOG_VALUE_BYTES_MAX,
+            false => limits::SETTING_BYTES_MAX,
+        };
+        if value.len() > max {
+            return Err(format!("{name} would have {} bytes, and the limit is {max}", value.len()));
+        }
+    }
+    let (mut users, mut bytes) = (0, 0);
+    for (name, value) in current.iter().chain(changes) {
+        let is_user = name.starts_with(User::SETTING);
+        users += usize::from(is_user);
+        if is_user || name.starts_with(Token::SETTING) {
+            bytes += name.len() + value.len();
+        }
+    }
+    let (count, max, what) = match has_catalog {
+        true => (bytes, limits::CATALOG_USERS_BYTES_MAX, "bytes of users and tokens"),
+        false => (users, limits::USERS_MAX, "users"),
+    };
+    if count > max {
+        return Err(format!("the cluster would have {count} {what}, and the limit is {max}"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_users_and_long_rights_fit_only_into_a_catalog() {
+        let fits = |users: usize, bytes: usize| {
+            let saved: Settings =
+                (0..users).map(|n| (format!("user.u{n}"), "r".repeat(bytes))).collect();
+            [false, true]
+                .map(|has_catalog| check_limits(&Settings::new(), &saved, has_catalog).is_ok())
+        };
+        assert_eq!(fits(limits::USERS_MAX, limits::SETTING_BYTES_MAX), [true, true]);
+        assert_eq!(fits(10_000, 100), [false, true]);
+        assert_eq!(fits(1, limits::CATALOG_VALUE_BYTES_MAX), [false, true]);
+        assert_eq!(fits(100, limits::CATALOG_VALUE_BYTES_MAX), [false, false]);
+    }
+}
