@@ -1,5 +1,14 @@
 //! Backups of a cluster under load, and restoring them into others.
 
+mod bucket;
+mod failed_create;
+mod fixture;
+mod memory;
+mod mock_s3;
+mod prune;
+mod restore_checks;
+mod terminal;
+
 use crate::common::load::Load;
 use crate::common::script::Script;
 use crate::common::{client, eventually, metric, ranges};
@@ -273,6 +282,7 @@ async fn backup_and_restore_that_find_a_full_disk_say_so_and_are_completed_later
     let ballast = Ballast::fill(disk.path(), 256 << 10).unwrap();
     let failed = script.run(&["backup", "create", place]);
     assert!(failed.code != 0 && failed.err.contains("No space left"), "{failed:?}");
+    assert!(failed.err.contains("config set protected.backup-"), "{failed:?}");
     assert_eq!(
         script.run(&["restore", place, "--into", "copy/"]).code,
         4,
@@ -284,6 +294,10 @@ async fn backup_and_restore_that_find_a_full_disk_say_so_and_are_completed_later
     let data = &cluster.process(Member::Node(0)).spec().data_dir;
     let ballast = Ballast::fill(data.parent().unwrap(), 18 << 20).unwrap();
     script.until(&["put", "probe", "1"], |output| output.code == 8);
+    // A full disk accepts deletions, but not the restored rows.
+    let before = digest(&script, None);
+    assert_eq!(script.run(&["restore", place, "--overwrite", "--yes"]).code, 8);
+    assert_eq!(digest(&script, None), before);
     let restore = ["restore", place, "--into", "copy/", "--resume", "--yes"];
     let failed = script.run(&restore);
     assert!(failed.code == 8 && failed.err.contains("disk"), "{failed:?}");
