@@ -1,14 +1,16 @@
 //! `cert`: creates, checks and renews the certificates of a cluster.
 
+mod authority;
 mod list;
 mod reload;
 
 use crate::args::{CertCommand, Global, NewCert};
-use crate::failure::{CONDITION, Failure, UNEXPECTED, UNHEALTHY, USAGE};
+use crate::failure::{CONDITION, Failure, UNEXPECTED, UNHEALTHY};
 use crate::output::{self, Format};
+use authority::Authority;
 use isotherm_net::{Grant, Peer, Role, User};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, SanType,
 };
 use serde_json::{Map, Value, json};
@@ -134,7 +136,7 @@ pub fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
     Ok(file.sync_all()?)
 }
 
-/// The parameters of every authority. Certificates are signed with the same ones later, so they are constant.
+/// The parameters of every authority. Older versions sign with this name without reading it, so it is constant.
 fn authority() -> CertificateParams {
     let mut params = valid_for(AUTHORITY_DAYS);
     params.distinguished_name = rcgen::DistinguishedName::new();
@@ -162,19 +164,15 @@ pub fn create_authority(dir: &Path) -> Result<(), Failure> {
 
 /// Creates a certificate for `peer`, which is reached at `hosts`.
 pub fn create(new: &NewCert, peer: &Peer, hosts: Vec<String>) -> Result<(), Failure> {
-    let read = |name: &str| {
-        let path = new.ca.join(name);
-        fs::read_to_string(&path)
-            .map_err(|error| Failure::new(USAGE, format!("{}: {error}", path.display())))
-    };
     // What follows a question mark would be read as rights, and commas separate the names of revoked certificates.
     if peer.name.contains(['?', ',']) {
         let why = format!("{:?} is no name: it contains a question mark or a comma", peer.name);
         return Err(Failure::usage(why));
     }
-    let signer = KeyPair::from_pem(&read("ca.key")?).map_err(unexpected)?;
-    let trusted = read("ca.crt")?;
+    let Authority { issuer, trusted } = Authority::read(&new.ca)?;
     let mut params = valid_for(new.days);
+    // Without it, OpenSSL tries only the first of several authorities with the same name.
+    params.use_authority_key_identifier_extension = true;
     params.subject_alt_names =
         CertificateParams::new(hosts).map_err(Failure::usage)?.subject_alt_names;
     let uri = match &new.cluster {
@@ -192,10 +190,16 @@ pub fn create(new: &NewCert, peer: &Peer, hosts: Vec<String>) -> Result<(), Fail
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
     }
     let key = KeyPair::generate().map_err(unexpected)?;
-    let certificate =
-        params.signed_by(&key, &Issuer::new(authority(), signer)).map_err(unexpected)?;
+    let certificate = params.signed_by(&key, &issuer).map_err(unexpected)?;
     fs::create_dir_all(&new.out)?;
     write_new(&new.out.join("tls.key"), &key.serialize_pem(), 0o600)?;
     write_new(&new.out.join("tls.crt"), &certificate.pem(), 0o644)?;
-    write_new(&new.out.join("ca.crt"), &trusted, 0o644)
+    write_new(&new.out.join("ca.crt"), &trusted, 0o644)?;
+    // The authority may have expired, or be limited to other names.
+    let Err(error) = isotherm_net::check_certificates(&new.out) else { return Ok(()) };
+    for name in ["tls.key", "tls.crt", "ca.crt"] {
+        fs::remove_file(new.out.join(name))?;
+    }
+    let (ca, why) = (new.ca.display(), error.why());
+    Err(Failure::usage(format!("this certificate cannot be issued with --ca {ca}: {why}")))
 }

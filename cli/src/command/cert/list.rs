@@ -70,7 +70,8 @@ fn find(dir: &Path, levels: usize, found: &mut Vec<PathBuf>) -> Result<(), Failu
             return Ok(());
         }
     };
-    for entry in entries.flatten() {
+    // Only root can read `lost+found`.
+    for entry in entries.flatten().filter(|entry| entry.file_name() != "lost+found") {
         // Links to directories are left out, because otherwise one certificate could be found twice. So are the
         // directories in which Kubernetes keeps the files of a secret: their names begin with two dots, and the secret
         // has links to the files.
