@@ -10,13 +10,17 @@
 //!
 //! A client can have the file `token` instead of the last two.
 
+mod authority;
+
 use crate::{Peer, Protocol, Role};
-use rustls::client::{ClientConfig, Resumption};
+use rustls::client::{ClientConfig, Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, ServerConfig, WebPkiClientVerifier};
+use rustls::server::{
+    NoServerSessionStorage, ParsedCertificate, ServerConfig, WebPkiClientVerifier,
+};
 use rustls::{RootCertStore, version};
 use std::fmt::Display;
 use std::fs;
@@ -30,6 +34,8 @@ const AUTHORITIES: &str = "ca.crt";
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
 const TOKEN: &str = "token";
+/// The keys with which the provider can sign.
+const KEY_KINDS: &str = "keys must be P-256, P-384, Ed25519 or RSA with 2048 to 4096 bits";
 
 /// Certificates that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -56,8 +62,10 @@ pub(crate) struct Certificates {
     http: Settings,
     /// This process, as others see it; `None` with a token.
     pub own: Option<Peer>,
-    /// When the first certificate of the chain expires; `None` with a token.
+    /// When the first certificate of the chain expires, or its authority; `None` with a token.
     pub valid_until: Option<SystemTime>,
+    /// Why clients would refuse the certificate of a process of the cluster.
+    server_refusal: Option<String>,
     /// The `authorization` header with the token of this process.
     pub token: Option<HeaderValue>,
     /// The certificate of this process, and what verifies those of clients; `None` with a token.
@@ -120,6 +128,25 @@ impl Certificates {
         }
     }
 
+    /// Refuses the certificate of a process of the cluster that works only as that of a client.
+    pub fn check_server(&self) -> Result<(), String> {
+        self.server_refusal.clone().map_or(Ok(()), Err)
+    }
+
+    /// Refuses certificates whose authority has expired. They can be loaded, because the processes of a cluster still
+    /// accept each other, and a restart must not end that.
+    pub fn check_expiry(&self) -> Result<(), String> {
+        // A certificate is valid during all of its last second.
+        match self.valid_until.filter(|until| *until + Duration::from_secs(1) <= SystemTime::now())
+        {
+            Some(until) => {
+                let until = humantime::format_rfc3339_seconds(until);
+                Err(format!("the authority in {AUTHORITIES} expired at {until}: replace it"))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Refuses `new` certificates with which a process of the cluster, reached at `host`, could not go on.
     pub fn check_replacement(&self, new: &Self, host: &str) -> Result<(), String> {
         let is_process = new.own.as_ref().is_some_and(|own| own.role == Role::Node);
@@ -128,6 +155,10 @@ impl Certificates {
         };
         if self.is_for_host(host) && !new.is_for_host(host) {
             return Err(format!("{CERTIFICATE} is not for the host {host}"));
+        }
+        new.check_server()?;
+        if self.check_expiry().is_ok() {
+            new.check_expiry()?;
         }
         self.check_cluster(certificate)
     }
@@ -154,8 +185,9 @@ impl Certificates {
             if found.is_empty() { Err(format!("{name} has no certificate")) } else { Ok(found) }
         };
         let mut roots = RootCertStore::empty();
-        for authority in chain(AUTHORITIES)? {
-            roots.add(authority).map_err(|e| named(AUTHORITIES, &e))?;
+        let authorities = chain(AUTHORITIES)?;
+        for authority in &authorities {
+            roots.add(authority.clone()).map_err(|e| named(AUTHORITIES, &e))?;
         }
         let provider = provider();
         let versions = &[&version::TLS13];
@@ -175,12 +207,16 @@ impl Certificates {
                 http,
                 own: None,
                 valid_until: None,
+                server_refusal: None,
                 token: Some(token),
                 certified: None,
             });
         }
         let own = chain(CERTIFICATE)?;
         let key = PrivateKeyDer::from_pem_file(dir.join(KEY)).map_err(|e| named(KEY, &e))?;
+        if provider.key_provider.load_private_key(key.clone_key()).is_err() {
+            return Err(format!("{KEY} is damaged or not supported: {KEY_KINDS}"));
+        }
         let roots = Arc::new(roots);
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
         // Others show a token in each request.
@@ -190,12 +226,25 @@ impl Certificates {
         let verify = |at| clients.verify_client_cert(first, others, at);
         let now = UnixTime::now();
         verify(now).map_err(|e| {
+            // Several variants of the error begin like this.
+            if format!("{e:?}").contains("UnsupportedSignatureAlgorithm") {
+                return format!("the signature of {CERTIFICATE} is not supported: {KEY_KINDS}, with SHA-256 or SHA-384");
+            }
             format!("{CERTIFICATE} is not valid now, or not issued by {AUTHORITIES}: {e}")
         })?;
         let is_valid = |at| verify(UnixTime::since_unix_epoch(Duration::from_secs(at))).is_ok();
-        let valid_until = UNIX_EPOCH + Duration::from_secs(last_valid(now.as_secs(), is_valid));
+        let algorithms = provider.signature_verification_algorithms.all;
+        let of_authority = authority::last_valid(&authorities, &own, algorithms, now);
+        let last = last_valid(now.as_secs(), is_valid).min(of_authority.unwrap_or(u64::MAX));
+        let valid_until = UNIX_EPOCH + Duration::from_secs(last);
         let peer =
             Peer::of(first).ok_or_else(|| format!("{CERTIFICATE} does not say whom it is for"))?;
+        let as_server = ParsedCertificate::try_from(first).and_then(|parsed| {
+            verify_server_cert_signed_by_trust_anchor(&parsed, &roots, others, now, algorithms)
+        });
+        let server_refusal = as_server.err().filter(|_| peer.role == Role::Node).map(|e| {
+            format!("{CERTIFICATE} of a process needs the purposes serverAuth and clientAuth: {e}")
+        });
         let certified = Some((first.clone(), clients.clone()));
         let server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(versions)
@@ -211,7 +260,7 @@ impl Certificates {
             .map_err(|e| named(KEY, &e))?;
         let [grpc, http] = Settings::of_both(Some(&server), &client);
         let (own, valid_until) = (Some(peer), Some(valid_until));
-        Ok(Self { grpc, http, own, valid_until, token: None, certified })
+        Ok(Self { grpc, http, own, valid_until, server_refusal, token: None, certified })
     }
 }
 

@@ -3,11 +3,16 @@
 //! Both sides of a connection show a certificate of the same authority. A process has one identity, so this is a
 //! setting of the whole process, like the simulated network.
 
+mod lookup;
+
+pub use lookup::LOOKUP_TIMEOUT;
+
 use crate::certificates::{Certificates, Stamp, stamp};
 use crate::lifetime::Lifetime;
 use crate::{CertificateError, Peer, Protocol, Stream, simulated};
 use arc_swap::ArcSwap;
 use rustls::pki_types::ServerName;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
@@ -73,10 +78,16 @@ pub fn secure(dir: &Path) -> Result<bool, CertificateError> {
 
 /// Declares this process to be a part of the cluster, reached at `address` (`host:port`). From now on it refuses new
 /// certificates for another host, role or cluster, and has a [`connection_age`]. No effect without [`secure`].
-pub fn serve_as(address: &str, connection_age: Duration) {
-    if let Some(security) = security() {
-        security.server.get_or_init(|| (host_of(address).to_owned(), connection_age));
+/// Fails if clients would refuse its certificate.
+pub fn serve_as(address: &str, connection_age: Duration) -> Result<(), CertificateError> {
+    let Some(security) = security() else { return Ok(()) };
+    let own = security.certificates.load_full();
+    own.check_server().map_err(|why| CertificateError::new(&security.dir, why))?;
+    if let Err(why) = own.check_expiry() {
+        tracing::warn!(why, "clients with other TLS libraries cannot connect");
     }
+    security.server.get_or_init(|| (host_of(address).to_owned(), connection_age));
+    Ok(())
 }
 
 /// The time after which servers ask a client to use a new connection, so that certificates are checked again.
@@ -94,7 +105,10 @@ pub fn renew_certificates() {
 
 /// Checks the certificates in `dir`, and returns their holder and when they expire.
 pub fn check_certificates(dir: &Path) -> Result<(Peer, SystemTime), CertificateError> {
-    let Certificates { own, valid_until, .. } = Certificates::load(dir)?;
+    let loaded = Certificates::load(dir)?;
+    let checked = loaded.check_server().and_then(|()| loaded.check_expiry());
+    checked.map_err(|why| CertificateError::new(dir, why))?;
+    let Certificates { own, valid_until, .. } = loaded;
     own.zip(valid_until).ok_or_else(|| CertificateError::new(dir, "it has a token instead"))
 }
 
@@ -226,8 +240,8 @@ pub async fn connect(address: &str, protocol: Protocol) -> io::Result<Stream> {
     connect_within(address, protocol, Duration::MAX).await
 }
 
-/// As [`connect`], with a limit on the time until TCP is connected. It applies neither to the TLS handshake nor to a
-/// simulated network.
+/// As [`connect`], with a limit on the time until TCP is connected. It does not apply to the lookup of the host
+/// ([`LOOKUP_TIMEOUT`]), to the TLS handshake or to a simulated network.
 pub async fn connect_within(
     address: &str,
     protocol: Protocol,
@@ -236,7 +250,8 @@ pub async fn connect_within(
     if let Some(network) = simulated() {
         return network.connect(address).await.map(Either::Right);
     }
-    let stream = tokio::time::timeout(tcp_timeout, open(address)).await??;
+    let addresses = lookup::addresses_of(address).await?;
+    let stream = tokio::time::timeout(tcp_timeout, open(addresses)).await??;
     stream.set_nodelay(true)?;
     let Some(security) = security() else { return Ok(Either::Left(stream)) };
     security.connect(stream, host_of(address), protocol).await
@@ -249,8 +264,8 @@ fn host_of(address: &str) -> &str {
 
 /// Connects to the first address of a host that responds. Each has a short time before the next one is tried, too
 /// (RFC 8305), because a host name can have addresses that do not respond.
-async fn open(address: &str) -> io::Result<TcpStream> {
-    let mut addresses = tokio::net::lookup_host(address).await?.peekable();
+async fn open(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let mut addresses = addresses.into_iter().peekable();
     let mut attempts = JoinSet::new();
     let mut failed = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     loop {

@@ -3,9 +3,9 @@
 use crate::TransportError;
 use crate::error::innermost;
 use hyper_util::rt::TokioIo;
-use isotherm_net::{Protocol, Stream, is_secured, own_token, simulated};
+use isotherm_net::{LOOKUP_TIMEOUT, Protocol, Stream, is_secured, own_token, simulated};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
@@ -26,7 +26,7 @@ pub(crate) const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// A host that disappears without closing its connections is detected after interval + timeout.
 pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-pub(crate) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends requests to one address, with the token of this process if it has one.
 pub type Channel = InterceptedService<transport::Channel, ShowToken>;
@@ -75,9 +75,10 @@ fn endpoint(address: &str, has_tls: bool) -> Result<Endpoint, TransportError> {
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|e| bad(e.to_string()))?;
     let handshake = if has_tls { HANDSHAKE_TIMEOUT } else { Duration::ZERO };
+    let lookup = if needs_lookup(address) { LOOKUP_TIMEOUT } else { Duration::ZERO };
     Ok(endpoint
         .tcp_nodelay(true)
-        .connect_timeout(CONNECT_TIMEOUT + handshake)
+        .connect_timeout(lookup + CONNECT_TIMEOUT + handshake)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -96,15 +97,19 @@ fn connector()
     })
 }
 
-/// Whether connections are more than plain TCP.
-fn needs_connector() -> bool {
-    simulated().is_some() || is_secured()
+fn needs_lookup(address: &str) -> bool {
+    simulated().is_none() && address.parse::<SocketAddr>().is_err()
+}
+
+/// Whether connections are more than plain TCP to an IP address.
+fn needs_connector(address: &str) -> bool {
+    simulated().is_some() || is_secured() || needs_lookup(address)
 }
 
 /// A channel to `address` (`host:port`). Connects at the first use, and again after a failure.
 pub fn channel(address: &str) -> Result<Channel, TransportError> {
     let endpoint = endpoint(address, is_secured())?;
-    let channel = match needs_connector() {
+    let channel = match needs_connector(address) {
         true => endpoint.connect_with_connector_lazy(connector()),
         false => endpoint.connect_lazy(),
     };
@@ -114,7 +119,7 @@ pub fn channel(address: &str) -> Result<Channel, TransportError> {
 /// A connected channel to `address`. After an error nothing was sent.
 pub async fn connect(address: &str) -> Result<Channel, TransportError> {
     let endpoint = endpoint(address, is_secured())?;
-    let connected = match needs_connector() {
+    let connected = match needs_connector(address) {
         true => endpoint.connect_with_connector(connector()).await,
         false => endpoint.connect().await,
     };
@@ -131,7 +136,7 @@ mod tests {
     #[tokio::test]
     async fn handshake_may_take_longer_than_the_limit_for_tcp() {
         let silent = service_fn(|_: Uri| std::future::pending::<io::Result<TokioIo<Stream>>>());
-        let endpoint = endpoint("node:1", true).expect("a valid address");
+        let endpoint = endpoint("127.0.0.1:1", true).expect("a valid address");
         let connecting = endpoint.connect_with_connector(silent);
         let ended = tokio::time::timeout(CONNECT_TIMEOUT.mul_f64(1.2), connecting).await;
         assert!(ended.is_err(), "the handshake was abandoned");
