@@ -1,8 +1,6 @@
 //! A gRPC server with the settings that all of our connections share.
 
-use crate::channel::{
-    CONNECTION_WINDOW_BYTES, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, STREAM_WINDOW_BYTES,
-};
+use crate::channel::{CONNECTION_WINDOW_BYTES, KEEPALIVE_INTERVAL, STREAM_WINDOW_BYTES};
 use crate::rights::Guarded;
 use futures::stream;
 use isotherm_net::{Connections, Listener, Protocol};
@@ -16,6 +14,9 @@ use tonic::transport::Server;
 /// Time that running calls have to finish after `stop`. Short, because long-lived streams never end by
 /// themselves.
 const GRACE: Duration = Duration::from_millis(500);
+/// Time that a client has to answer a ping. One with a single thread answers none while it computes. Processes of the
+/// cluster notice a lost connection earlier, by their own pings.
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of concurrent streams on one connection. Further streams wait.
 const STREAMS_MAX: u32 = 4096;
 
@@ -44,7 +45,7 @@ pub async fn serve(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .max_concurrent_streams(STREAMS_MAX)
         .layer(tower::layer::layer_fn(Guarded::new))
         .add_routes(routes)
