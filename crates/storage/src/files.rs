@@ -1,6 +1,16 @@
-//! Limit for the open files of a database.
+//! Limits for the files of a database.
 
+use rocksdb::Options;
 use rustix::process::{Resource, getrlimit};
+
+const TEXT_LOG_FILES: usize = 4;
+const TEXT_LOG_FILE_BYTES: usize = 2 << 20;
+
+/// Limits the text log of RocksDB. Without a size it begins a new file only when the database is opened.
+pub(crate) fn limit_text_log(options: &mut Options) {
+    options.set_keep_log_file_num(TEXT_LOG_FILES);
+    options.set_max_log_file_size(TEXT_LOG_FILE_BYTES);
+}
 
 /// Returns `wanted`, or less if the process may open few files: tables get at most half of them, so that
 /// connections and logs can always open files.

@@ -13,13 +13,15 @@ use crate::{Result, StorageError};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    DBCompressionType, FlushOptions, IngestExternalFileOptions, IteratorMode, Options, ReadOptions,
-    ReadTier, WriteOptions,
+    DBCompressionType, FlushOptions, IngestExternalFileOptions, IteratorMode, LruCacheOptions,
+    Options, ReadOptions, ReadTier, WriteOptions,
 };
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
+
+const MEMTABLES_PER_FAMILY: i32 = 4;
 
 /// Settings of the data engine.
 #[derive(Debug, Clone)]
@@ -32,6 +34,11 @@ pub struct DataOptions {
     pub write_buffer_bytes: usize,
     /// Threads for flushes and compactions.
     pub background_jobs: i32,
+}
+
+impl DataOptions {
+    /// Most memtables of full size: three column families have them.
+    pub const MEMTABLES: usize = 3 * MEMTABLES_PER_FAMILY as usize;
 }
 
 impl Default for DataOptions {
@@ -62,6 +69,15 @@ pub struct VerifyPosition {
     key: Vec<u8>,
 }
 
+/// A cache with up to 64 shards of at least 2 MiB. RocksDB would give a small cache smaller shards, and a filter that
+/// is larger than a shard is read from disk for every key.
+fn block_cache(bytes: usize) -> Cache {
+    let mut options = LruCacheOptions::default();
+    options.set_capacity(bytes);
+    options.set_num_shard_bits((bytes >> 21).clamp(1, 64).ilog2() as i32);
+    Cache::new_lru_cache_opts(&options)
+}
+
 fn table_options(cache: &Cache, bloom: bool) -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
@@ -84,7 +100,7 @@ fn cf_options(
     let mut cf = Options::default();
     let small = name == LOCK || name == AGG;
     cf.set_write_buffer_size(if small { 1 << 20 } else { options.write_buffer_bytes });
-    cf.set_max_write_buffer_number(4);
+    cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
     cf.set_target_file_size_base(64 << 20);
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_per_level(&[
@@ -135,14 +151,14 @@ impl DataEngine {
             [ColumnFamilyDescriptor; ALL.len()],
         ) -> std::result::Result<DB, rocksdb::Error>,
     ) -> Result<Self> {
-        let cache = Cache::new_lru_cache(options.block_cache_bytes);
+        let cache = block_cache(options.block_cache_bytes);
         let mut db = Options::default();
         db.create_if_missing(true);
         db.create_missing_column_families(true);
         db.set_atomic_flush(true);
         db.set_max_background_jobs(options.background_jobs);
         db.set_bytes_per_sync(1 << 20);
-        db.set_keep_log_file_num(4);
+        crate::files::limit_text_log(&mut db);
         db.set_max_open_files(crate::files::open_files_max(4096));
         let safe_point = Arc::new(AtomicU64::new(0));
         let families = ALL.map(|name| {

@@ -206,11 +206,11 @@ impl DataDir {
     }
 }
 
-/// Whether the directory contains nothing except files of an interrupted first start.
+/// Whether the directory contains nothing except files of an interrupted first start, and what a new file system has.
 fn is_unused(path: &Path) -> Result<bool> {
     for entry in fs::read_dir(path).map_err(StorageError::at(path))? {
         let name = entry.map_err(StorageError::at(path))?.file_name();
-        if name != "LOCK" && name != "FORMAT.tmp" {
+        if name != "LOCK" && name != "FORMAT.tmp" && name != "lost+found" {
             return Ok(false);
         }
     }

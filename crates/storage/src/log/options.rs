@@ -92,7 +92,7 @@ impl LogOptions {
         // `groups.rs` detects that.
         o.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         o.set_recycle_log_file_num(4);
-        o.set_keep_log_file_num(4);
+        crate::files::limit_text_log(&mut o);
         o
     }
 }
