@@ -2,6 +2,7 @@
 
 use crate::NodeError;
 use isotherm_rangestore::StoreTuning;
+use isotherm_storage::DataOptions;
 use isotherm_transport::check_reachable;
 use isotherm_types::default_http_address;
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// The memory for which the defaults are meant, in MiB. Together they take up to three quarters of it.
+const MEMORY_MIB: u64 = 2048;
+/// The defaults do not shrink further below this memory, in MiB.
+const MEMORY_MIB_MIN: u64 = 128;
+/// Smaller memtables would make very many files.
+const WRITE_BUFFER_BYTES_MIN: usize = 1 << 20;
 
 /// Configuration of one data node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,6 +51,10 @@ pub struct NodeConfig {
 pub struct NodeTuning {
     /// Size of the cache for blocks read from disk.
     pub block_cache_bytes: usize,
+    /// Memory of all memtables of the data together.
+    pub memtable_bytes: usize,
+    /// Memory for the newest versions of rows that are written often.
+    pub row_memory_bytes: usize,
     /// The data are flushed when this many bytes are in memory only.
     pub flush_bytes: u64,
     /// Longest time for which data are in memory only.
@@ -80,8 +92,11 @@ pub struct NodeTuning {
 impl Default for NodeTuning {
     fn default() -> Self {
         let store = StoreTuning::default();
+        let data = DataOptions::default();
         Self {
             block_cache_bytes: 128 << 20,
+            memtable_bytes: data.write_buffer_bytes * DataOptions::MEMTABLES,
+            row_memory_bytes: data.row_memory_bytes,
             flush_bytes: store.flush_bytes,
             flush_interval_ms: store.flush_interval.as_millis() as u64,
             log_retain_bytes: store.log_retain_bytes,
@@ -102,6 +117,33 @@ impl Default for NodeTuning {
 }
 
 impl NodeTuning {
+    /// The defaults for a node that has so many `bytes` of memory.
+    pub fn for_memory(bytes: u64) -> Self {
+        let mib = (bytes >> 20).clamp(MEMORY_MIB_MIN, MEMORY_MIB);
+        let share = |usual: usize| (usual as u64 * mib / MEMORY_MIB) as usize;
+        let usual = Self::default();
+        Self {
+            block_cache_bytes: share(usual.block_cache_bytes),
+            memtable_bytes: share(usual.memtable_bytes),
+            row_memory_bytes: share(usual.row_memory_bytes),
+            flush_bytes: usual.flush_bytes * mib / MEMORY_MIB,
+            request_memory_bytes: share(usual.request_memory_bytes),
+            index_memory_bytes: share(usual.index_memory_bytes),
+            ..usual
+        }
+    }
+
+    /// The options of the data engine.
+    pub(crate) fn data(&self) -> DataOptions {
+        DataOptions {
+            block_cache_bytes: self.block_cache_bytes,
+            row_memory_bytes: self.row_memory_bytes,
+            write_buffer_bytes: (self.memtable_bytes / DataOptions::MEMTABLES)
+                .max(WRITE_BUFFER_BYTES_MIN),
+            ..DataOptions::default()
+        }
+    }
+
     /// The options of the range store.
     pub(crate) fn store(&self) -> StoreTuning {
         StoreTuning {
@@ -198,6 +240,23 @@ mod tests {
         }
         config("127.0.0.1:0", None).check().unwrap();
         config("[::1]:7101", Some("[2001:db8::1]:7101")).check().unwrap();
+    }
+
+    #[test]
+    fn default_sizes_leave_a_quarter_of_the_memory() {
+        for mib in [128_usize, 500, 2048] {
+            let tuning = NodeTuning::for_memory((mib as u64) << 20);
+            let data = tuning.data();
+            let engine = data.block_cache_bytes
+                + data.row_memory_bytes
+                + data.write_buffer_bytes * DataOptions::MEMTABLES;
+            assert_eq!(
+                engine + tuning.request_memory_bytes + tuning.index_memory_bytes,
+                (mib << 20) / 4 * 3
+            );
+        }
+        assert_eq!(NodeTuning::for_memory(u64::MAX), NodeTuning::default());
+        assert_eq!(NodeTuning::for_memory(0), NodeTuning::for_memory(128 << 20));
     }
 
     #[test]

@@ -83,7 +83,17 @@ pub struct Node {
     /// Location of the node, for the placement of replicas: NAME=VALUE,…, such as zone=a
     #[arg(long = "label", env = "ISOTHERM_LABEL", value_delimiter = ',')]
     pub label: Vec<String>,
-    /// Size of the cache for blocks read from disk, in bytes
+    /// Memory that this node has, in bytes; below 2 GiB the defaults of its caches and buffers shrink in proportion
+    /// [default: the limit of its control group]
+    #[arg(long, env = "ISOTHERM_MEMORY_BYTES", help_heading = "Tuning")]
+    pub memory_bytes: Option<u64>,
+    /// Memory for data that wait for a flush, in bytes; less than 12 MiB counts as 12 MiB [default: 768 MiB]
+    #[arg(long, env = "ISOTHERM_MEMTABLE_BYTES", help_heading = "Tuning")]
+    pub memtable_bytes: Option<usize>,
+    /// Memory for the newest versions of rows that are written often, in bytes [default: 128 MiB]
+    #[arg(long, env = "ISOTHERM_ROW_MEMORY_BYTES", help_heading = "Tuning")]
+    pub row_memory_bytes: Option<usize>,
+    /// Size of the cache for blocks read from disk, in bytes [default: 128 MiB]
     #[arg(long, env = "ISOTHERM_BLOCK_CACHE_BYTES", help_heading = "Tuning")]
     pub block_cache_bytes: Option<usize>,
     /// Flush the data when this many bytes are in memory only

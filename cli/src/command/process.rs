@@ -7,7 +7,7 @@ use futures::FutureExt;
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_net::Role;
 use isotherm_node::{NodeConfig, NodeError, NodeTuning};
-use isotherm_telemetry::{LogFormat, init_logs, raise_file_limit, write_audit_log};
+use isotherm_telemetry::{LogFormat, init_logs, memory_limit, raise_file_limit, write_audit_log};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
@@ -62,7 +62,7 @@ async fn serve<F: Future>(
     data_dir: &Path,
     start: impl FnOnce(CancellationToken) -> F,
 ) -> Result<F::Output, Failure> {
-    isotherm_net::serve_as(address, security.connection_age);
+    isotherm_net::serve_as(address, security.connection_age).map_err(Failure::usage)?;
     // Also without certificates: `systemctl reload` must not stop a process.
     let mut hangup = signal(SignalKind::hangup())?;
     let (stop, ended) = (server_stop_signal()?, CancellationToken::new());
@@ -147,9 +147,12 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         ));
     };
     prepare(global, args.listen, args.http, args.security.insecure)?;
-    let defaults = NodeTuning::default();
+    let limit = args.memory_bytes.or_else(memory_limit);
+    let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
     let tuning = NodeTuning {
         block_cache_bytes: args.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
+        memtable_bytes: args.memtable_bytes.unwrap_or(defaults.memtable_bytes),
+        row_memory_bytes: args.row_memory_bytes.unwrap_or(defaults.row_memory_bytes),
         flush_bytes: args.flush_bytes.unwrap_or(defaults.flush_bytes),
         flush_interval_ms: args
             .flush_interval

@@ -3,6 +3,7 @@
 mod audit_log;
 mod build_info;
 mod catalogue;
+mod control_groups;
 mod cpu;
 mod http;
 mod http_access;
@@ -14,6 +15,7 @@ mod service_manager;
 
 pub use audit_log::write_audit_log;
 pub use build_info::{BuildInfo, build_info};
+pub use control_groups::memory_limit;
 pub use cpu::{CpuMeter, cpu_capacity};
 pub use http::{Health, serve_http};
 pub use logs::{LogFormat, init_logs, log_filter};
