@@ -34,6 +34,9 @@ const HISTORIES_MAX: usize = 2;
 const RANGES_LISTED_MAX: usize = 1000;
 /// Most groups of an index that are shown.
 const GROUPS_LISTED_MAX: usize = 20;
+/// Most groups of an index that are read: as many as one range can have. An open page reads them every two seconds,
+/// into the memory of a process that also serves the cluster.
+const GROUPS_READ_MAX: u32 = 100_000;
 /// Most totals that are computed at the same time.
 const TOTALS_MAX: usize = 2;
 /// Headers of every response: the page uses nothing but its own files, and no other site may show it.
@@ -243,10 +246,18 @@ async fn totals(State(console): Shared, Path(name): Path<String>) -> Answer {
             functions: index.functions,
             value: index.value,
             group_by: index.group_by,
+            groups_max: GROUPS_READ_MAX,
             ..QueryText::default()
         };
         let options = AggregateOptions { span: index.span, query, ..AggregateOptions::default() };
-        let mut groups = console.client.aggregate(options).await?.response.groups;
+        let done = console.client.aggregate(options).await.map_err(|mut error| {
+            // The query of an index is valid, so its result is too large.
+            if matches!(error.kind, ErrorKind::Invalid) {
+                error.message = format!("too many groups for this page: use `isotherm top {name}`");
+            }
+            error
+        });
+        let mut groups = done?.response.groups;
         groups.sort_by_key(|group| Reverse(group.rows));
         let largest: Vec<_> = groups.iter().take(GROUPS_LISTED_MAX).map(json::group).collect();
         Ok(json!({"groups": groups.len(), "largest": largest}))

@@ -37,6 +37,7 @@ mod no_answer;
 mod range_index;
 mod range_indexes;
 mod repair;
+mod retry;
 mod sample;
 mod span_index;
 mod status;

@@ -5,6 +5,7 @@ use crate::definition::IndexDefinition;
 use crate::fault::IndexFault;
 use crate::item_change::ItemChange;
 use crate::limits::WAITING_BYTES_MAX;
+use crate::retry::Retry;
 use crate::span_index::SpanIndex;
 use crate::status::{IndexState, IndexStatus};
 use isotherm_aggregate::Query;
@@ -22,6 +23,7 @@ pub struct RangeIndex {
     pub read_at: Timestamp,
     /// Number of the last build that was begun.
     pub last_build: u64,
+    pub retry: Retry,
 }
 
 #[derive(Debug, Default)]
@@ -57,7 +59,14 @@ pub struct Building {
 impl RangeIndex {
     /// An index that is to be built.
     pub fn new(definition: Arc<IndexDefinition>, span: KeyRange) -> Self {
-        Self { definition, span, state: State::Missing, read_at: Timestamp::ZERO, last_build: 0 }
+        Self {
+            definition,
+            span,
+            state: State::Missing,
+            read_at: Timestamp::ZERO,
+            last_build: 0,
+            retry: Retry::default(),
+        }
     }
 
     /// What answers reads.
@@ -94,9 +103,13 @@ impl RangeIndex {
     pub fn apply(&mut self, changes: &[RowChange]) {
         let query = self.definition.query();
         let inside = changes.iter().filter(|change| self.span.contains(&change.key));
-        let inside = inside.filter_map(|change| ItemChange::of(change, query));
+        let mut inside = inside.filter_map(|change| ItemChange::of(change, query));
         match &mut self.state {
-            State::Missing | State::Refused | State::Evicted { .. } => {}
+            State::Missing | State::Evicted { .. } => {}
+            State::Refused => {
+                self.retry.may_fit =
+                    self.retry.may_fit || inside.any(|change| change.old.is_some());
+            }
             State::Ready(ready) => {
                 inside.for_each(|change| ready.apply(change));
                 if ready.has_too_many_groups() {
@@ -105,6 +118,7 @@ impl RangeIndex {
             }
             State::Building(building) => {
                 for change in inside {
+                    self.retry.may_fit |= change.old.is_some();
                     if let Some(earlier) = &mut building.earlier {
                         earlier.apply(change.clone());
                     }

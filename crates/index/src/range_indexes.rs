@@ -9,6 +9,7 @@ use crate::limits::WAITING_FEW;
 use crate::no_answer::NoAnswer;
 use crate::range_index::{Building, RangeIndex, State};
 use crate::repair::Repair;
+use crate::retry::Retry;
 use crate::sample::Sample;
 use crate::span_index::SpanIndex;
 use crate::status::IndexStatus;
@@ -158,6 +159,17 @@ impl RangeIndexes {
             .for_each(SpanIndex::forget_idle_changes);
     }
 
+    /// Makes the builds of indexes due that had too many groups, and may have fewer now. To be called every five seconds.
+    pub fn retry_refused(&mut self) {
+        for index in &mut self.indexes {
+            if matches!(index.state, State::Ready(_)) {
+                index.retry = Retry::default();
+            } else if matches!(index.state, State::Refused) && index.retry.tick() {
+                index.state = State::Missing;
+            }
+        }
+    }
+
     /// Frees the memory of an index until [`Self::rebuild`].
     pub fn evict(&mut self, definition: &IndexDefinition) {
         if let Some(index) = self.find(definition) {
@@ -181,6 +193,7 @@ impl RangeIndexes {
         self.last_number += 1;
         let number = self.last_number;
         index.last_build = number;
+        index.retry.may_fit = false;
         let earlier = match std::mem::take(&mut index.state) {
             State::Ready(ready) => Some(ready),
             _ => None,

@@ -241,6 +241,32 @@ fn index_with_too_many_groups_is_refused() {
 }
 
 #[test]
+fn refused_index_is_retried_only_after_removals_and_ever_less_often() {
+    let mut model = Model::new(&definition("count", "prefix:9"));
+    let next_build = |model: &mut Model| {
+        (1..200_u32).find_map(|ticks| {
+            model.indexes.retry_refused();
+            Some((ticks, model.indexes.next_build(None)?))
+        })
+    };
+    let (_, mut build) = next_build(&mut model).unwrap();
+    for pause in [1, 2, 4, 8, 16, 32, 64, 64] {
+        // The running build does not see this removal.
+        model.write(&key(1), Some(key(1)));
+        model.write(&key(1), None);
+        model.indexes.finish_build(build.number, None);
+        let (ticks, next) = next_build(&mut model).unwrap();
+        assert_eq!(ticks, pause);
+        build = next;
+    }
+    model.indexes.finish_build(build.number, None);
+    model.write(&key(1), Some(key(1)));
+    assert!(next_build(&mut model).is_none());
+    model.write(&key(1), None);
+    assert_eq!(next_build(&mut model).unwrap().0, 1);
+}
+
+#[test]
 fn split_and_merge_keep_all_leaves_but_the_one_that_is_cut() {
     let (mut model, sum) = (Model::new(&definition("sum", "")), query("sum", ""));
     (0..100).for_each(|n| model.write(&key(n), Some(key(n))));

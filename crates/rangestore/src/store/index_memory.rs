@@ -6,7 +6,7 @@ use isotherm_index::{BudgetPlan, IndexState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Interval at which old changes are forgotten.
+/// Interval at which old changes are forgotten, and indexes with too many groups may get another build.
 const FORGET_INTERVAL: Duration = Duration::from_secs(5);
 /// Least time between two warnings about evictions.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -29,6 +29,7 @@ impl IndexMemory {
         if self.forgotten_at.elapsed() >= FORGET_INTERVAL {
             self.forgotten_at = Instant::now();
             replicas.iter().for_each(|replica| replica.indexes().forget_idle_changes());
+            replicas.iter().for_each(|replica| replica.indexes().retry_refused());
         }
         let all = replicas
             .iter()
