@@ -24,10 +24,16 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     let span = span(global, &args.span)?;
     let read_time = ReadTime::resolve(&client, args.at.take()).await?;
     let options = AggregateOptions {
-        // An empty span is replaced by the span of a key that cannot exist, because it is too long.
+        // An empty span is replaced by the span of a key that cannot exist, because it is too long. It begins
+        // with the bound, so that it needs the same rights.
         span: match span {
             Some(span) => span,
-            None => KeyRange::point(&vec![0xff; limits::KEY_BYTES_MAX + 1]),
+            None => {
+                let bound = args.span.from.as_deref().unwrap_or_default();
+                let mut key = global.encoding().parse(bound)?.to_vec();
+                key.resize(limits::KEY_BYTES_MAX + 1, 0);
+                KeyRange::point(&key)
+            }
         },
         query: QueryText {
             functions: args.functions.clone(),
