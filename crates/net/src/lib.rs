@@ -39,8 +39,9 @@ pub use policy::Policy;
 pub use protocol::Protocol;
 pub use right::Right;
 pub use security::{
-    check_certificates, connect, connect_within, connection_age, is_secured, own_identity,
-    own_token, reload_certificates, renew_certificates, secure, serve_as, valid_until,
+    LOOKUP_TIMEOUT, check_certificates, connect, connect_within, connection_age, is_secured,
+    own_identity, own_token, reload_certificates, renew_certificates, secure, serve_as,
+    valid_until,
 };
 pub use users::{Token, TokenDigest, User};
 

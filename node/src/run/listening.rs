@@ -14,7 +14,7 @@ use crate::policy::PolicyRecord;
 use crate::registration::{NodeStart, Registrar, Registration};
 use isotherm_raft_transport::Outbox;
 use isotherm_rangestore::{Store, StoreOptions};
-use isotherm_storage::{DataEngine, DataOptions, Identity, LogEngine};
+use isotherm_storage::{DataEngine, Identity, LogEngine};
 use isotherm_task::{guarded, until};
 use isotherm_transport::Peers;
 use isotherm_types::Incarnation;
@@ -131,8 +131,7 @@ async fn open_store(
 ) -> Result<Arc<Store>, NodeError> {
     let Process { config, dir, log, .. } = process;
     let tuning = &config.tuning;
-    let data_options =
-        DataOptions { block_cache_bytes: tuning.block_cache_bytes, ..DataOptions::default() };
+    let data_options = tuning.data();
     let data_dir = dir.data_dir().to_owned();
     let data = blocking(move || DataEngine::open(&data_dir, &data_options)).await??;
     let options = StoreOptions {

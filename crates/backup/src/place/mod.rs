@@ -93,6 +93,8 @@ impl Place {
     pub fn names(&self) -> Result<Vec<String>> {
         let found = self.storage.entries().map_err(self.at(""))?;
         let mut names = [found.files, found.folders].concat();
+        // The root of a new file system has it.
+        names.retain(|name| name != "lost+found");
         names.sort_unstable();
         Ok(names)
     }
