@@ -24,6 +24,10 @@ impl Replica {
             let started = Instant::now();
             let failed = self.watch_instance(&instance);
             let Some(reason) = self.until_end(failed).await else { return };
+            // A store that stops shuts the instance down, and `until_end` may see that first.
+            if self.is_ending() {
+                return;
+            }
             metrics::counter!(names::REPLICA_REBUILDS).increment(1);
             if instance.log.is_damaged() {
                 self.found_damage(&reason);
