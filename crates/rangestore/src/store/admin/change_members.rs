@@ -6,6 +6,9 @@
 //! the leader fails in between, the next one completes the change
 //! ([`RangeAdmin::finish_joint_config`]). It never reverts it, because the old set may contain a node that no
 //! longer exists.
+//!
+//! The only voter of a range has no successor before the joint configuration. It transfers its leadership in
+//! that configuration, and the new voter completes the change.
 
 use super::RangeAdmin;
 use crate::context::RangeError;
@@ -111,6 +114,17 @@ impl RangeAdmin {
         }
         self.wait_for_learner(&change, promote).await?;
         if drop == change.replica.id {
+            if descriptor.voters().count() == 1 {
+                // The range needs both nodes from here on, and the learner may have ended since it caught up.
+                if let Some(learner) = descriptor.replica(promote)
+                    && !change.replica.can_hand_over_to(learner).await
+                {
+                    let why = format!("the learner {promote} cannot lead now");
+                    return Err(RangeError::condition(why));
+                }
+                change.enter_joint(&current, Some(promote), drop).await?;
+                self.ctx.faults.joint_entered().await;
+            }
             return Err(self.transfer_to_staying_voter(&change, &[drop]).await);
         }
         change.enter_joint(&current, Some(promote), drop).await?;
