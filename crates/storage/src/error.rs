@@ -111,9 +111,10 @@ impl StorageError {
         }
     }
 
-    /// Whether damage stops the whole engine, not only one replica.
+    /// Whether a fault of the disk stops the whole engine, not only one replica: damage, or a failed write.
     pub fn stops_engine(&self) -> bool {
-        matches!(self, Self::EngineStopped { source } if is_damage(source))
+        matches!(self, Self::EngineStopped { source }
+            if is_damage(source) || is_failed_write(&source.to_string()))
     }
 
     /// What is on disk is not what this software writes: `what`, and why it is refused.
@@ -131,13 +132,63 @@ impl StorageError {
 fn is_damage(error: &rocksdb::Error) -> bool {
     match error.kind() {
         ErrorKind::Corruption => true,
-        // A sector that the disk cannot read (EIO).
-        ErrorKind::IOError => error.to_string().contains("Input/output error"),
+        // A sector that the disk cannot read.
+        ErrorKind::IOError => {
+            let text = error.to_string();
+            text.contains(EIO_TEXT) && !is_failed_write(&text)
+        }
         _ => false,
     }
+}
+
+const EIO_TEXT: &str = "Input/output error";
+
+/// How RocksDB's errors name the calls that change files (`env/io_posix.cc`, `env/fs_posix.cc`).
+const WRITING_CALLS: &[&str] = &[
+    "While appending to file",
+    "While closing file after",
+    "While fallocate",
+    "While fdatasync",
+    "While fsync",
+    "While ftruncate",
+    "While mkdir",
+    "While open a file for appending",
+    "While pwrite",
+    "While renaming a file",
+    "While sync_file_range",
+    "While write random read/write file",
+    "while link file",
+    "while rename file",
+    "while reopen file for write",
+    "while unlink()",
+];
+
+/// Whether an error of RocksDB says that a write or sync failed with EIO. Only its text names the call.
+///
+/// That is no damage: the write was not acknowledged, and the next start finds out whether earlier ones were
+/// lost. The page cache may keep bytes that the disk lacks, and no later sync writes them. So the database must
+/// be opened again, which copies what it recovers into new, synced files. RocksDB's options
+/// `avoid_flush_during_recovery` and `reuse_manifest_on_open` would prevent that.
+pub(crate) fn is_failed_write(text: &str) -> bool {
+    text.contains(EIO_TEXT)
+        && !text.contains("Corruption:")
+        && WRITING_CALLS.iter().any(|call| text.contains(*call))
 }
 
 fn is_unreadable(error: &io::Error) -> bool {
     const EIO: i32 = 5;
     error.raw_os_error() == Some(EIO)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_writes_are_told_from_failed_reads() {
+        let fails = |call: &str| is_failed_write(&format!("IO error: {call}: 7.log: {EIO_TEXT}"));
+        assert!(fails("While fdatasync") && fails("While appending to file"));
+        assert!(!fails("While pread offset 0 len 8") && !fails("While reading file sequentially"));
+        assert!(!is_failed_write("IO error: While fsync: 7.sst: No space left on device"));
+    }
 }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
-use isotherm_storage::{DataEngine, LogEngine};
+use isotherm_storage::{DataEngine, LogEngine, StorageError};
 use isotherm_types::{ClusterVersion, NodeId, RaftTiming};
 use parking_lot::RwLock;
 use std::path::PathBuf;
@@ -144,8 +144,13 @@ impl StoreContext {
         self.damage.borrow().is_some()
     }
 
-    /// Records that this node cannot write any more.
-    pub fn note_damage(&self, why: &dyn std::fmt::Display) {
+    /// Handles an error after which this node cannot write any more: records damage, or ends the process.
+    pub fn engine_stopped(&self, why: &StorageError) {
+        if !why.is_damage() {
+            // All acknowledged writes are in the logs, and a restart replays them.
+            tracing::error!(error = %why, "writing the data failed: the process ends. Check the disk, and start the node again");
+            std::process::abort();
+        }
         self.damage.send_if_modified(|damage| {
             let is_new = damage.is_none();
             damage.get_or_insert_with(|| why.to_string());

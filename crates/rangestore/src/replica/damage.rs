@@ -54,7 +54,7 @@ impl Replica {
     /// Handles a storage error that reading or writing this replica caused.
     pub(crate) fn disk_failed(self: &Arc<Self>, error: &StorageError) {
         if error.stops_engine() {
-            self.ctx.note_damage(error);
+            self.ctx.engine_stopped(error);
         } else if error.is_damage() {
             self.found_damage(error);
         }

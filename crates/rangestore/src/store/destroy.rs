@@ -45,7 +45,7 @@ impl Store {
                         if let StoreError::Storage(error) = &error
                             && error.stops_engine()
                         {
-                            store.ctx.note_damage(error);
+                            store.ctx.engine_stopped(error);
                         }
                         tracing::error!(range_id = %range, error = %error, "cannot destroy a removed replica: a restart of this node tries again");
                     }

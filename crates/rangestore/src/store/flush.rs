@@ -86,7 +86,7 @@ impl Flusher {
         match isotherm_task::blocking(flush).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) if error.stops_engine() => {
-                self.ctx.note_damage(&error);
+                self.ctx.engine_stopped(&error);
                 return;
             }
             Ok(Err(error)) => {

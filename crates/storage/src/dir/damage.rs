@@ -26,6 +26,11 @@ impl Damage {
         Self { format: FORMAT, what, noticed_ms }
     }
 
+    /// Whether only a write or sync has failed. That is no damage, but earlier versions recorded it as such.
+    pub fn is_failed_write(&self) -> bool {
+        crate::error::is_failed_write(&self.what)
+    }
+
     /// Decodes the file. An unreadable one counts as damage too.
     pub(super) fn read(text: &[u8]) -> Self {
         serde_json::from_slice(text).unwrap_or_else(|_| Self {
