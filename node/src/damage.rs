@@ -4,7 +4,9 @@
 //! or whose data cannot be compacted, does not join and leave again and again. Its ranges continue without
 //! it, and their replicas are rebuilt on other nodes when it has been down for long enough. After a check of
 //! the disk an operator passes `--clear-damage`: then every replica in the directory is treated as one that
-//! lost acknowledged entries.
+//! lost acknowledged entries. That is refused unless their ranges have a quorum without this node.
+
+mod quorum;
 
 use crate::NodeError;
 use isotherm_proto::WireError;
@@ -16,6 +18,7 @@ use isotherm_transport::MetaLink;
 use isotherm_types::limits::cut_text;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const REPORT_PAUSE: Duration = Duration::from_millis(100);
@@ -59,12 +62,29 @@ pub(crate) async fn report(meta: &[String], identity: Identity, what: &str) {
 /// Refuses a directory that is marked as damaged, unless the operator passed `--clear-damage`.
 pub(crate) fn check(dir: &DataDir, clear_damage: bool) -> Result<(), NodeError> {
     match dir.damage()? {
+        Some(damage) if damage.is_failed_write() => clear(dir),
         Some(damage) if !clear_damage => Err(error(dir, damage.what)),
         _ => Ok(()),
     }
 }
 
-/// Removes the damage mark. Called once the store is open.
+/// Refuses to clear damage unless every range of this node has a quorum without it. Must precede the opening of
+/// the log, which deletes what follows a damaged record.
+pub(crate) async fn check_quorums(
+    dir: &DataDir,
+    meta: &[String],
+    stop: &CancellationToken,
+) -> Result<(), NodeError> {
+    // A node without an identity has no replicas.
+    let (Some(damage), Some(identity)) = (dir.damage()?, dir.identity()) else { return Ok(()) };
+    tracing::info!("checking that the ranges of this node have a quorum without it");
+    let confirmed = stop.run_until_cancelled(quorum::confirm(meta, identity)).await;
+    let confirmed = confirmed.unwrap_or_else(|| Err("the node was told to stop".to_owned()));
+    let path = dir.path().to_owned();
+    confirmed.map_err(|why| NodeError::DamageNotCleared { path, what: damage.what, identity, why })
+}
+
+/// Removes the damage mark. After real damage the store must be open first.
 pub(crate) fn clear(dir: &DataDir) -> Result<(), NodeError> {
     if dir.damage()?.is_some() {
         tracing::warn!(path = %dir.path().display(), "damage mark cleared");
@@ -99,7 +119,7 @@ pub(crate) fn on_fatal(dir: Arc<DataDir>) -> OnFatal {
         {
             tracing::error!(%error, "the damage cannot be recorded in the data directory");
         }
-        tracing::error!(%error, "writing the log failed: the process ends");
+        tracing::error!(%error, "writing the log failed: the process ends. Check the disk, and start the node again");
         std::process::abort();
     })
 }

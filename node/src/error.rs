@@ -24,10 +24,11 @@ pub enum NodeError {
     Storage(#[from] StorageError),
     /// The data on disk differ from what was written there.
     #[error(
-        "the data in {} are damaged ({what}): this node stays out of the cluster, and its replicas are \
-         rebuilt on other nodes. Have the disk checked; then give the node an empty data directory or, \
-         if its files can still be opened, start it once with --clear-damage, which rebuilds every replica in \
-         this directory",
+        "the data in {} are damaged ({what}): this node stays out of the cluster. Keep this directory, \
+         which may have the only copy of some ranges, and have the disk checked. Then start the node once \
+         with --clear-damage: it rebuilds every replica from other nodes, and changes nothing if they lack \
+         a quorum. If the files cannot be opened, use an empty data directory, but only if `isotherm \
+         status` counts no unavailable ranges while it shows this node as down",
         path.display()
     )]
     Damaged {
@@ -37,6 +38,24 @@ pub enum NodeError {
         what: String,
         /// Identity of the node, if the directory has one.
         identity: Option<Identity>,
+    },
+    /// `--clear-damage` was refused, because ranges may depend on the replicas of this node.
+    #[error(
+        "--clear-damage changed nothing in {}: {why}. Keep this directory: it may have the only copy of \
+         acknowledged writes. The damage is: {what}. If that is an input/output error and the disk can be \
+         read again, delete the file DAMAGE and start the node without the flag. If a quorum is lost for \
+         good, restore a backup into a new cluster",
+        path.display()
+    )]
+    DamageNotCleared {
+        /// The data directory.
+        path: PathBuf,
+        /// Description of the damage.
+        what: String,
+        /// Identity of the node.
+        identity: Identity,
+        /// The reason for the refusal.
+        why: String,
     },
     /// The replicas in the data directory cannot be started.
     #[error("cannot start the replicas: {0}")]

@@ -38,7 +38,11 @@ pub fn run(
         config.check()?;
         let meta = config.meta.clone();
         let ended = run_until(config, stop).await;
-        if let Err(NodeError::Damaged { identity: Some(identity), what, .. }) = &ended {
+        if let Err(
+            NodeError::Damaged { identity: Some(identity), what, .. }
+            | NodeError::DamageNotCleared { identity, what, .. },
+        ) = &ended
+        {
             damage::report(&meta, *identity, what).await;
         }
         ended

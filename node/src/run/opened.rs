@@ -54,6 +54,7 @@ impl Opened {
         let console = console.map_err(|e| NodeError::Config(e.to_string()))?;
         let http = serve_http(http, health.clone(), metrics, console, servers.clone());
         tokio::spawn(until("HTTP server", servers.clone(), http));
+        damage::check_quorums(&dir, &config.meta, stop).await?;
         // Reading the log may take long: health checks get responses meanwhile.
         let log = open_log(&config, &dir).await;
         let log = log.map_err(|error| damage::mark_if_damage(&dir, error))?;
