@@ -49,6 +49,9 @@ pub enum NodeAdmin {
         /// Wait until the node has no replicas
         #[arg(long)]
         wait: bool,
+        /// Check that all replicas can move, and change nothing
+        #[arg(long, conflicts_with = "wait")]
+        dry_run: bool,
     },
     /// Cancel the decommissioning of a node
     Recommission {

@@ -51,7 +51,12 @@ pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
             let remaining = wait.then_some(Remaining::Leaders);
             set_intent(global, &client, id, NodeIntent::Draining, remaining).await
         }
-        NodeAdmin::Decommission { id, wait } => {
+        NodeAdmin::Decommission { id, dry_run: true, .. } => {
+            client.admin().check_decommission(NodeId(id)).await?;
+            output::stderr_line(&format!("node {id} can be decommissioned; nothing was changed"));
+            show(global, &find(&client, id).await?)
+        }
+        NodeAdmin::Decommission { id, wait, dry_run: false } => {
             let remaining = wait.then_some(Remaining::Replicas);
             set_intent(global, &client, id, NodeIntent::Decommissioning, remaining).await
         }

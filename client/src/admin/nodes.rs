@@ -106,4 +106,23 @@ impl Admin<'_> {
         let request = pb::SetIntentRequest { node_id: node.get(), intent: intent.to_string() };
         ask_meta!(self, set_intent, request.clone(), Effect::Repeatable).map(drop)
     }
+
+    /// Runs the checks of [`Self::set_intent`] for [`NodeIntent::Decommissioning`], and changes nothing. Fails with
+    /// [`crate::ErrorKind::Condition`] if the replicas of the node cannot move, or if the software of the meta leader
+    /// has no such check.
+    pub async fn check_decommission(&self, node: NodeId) -> Result<(), ClientError> {
+        // An older leader refuses a word that it does not know. It would ignore a new field, and decommission the node.
+        let intent = "check-decommissioning".to_owned();
+        let request = pb::SetIntentRequest { node_id: node.get(), intent };
+        let checked: Result<_, ClientError> = ask_meta!(self, set_intent, request.clone());
+        match checked {
+            Ok(_) => Ok(()),
+            Err(error) if error.kind == crate::ErrorKind::Invalid => {
+                let why = "the leader of the meta service is too old for a dry run: upgrade the members \
+                           first. Nothing was changed";
+                Err(ClientError::new(crate::ErrorKind::Condition, why))
+            }
+            Err(error) => Err(error),
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! The nodes of the cluster: registration, identity of senders, and what the operator wants of them.
 
+mod decommission;
 mod node_directory;
 mod witnesses;
 

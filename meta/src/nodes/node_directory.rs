@@ -3,6 +3,7 @@
 //! A process that is refused here ends, so a refusal must be certain: a member that has lost its leadership
 //! without knowing it may lack a registration.
 
+use super::decommission;
 use crate::member::{Meta, unexpected};
 use crate::node_logs::{LogCheck, LogPositions};
 use crate::oracle::Oracle;
@@ -49,6 +50,8 @@ pub(crate) struct NodeDirectory {
     registry: Arc<Registry>,
     log_positions: Arc<LogPositions>,
     oracle: Oracle,
+    /// Held from the check of an intent until it is agreed, so that two nodes that leave do not count on each other.
+    intents: tokio::sync::Mutex<()>,
 }
 
 fn not_found(why: String) -> RequestError {
@@ -97,7 +100,7 @@ impl NodeDirectory {
         log_positions: Arc<LogPositions>,
         oracle: Oracle,
     ) -> Self {
-        Self { meta, registry, log_positions, oracle }
+        Self { meta, registry, log_positions, oracle, intents: tokio::sync::Mutex::new(()) }
     }
 
     /// Registers a node that starts. `None`: its log is behind, and it is not known yet whether it may join.
@@ -238,8 +241,8 @@ impl NodeDirectory {
         Ok(())
     }
 
-    /// Changes the intent of a node, by order of the operator.
-    pub(crate) async fn set_intent(
+    /// Refuses an intent that the cluster cannot carry out now. Changes nothing.
+    pub(crate) fn check_intent(
         &self,
         node: NodeId,
         intent: NodeIntent,
@@ -254,6 +257,22 @@ impl NodeDirectory {
             );
             return Err(RequestError::new(Reason::Condition, why));
         }
+        if intent == NodeIntent::Decommissioning {
+            // Before the view: both lock the state.
+            let disk_full = self.meta.settings().scheduler.disk_full;
+            decommission::check(&self.registry.view(), node, disk_full)?;
+        }
+        Ok(())
+    }
+
+    /// Changes the intent of a node, by order of the operator.
+    pub(crate) async fn set_intent(
+        &self,
+        node: NodeId,
+        intent: NodeIntent,
+    ) -> Result<(), RequestError> {
+        let _in_turn = self.intents.lock().await;
+        self.check_intent(node, intent)?;
         match self.meta.propose(Command::SetIntent { node, intent }, None).await? {
             Reply::Done => {
                 tracing::info!(node_id = %node, %intent, "the intent of a node was changed");

@@ -153,6 +153,8 @@ pub const RUNNING: &[Row] = &[
         "",
         "isotherm: node n2 has replicas of ranges with 3, and only 2 …",
     ),
+    row("node decommission 2 --dry-run", 5, "", "isotherm: node n2 has replicas of ranges with 3, and only 2 …"),
+    row("node decommission 99 --dry-run", 4, "", "isotherm: there is no node n99\n"),
     row("node decommission 99", 4, "", "isotherm: there is no node n99\n"),
     row("node recommission 2", 0, "{…\"intent\":\"active\",…}\n", ""),
     row("node recommission 99", 4, "", "isotherm: there is no node n99\n"),

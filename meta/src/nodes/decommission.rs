@@ -1,0 +1,146 @@
+//! Checks that all replicas of a node can move to other nodes.
+//!
+//! The agreed state does not know which nodes run, so the leader checks that before it proposes anything.
+
+use crate::registry::{NodeState, View, is_quorum};
+use crate::request_error::{Reason, RequestError};
+use crate::state::{NodeIntent, Reply};
+use isotherm_types::{Incarnation, NodeId, RangeDescriptor};
+use std::collections::{BTreeSet, HashMap};
+
+/// Refuses to decommission `node` if that cannot finish. `disk_full`: the used share of a disk above which its
+/// node gets no replicas.
+pub(super) fn check(view: &View<'_>, node: NodeId, disk_full: f64) -> Result<(), RequestError> {
+    let Err(why) = Survey::new(view, node, disk_full).check() else { return Ok(()) };
+    // Both states end within seconds, and the client repeats its request meanwhile.
+    let awaited = view.state.nodes().keys().find(|id| {
+        matches!(view.reports.nodes.state(**id, view.now), NodeState::Joining | NodeState::Unknown)
+    });
+    if let Some(awaited) = awaited {
+        let why = format!("the meta service has no heartbeat of node {awaited} yet: try again");
+        return Err(RequestError::new(Reason::Unavailable, why));
+    }
+    let why = match view.state.intent(node) {
+        NodeIntent::Decommissioning => {
+            format!("node {node} is already being decommissioned, but {why}")
+        }
+        _ => why,
+    };
+    Err(RequestError::new(Reason::Condition, why))
+}
+
+/// The nodes that run. A node does not if another one has started at its address since, or if it has reported
+/// damage, however recent its last heartbeat is.
+fn running(view: &View<'_>) -> BTreeSet<NodeId> {
+    let mut newest: HashMap<&str, Incarnation> = HashMap::new();
+    for record in view.state.nodes().values() {
+        let start = newest.entry(record.details.address.as_str()).or_default();
+        *start = record.incarnation.max(*start);
+    }
+    let nodes = view.state.nodes().iter().filter(|(id, record)| {
+        matches!(view.reports.nodes.state(**id, view.now), NodeState::Up | NodeState::ReadOnly)
+            && newest.get(record.details.address.as_str()) == Some(&record.incarnation)
+            && !view.reports.damaged_nodes.contains_key(*id)
+    });
+    nodes.map(|(id, _)| *id).collect()
+}
+
+/// Whether the scheduler places replicas on a node that runs.
+fn takes_replicas(view: &View<'_>, node: NodeId, disk_full: f64) -> bool {
+    let Some((_, heartbeat)) = view.reports.nodes.heartbeat(node) else { return false };
+    let used = heartbeat.disk_total_bytes.saturating_sub(heartbeat.disk_free_bytes);
+    view.state.intent(node) == NodeIntent::Active
+        && !heartbeat.read_only
+        && !heartbeat.draining
+        && used as f64 <= heartbeat.disk_total_bytes as f64 * disk_full
+}
+
+/// The nodes of the cluster, as they matter for the one that is to leave.
+struct Survey<'a, 'v> {
+    view: &'a View<'v>,
+    node: NodeId,
+    running: BTreeSet<NodeId>,
+    /// The other nodes that can take replicas.
+    targets: Vec<NodeId>,
+    replicas_wanted: usize,
+}
+
+impl<'a, 'v> Survey<'a, 'v> {
+    fn new(view: &'a View<'v>, node: NodeId, disk_full: f64) -> Self {
+        let running = running(view);
+        let is_target = |id: &NodeId| *id != node && takes_replicas(view, *id, disk_full);
+        let targets = running.iter().copied().filter(is_target).collect();
+        Self { view, node, running, targets, replicas_wanted: view.state.replicas_wanted() }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let state = &self.view.state;
+        let hosted: Vec<&RangeDescriptor> =
+            state.ranges().iter().filter(|range| range.replica_on(self.node).is_some()).collect();
+        // First, because the other refusals advise a new node, which does not help without a quorum.
+        hosted.iter().try_for_each(|range| self.check_quorum(range))?;
+        if let Reply::Refused(why) = state.reply_to_intent(self.node, NodeIntent::Decommissioning) {
+            return Err(why);
+        }
+        hosted.iter().try_for_each(|range| self.check_targets(range))
+    }
+
+    /// Only a quorum can change the members of a range.
+    fn check_quorum(&self, range: &RangeDescriptor) -> Result<(), String> {
+        let (id, node) = (range.id, self.node);
+        if !is_quorum(range, |voter| self.running.contains(&voter.node)) {
+            let down = range.voters().filter(|voter| !self.running.contains(&voter.node));
+            let down: Vec<String> = down.map(|voter| voter.node.to_string()).collect();
+            return Err(format!(
+                "{id} has no quorum, so its replica cannot leave node {node}. Start the nodes that are \
+                 down ({}) with their data directories. If those are lost, restore a backup into a new \
+                 cluster",
+                down.join(", ")
+            ));
+        }
+        let leaders = &self.view.reports.leaders;
+        let is_led = leaders.of(id).is_some_and(|leader| self.running.contains(&leader.node));
+        if !is_led && leaders.is_leaderless(id) {
+            return Err(format!(
+                "{id} has no leader, so its replica cannot leave node {node}: see `isotherm range \
+                 explain {id}`"
+            ));
+        }
+        Ok(())
+    }
+
+    /// A node that runs may leave only if all replicas of the range have a place on other nodes that run. One
+    /// that is down needs no places for others that are down, so that lost nodes can be replaced one by one.
+    fn check_targets(&self, range: &RangeDescriptor) -> Result<(), String> {
+        let (id, node, state) = (range.id, self.node, &self.view.state);
+        // The voters once a change that has begun is complete.
+        let voters = range.voters().filter(|voter| voter.role.may_lead());
+        let mut staying: Vec<NodeId> = voters.map(|voter| voter.node).collect();
+        if !staying.contains(&node) {
+            return Ok(());
+        }
+        let is_down = !self.running.contains(&node);
+        let needed = if is_down { staying.len() } else { staying.len().max(self.replicas_wanted) };
+        staying.retain(|other| {
+            *other != node
+                && state.intent(*other) != NodeIntent::Decommissioning
+                && (is_down || self.running.contains(other))
+        });
+        // The scheduler never places two replicas of a range at one address.
+        let free = self.targets.iter().filter(|target| {
+            staying.iter().all(|other| self.address(*other) != self.address(**target))
+        });
+        let places = staying.len() + free.take(needed).count();
+        if places >= needed {
+            return Ok(());
+        }
+        Err(format!(
+            "{id} would have nodes for only {places} of {needed} replicas without node {node}: start or \
+             add a node first. Nodes that are down, replaced, draining or full take no replicas"
+        ))
+    }
+
+    fn address(&self, node: NodeId) -> Option<&str> {
+        self.view.state.nodes().get(&node).map(|record| record.details.address.as_str())
+    }
+}
