@@ -1,5 +1,6 @@
 //! The meta service is down, was created anew, or refuses a node that runs with a copied directory.
 
+use crate::common::script::Script;
 use crate::common::{channel, client, eventually, ranges, replicas_are_equal};
 use isotherm_client::{Client, ClientOptions, ErrorKind, NodeState};
 use isotherm_proto::internal::error::Code;
@@ -220,6 +221,28 @@ async fn nodes_restarted_without_meta_elect_leaders_and_serve_reads() {
     }
     replicas_are_equal(&client).await;
     assert_eq!(cluster.log_alarms().unwrap(), []);
+}
+
+/// A new client learns the nodes from the meta service. Its error names the ways around that, and they work.
+#[tokio::test(flavor = "multi_thread")]
+async fn without_meta_a_new_client_is_told_how_to_read() {
+    let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..Default::default() };
+    let (mut cluster, connected) = started(&options).await;
+    let node = connected.admin().nodes().await.unwrap().remove(0);
+    cluster.kill(&[META]).unwrap();
+    read_idle(&connected).await;
+    let mut grpc = KvClient::new(channel(&node.address).await.unwrap());
+    let got = grpc.get(GetRequest { key: "a".into(), at: None }).await.unwrap().into_inner();
+    assert_eq!(got.value, "idle");
+    let new = client(&cluster);
+    new.learn_node(node.id, &node.address);
+    read_idle(&new).await;
+    let script = Script { meta: cluster.meta_addresses().join(",") };
+    let output = script.run(&["get", "a", "--timeout", "1s"]);
+    assert_eq!(output.code, 3, "{output:?}");
+    for advice in ["start a majority of its members", "gRPC API of a node"] {
+        assert!(output.err.contains(advice), "{output:?}");
+    }
 }
 
 fn copy(from: &Path, to: &Path) {
