@@ -24,7 +24,7 @@ use isotherm_proto::internal::{
 use isotherm_transport::{Channel, MetaLink};
 use isotherm_types::{NodeId, SessionId, Timestamp, limits};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -117,7 +117,37 @@ impl Connection {
     ) -> Result<Arc<Route>, ClientError> {
         match self.router.cached(key) {
             Some(route) => Ok(route),
-            None => attempts.within(Box::pin(self.router.locate(key))).await,
+            None => attempts
+                .within(Box::pin(self.router.locate(key)))
+                .await
+                .map_err(|error| self.with_advice(error)),
+        }
+    }
+
+    /// Adds what to do to the error of a lookup, if this client has neither the meta service nor a node to ask.
+    fn with_advice(&self, mut error: ClientError) -> ClientError {
+        let is_silent = matches!(error.kind, ErrorKind::Unreachable | ErrorKind::Unavailable)
+            && self.meta.trouble().is_some();
+        if is_silent && self.router.nodes().is_empty() {
+            error.message.push_str(
+                ". A new client finds the nodes through the meta service: start a majority of its members. \
+                 Until then, single keys can be read through the gRPC API of a node",
+            );
+        }
+        error
+    }
+
+    /// Forgets the `routes` whose nodes have all stopped responding: their ranges may have moved, and none of these
+    /// nodes can say so. Keeps them while the meta service cannot be asked.
+    pub fn forget_unreachable<'a>(&self, routes: impl IntoIterator<Item = &'a Route>) {
+        let ranges: HashSet<_> = {
+            let troubles = self.troubles.lock();
+            let all = routes.into_iter().map(|route| &route.descriptor);
+            let silent = all.filter(|d| d.replicas.iter().all(|r| troubles.contains_key(&r.node)));
+            silent.map(|d| d.id).collect()
+        };
+        if !ranges.is_empty() && self.meta.trouble().is_none() {
+            self.router.forget_all(&ranges);
         }
     }
 
@@ -227,6 +257,8 @@ impl Connection {
                 let has_moved = self.router.address(node) != old;
                 if has_moved {
                     route.led_by(node);
+                } else {
+                    self.forget_unreachable([route]);
                 }
                 let next = if has_moved { Next::AtOnce } else { Next::PAUSE };
                 Err(Failed::Definite { error: not_sent.into(), next })

@@ -21,7 +21,7 @@ use isotherm_transport::{Channel, MetaClient, MetaLink};
 use isotherm_types::limits::KEY_BYTES_MAX;
 use isotherm_types::{ClusterId, Key, KeyRange, NodeId, RangeDescriptor, RangeEpoch, RangeId};
 use parking_lot::{Mutex, RwLock};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -319,6 +319,11 @@ impl Router {
     /// Removes an outdated route, so that the next request looks it up again.
     pub fn forget(&self, range: RangeId) {
         self.state.write().by_start.retain(|_, route| route.descriptor.id != range);
+    }
+
+    /// As [`Self::forget`], for many ranges in one pass.
+    pub fn forget_all(&self, ranges: &HashSet<RangeId>) {
+        self.state.write().by_start.retain(|_, route| !ranges.contains(&route.descriptor.id));
     }
 }
 

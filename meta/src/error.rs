@@ -37,8 +37,9 @@ pub enum MetaError {
     },
     /// The data directory contains damaged data.
     #[error(
-        "the data in {} are damaged ({what}): this meta member stays out. Have the disk checked; then \
-         start it with an empty data directory: it learns everything from the other members",
+        "the data in {} are damaged ({what}): this meta member stays out. Keep this directory, and have \
+         the disk checked. If the other members run and have a leader, start this one with an empty data \
+         directory: it learns everything from them. Never do that with the only member",
         path.display()
     )]
     Damaged {

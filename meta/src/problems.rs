@@ -102,8 +102,8 @@ impl Nodes<'_> {
             match self.view.reports.damaged_nodes.get(&id) {
                 Some(what) => format!(
                     "node {id} ({address}) stays out because its data are damaged: have its \
-                     disk checked, then start it with an empty data directory (or once with \
-                     --clear-damage); found was: {what}"
+                     disk checked, then start it once with --clear-damage. Use an empty data \
+                     directory only if no range is unavailable, and keep the old one; found was: {what}"
                 ),
                 None => format!("node {id} ({address}) is down: {}", self.silence(id)),
             }

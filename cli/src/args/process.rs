@@ -123,7 +123,7 @@ pub struct Node {
     #[arg(long, env = "ISOTHERM_DISK_STALL_LIMIT", value_parser = duration(Duration::ZERO..=DAY), help_heading = "Tuning")]
     pub disk_stall_limit: Option<Duration>,
     /// Use a data directory that is marked as damaged, and rebuild every replica in it; only for one start,
-    /// after the disk was checked
+    /// after the disk was checked. Refused unless every range of the node has a quorum without it
     #[arg(long, env = "ISOTHERM_CLEAR_DAMAGE", help_heading = "Tuning")]
     pub clear_damage: bool,
     /// Confirm every read by a quorum round instead of a lease

@@ -375,6 +375,7 @@ impl Coordinator {
                 request.routes.values().for_each(|route| {
                     route.not_led_by(request.node, None);
                 });
+                self.connection.forget_unreachable(request.routes.values().map(|route| &**route));
             }
         }
         self.open.extend(request.open.into_values());

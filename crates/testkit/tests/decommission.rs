@@ -5,7 +5,7 @@ use crate::common::{client, eventually, ranges};
 use isotherm_client::{Client, NodeIntent, NodeState, NodeStatus};
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
 use isotherm_types::NodeId;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -51,7 +51,7 @@ impl Cluster {
         let member = self.kill(id).await;
         std::fs::remove_dir_all(&self.processes.process(member).spec().data_dir).unwrap();
         self.processes.start_member(member).unwrap();
-        self.processes.wait_ready(WITHIN).await.unwrap();
+        self.processes.process_mut(member).wait_ready(Instant::now() + WITHIN).await.unwrap();
     }
 
     /// Runs a command with `--wait`, and asserts that it succeeds.

@@ -12,6 +12,8 @@ use std::time::Duration;
 const NODE: Member = Member::Node(0);
 const META: Member = Member::Meta(0);
 const WITHIN: Duration = Duration::from_secs(30);
+/// Not the first sync: the first `fsync` would fail as well, and keep the process from recording damage.
+const SYNC_FAILS: DiskFault = DiskFault::LogSyncFails { nth: 2 };
 
 /// One node with the only copy of a row.
 async fn single_node(flush_interval: &str) -> ProcessCluster {
@@ -48,10 +50,12 @@ async fn survives(member: Member, fault: DiskFault, flush_interval: &str) {
     let mut cluster = single_node(flush_interval).await;
     let active = cluster.disturb_disk(member, fault).unwrap();
     let writer = client(&cluster);
-    // One write for the node and one for the meta service. Their outcomes are unknown.
+    // Writes for the node and for the meta service. Their outcomes are unknown.
     let writes = tokio::spawn(async move {
-        let _ = writer.put("other", "2").await;
-        let _ = writer.admin().set_setting("replica.dead_after", "10m").await;
+        for value in ["10m", "11m", "12m"] {
+            let _ = writer.put("other", value).await;
+            let _ = writer.admin().set_setting("replica.dead_after", value).await;
+        }
     });
     cluster.process_mut(member).wait_ended(WITHIN).await.unwrap();
     writes.abort();
@@ -71,7 +75,7 @@ async fn survives(member: Member, fault: DiskFault, flush_interval: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_copy_survives_a_failed_sync_of_the_log() {
-    survives(NODE, DiskFault::LogSyncFails { nth: 1 }, "1h").await;
+    survives(NODE, SYNC_FAILS, "1h").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,7 +90,7 @@ async fn only_copy_survives_a_failed_sync_of_a_table() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_meta_member_survives_a_failed_sync() {
-    survives(META, DiskFault::LogSyncFails { nth: 1 }, "1h").await;
+    survives(META, SYNC_FAILS, "1h").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

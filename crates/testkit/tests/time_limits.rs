@@ -206,7 +206,7 @@ async fn without_meta_commands_end_in_time_and_name_the_cause() {
 /// The last node that may lead cannot be drained. If a node cannot be emptied, the error says why.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_with_wait_end_in_time_and_name_what_is_left() {
-    let mut cluster = cluster(1).await;
+    let cluster = cluster(1).await;
     let (meta, file) = (cluster.meta_addresses().join(","), rows(&cluster));
     let one = |line: &str| {
         let args = vec![line.split(' ').map(str::to_owned).collect::<Vec<_>>()];
@@ -225,18 +225,15 @@ async fn commands_with_wait_end_in_time_and_name_what_is_left() {
     assert_eq!(one("node drain 2").code, 0);
     fails("node drain 3", 5, "the last that may lead");
     fails("node drain 3 --wait", 5, "the last that may lead");
-    let draining = tokio::task::block_in_place(|| run(&meta, &commands(&file)));
+    // A decommission could finish here, and cannot be undone.
+    let mut calls = commands(&file);
+    calls.retain(|args| !args.iter().any(|arg| arg == "decommission"));
+    let draining = tokio::task::block_in_place(|| run(&meta, &calls));
     check("the last node drains", &draining, &["left", "no other voter", "operation", "draining"]);
     for node in ["1", "2", "3"] {
         assert_eq!(one(&format!("node undrain {node}")).code, 0);
     }
-    // Replicas cannot be moved from a paused node.
-    cluster.process_mut(Member::Node(2)).pause().unwrap();
-    let deadline = Instant::now() + Duration::from_secs(15);
-    while one("status").code != 6 {
-        assert!(Instant::now() < deadline, "the status does not report the paused node");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    // Without the scheduler no replica leaves.
+    assert_eq!(one("config set scheduler.enabled false").code, 0);
     fails("node decommission 3 --wait", 7, "left");
-    cluster.heal().unwrap();
 }

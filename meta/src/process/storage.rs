@@ -38,7 +38,10 @@ impl Storage {
         let dir = blocking(move || DataDir::open(config_path, "meta")).await.map_err(failed)?;
         let dir = Arc::new(dir);
         if let Some(damage) = dir.damage().map_err(failed)? {
-            return Err(MetaError::Damaged { path: path(), what: damage.what });
+            if !damage.is_failed_write() {
+                return Err(MetaError::Damaged { path: path(), what: damage.what });
+            }
+            dir.clear_damage().map_err(failed)?;
         }
         let (raft_dir, on_fatal) = (dir.raft_dir().to_owned(), on_fatal(dir.clone()));
         let opened = blocking(move || open_log(&raft_dir, on_fatal)).await;

@@ -93,6 +93,11 @@ impl Service {
             "active" => NodeIntent::Active,
             "draining" => NodeIntent::Draining,
             "decommissioning" => NodeIntent::Decommissioning,
+            "check-decommissioning" => {
+                let node = NodeId(request.node_id);
+                self.parts.nodes.check_intent(node, NodeIntent::Decommissioning)?;
+                return Ok(pb::SetIntentResponse { error: None });
+            }
             other => {
                 let why = format!("{other:?} is none of active, draining, decommissioning");
                 return Err(invalid(why));

@@ -7,6 +7,7 @@ use super::merges::Merge;
 use super::moves::Move;
 use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
 use super::operations::Operations;
+use super::reply::Reply;
 use super::window::Window;
 use isotherm_types::{
     ClusterId, ClusterVersion, HighWater, HistoryProtection, Incarnation, NodeId, RaftTiming,
@@ -121,6 +122,11 @@ impl MetaState {
 
     pub fn intent(&self, node: NodeId) -> NodeIntent {
         self.nodes.intent(node)
+    }
+
+    /// The reply that a command to set this intent would get now.
+    pub fn reply_to_intent(&self, node: NodeId, intent: NodeIntent) -> Reply {
+        self.nodes.clone().set_intent(node, intent, &self.ranges)
     }
 
     pub fn log_position(&self, node: NodeId) -> Option<LogPosition> {

@@ -35,7 +35,7 @@ async fn node_with_damaged_data_is_down_and_the_status_says_what_to_do() {
         assert!(Instant::now() < deadline, "the node counts as alive");
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
-    assert!(problem.contains("empty data directory") && problem.len() < 700, "{problem}");
+    assert!(problem.contains("empty data directory") && problem.len() < 800, "{problem}");
     for node in &nodes {
         member.service.heartbeat(pb::HeartbeatRequest { seeded: 1, ..beat(node) }).unwrap();
     }
