@@ -32,7 +32,7 @@ Version: $version
 Architecture: $arch
 Maintainer: Isotherm <isotherm@localhost>
 Installed-Size: $(du -ks "$root" | cut -f1)
-Depends: libc6 (>= ${glibc:-2.36}), libgcc-s1, libstdc++6
+Depends: libc6 (>= ${glibc:-2.36}), libgcc-s1, libstdc++6, ca-certificates
 Section: database
 Priority: optional
 Description: durable, replicated, range-partitioned key-value store

@@ -4,11 +4,12 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-BASE=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/debian-root
+PACKAGES=systemd,dbus,ca-certificates
+BASE=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/debian-root-${PACKAGES//,/-}
 type debootstrap systemd-nspawn >/dev/null 2>&1 || scripts/install-packages.sh debootstrap systemd-container
 if [ ! -d "$BASE" ]; then
     rm -rf "$BASE.new"
-    debootstrap --variant=minbase --include=systemd,dbus "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$BASE.new"
+    debootstrap --variant=minbase --include=$PACKAGES "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$BASE.new"
     mv "$BASE.new" "$BASE"
 fi
 ROOT=$(mktemp -d /tmp/isotherm-deb.XXXXXX)
@@ -19,7 +20,7 @@ OUT=$ROOT/root scripts/deb.sh
 cat >"$ROOT/root/test.sh" <<'END'
 set -eux
 dpkg -i /root/isotherm_*.deb
-sed -i 's/_NODES=1/_NODES=3/; s/_REPLICAS=1/_REPLICAS=3/' /etc/isotherm/meta.env
+sed -i 's/_NODES=1/_NODES=3/' /etc/isotherm/meta.env
 # Two more nodes with the same restrictions, in place of other machines.
 for n in 2 3; do
     sed "s,isotherm/node,&$n," /lib/systemd/system/isotherm-node.service >/etc/systemd/system/isotherm-node$n.service
@@ -44,6 +45,10 @@ kill -INT $!
 wait $! || [ $? = 130 ]
 grep -o '"ops":[1-9][0-9]*' /root/bench.json
 grep -o '"errors":0' /root/bench.json
+# A wrong setting ends the service, and systemd does not start it again.
+echo ISOTHERM_LABEL=no-value >>/etc/isotherm/node3.env
+systemctl restart isotherm-node3 || true
+systemctl is-failed isotherm-node3
 touch /root/passed
 END
 cat >"$ROOT/etc/systemd/system/test.service" <<'END'
