@@ -5,11 +5,15 @@ With --check it only fails if a file is not up to date.
 """
 
 import json
+import re
 import sys
 from pathlib import Path
 
 RATE = "[$__rate_interval]"
 WIDTH, HEIGHT = 8, 8
+# Labels of scrape targets that tell clusters apart. Not `job`: nodes and members often are in different ones.
+CLUSTER_LABELS = ["cluster", "namespace"]
+CLUSTER = ", ".join(CLUSTER_LABELS)
 
 
 def quantile(metric, share=0.99):
@@ -18,6 +22,22 @@ def quantile(metric, share=0.99):
 
 def rate(metric, by="instance"):
     return f"sum by ({by}) (rate({metric}{RATE}))"
+
+
+def of_leader(metric):
+    """A gauge of the meta leader, without the 0 that the other members report."""
+    return f"min by ({CLUSTER}) ({metric} and isotherm_meta_is_leader == 1)"
+
+
+def only_isotherm(expression):
+    """Leaves out other programs that report a metric of the same name."""
+    return f"{expression} and on ({CLUSTER}, job, instance) isotherm_build_info"
+
+
+def in_selected_clusters(expression):
+    """Limits every metric to the clusters that the variables of the dashboard select."""
+    selector = ", ".join(f'{label}=~"${label}"' for label in CLUSTER_LABELS)
+    return re.sub(r"\b(isotherm|process)_\w+", rf"\g<0>{{{selector}}}", expression)
 
 
 # Row, and its panels: title, unit of Grafana, and for each line its expression and legend.
@@ -29,11 +49,20 @@ ROWS = [
         ]),
         ("Nodes that are down", "short", [("max(isotherm_meta_down_nodes)", "down")]),
         ("Disks that do not respond", "short", [("isotherm_disk_stalled", "{{instance}}")]),
+        ("Failures that the cluster survives now", "short", [
+            (of_leader("isotherm_meta_tolerated_node_failures"), "nodes {{cluster}} {{namespace}}"),
+            (of_leader("isotherm_meta_tolerated_member_failures"), "meta members {{cluster}} {{namespace}}"),
+        ]),
+        ("Replicas that catch up, and members that do not vote", "short", [
+            ("max(isotherm_meta_catching_up_replicas)", "replicas"),
+            ("max(isotherm_meta_members_not_voting)", "meta members"),
+        ]),
+        ("Problems that status lists", "short", [("max(isotherm_meta_problems)", "problems")]),
     ]),
     ("Load", [
         ("Log entries", "ops", [(rate("isotherm_log_appends_total"), "{{instance}}")]),
-        ("CPU", "short", [(rate("process_cpu_seconds_total"), "{{instance}}")]),
-        ("Memory", "bytes", [("process_resident_memory_bytes", "{{instance}}")]),
+        ("CPU", "short", [(only_isotherm(f"rate(process_cpu_seconds_total{RATE})"), "{{instance}}")]),
+        ("Memory", "bytes", [(only_isotherm("process_resident_memory_bytes"), "{{instance}}")]),
         ("Requests refused", "ops", [
             (rate("isotherm_requests_refused_total", "reason"), "requests: {{reason}}"),
             (rate("isotherm_writes_refused_total", "reason"), "writes: {{reason}}"),
@@ -59,38 +88,52 @@ ROWS = [
 # Name, severity, how long the condition has to hold, summary, and condition.
 ALERTS = [
     ("RangesUnavailable", "critical", "30s", "{{ $value }} ranges cannot be written or read",
-     "max(isotherm_meta_unavailable_ranges) > 0"),
+     f"max by ({CLUSTER}) (isotherm_meta_unavailable_ranges) > 0"),
     ("RangesUnderReplicated", "warning", "15m", "{{ $value }} ranges have lost a replica",
-     "max(isotherm_meta_under_replicated_ranges) > 0"),
+     f"max by ({CLUSTER}) (isotherm_meta_under_replicated_ranges) > 0"),
     ("NodeDown", "warning", "2m", "{{ $value }} nodes send no heartbeats",
-     "max(isotherm_meta_down_nodes) > 0"),
+     f"max by ({CLUSTER}) (isotherm_meta_down_nodes) > 0"),
     ("MetaWithoutLeader", "critical", "30s", "no member of the meta service leads",
-     "(sum(isotherm_meta_is_leader) or vector(0)) < 1"),
+     # `up` still names a cluster of which no process responds.
+     f"(group by ({CLUSTER}) (isotherm_meta_is_leader or isotherm_build_info"
+     f" or (up and on ({CLUSTER}, job, instance) last_over_time(isotherm_build_info[1d])))"
+     f" unless group by ({CLUSTER}) (isotherm_meta_is_leader == 1))"
+     " or on () absent(isotherm_meta_is_leader)"),
+    ("MetaMemberNotVoting", "warning", "2m", "{{ $value }} members of the meta service do not vote",
+     f"max by ({CLUSTER}) (isotherm_meta_members_not_voting) > 0"),
+    ("ReplicasCatchingUp", "warning", "30m", "{{ $value }} replicas need a snapshot or are far behind",
+     f"max by ({CLUSTER}) (isotherm_meta_catching_up_replicas) > 0"),
+    ("NoNodeFailureTolerated", "warning", "30m", "the failure of one node can make ranges unavailable",
+     of_leader("isotherm_meta_tolerated_node_failures") + " < 1"),
+    ("NoMemberFailureTolerated", "warning", "30m", "the failure of one member of the meta service can stop all writes",
+     of_leader("isotherm_meta_tolerated_member_failures") + " < 1"),
+    ("Unhealthy", "warning", "30m", "isotherm status lists {{ $value }} problems",
+     f"max by ({CLUSTER}) (isotherm_meta_problems) > 0"),
     ("SlowTimestamps", "warning", "5m", "timestamps take {{ $value }} s",
-     "histogram_quantile(0.99, sum by (instance, le) (rate(isotherm_timestamp_wait_seconds_bucket[5m]))) > 0.1"),
+     f"histogram_quantile(0.99, sum by ({CLUSTER}, instance, le) (rate(isotherm_timestamp_wait_seconds_bucket[5m]))) > 0.1"),
     ("SlowDisk", "warning", "5m", "a sync of the log takes {{ $value }} s",
-     "histogram_quantile(0.99, sum by (instance, le) (rate(isotherm_log_sync_seconds_bucket[5m]))) > 0.1"),
+     f"histogram_quantile(0.99, sum by ({CLUSTER}, instance, le) (rate(isotherm_log_sync_seconds_bucket[5m]))) > 0.1"),
     ("DiskStalled", "critical", "10s", "a write to the disk hangs",
-     "max by (instance) (isotherm_disk_stalled) > 0"),
+     f"max by ({CLUSTER}, instance) (isotherm_disk_stalled) > 0"),
     ("DiskNearlyFull", "warning", "5m", "only {{ $value | humanize1024 }}B are free",
-     "min by (instance) (isotherm_disk_free_bytes) < 3e9"),
+     f"min by ({CLUSTER}, instance) (isotherm_disk_free_bytes) < 3e9"),
     ("CertificateExpires", "warning", "10m", "the certificate expires in {{ $value | humanizeDuration }}",
-     "min by (instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400"),
+     f"min by ({CLUSTER}, instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400"),
     ("ReplicaDamaged", "warning", "0s", "a replica cannot be read, or lost log entries",
      "increase(isotherm_replicas_damaged_total[1h]) + increase(isotherm_replicas_lost_total[1h]) > 0"),
     ("RequestsRefused", "warning", "5m", "{{ $value }} requests per second are refused",
-     "sum by (instance) (rate(isotherm_requests_refused_total[5m])) > 10"
-     " or sum by (instance) (rate(isotherm_writes_refused_total[5m])) > 10"),
+     f"sum by ({CLUSTER}, instance) (rate(isotherm_requests_refused_total[5m])) > 10"
+     f" or sum by ({CLUSTER}, instance) (rate(isotherm_writes_refused_total[5m])) > 10"),
     ("ConsensusRestarts", "warning", "0s", "consensus instances fail repeatedly",
      "increase(isotherm_replica_rebuilds_total[15m]) > 3"),
     ("HistoryNotRemoved", "warning", "1h", "no history was removed for two days",
-     "time() - max(isotherm_meta_safe_point_timestamp_seconds > 0) > 172800"),
+     f"time() - max by ({CLUSTER}) (isotherm_meta_safe_point_timestamp_seconds > 0) > 172800"),
     ("HandshakesFailed", "warning", "5m", "{{ $value }} connections per second without a valid certificate",
-     "sum by (instance) (rate(isotherm_handshakes_failed_total[5m])) > 1"),
+     f"sum by ({CLUSTER}, instance) (rate(isotherm_handshakes_failed_total[5m])) > 1"),
     ("BackupTooOld", "warning", "10m", "the last backup is {{ $value | humanizeDuration }} old",
-     "time() - max(isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600"),
+     f"time() - max by ({CLUSTER}) (isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600"),
     ("AuditEventsDropped", "warning", "0s", "events are missing in the audit log",
-     "sum by (instance) (increase(isotherm_audit_dropped_total[10m])) > 0"),
+     f"sum by ({CLUSTER}, instance) (increase(isotherm_audit_dropped_total[10m])) > 0"),
     ("IndexMismatch", "critical", "0s", "an index differed from a scan of its rows",
      "increase(isotherm_index_mismatches_total[1h]) > 0"),
 ]
@@ -128,7 +171,7 @@ def dashboard():
                 "gridPos": place,
                 "fieldConfig": {"defaults": {"unit": unit, "min": 0}, "overrides": []},
                 "targets": [
-                    {"refId": chr(65 + line), "expr": expression, "legendFormat": legend}
+                    {"refId": chr(65 + line), "expr": in_selected_clusters(expression), "legendFormat": legend}
                     for line, (expression, legend) in enumerate(lines)
                 ],
             })
@@ -136,13 +179,28 @@ def dashboard():
     for number, panel in enumerate(panels, 1):
         panel["id"] = number
     variable = {"name": "source", "label": "Data source", "type": "datasource", "query": "prometheus"}
+    filters = [
+        {
+            "name": label,
+            "label": label.capitalize(),
+            "type": "query",
+            "datasource": source,
+            "query": f"label_values(isotherm_build_info, {label})",
+            "refresh": 2,
+            "includeAll": True,
+            # Also matches targets without this label.
+            "allValue": ".*",
+            "current": {"text": "All", "value": "$__all"},
+        }
+        for label in CLUSTER_LABELS
+    ]
     return {
         "title": "Isotherm",
         "uid": "isotherm",
         "schemaVersion": 39,
         "refresh": "10s",
         "time": {"from": "now-1h", "to": "now"},
-        "templating": {"list": [variable]},
+        "templating": {"list": [variable, *filters]},
         "panels": panels,
     }
 

@@ -35,3 +35,108 @@ tests:
         exp_samples:
           - { labels: '{alertname="IsothermMetaWithoutLeader"}', value: 1 }
           - { labels: '{alertname="IsothermRequestsRefused"}', value: 1 }
+
+  - name: the leader of one cluster does not hide that others have no leader, no member or no process
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader{cluster="good",job="meta"}', values: 1x30 }
+      - { series: 'isotherm_build_info{cluster="good",job="node"}', values: 1x30 }
+      - { series: 'isotherm_meta_is_leader{namespace="no-leader"}', values: 0x30 }
+      - { series: 'isotherm_build_info{cluster="no-member"}', values: 1x30 }
+      - { series: 'isotherm_build_info{cluster="no-process"}', values: 1 stale }
+      - { series: 'up{cluster="no-process"}', values: 1 0x30 }
+      - { series: 'isotherm_build_info{cluster="removed"}', values: 1 stale }
+      - { series: 'up{cluster="removed"}', values: 1 stale }
+      - { series: 'up{cluster="other-program"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="IsothermMetaWithoutLeader",namespace="no-leader"}', value: 1 }
+          - { labels: '{alertname="IsothermMetaWithoutLeader",cluster="no-member"}', value: 1 }
+          - { labels: '{alertname="IsothermMetaWithoutLeader",cluster="no-process"}', value: 1 }
+
+  - name: the backups and the safe point of one cluster do not hide the old ones of another
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader{cluster="a"}', values: 1x3300 }
+      - { series: 'isotherm_meta_last_backup_timestamp_seconds{cluster="a"}', values: 1+60x3300 }
+      - { series: 'isotherm_meta_safe_point_timestamp_seconds{cluster="a"}', values: 1+60x3300 }
+      - { series: 'isotherm_meta_is_leader{cluster="b"}', values: 1x3300 }
+      - { series: 'isotherm_meta_last_backup_timestamp_seconds{cluster="b"}', values: 1x3300 }
+      - { series: 'isotherm_meta_safe_point_timestamp_seconds{cluster="b"}', values: 1x3300 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 55h
+        exp_samples:
+          - { labels: '{alertname="IsothermBackupTooOld",cluster="b"}', value: 1 }
+          - { labels: '{alertname="IsothermHistoryNotRemoved",cluster="b"}', value: 1 }
+
+  - name: alerts name their cluster, and instances of the same name are not added up
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader{cluster="a"}', values: 1x30 }
+      - { series: 'isotherm_meta_unavailable_ranges{cluster="a"}', values: 2x30 }
+      - { series: 'isotherm_writes_refused_total{cluster="a",instance="n1"}', values: 0+360x30 }
+      - { series: 'isotherm_writes_refused_total{cluster="b",instance="n1"}', values: 0+360x30 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="IsothermRangesUnavailable",cluster="a"}', value: 1 }
+
+  - name: the zeros of members that do not lead raise no alert, also if an older leader lacks the gauges
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader{cluster="new",instance="m1"}', values: 1x60 }
+      - { series: 'isotherm_meta_tolerated_node_failures{cluster="new",instance="m1"}', values: 1x60 }
+      - { series: 'isotherm_meta_tolerated_member_failures{cluster="new",instance="m1"}', values: 1x60 }
+      - { series: 'isotherm_meta_is_leader{cluster="new",instance="m2"}', values: 0x60 }
+      - { series: 'isotherm_meta_tolerated_node_failures{cluster="new",instance="m2"}', values: 0x60 }
+      - { series: 'isotherm_meta_tolerated_member_failures{cluster="new",instance="m2"}', values: 0x60 }
+      - { series: 'isotherm_meta_is_leader{cluster="mixed",instance="m1"}', values: 1x60 }
+      - { series: 'isotherm_meta_is_leader{cluster="mixed",instance="m2"}', values: 0x60 }
+      - { series: 'isotherm_meta_tolerated_node_failures{cluster="mixed",instance="m2"}', values: 0x60 }
+      - { series: 'isotherm_meta_tolerated_member_failures{cluster="mixed",instance="m2"}', values: 0x60 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
+
+  - name: one dead member of the meta service raises alerts
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader', values: 1x60 }
+      - { series: 'isotherm_meta_members_not_voting', values: 1x60 }
+      - { series: 'isotherm_meta_tolerated_member_failures', values: 0x60 }
+      - { series: 'isotherm_meta_problems', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="IsothermMetaMemberNotVoting"}', value: 1 }
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="IsothermMetaMemberNotVoting"}', value: 1 }
+          - { labels: '{alertname="IsothermNoMemberFailureTolerated"}', value: 1 }
+          - { labels: '{alertname="IsothermUnhealthy"}', value: 1 }
+
+  - name: replicas that stay behind raise alerts, also across a change of the leader
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader{instance="m1"}', values: 1x20 0x40 }
+      - { series: 'isotherm_meta_catching_up_replicas{instance="m1"}', values: 1x20 0x40 }
+      - { series: 'isotherm_meta_tolerated_node_failures{instance="m1"}', values: 0x60 }
+      - { series: 'isotherm_meta_is_leader{instance="m2"}', values: 0x20 1x40 }
+      - { series: 'isotherm_meta_catching_up_replicas{instance="m2"}', values: 0x20 1x40 }
+      - { series: 'isotherm_meta_tolerated_node_failures{instance="m2"}', values: 0x60 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+      - expr: count by (alertname, cluster, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="IsothermReplicasCatchingUp"}', value: 1 }
+          - { labels: '{alertname="IsothermNoNodeFailureTolerated"}', value: 1 }

@@ -3,7 +3,7 @@ groups:
   - name: isotherm
     rules:
       - alert: IsothermRangesUnavailable
-        expr: max(isotherm_meta_unavailable_ranges) > 0
+        expr: max by (cluster, namespace) (isotherm_meta_unavailable_ranges) > 0
         for: 30s
         labels:
           severity: critical
@@ -11,7 +11,7 @@ groups:
           summary: "{{ $value }} ranges cannot be written or read"
           runbook: docs/book/runbook.md#isothermrangesunavailable
       - alert: IsothermRangesUnderReplicated
-        expr: max(isotherm_meta_under_replicated_ranges) > 0
+        expr: max by (cluster, namespace) (isotherm_meta_under_replicated_ranges) > 0
         for: 15m
         labels:
           severity: warning
@@ -19,7 +19,7 @@ groups:
           summary: "{{ $value }} ranges have lost a replica"
           runbook: docs/book/runbook.md#isothermrangesunderreplicated
       - alert: IsothermNodeDown
-        expr: max(isotherm_meta_down_nodes) > 0
+        expr: max by (cluster, namespace) (isotherm_meta_down_nodes) > 0
         for: 2m
         labels:
           severity: warning
@@ -27,15 +27,55 @@ groups:
           summary: "{{ $value }} nodes send no heartbeats"
           runbook: docs/book/runbook.md#isothermnodedown
       - alert: IsothermMetaWithoutLeader
-        expr: (sum(isotherm_meta_is_leader) or vector(0)) < 1
+        expr: (group by (cluster, namespace) (isotherm_meta_is_leader or isotherm_build_info or (up and on (cluster, namespace, job, instance) last_over_time(isotherm_build_info[1d]))) unless group by (cluster, namespace) (isotherm_meta_is_leader == 1)) or on () absent(isotherm_meta_is_leader)
         for: 30s
         labels:
           severity: critical
         annotations:
           summary: "no member of the meta service leads"
           runbook: docs/book/runbook.md#isothermmetawithoutleader
+      - alert: IsothermMetaMemberNotVoting
+        expr: max by (cluster, namespace) (isotherm_meta_members_not_voting) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} members of the meta service do not vote"
+          runbook: docs/book/runbook.md#isothermmetamembernotvoting
+      - alert: IsothermReplicasCatchingUp
+        expr: max by (cluster, namespace) (isotherm_meta_catching_up_replicas) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} replicas need a snapshot or are far behind"
+          runbook: docs/book/runbook.md#isothermreplicascatchingup
+      - alert: IsothermNoNodeFailureTolerated
+        expr: min by (cluster, namespace) (isotherm_meta_tolerated_node_failures and isotherm_meta_is_leader == 1) < 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the failure of one node can make ranges unavailable"
+          runbook: docs/book/runbook.md#isothermnonodefailuretolerated
+      - alert: IsothermNoMemberFailureTolerated
+        expr: min by (cluster, namespace) (isotherm_meta_tolerated_member_failures and isotherm_meta_is_leader == 1) < 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the failure of one member of the meta service can stop all writes"
+          runbook: docs/book/runbook.md#isothermnomemberfailuretolerated
+      - alert: IsothermUnhealthy
+        expr: max by (cluster, namespace) (isotherm_meta_problems) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "isotherm status lists {{ $value }} problems"
+          runbook: docs/book/runbook.md#isothermunhealthy
       - alert: IsothermSlowTimestamps
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(isotherm_timestamp_wait_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, instance, le) (rate(isotherm_timestamp_wait_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels:
           severity: warning
@@ -43,7 +83,7 @@ groups:
           summary: "timestamps take {{ $value }} s"
           runbook: docs/book/runbook.md#isothermslowtimestamps
       - alert: IsothermSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(isotherm_log_sync_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, instance, le) (rate(isotherm_log_sync_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels:
           severity: warning
@@ -51,7 +91,7 @@ groups:
           summary: "a sync of the log takes {{ $value }} s"
           runbook: docs/book/runbook.md#isothermslowdisk
       - alert: IsothermDiskStalled
-        expr: max by (instance) (isotherm_disk_stalled) > 0
+        expr: max by (cluster, namespace, instance) (isotherm_disk_stalled) > 0
         for: 10s
         labels:
           severity: critical
@@ -59,7 +99,7 @@ groups:
           summary: "a write to the disk hangs"
           runbook: docs/book/runbook.md#isothermdiskstalled
       - alert: IsothermDiskNearlyFull
-        expr: min by (instance) (isotherm_disk_free_bytes) < 3e9
+        expr: min by (cluster, namespace, instance) (isotherm_disk_free_bytes) < 3e9
         for: 5m
         labels:
           severity: warning
@@ -67,7 +107,7 @@ groups:
           summary: "only {{ $value | humanize1024 }}B are free"
           runbook: docs/book/runbook.md#isothermdisknearlyfull
       - alert: IsothermCertificateExpires
-        expr: min by (instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400
+        expr: min by (cluster, namespace, instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400
         for: 10m
         labels:
           severity: warning
@@ -83,7 +123,7 @@ groups:
           summary: "a replica cannot be read, or lost log entries"
           runbook: docs/book/runbook.md#isothermreplicadamaged
       - alert: IsothermRequestsRefused
-        expr: sum by (instance) (rate(isotherm_requests_refused_total[5m])) > 10 or sum by (instance) (rate(isotherm_writes_refused_total[5m])) > 10
+        expr: sum by (cluster, namespace, instance) (rate(isotherm_requests_refused_total[5m])) > 10 or sum by (cluster, namespace, instance) (rate(isotherm_writes_refused_total[5m])) > 10
         for: 5m
         labels:
           severity: warning
@@ -99,7 +139,7 @@ groups:
           summary: "consensus instances fail repeatedly"
           runbook: docs/book/runbook.md#isothermconsensusrestarts
       - alert: IsothermHistoryNotRemoved
-        expr: time() - max(isotherm_meta_safe_point_timestamp_seconds > 0) > 172800
+        expr: time() - max by (cluster, namespace) (isotherm_meta_safe_point_timestamp_seconds > 0) > 172800
         for: 1h
         labels:
           severity: warning
@@ -107,7 +147,7 @@ groups:
           summary: "no history was removed for two days"
           runbook: docs/book/runbook.md#isothermhistorynotremoved
       - alert: IsothermHandshakesFailed
-        expr: sum by (instance) (rate(isotherm_handshakes_failed_total[5m])) > 1
+        expr: sum by (cluster, namespace, instance) (rate(isotherm_handshakes_failed_total[5m])) > 1
         for: 5m
         labels:
           severity: warning
@@ -115,7 +155,7 @@ groups:
           summary: "{{ $value }} connections per second without a valid certificate"
           runbook: docs/book/runbook.md#isothermhandshakesfailed
       - alert: IsothermBackupTooOld
-        expr: time() - max(isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600
+        expr: time() - max by (cluster, namespace) (isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600
         for: 10m
         labels:
           severity: warning
@@ -123,7 +163,7 @@ groups:
           summary: "the last backup is {{ $value | humanizeDuration }} old"
           runbook: docs/book/runbook.md#isothermbackuptooold
       - alert: IsothermAuditEventsDropped
-        expr: sum by (instance) (increase(isotherm_audit_dropped_total[10m])) > 0
+        expr: sum by (cluster, namespace, instance) (increase(isotherm_audit_dropped_total[10m])) > 0
         for: 0s
         labels:
           severity: warning
