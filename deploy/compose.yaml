@@ -1,13 +1,19 @@
 # Three members of the meta service and three nodes, for trying them out: connections are not encrypted.
-#   docker compose -f deploy/compose.yaml up
+#   docker compose -f deploy/compose.yaml up --detach
+#   docker compose -f deploy/compose.yaml run --rm cli status
+# The command and the Rust client connect to every process by its name, so they run inside of this network. Other gRPC
+# clients on the host use 127.0.0.1:7410.
 x-process: &process
   image: isotherm
+  pull_policy: never
   restart: on-failure
   stop_grace_period: 5m
 
 services:
   meta-1:
     <<: *process
+    # Builds the image of all services.
+    build: { context: .., dockerfile: deploy/docker/Dockerfile }
     command: meta --id 1 --listen 0.0.0.0:7400 --advertise meta-1:7400 --join 1=meta-1:7400,2=meta-2:7400,3=meta-3:7400 --insecure
     healthcheck:
       test: ["CMD", "/usr/bin/isotherm", "healthcheck", "127.0.0.1:8400"]
@@ -38,6 +44,13 @@ services:
     <<: *process
     command: node --listen 0.0.0.0:7410 --advertise node-3:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
     volumes: ["node-3:/data"]
+  cli:
+    image: isotherm
+    pull_policy: never
+    # Keeps `up` from starting it.
+    profiles: [cli]
+    environment: { ISOTHERM_META: "meta-1:7400,meta-2:7400,meta-3:7400" }
+    healthcheck: { disable: true }
 
 volumes:
   meta-1:
