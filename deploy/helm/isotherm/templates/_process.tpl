@@ -8,6 +8,21 @@
 
 {{- define "isotherm.process" -}}
 {{- $name := printf "%s-%s" .root.Release.Name .kind -}}
+{{- $http := add .port 1000 -}}
+{{- $healthcheck := list "/usr/bin/isotherm" "healthcheck" (printf "127.0.0.1:%d" $http) -}}
+{{- $health := dict "path" "/health" "port" "http" "scheme" (ternary "HTTP" "HTTPS" (empty .root.Values.certificates)) -}}
+{{- /* After `helm upgrade --reuse-values` every value that an earlier chart did not have is missing. */ -}}
+{{- $wait := ternary .root.Values.stopWaitSeconds 900 (hasKey .root.Values "stopWaitSeconds") -}}
+{{- if or (not (regexMatch "^(0|[1-9][0-9]{0,4})$" (toString $wait))) (gt (int $wait) 86400) -}}
+{{- fail (printf "stopWaitSeconds is %v: give a number of seconds from 0 to 86400" $wait) -}}
+{{- end -}}
+{{- /* One or two voters never have a quorum without one of them, so waiting cannot help. */ -}}
+{{- $wait = ternary (int $wait) 0 (ge (int .voters) 3) -}}
+{{- $annotations := deepCopy (.settings.podAnnotations | default dict) -}}
+{{- /* With certificates /metrics needs credentials, which annotations cannot name. */ -}}
+{{- if not (or .root.Values.certificates (.root.Values.podMonitor).enabled) -}}
+{{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $http)) -}}
+{{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,7 +35,7 @@ spec:
   selector: { app: {{ $name }} }
   ports:
     - { name: grpc, port: {{ .port }} }
-    - { name: http, port: {{ add .port 1000 }} }
+    - { name: http, port: {{ $http }} }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -40,17 +55,21 @@ spec:
   replicas: {{ .count }}
   ordinals: { start: 1 }
   podManagementPolicy: Parallel
+  {{- with .root.Values.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   selector:
     matchLabels: { app: {{ $name }} }
   template:
     metadata:
-      labels: { app: {{ $name }} }
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ add .port 1000 | quote }}
+      labels: {{ merge (dict "app" $name) (.root.Values.podLabels | default dict) | toJson }}
+      annotations: {{ toJson $annotations }}
     spec:
-      # SIGTERM transfers the leaderships to other pods first, so no preStop hook is needed.
-      terminationGracePeriodSeconds: 300
+      # Includes the preStop hook. After it, SIGTERM has 300 s to transfer the leaderships and flush the data.
+      terminationGracePeriodSeconds: {{ add $wait 300 }}
+      {{- with .settings.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532 }
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -64,7 +83,10 @@ spec:
         - name: isotherm
           image: {{ .root.Values.image }}
           imagePullPolicy: {{ .root.Values.imagePullPolicy }}
-          args: [{{ .kind }}{{ if not .root.Values.certificates }}, --insecure{{ end }}]
+          args: [{{ .kind }}{{ if not .root.Values.certificates }}, --insecure{{ end }}{{ range .settings.extraArgs }}, {{ kindIs "string" . | ternary . (toJson .) | quote }}{{ end }}]
+          {{- with .settings.envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -84,15 +106,33 @@ spec:
             {{- range $variable, $value := .env }}
             - { name: {{ $variable }}, value: {{ $value | quote }} }
             {{- end }}
+            {{- range .settings.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - { name: grpc, containerPort: {{ .port }} }
-            - { name: http, containerPort: {{ add .port 1000 }} }
+            - { name: http, containerPort: {{ $http }} }
+          {{- if $wait }}
+          # The pod that restarted before this one is ready before it has caught up.
+          lifecycle:
+            preStop:
+              exec:
+                command: {{ concat $healthcheck (list "--can-stop" "--wait" "--timeout" (printf "%ds" $wait)) | toJson }}
+          {{- end }}
           readinessProbe:
-            exec: { command: [/usr/bin/isotherm, healthcheck, "127.0.0.1:{{ add .port 1000 }}"] }
+            exec: { command: {{ toJson $healthcheck }} }
             periodSeconds: 5
+            timeoutSeconds: 3
+          startupProbe:
+            httpGet: {{ toJson $health }}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
+          # A TCP probe would be a failed handshake in the audit log.
           livenessProbe:
-            tcpSocket: { port: http }
+            httpGet: {{ toJson $health }}
             periodSeconds: 10
+            timeoutSeconds: 5
             failureThreshold: 6
           resources: {{ toJson .settings.resources }}
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
@@ -101,10 +141,18 @@ spec:
             {{- if .root.Values.certificates }}
             - { name: certs, mountPath: /certs, readOnly: true }
             {{- end }}
-      {{- if .root.Values.certificates }}
+            {{- range .settings.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      {{- if or .root.Values.certificates .settings.extraVolumes }}
       volumes:
+        {{- with .root.Values.certificates }}
         - name: certs
-          secret: { secretName: {{ .root.Values.certificates }} }
+          secret: { secretName: {{ . }} }
+        {{- end }}
+        {{- range .settings.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }

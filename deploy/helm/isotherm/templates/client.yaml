@@ -1,0 +1,11 @@
+# For gRPC clients and the console: only the nodes that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-client
+  labels: { app: {{ .Release.Name }}-client }
+spec:
+  selector: { app: {{ .Release.Name }}-node }
+  ports:
+    - { name: grpc, port: 7410 }
+    - { name: http, port: 8410 }

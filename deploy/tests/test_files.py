@@ -1,0 +1,181 @@
+"""Tests of the chart, the Compose file and the dashboard. They need helm and promtool, and no cluster."""
+
+import json
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+DEPLOY = Path(__file__).resolve().parent.parent
+CHART = DEPLOY / "helm/isotherm"
+OPTIONS = ["--kube-version", "1.31.0", "--namespace", "shop", "--values", "-"]
+MONITORED = {"certificates": "tls", "podMonitor": {"enabled": True, "tokenSecret": "scrape"}}
+
+
+def run(*command, stdin=""):
+    ended = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60, check=False)
+    if ended.returncode:
+        raise RuntimeError(ended.stdout + ended.stderr)
+    return ended.stdout
+
+
+def parse(text):
+    """The documents of a YAML file. Python has no parser for them, and helm has that of Kubernetes."""
+    with tempfile.TemporaryDirectory() as chart:
+        Path(chart, "Chart.yaml").write_text("{ apiVersion: v2, name: parse, version: 0.0.0 }")
+        Path(chart, "templates").mkdir()
+        Path(chart, "templates/all.yaml").write_text("{{ range .Values.all }}\n---\n{{ fromYaml . | toJson }}{{ end }}")
+        output = run("helm", "template", chart, *OPTIONS, stdin=json.dumps({"all": text.split("\n---\n")}))
+    return [json.loads(line) for line in output.splitlines() if line.startswith('{"')]
+
+
+class Release:
+    def __init__(self, **values):
+        text = run("helm", "template", "db", CHART, *OPTIONS, stdin=json.dumps(values))
+        self.specs = {(found["kind"], found["metadata"]["name"]): found["spec"] for found in parse(text)}
+
+    def pod(self, kind):
+        return self.specs["StatefulSet", f"db-{kind}"]["template"]
+
+    def container(self, kind):
+        return self.pod(kind)["spec"]["containers"][0]
+
+
+class Chart(unittest.TestCase):
+    def test_passes_helm_lint(self):
+        for values in [{}, MONITORED]:
+            self.assertIn("0 chart(s) failed", run("helm", "lint", "--strict", CHART, *OPTIONS, stdin=json.dumps(values)))
+
+    def test_pod_waits_for_a_quorum_and_then_still_has_time_to_stop(self):
+        for release, seconds in [(Release(), 900), (Release(stopWaitSeconds=86400, certificates="tls"), 86400)]:
+            for kind, port in [("meta", 8400), ("node", 8410)]:
+                command = release.container(kind)["lifecycle"]["preStop"]["exec"]["command"]
+                expected = f"/usr/bin/isotherm healthcheck 127.0.0.1:{port} --can-stop --wait --timeout {seconds}s"
+                self.assertEqual(command, expected.split())
+                self.assertEqual(release.pod(kind)["spec"]["terminationGracePeriodSeconds"], seconds + 300)
+
+    def test_pod_waits_only_where_that_can_help(self):
+        for values, waiting in [
+            ({"meta": {"members": 1}}, ["node"]),
+            ({"node": {"count": 2}}, ["meta"]),
+            ({"node": {"replicas": 1}}, ["meta"]),
+            ({"stopWaitSeconds": 0}, []),
+        ]:
+            release = Release(**values)
+            self.assertEqual([kind for kind in ["meta", "node"] if "lifecycle" in release.container(kind)], waiting)
+
+    def test_wrong_wait_is_refused(self):
+        for wrong in ["15m", "090", -1, 0.5, 86401]:
+            with self.assertRaisesRegex(RuntimeError, "from 0 to 86400"):
+                Release(stopWaitSeconds=wrong)
+
+    def test_values_of_the_first_chart_give_the_defaults(self):
+        # helm removes a value that is set to null.
+        added = dict.fromkeys(["stopWaitSeconds", "updateStrategy", "podLabels", "podMonitor"])
+        extras = dict.fromkeys(["extraArgs", "extraEnv", "envFrom", "extraVolumes", "extraVolumeMounts"])
+        extras.update(serviceAccountName=None, podAnnotations=None)
+        self.assertEqual(Release(**added, meta=extras, node=extras).specs, Release().specs)
+
+    def test_restarts_can_be_left_to_the_operator(self):
+        strategy = {"type": "OnDelete"}
+        self.assertEqual(Release(updateStrategy=strategy).specs["StatefulSet", "db-node"]["updateStrategy"], strategy)
+
+    def test_probes_use_the_protocol_of_their_port(self):
+        for release, scheme in [(Release(), "HTTP"), (Release(certificates="tls"), "HTTPS")]:
+            for probe in ["startupProbe", "livenessProbe"]:
+                request = release.container("node")[probe]["httpGet"]
+                self.assertEqual(request, {"path": "/health", "port": "http", "scheme": scheme})
+
+    def test_plain_scrape_is_announced_only_without_certificates(self):
+        self.assertEqual(Release().pod("meta")["metadata"]["annotations"]["prometheus.io/port"], "8400")
+        self.assertEqual(Release(certificates="tls").pod("meta")["metadata"]["annotations"], {})
+
+    def test_scrape_with_certificates_has_a_token_and_a_name_of_the_certificate(self):
+        [endpoint] = Release(**MONITORED).specs["PodMonitor", "db-meta"]["podMetricsEndpoints"]
+        self.assertEqual(endpoint["scheme"], "https")
+        self.assertEqual(endpoint["authorization"]["credentials"], {"name": "scrape", "key": "token"})
+        self.assertEqual(endpoint["tlsConfig"]["serverName"], "db-meta-1.db-meta.shop.svc")
+        with self.assertRaisesRegex(RuntimeError, "podMonitor.tokenSecret"):
+            Release(certificates="tls", podMonitor={"enabled": True})
+
+    def test_extra_settings_reach_only_their_kind_of_pod(self):
+        node = {
+            "extraArgs": ["--label=a=b,c=d", "--block-cache-bytes", 1073741824],
+            "extraEnv": [{"name": "AWS_REGION", "value": "north"}],
+            "envFrom": [{"secretRef": {"name": "bucket"}}],
+            "extraVolumes": [{"name": "backups", "emptyDir": {}}],
+            "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
+            "serviceAccountName": "backups",
+            "podAnnotations": {"team": "storage"},
+        }
+        for certificates in ["", "tls"]:
+            release = Release(node=node, certificates=certificates)
+            pod, container = release.pod("node")["spec"], release.container("node")
+            self.assertEqual(container["args"][-3:], [str(argument) for argument in node["extraArgs"]])
+            self.assertEqual(container["env"][-1:], node["extraEnv"])
+            self.assertEqual(container["envFrom"], node["envFrom"])
+            self.assertEqual(container["volumeMounts"][-1:], node["extraVolumeMounts"])
+            self.assertEqual(pod["volumes"][-1:], node["extraVolumes"])
+            self.assertEqual(pod["serviceAccountName"], "backups")
+            self.assertEqual(release.pod("node")["metadata"]["annotations"]["team"], "storage")
+            self.assertEqual(release.pod("meta"), Release(certificates=certificates).pod("meta"))
+
+    def test_labels_cannot_detach_a_pod_from_its_services(self):
+        pod = Release(podLabels={"app": "other", "cluster": "a"}).pod("node")
+        self.assertEqual(pod["metadata"]["labels"], {"app": "db-node", "cluster": "a"})
+
+    def test_clients_have_a_service_of_ready_nodes(self):
+        release = Release()
+        service = release.specs["Service", "db-client"]
+        self.assertNotIn("publishNotReadyAddresses", service)
+        self.assertEqual(service["selector"], release.pod("node")["metadata"]["labels"])
+
+
+class Compose(unittest.TestCase):
+    def setUp(self):
+        self.services = parse((DEPLOY / "compose.yaml").read_text())[0]["services"]
+
+    def test_one_service_builds_the_image_of_all(self):
+        [builder] = [service for service in self.services.values() if "build" in service]
+        self.assertTrue((DEPLOY / builder["build"]["context"] / builder["build"]["dockerfile"]).is_file())
+        for service in self.services.values():
+            self.assertEqual((service["image"], service["pull_policy"]), (builder["image"], "never"))
+
+    def test_command_finds_the_meta_service_as_nodes_do(self):
+        members = self.services["cli"]["environment"]["ISOTHERM_META"]
+        self.assertIn(f"--meta {members} ", self.services["node-1"]["command"])
+
+
+class Dashboard(unittest.TestCase):
+    def expressions(self, cluster):
+        for panel in json.loads((DEPLOY / "grafana/isotherm.json").read_text())["panels"]:
+            for target in panel.get("targets", []):
+                text = target["expr"].replace("$__rate_interval", "5m")
+                yield text.replace("$cluster", cluster).replace("$namespace", ".*")
+
+    def expect(self, expressions, samples):
+        ours, other = '{cluster="a",job="db",instance="n1"}', '{cluster="a",job="web",instance="w1"}'
+        series = [name + ours for name in ["isotherm_build_info", "isotherm_meta_unavailable_ranges"]]
+        for name in ["process_cpu_seconds_total", "process_resident_memory_bytes"]:
+            series += [name + ours, name + other]
+        self.assertTrue(expressions)
+        test = {
+            "interval": "1m",
+            "input_series": [{"series": name, "values": "1x10"} for name in series],
+            "promql_expr_test": [{"expr": text, "eval_time": "9m", "exp_samples": samples} for text in expressions],
+        }
+        with tempfile.TemporaryDirectory() as folder:
+            file = Path(folder, "test.yaml")
+            file.write_text(json.dumps({"tests": [test]}))
+            self.assertIn("SUCCESS", run("promtool", "test", "rules", file))
+
+    def test_panels_show_no_other_program(self):
+        counts = [f"count by (instance) ({text})" for text in self.expressions(".*") if "process_" in text]
+        self.expect(counts, [{"labels": '{instance="n1"}', "value": 1}])
+
+    def test_panels_show_no_other_cluster(self):
+        self.expect(list(self.expressions("b")), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
