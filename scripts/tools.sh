@@ -31,8 +31,15 @@ python3 -m venv "$build/python"
 "$build/python/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: --no-deps \
     --require-hashes --requirement $list
 mkdir "$build/programs"
-for program in cargo-deny cargo-nextest cargo-shear taplo typos; do
+for program in cargo-deny cargo-nextest cargo-shear ruff taplo typos; do
     file=$build/python/bin/$program
     [ ! -e "$file" ] || mv "$file" "$build/programs/"
 done
+# mypy is a Python package, and the launcher that pip wrote names the temporary environment.
+mv "$build"/python/lib/python*/site-packages "$build/programs/lib"
+cat >"$build/programs/mypy" <<'END'
+#!/bin/sh
+PYTHONPATH=$(dirname "$0")/lib exec python3 -m mypy "$@"
+END
+chmod +x "$build/programs/mypy"
 mv "$build/programs" "$dir"

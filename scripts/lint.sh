@@ -1,0 +1,43 @@
+#!/bin/bash
+# Runs ruff on Python files, mypy --strict on those that are not tests, and shellcheck on shell scripts, except for the
+# files of scripts/lint-exempt.txt. Runs every check, also after one has failed. `make check` installs the programs.
+set -u
+cd "$(dirname "$0")/.." || exit
+cache=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}
+python=() typed=() shell=() failed=()
+
+if ! files=$(git -c core.quotePath=false ls-files --cached --others --exclude-standard); then
+    exec scripts/skip.sh "scripts were not linted: git cannot list the files"
+fi
+while IFS= read -r file; do
+    [ -f "$file" ] || continue
+    first=
+    LC_ALL=C IFS= read -r -n 80 first <"$file"
+    if [[ $file == *.py || $first =~ ^#!.*[/\ ]python ]]; then
+        python+=("$file")
+        [[ /$file =~ /tests/|/test[-_][^/]*$ ]] || typed+=("$file")
+    elif [[ $file == *.sh || $first =~ ^#!.*[/\ ](ba|da)?sh($|\ ) ]]; then
+        shell+=("$file")
+    fi
+done < <(grep -vxFf scripts/lint-exempt.txt <<<"$files")
+
+# check PROGRAM ARGUMENT...
+check() {
+    if command -v "$1" >/dev/null 2>&1; then
+        "$@" || failed+=("$1")
+    else
+        scripts/skip.sh "$1 is not installed" || failed+=("$1")
+    fi
+}
+
+[ ${#python[@]} = 0 ] || check ruff check --quiet --no-cache -- "${python[@]}"
+# One at a time, because scripts in different folders can have the same name. Imports can be exempt files.
+for file in "${typed[@]}"; do
+    check mypy --strict --follow-imports=silent --no-error-summary --cache-dir "$cache/mypy" -- "$file"
+done
+[ ${#shell[@]} = 0 ] || check shellcheck --external-sources -- "${shell[@]}"
+
+if [ ${#failed[@]} -gt 0 ]; then
+    printf 'failed: %s\n' "${failed[@]}" >&2
+    exit 1
+fi
