@@ -16,7 +16,7 @@ while IFS= read -r file; do
     if [[ $file == *.py || $first =~ ^#!.*[/\ ]python ]]; then
         python+=("$file")
         [[ /$file =~ /tests/|/test[-_][^/]*$ ]] || typed+=("$file")
-    elif [[ $file == *.sh || $first =~ ^#!.*[/\ ](ba|da)?sh($|\ ) ]]; then
+    elif [[ $file == *.sh || $first =~ ^#!.*[/\ ](bash|dash|sh)($|\ ) ]]; then
         shell+=("$file")
     fi
 done < <(grep -vxFf scripts/lint-exempt.txt <<<"$files")
