@@ -54,7 +54,7 @@ podMonitor:
   enabled: false
   # Labels by which your Prometheus selects PodMonitors
   labels: {}
-  # With certificates: Secret with ca.crt and token, as `isotherm token create USER --out DIR` writes them
+  # With certificates: Secret with ca.crt and token, the latter without a newline (README.md)
   tokenSecret: ""
 
 # Storage class of the volumes; empty: the default one
