@@ -134,6 +134,19 @@ check: deps tools ## format, lints, documentation, licences
 	  scripts/skip.sh "cargo-deny is not installed: licences and sources of dependencies were not checked"; \
 	fi
 
+# Runs ruff, mypy and shellcheck on the scripts.
+.PHONY: lint
+check: lint
+lint: tools
+	@scripts/packaged-tools.sh shellcheck || true
+	@scripts/lint.sh
+
+# Installs what the tests of deploy/ need; they report a skip for what is missing. helm needs micromamba.
+.PHONY: deploy-tools
+test: deploy-tools
+deploy-tools: tools
+	@scripts/packaged-tools.sh helm promtool || true
+
 # Checks spelling, unused dependencies, the format of TOML files, documents and terms. Compiles nothing.
 tidy: tools ## spelling, unused dependencies, documents
 	@scripts/tidy.sh

@@ -133,7 +133,9 @@ ALERTS = [
     ("BackupTooOld", "warning", "10m", "the last backup is {{ $value | humanizeDuration }} old",
      f"time() - max by ({CLUSTER}) (isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600"),
     ("AuditEventsDropped", "warning", "0s", "events are missing in the audit log",
-     f"sum by ({CLUSTER}, instance) (increase(isotherm_audit_dropped_total[10m])) > 0"),
+     f"sum by ({CLUSTER}, instance) (increase(isotherm_audit_dropped_total[10m])) > 0"
+     # `increase` misses the first value of a series.
+     f" or sum by ({CLUSTER}, instance) (isotherm_audit_dropped_total unless isotherm_audit_dropped_total offset 10m) > 0"),
     ("IndexMismatch", "critical", "0s", "an index differed from a scan of its rows",
      "increase(isotherm_index_mismatches_total[1h]) > 0"),
 ]

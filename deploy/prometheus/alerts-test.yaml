@@ -140,3 +140,15 @@ tests:
         exp_samples:
           - { labels: '{alertname="IsothermReplicasCatchingUp"}', value: 1 }
           - { labels: '{alertname="IsothermNoNodeFailureTolerated"}', value: 1 }
+
+  - name: the first dropped events of a kind raise an alert, which ends
+    interval: 1m
+    input_series:
+      - { series: isotherm_meta_is_leader, values: 1x50 }
+      - { series: 'isotherm_audit_dropped_total{event="data"}', values: _x18 7x32 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="IsothermAuditEventsDropped"}', value: 1 }
+      - { expr: ALERTS, eval_time: 40m, exp_samples: [] }

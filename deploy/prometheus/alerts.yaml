@@ -163,7 +163,7 @@ groups:
           summary: "the last backup is {{ $value | humanizeDuration }} old"
           runbook: docs/book/runbook.md#isothermbackuptooold
       - alert: IsothermAuditEventsDropped
-        expr: sum by (cluster, namespace, instance) (increase(isotherm_audit_dropped_total[10m])) > 0
+        expr: sum by (cluster, namespace, instance) (increase(isotherm_audit_dropped_total[10m])) > 0 or sum by (cluster, namespace, instance) (isotherm_audit_dropped_total unless isotherm_audit_dropped_total offset 10m) > 0
         for: 0s
         labels:
           severity: warning
