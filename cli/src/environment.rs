@@ -24,11 +24,12 @@ pub const PROCESS_VARIABLES: [&str; 10] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 9] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 10] = [
     ("delete", "yes"),
     ("delete", "all"),
     ("delete", "prefix"),
     ("prune", "yes"),
+    ("prune", "no-verify"),
     ("restore", "yes"),
     ("restore", "overwrite"),
     ("restore", "resume"),

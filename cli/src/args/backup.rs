@@ -37,6 +37,9 @@ pub enum BackupCommand {
         /// Number of newest intact backups to keep of each cluster and prefix, from 1 to 100000
         #[arg(long, value_parser = number(1..=100_000_usize))]
         keep: usize,
+        /// Count backups as intact without reading their files of rows, for example in an archive
+        #[arg(long)]
+        no_verify: bool,
         /// Check the backups, name those that would be deleted, and delete nothing
         #[arg(long)]
         dry_run: bool,

@@ -36,8 +36,8 @@ impl Registration {
         HistoryProtection { at, until, owner }.to_string()
     }
 
-    /// Removes the setting. An error is harmless: the setting expires.
-    pub async fn remove(client: &Client, plan: &Plan) {
-        let _ = client.admin().set_setting(&Self::name(plan), "").await;
+    /// Removes the setting. Returns whether that succeeded; otherwise the setting expires.
+    pub async fn remove(client: &Client, plan: &Plan) -> bool {
+        client.admin().set_setting(&Self::name(plan), "").await.is_ok()
     }
 }

@@ -202,9 +202,16 @@ impl NewBackup {
     async fn discard(&self) -> Result<(), Failure> {
         // A bucket has no lock, so the cluster can have completed the copy meanwhile.
         self.begun(true)?;
-        // The plan may be damaged.
-        if let Ok(Some(plan)) = self.place.plan() {
-            Registration::remove(&self.client, &plan).await;
+        let is_released = match self.place.plan() {
+            Ok(Some(plan)) => Registration::remove(&self.client, &plan).await,
+            Ok(None) => true,
+            // The plan is damaged.
+            Err(_) => false,
+        };
+        if !is_released {
+            output::stderr_line(
+                "the history of the discarded copy may stay protected: see protected.backup-* in `isotherm config show`",
+            );
         }
         Ok(self.place.discard()?)
     }

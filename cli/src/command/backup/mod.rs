@@ -33,8 +33,8 @@ pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure>
         BackupCommand::List { place } => list(global, &Place::parse(&place)?),
         BackupCommand::Show { place } => show(global, &Place::parse(&place)?),
         BackupCommand::Verify { place, deep } => verify::run(global, &Place::parse(&place)?, deep),
-        BackupCommand::Prune { place, keep, dry_run, yes } => {
-            prune::run(global, &Place::parse(&place)?, keep, dry_run, yes)
+        BackupCommand::Prune { place, keep, no_verify, dry_run, yes } => {
+            prune::run(global, &Place::parse(&place)?, keep, no_verify, dry_run, yes)
         }
     }
 }

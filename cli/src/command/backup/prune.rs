@@ -19,10 +19,11 @@ pub fn run(
     global: &Global,
     place: &Place,
     keep: usize,
+    no_verify: bool,
     dry_run: bool,
     yes: bool,
 ) -> Result<(), Failure> {
-    let mut checks = Checks::default();
+    let mut checks = Checks { no_verify, ..Checks::default() };
     let mut old = unneeded(place, keep, &mut checks)?;
     if !dry_run && let Some((_, newest)) = old.first() {
         let count = output::count(old.len(), "backup");
@@ -75,14 +76,14 @@ fn surplus(place: &Place, keep: usize, checks: &mut Checks) -> Result<Vec<Backup
         return Err(Failure::new(NOT_FOUND, format!("there is no complete backup in {place}")));
     }
     let mut old = Vec::new();
-    if all.len() <= keep {
-        return Ok(old);
-    }
+    let source = |m: &Manifest| (m.cluster.clone(), m.start.clone(), m.end.clone());
+    let mut sizes: HashMap<_, usize> = HashMap::new();
+    all.iter().for_each(|(_, manifest)| *sizes.entry(source(manifest)).or_default() += 1);
+    all.retain(|(_, manifest)| sizes[&source(manifest)] > keep);
     all.sort_by_key(|(_, manifest)| Reverse(manifest.at.parse::<u64>().unwrap_or_default()));
     let mut kept: HashMap<_, usize> = HashMap::new();
     for (backup, manifest) in all {
-        let source = (manifest.cluster.clone(), manifest.start.clone(), manifest.end.clone());
-        let count = kept.entry(source).or_default();
+        let count = kept.entry(source(&manifest)).or_default();
         if *count < keep {
             *count += usize::from(checks.is_restorable(&backup).map_err(refusal)?);
         } else if backup.id() != place.id() {
@@ -130,6 +131,8 @@ fn refusal(error: BackupError) -> Failure {
 /// What was found out about backups, so that nothing is read or reported twice.
 #[derive(Default)]
 struct Checks {
+    /// Only manifests are read.
+    no_verify: bool,
     /// The first damaged file of each backup that was read, by the id of its place and its timestamp.
     damage: HashMap<(String, String), Option<String>>,
     /// Addresses of the backups that did not count.
@@ -141,7 +144,9 @@ impl Checks {
     /// Whether all files of a backup and of its bases are intact. Fails if a base is missing, or a file is out of reach.
     fn is_restorable(&mut self, backup: &Place) -> Result<bool, BackupError> {
         for (place, manifest) in backup.chain()? {
-            if let Some(why) = self.damage_of(&place, &manifest)? {
+            if !self.no_verify
+                && let Some(why) = self.damage_of(&place, &manifest)?
+            {
                 self.warn(format!(
                     "{backup} cannot be restored, and does not count: in {place}, {why}"
                 ));

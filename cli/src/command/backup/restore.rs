@@ -12,7 +12,7 @@ use crate::command::data::confirm;
 use crate::command::delete_span::delete_span;
 use crate::command::import::{Lanes, bar, presplit, row_queue};
 use crate::command::signals::stop_signal;
-use crate::failure::{Failure, INTERRUPTED, UNEXPECTED, UNHEALTHY};
+use crate::failure::{Failure, INTERRUPTED, UNEXPECTED, UNHEALTHY, UNREACHABLE};
 use crate::output::{self, Format};
 use bytes::Bytes;
 use isotherm_backup::{Manifest, Place, Rows, StoredRow};
@@ -25,7 +25,14 @@ use tokio_util::sync::CancellationToken;
 
 pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let (client, started) = (client(global)?, Instant::now());
-    let plan = RestorePlan::check(&client, global.encoding(), &args).await?;
+    let plan = RestorePlan::check(&client, global.encoding(), &args).await;
+    let plan = plan.map_err(|failure| match failure.code {
+        UNREACHABLE => with_note(
+            failure,
+            "If a range has lost its quorum for good, restore into a new cluster.",
+        ),
+        _ => failure,
+    })?;
     let (chosen, manifest) = &plan.chain[0];
     if args.dry_run {
         return report(global, chosen, manifest, true, started);
@@ -44,9 +51,11 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let stop = stop_signal()?;
     restore_rows(&client, &plan, &args, &stop).await?;
     if args.settings {
-        let note =
-            "All rows are restored, but not all settings: repeat it with --resume --settings.";
-        step(&stop, restore_settings::write(&client, manifest), note).await?;
+        let note = format!(
+            "All rows are restored, but not all settings: repeat it for {chosen} with --resume --settings before any client \
+             writes these keys."
+        );
+        step(&stop, restore_settings::write(&client, manifest), &note).await?;
     }
     report(global, chosen, manifest, false, started)
 }
@@ -63,7 +72,8 @@ async fn restore_rows(
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
         step(stop, presplit(client, bounds.clone(), pieces), "No row was changed.").await?;
     }
-    let mut note = "The restore is not complete: complete it with --resume.".to_owned();
+    let mut note =
+        format!("The restore of {} is not complete: complete it with --resume.", chain[0].0);
     if plan.has_rows && args.overwrite {
         let outcome = delete_span(client, target.span.clone(), stop).await;
         let removed = outcome.removed;

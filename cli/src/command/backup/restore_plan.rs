@@ -114,10 +114,10 @@ fn check_flags(args: &Restore, target: &Target) -> Result<(), Failure> {
         return Err(Failure::new(CONDITION, why));
     }
     // Most likely a variable of a script is not set.
-    if args.overwrite && target.new.is_empty() && target.old > 0 {
+    if args.overwrite && target.new.is_empty() && args.into.is_some() {
         return Err(Failure::usage(
-            "with an empty --into, --overwrite would remove all rows of the cluster for a backup of one prefix: name \
-             a prefix, or run `isotherm delete --all` first",
+            "with an empty --into, --overwrite would remove all rows of the cluster: name a prefix, leave out --into, \
+             or run `isotherm delete --all` first",
         ));
     }
     Ok(())

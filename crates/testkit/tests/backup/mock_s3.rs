@@ -57,6 +57,7 @@ impl MockS3 {
             ("AWS_SECRET_ACCESS_KEY", "test"),
             ("AWS_ALLOW_HTTP", "true"),
             ("NO_PROXY", "127.0.0.1"),
+            ("AWS_PROXY_EXCLUDES", "127.0.0.1"),
         ];
         variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
     }

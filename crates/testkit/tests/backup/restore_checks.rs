@@ -53,6 +53,8 @@ async fn empty_prefix_does_not_overwrite_the_whole_cluster() {
     f.ok("put other b");
     f.ok("backup create b --prefix cart/");
     assert_refused(&f, "b --into= --overwrite", 2, "all rows of the cluster");
+    f.ok("backup create all");
+    assert_refused(&f, "all --into= --overwrite", 2, "all rows of the cluster");
     f.ends("restore b --overwrite", 2, "remove all rows with the prefix cart/");
 }
 
