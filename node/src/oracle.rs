@@ -118,6 +118,9 @@ impl Task {
                     let error = self.serve(requests, responses).await;
                     tracing::debug!(error, "timestamp stream ended");
                     self.meta.forget_leader();
+                    if self.is_down.load(Ordering::Acquire) {
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
                 }
                 Err(error) => {
                     self.mark_down(&error);

@@ -13,6 +13,7 @@ use isotherm_types::{KeyRange, RangeDescriptor, RangeEpoch, RangeId, ReplicaId};
 use prost::Message;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -20,6 +21,8 @@ use tokio::sync::broadcast::error::RecvError;
 /// at most `SIZED_MAX` of them.
 const SIZE_EVERY: u64 = 20;
 const SIZED_MAX: usize = 32;
+/// After this time without any change of a range, no leader on this node is new.
+const ESTABLISHED_AFTER: Duration = Duration::from_secs(3);
 
 /// The last acknowledged report of a range.
 #[derive(Clone)]
@@ -83,6 +86,7 @@ impl ReportedChanges {
 /// Remembers what the meta service has acknowledged, and the splits that it does not know yet.
 pub struct Reports {
     events: Receiver<StoreEvent>,
+    last_event: Instant,
     known: HashMap<RangeId, Known>,
     /// Children of each split, by the id of the parent.
     splits: HashMap<RangeId, Vec<RangeDescriptor>>,
@@ -91,7 +95,12 @@ pub struct Reports {
 impl Reports {
     /// Nothing is acknowledged yet; the splits are those from now on.
     pub fn new(store: &Store) -> Self {
-        Self { events: store.events(), known: HashMap::new(), splits: HashMap::new() }
+        Self {
+            events: store.events(),
+            last_event: Instant::now(),
+            known: HashMap::new(),
+            splits: HashMap::new(),
+        }
     }
 
     /// Reports all ranges again with the next heartbeat.
@@ -111,7 +120,9 @@ impl Reports {
     /// Waits for a change that has to be reported at once.
     pub async fn changed(&mut self) {
         loop {
-            match self.events.recv().await {
+            let event = self.events.recv().await;
+            self.last_event = Instant::now();
+            match event {
                 Ok(StoreEvent::DescriptorChanged { descriptor, split_children }) => {
                     self.note_split(&descriptor, split_children);
                     return;
@@ -126,6 +137,7 @@ impl Reports {
     /// Discards all events received so far, which the next heartbeat covers; only the split children are kept.
     pub fn skip_events(&mut self) {
         while let Ok(event) = self.events.try_recv() {
+            self.last_event = Instant::now();
             if let StoreEvent::DescriptorChanged { descriptor, split_children } = event {
                 self.note_split(&descriptor, split_children);
             }
@@ -201,6 +213,7 @@ impl Reports {
             live_replicas: status.intact_replicas().iter().map(|id| id.get()).collect(),
             size_bytes: 0,
             replica_id: status.replica.get(),
+            is_established: self.known.is_empty() && self.last_event.elapsed() >= ESTABLISHED_AFTER,
             frozen_into: status.frozen_into.map_or(0, |(range, _)| range.get()),
             frozen_into_epoch: status.frozen_into.map(|(_, epoch)| epoch.into()),
             catching_up: status.catching_up.iter().map(|id| id.get()).collect(),

@@ -21,6 +21,8 @@ const NODE_GAP: u64 = 100;
 const TIME_GAP_MS: u64 = 3_000;
 /// Time for which a request for ids waits for the nodes to report to a new leader.
 const REPORTS_TIMEOUT: Duration = Duration::from_millis(2500);
+/// After this time most nodes may be lost, and new ones are needed to repair what is left.
+const MOST_LOST_AFTER: Duration = Duration::from_secs(60);
 const REPORTS_POLL: Duration = Duration::from_millis(50);
 
 /// What one leadership has found out.
@@ -46,6 +48,11 @@ pub(crate) struct Witnesses {
 
 fn unavailable(why: impl Into<String>) -> RequestError {
     RequestError::new(Reason::Unavailable, why.into())
+}
+
+/// The nodes that have replicas.
+fn hosts(state: &MetaState) -> BTreeSet<NodeId> {
+    state.ranges().iter().flat_map(|d| &d.replicas).map(|replica| replica.node).collect()
 }
 
 impl Witnesses {
@@ -116,6 +123,7 @@ impl Witnesses {
         let mut view = self.registry.view();
         let has_ranges = view.state.is_bootstrapped() || marks.range == RangeId(0);
         if has_ranges && view.state.version() >= ClusterVersion::OLDER_COPIES {
+            view.reports.ahead.clear();
             return Ok(());
         }
         let ahead = &mut view.reports.ahead;
@@ -145,10 +153,7 @@ impl Witnesses {
         );
         self.oracle.skip_to(to.timestamp);
         match self.meta.propose(Command::SkipTo(to), Some(term)).await? {
-            Reply::Done => {
-                self.registry.view().reports.ahead.clear();
-                Ok(())
-            }
+            Reply::Done => Ok(()),
             other => Err(unexpected(other)),
         }
     }
@@ -165,8 +170,24 @@ impl Witnesses {
         self.registry.view().outdated_state().map_or(Ok(()), |why| Err(unavailable(why)))
     }
 
+    /// Waits until the nodes that run have had their marks compared: two seconds after the election at most. A node that
+    /// starts may have been down since a copy was made, so its own marks prove nothing.
+    pub(crate) async fn wait_for_running_nodes(&self) -> Result<(), RequestError> {
+        let is_waiting = |term| {
+            let view = self.registry.view();
+            view.reports.nodes.is_in_grace(view.now)
+                && !self.with(term, |c| {
+                    c.are_enough || hosts(&view.state).iter().all(|node| c.nodes.contains(node))
+                })
+        };
+        while is_waiting(self.meta.leading()?) {
+            tokio::time::sleep(REPORTS_POLL).await;
+        }
+        Ok(())
+    }
+
     /// Waits until new ids of ranges and nodes may be issued: all nodes with replicas have reported to this leader, or half
-    /// of them when the others count as down.
+    /// of them when the others count as down, or one after [`MOST_LOST_AFTER`].
     pub(crate) async fn wait_for_reports(&self) -> Result<(), RequestError> {
         let deadline = Instant::now() + REPORTS_TIMEOUT;
         loop {
@@ -186,11 +207,16 @@ impl Witnesses {
         if self.with(term, |compared| compared.are_enough) {
             return Ok(());
         }
-        let replicas = view.state.ranges().iter().flat_map(|d| &d.replicas);
-        let hosts: BTreeSet<_> = replicas.map(|replica| replica.node).collect();
-        let nodes = &view.reports.nodes;
-        let (all, heard) = (hosts.len(), hosts.iter().filter(|n| nodes.has_heard_of(**n)).count());
-        if heard < if nodes.is_in_grace(view.now) { all } else { all.div_ceil(2) } {
+        let (hosts, nodes) = (hosts(&view.state), &view.reports.nodes);
+        let has_reported =
+            |node: &&NodeId| nodes.heartbeat(**node).is_some() && !nodes.lacks_reports(**node);
+        let (all, heard) = (hosts.len(), hosts.iter().filter(has_reported).count());
+        let needed = match view.now.saturating_duration_since(nodes.listening_since()) {
+            _ if nodes.is_in_grace(view.now) => all,
+            waited if waited < MOST_LOST_AFTER => all.div_ceil(2),
+            _ => all.min(1),
+        };
+        if heard < needed {
             return Err(unavailable(format!(
                 "only {heard} of {all} nodes with data have reported to this meta leader, and the others may know ids that \
                  it does not: start them first"

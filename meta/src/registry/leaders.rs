@@ -27,6 +27,8 @@ pub struct LeaderReport {
     /// The live voters that need a snapshot or many entries.
     pub catching_up: Vec<ReplicaId>,
     pub size_bytes: u64,
+    /// The leader is not new, although this is its first report.
+    pub is_established: bool,
     /// If the range is frozen for a merge: the range that may absorb it, and at which epoch.
     pub frozen_into: Option<(RangeId, RangeEpoch)>,
 }
@@ -78,7 +80,9 @@ impl Leaders {
         let known = self.by_range.get(&range);
         match led {
             Some(report) if known.is_none_or(|known| known.order_key() <= report.order_key()) => {
-                if known.is_none_or(|known| known.order_key() != report.order_key()) {
+                if !report.is_established
+                    && known.is_none_or(|known| known.order_key() != report.order_key())
+                {
                     self.new_leaders.insert(range, None);
                 }
                 self.by_range.insert(range, report);

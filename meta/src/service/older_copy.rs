@@ -19,11 +19,12 @@ impl Service {
         if request.node_id == 0 {
             return Ok(witnesses.check_reports(meta.leading()?)?);
         }
-        let Some(marks) = request.high_water else { return Ok(()) };
+        let marks = request.high_water.unwrap_or_default();
         meta.check_cluster(cluster_named(request.cluster_id))?;
         let (node, incarnation) = (NodeId(request.node_id), Incarnation(request.log_start));
         let marks = HighWater::of_start(node, incarnation).join(marks.into());
         witnesses.compare(node, marks, ClusterVersion::from_wire(request.supports_version)).await?;
+        witnesses.wait_for_running_nodes().await?;
         if nodes.lacks(node, incarnation, &request.address) {
             nodes.adopt(node, NodeRecord { incarnation, details: details(request) }).await?;
         }

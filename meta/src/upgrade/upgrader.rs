@@ -58,6 +58,12 @@ impl Upgrader {
             let heartbeat = heartbeat
                 .filter(|(at, _)| view.now.saturating_duration_since(*at) < DOWN_AFTER)
                 .map(|(_, heartbeat)| heartbeat);
+            let ahead = &view.reports.ahead;
+            let supports = heartbeat.map(|heartbeat| heartbeat.supports).or(ahead.get(id).copied());
+            // An older copy of the state can list nodes that are gone, and cannot remove them before the upgrade.
+            if supports.is_none() && !ahead.is_empty() {
+                continue;
+            }
             // If a node does not know the version yet, none of its replicas can have been raised to it.
             replicas_behind += heartbeat.map_or(0, |heartbeat| {
                 let knows_version = heartbeat.knows >= view.state.version();
@@ -68,11 +74,7 @@ impl Upgrader {
                 id: id.get(),
                 address: record.details.address.clone(),
                 software: record.details.version.clone(),
-                supports: heartbeat.map(|heartbeat| heartbeat.supports).or(view
-                    .reports
-                    .ahead
-                    .get(id)
-                    .copied()),
+                supports,
             });
         }
         let (version, starts) = (view.state.version(), view.state.starts());
