@@ -83,3 +83,17 @@ async fn damage_is_not_cleared_without_the_meta_service() {
     cluster.kill(&[Member::Meta(0)]).unwrap();
     assert_refused(&mut cluster, &[Member::Node(0)], "the meta service does not say").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_of_one_of_two_copies_is_cleared_while_the_other_leads() {
+    let mut cluster = started(2).await;
+    let node = Member::Node(0);
+    // It hands its leadership over, as a node that finds damage does.
+    cluster.process_mut(node).terminate().unwrap();
+    cluster.process_mut(node).wait_ended(WITHIN).await.unwrap();
+    mark_as_damaged(&mut cluster, &[node]);
+    cluster.process_mut(node).spec_mut().env.insert(FLAG.to_owned(), "1".to_owned());
+    cluster.start_member(node).unwrap();
+    cluster.wait_ready(WITHIN).await.unwrap();
+    assert_eq!(client(&cluster).incr("kept", 1).await.unwrap().value, 2);
+}

@@ -140,3 +140,12 @@ async fn decommission_is_refused_if_a_range_has_lost_its_quorum() {
         cluster.assert_refused(id, "r1 has no quorum").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_target_of_a_decommission_cannot_leave_too() {
+    let cluster = Cluster::start(4, 3).await;
+    let admin = cluster.client.admin();
+    admin.set_setting("scheduler.enabled", "false").await.unwrap();
+    admin.set_intent(cluster.hosts[0], NodeIntent::Decommissioning).await.unwrap();
+    cluster.assert_refused(cluster.spare[0], "needed for another decommission").await;
+}

@@ -82,7 +82,26 @@ impl<'a, 'v> Survey<'a, 'v> {
         if let Reply::Refused(why) = state.reply_to_intent(self.node, NodeIntent::Decommissioning) {
             return Err(why);
         }
-        hosted.iter().try_for_each(|range| self.check_targets(range))
+        hosted.iter().try_for_each(|range| self.check_targets(range, self.node))?;
+        self.check_others()
+    }
+
+    /// Nodes that are leaving already may count on this one for their replicas.
+    fn check_others(&self) -> Result<(), String> {
+        let state = &self.view.state;
+        if !self.running.contains(&self.node) || state.intent(self.node) != NodeIntent::Active {
+            return Ok(());
+        }
+        for range in state.ranges().iter().filter(|range| range.replica_on(self.node).is_none()) {
+            for leaving in
+                range.voters().filter(|r| state.intent(r.node) == NodeIntent::Decommissioning)
+            {
+                self.check_targets(range, leaving.node).map_err(|why| {
+                    format!("node {} is needed for another decommission: {why}", self.node)
+                })?;
+            }
+        }
+        Ok(())
     }
 
     /// Only a quorum can change the members of a range.
@@ -111,8 +130,8 @@ impl<'a, 'v> Survey<'a, 'v> {
 
     /// A node that runs may leave only if all replicas of the range have a place on other nodes that run. One
     /// that is down needs no places for others that are down, so that lost nodes can be replaced one by one.
-    fn check_targets(&self, range: &RangeDescriptor) -> Result<(), String> {
-        let (id, node, state) = (range.id, self.node, &self.view.state);
+    fn check_targets(&self, range: &RangeDescriptor, node: NodeId) -> Result<(), String> {
+        let (id, state) = (range.id, &self.view.state);
         // The voters once a change that has begun is complete.
         let voters = range.voters().filter(|voter| voter.role.may_lead());
         let mut staying: Vec<NodeId> = voters.map(|voter| voter.node).collect();

@@ -35,7 +35,9 @@ pub(super) async fn confirm(meta: &[String], identity: Identity) -> Result<(), S
         });
         let Some(first) = lacking.first() else { return Ok(()) };
         let mut descriptors = lacking.iter().map(|range| &range.descriptor);
-        if let Some(range) = descriptors.find(|d| !is_quorum(d, |replica| replica.node != node)) {
+        if let Some(range) =
+            descriptors.find(|d| !is_pair(d) && !is_quorum(d, |replica| replica.node != node))
+        {
             return Err(format!(
                 "{} has no quorum without this node, because it has too few other replicas",
                 range.id
@@ -66,9 +68,15 @@ async fn heard_since(client: &Client, since: Instant) -> Result<BTreeSet<NodeId>
 /// Whether one of `nodes` leads the range, with a quorum of intact replicas on `nodes`.
 fn has_quorum_on(range: &RangeLocation, nodes: &BTreeSet<NodeId>) -> bool {
     range.leader.is_some_and(|leader| nodes.contains(&leader))
-        && is_quorum(&range.descriptor, |replica| {
-            nodes.contains(&replica.node) && range.live_replicas.contains(&replica.id)
-        })
+        && (is_pair(&range.descriptor)
+            || is_quorum(&range.descriptor, |replica| {
+                nodes.contains(&replica.node) && range.live_replicas.contains(&replica.id)
+            }))
+}
+
+/// With two voters a leader suffices: it has every entry, and gives the other one its vote back (ADR 0013).
+fn is_pair(range: &RangeDescriptor) -> bool {
+    range.is_stable() && range.voters().count() == 2
 }
 
 /// Whether `counts` selects a majority of the voters; while they change, of the old and of the new ones.
