@@ -7,6 +7,7 @@ use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
 use isotherm_client::{Client, ClientError, RangeLocation};
 use isotherm_console::json as console;
+use isotherm_types::limits::SETTING_BYTES_MAX;
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId};
 use serde_json::{Map, Value, json};
 use std::time::{Duration, Instant};
@@ -250,7 +251,12 @@ pub async fn config(global: &Global, command: ConfigCommand) -> Result<(), Failu
                     output::json(&all.into())
                 }
                 Format::Table => {
-                    let row = |s: isotherm_client::Setting| {
+                    let row = |mut s: isotherm_client::Setting| {
+                        // Every row is as wide as the longest value. JSON has all of it.
+                        if s.value.len() > SETTING_BYTES_MAX {
+                            s.value.truncate(s.value.floor_char_boundary(SETTING_BYTES_MAX));
+                            s.value.push('…');
+                        }
                         vec![s.name, s.value, s.default_value, s.help]
                     };
                     let rows = settings.into_iter().map(row).collect();

@@ -89,7 +89,7 @@ pub async fn settings_to_copy(client: &Client) -> Result<BTreeMap<String, String
 
 /// Raises [`LAST_BACKUP`] to `time`. Such times sort as texts.
 async fn note_last_backup(client: &Client, time: &str) -> Result<()> {
-    let settings = client.admin().settings().await?;
+    let settings = client.admin().settings_without_users().await?;
     if settings.iter().any(|setting| setting.name == LAST_BACKUP && *setting.value < *time) {
         client.admin().set_setting(LAST_BACKUP, time).await?;
     }

@@ -2,6 +2,7 @@
 
 use crate::member::Meta;
 use futures::future::BoxFuture;
+use isotherm_net::{Policy, is_secured};
 use isotherm_telemetry::Health;
 use isotherm_transport::MetaLink;
 use isotherm_types::ClusterId;
@@ -25,6 +26,9 @@ impl Health for MemberHealth {
     /// Ready as soon as a leader is known, even while the cluster waits for its first nodes.
     fn ready(&self) -> Result<(), String> {
         match self.0.known_leader() {
+            Some(_) if is_secured() && Policy::current().is_none() => {
+                Err("catching up: the users are not known yet".to_owned())
+            }
             Some(_) => Ok(()),
             None if self.0.leadership().is_leader => {
                 Err("this member leads, but no quorum of the members answers it".to_owned())

@@ -9,8 +9,21 @@ use isotherm_net::AuditKind;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_transport::Principal;
-use isotherm_types::limits::SETTING_BYTES_MAX;
+use isotherm_types::limits::{CATALOG_VALUE_BYTES_MAX, SETTING_BYTES_MAX};
 use isotherm_types::{ClusterId, HistoryProtection, NodeId};
+use std::collections::BTreeSet;
+
+/// The grants of a user, or the revoked names, that a new value adds or removes.
+fn changed_items(old: &str, new: &str) -> Vec<String> {
+    let [old, new] = [old, new].map(|text| {
+        text.split([',', '?', '&'])
+            .map(str::trim)
+            .filter(|item| !item.is_empty())
+            .collect::<BTreeSet<_>>()
+    });
+    let removed = old.difference(&new).map(|item| format!("remove {item}"));
+    removed.chain(new.difference(&old).map(|item| format!("add {item}"))).collect()
+}
 
 impl Service {
     pub(crate) fn members_response(&self) -> pb::MembersResponse {
@@ -48,6 +61,13 @@ impl Service {
         let name = request.name.clone();
         // Before the change: a client that disconnects ends this future, but not the proposal.
         sender.audit(AuditKind::Setting, &[("name", &name), ("value", &request.value)]);
+        // The audit log cuts long values, and with them the end of a list.
+        if (SETTING_BYTES_MAX..=CATALOG_VALUE_BYTES_MAX).contains(&request.value.len()) {
+            let old = self.parts.meta.state().catalog().text(&name);
+            for change in changed_items(&old, &request.value) {
+                sender.audit(AuditKind::Setting, &[("name", &name), ("change", &change)]);
+            }
+        }
         let failed = |error: &WireError| {
             sender.audit(AuditKind::Setting, &[("name", &name), ("error", &error.0.message)])
         };

@@ -85,6 +85,7 @@ fn thousands_of_certificates_can_be_revoked() {
     secured.admin(&format!("config set certificate.revoked {names}"));
     assert!(secured.admin("config show -o json").contains(&names));
     secured.wait_for_policy(",lost");
+    assert!(super::read(&secured.processes("meta")[0], "audit/setting.jsonl").contains("add lost"));
     assert_eq!(secured.run(&lost, "get k").code, 3);
 }
 
