@@ -8,6 +8,7 @@ mod leadership;
 mod limits;
 mod log_check;
 mod net;
+mod older_copy;
 mod operations;
 mod oracle;
 mod processes;
