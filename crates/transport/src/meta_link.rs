@@ -92,7 +92,7 @@ impl MetaLink {
                 made
             }
         };
-        Ok(MetaServiceClient::with_interceptor(found, name)
+        Ok(MetaServiceClient::new(InterceptedService::new(found, name))
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
     }

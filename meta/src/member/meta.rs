@@ -182,7 +182,8 @@ impl Meta {
     /// Like [`Meta::leading`], but confirmed by a quorum round.
     pub(crate) async fn ensure_leading(&self) -> Result<u64, RequestError> {
         self.leading()?;
-        self.group.ensure_leadership().await.map_err(group_error)
+        // Boxed: the futures of its callers are nested too deeply for the compiler otherwise.
+Box::pin(self.group.ensure_leadership()).await.map_err(group_error)
     }
 
     /// Confirms by a quorum round that this member still leads in `term`: a leader that was deposed must
@@ -240,7 +241,7 @@ impl Meta {
         }
         let command = command.encode();
         check_command(command.len())?;
-        let reply = self.group.propose(command.into(), term).await;
+        let reply = Box::pin(self.group.propose(command.into(), term)).await;
         let reply = reply.map_err(group_error)?;
         isotherm_codec::decode::<Reply, _>(&reply).map_err(|error| {
             let why = "the reply of the meta state machine cannot be read";

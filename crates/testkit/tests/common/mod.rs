@@ -1,8 +1,8 @@
 //! Helpers of the tests that run a whole cluster.
 
 pub mod load;
-pub mod operator;
 pub mod operated;
+pub mod operator;
 pub mod script;
 
 use hyper_util::rt::TokioIo;
