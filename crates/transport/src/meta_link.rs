@@ -132,7 +132,8 @@ impl MetaLink {
 
     async fn find_leader(&self) -> Result<MetaClient, WireError> {
         let known = self.state.lock().leader.clone();
-        if let Some(address) = known {
+        // Requests that name no cluster would be accepted by any that has the address by now.
+        if let Some(address) = known.filter(|_| self.cluster() != 0) {
             return self.client(&address);
         }
         let addresses = self.addresses();

@@ -183,7 +183,7 @@ impl Meta {
     pub(crate) async fn ensure_leading(&self) -> Result<u64, RequestError> {
         self.leading()?;
         // Boxed: the futures of its callers are nested too deeply for the compiler otherwise.
-Box::pin(self.group.ensure_leadership()).await.map_err(group_error)
+        Box::pin(self.group.ensure_leadership()).await.map_err(group_error)
     }
 
     /// Confirms by a quorum round that this member still leads in `term`: a leader that was deposed must

@@ -13,8 +13,11 @@ use tokio_util::sync::CancellationToken;
 const INITIALIZE_STEP: Duration = Duration::from_secs(2);
 
 /// Refuses a start with other members than the group has stored. They would be listed, but would never vote.
-pub(super) fn check_members(group: &Group<MetaState>, ids: &[NodeId]) -> Result<(), MetaError> {
-    let actual = group.voters();
+pub(super) async fn check_members(
+    group: &Group<MetaState>,
+    ids: &[NodeId],
+) -> Result<(), MetaError> {
+    let actual = group.voters().await;
     if actual.is_empty() || actual == ids {
         return Ok(());
     }

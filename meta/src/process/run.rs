@@ -107,7 +107,7 @@ impl Member {
         let group = Group::open(options, log.clone(), state, sender).await?;
         let members = config.members();
         let ids: Vec<_> = members.iter().map(|(id, _)| *id).collect();
-        if let Err(error) = check_members(&group, &ids) {
+        if let Err(error) = check_members(&group, &ids).await {
             group.shutdown().await;
             drop(group);
             close_log(log).await;

@@ -170,9 +170,13 @@ impl<M: StateMachine> Group<M> {
     }
 
     /// The members that vote, ascending. Empty until the group is initialized.
-    pub fn voters(&self) -> Vec<NodeId> {
+    pub async fn voters(&self) -> Vec<NodeId> {
         let Some(instance) = self.instance.load_full() else { return Vec::new() };
-        instance.status().membership().voter_ids().map(NodeId).collect()
+        // Not from the status, which is empty in the first moments of an instance.
+        let voters = instance.raft.with_raft_state(|state| {
+            state.membership_state.effective().voter_ids().map(NodeId).collect()
+        });
+        voters.await.unwrap_or_default()
     }
 
     /// On the leader: the other members that have the entry `index`, and have responded to a request that was sent

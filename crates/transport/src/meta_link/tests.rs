@@ -40,6 +40,7 @@ macro_rules! member {
                     term,
                     members,
                     answered_by: self.id,
+                    cluster_id: 1,
                     ..Default::default()
                 }))
             }
