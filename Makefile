@@ -137,7 +137,7 @@ check: deps tools ## format, lints, documentation, licences
 # Runs ruff, mypy and shellcheck on the scripts.
 .PHONY: lint
 check: lint
-lint: tools
+lint: tools ## lint and type-check the scripts
 	@scripts/packaged-tools.sh shellcheck || true
 	@scripts/lint.sh
 
@@ -277,8 +277,8 @@ book-commands: binary ## write docs/book/commands.md
 
 # Upgrades a cluster of the released binary process by process, under load. The first call builds that binary.
 .PHONY: test-upgrade
-test-upgrade: binary tools
-	released=$$(scripts/released.sh) && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(BIN) \
+test-upgrade: test-binary tools ## upgrade a cluster of the release under load, with a step back
+	released=$$(scripts/released.sh) && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
 	  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
 
 # Tests backups in a bucket of SeaweedFS, if it is installed.

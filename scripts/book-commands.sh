@@ -44,7 +44,8 @@ chapter Health status "healthcheck 127.0.0.1:8400" "upgrade status" "upgrade fin
 chapter Ranges "range split order/west" "range list" "range show r1" "range explain r1" "range merge r1 --wait" \
     "range transfer-leader r1 --to n2" "range move r1 --from n1 --to n4 --wait" "range checksum --all" \
     "operation list" "operation show 1"
-chapter Nodes "node list" "node show n2" "node drain n2" "node undrain n2" "node decommission n1 --wait"
+chapter Nodes "node list" "node show n2" "node can-stop n2" "node drain n2" "node undrain n2" \
+    "node decommission n1 --wait"
 chapter Backups "backup create backups/monday --prefix order/" "put order/east/3001 5" \
     "backup create backups/tuesday --prefix order/ --base backups/monday" "backup list backups" \
     "backup show backups/tuesday" "backup verify backups/tuesday --deep" "restore backups/tuesday --into copy/" \

@@ -124,12 +124,15 @@ async fn expensive_filter_on_large_documents_does_not_block_scans() {
     assert!(longest < Duration::from_secs(2), "7 rows took {longest:?}");
 
     // When a client disconnects before the response is complete, its read stops and frees the thread.
-    let mut gone = 0;
-    for _ in 0..4 {
-        let asked = collect_messages(&mut grpc, request.clone());
-        gone += u32::from(tokio::time::timeout(took / 8, asked).await.is_err());
+    // The first read had cold caches, so the time that is short enough has to be found.
+    let (mut gone, mut limit) = (0, took / 8);
+    while gone < 4 {
+        assert!(!limit.is_zero(), "every response was complete at once");
+        match tokio::time::timeout(limit, collect_messages(&mut grpc, request.clone())).await {
+            Ok(_) => limit /= 2,
+            Err(_) => gone += 1,
+        }
     }
-    assert!(gone > 0, "every response was complete within an eighth of {took:?}");
     let after = small().await;
     eprintln!("7 rows after 4 clients disconnected: {after:?}");
     assert!(after < Duration::from_secs(1), "{after:?}");

@@ -69,11 +69,11 @@ async fn prune_does_not_count_backups_with_missing_or_changed_files() {
     }
     fs::remove_file(f.object("b/3")).unwrap();
     flip(&f.object("b/4"));
-    let unread = f.ok("backup prune b --keep 1 --no-verify --dry-run");
-    assert!(unread.out.ends_with("3 backups would be deleted\n"), "{unread:?}");
+    let unread = f.run("backup prune b --keep 1 --no-verify --dry-run");
     let pruned = f.ends("backup prune b --keep 1 --yes", 0, "b/5 cannot be restored");
     assert_eq!(pruned.out, "1 backup deleted\n");
     f.ok("restore b/2 --into r/");
+    assert!(unread.out.ends_with("3 backups would be deleted\n"), "{unread:?}");
 
     f.ok("backup create b/6");
     let dry = f.ok("backup prune b --keep 1 --dry-run");

@@ -121,8 +121,8 @@ pub const RUNNING: &[Row] = &[
         "status",
         0,
         "{\"bootstrapped\":true,\"cluster_id\":\"#\",\"healthy\":true,\"meta\":{\"leader\":1,\"members\":[{…}]},\
-         \"nodes\":[{\"address\":…}],\"problems\":[],\"ranges\":{\"total\":2,\"unavailable\":0,\
-         \"under_replicated\":0}}\n",
+         \"nodes\":[{\"address\":…}],\"problems\":[],\"ranges\":{\"replicas_catching_up\":0,\"total\":2,\
+         \"unavailable\":0,\"under_replicated\":0},\"tolerated_failures\":{\"meta_members\":0,\"nodes\":#}}\n",
         "",
     ),
     row(
@@ -134,6 +134,8 @@ pub const RUNNING: &[Row] = &[
     row("node list", 0, "[{\"address\":…\"id\":3,…}]\n", ""),
     row("node show n2", 0, "{\"address\":…\"id\":2,…\"state\":\"up\",…}\n", ""),
     row("node show 99", 4, "", "isotherm: there is no node 99\n"),
+    row("node can-stop 2", 0, "{\"can_stop\":true,\"node\":2,\"reason\":null}\n", ""),
+    row("node can-stop 99", 4, "", "isotherm: there is no node n99\n"),
     row("node drain 99", 4, "", "isotherm: there is no node n99\n"),
     row("node drain 2", 0, "{…\"intent\":\"draining\",…}\n", ""),
     row("node undrain 2", 0, "{…\"intent\":\"active\",…}\n", ""),
