@@ -111,6 +111,22 @@ impl Nodes<'_> {
         self.in_state(NodeState::Down).into_iter().map(problem).collect()
     }
 
+    /// Nodes that count as up for some more seconds, although another one has started at their address.
+    fn replaced(&self) -> Vec<String> {
+        let records = self.view.state.nodes();
+        let mut by_start: Vec<_> = records.iter().collect();
+        by_start.sort_by_key(|(_, record)| record.incarnation);
+        let newest: HashMap<_, _> =
+            by_start.into_iter().map(|(id, record)| (&record.details.address, *id)).collect();
+        let problem = |id: NodeId| {
+            let address = &records[&id].details.address;
+            let other = newest[address];
+            (other != id)
+                .then(|| format!("node {id} ({address}) is down: node {other} has its address"))
+        };
+        self.in_state(NodeState::Up).into_iter().filter_map(problem).collect()
+    }
+
     fn damaged_ranges(&self) -> impl Iterator<Item = String> {
         self.view.reports.damaged_ranges.iter().map(|(id, ranges)| {
             let which = names(&ranges[..ranges.len().min(10)], ranges.len() as u64);
@@ -173,6 +189,7 @@ impl Problems {
         let ids = &ranges.unavailable_ids;
         problems.extend(range_problem("are unavailable", unavailable, total, ids));
         problems.extend(nodes.down());
+        problems.extend(nodes.replaced());
         let ids = &ranges.degraded_ids;
         problems.extend(range_problem("are under-replicated", degraded, total, ids));
         problems.extend(catch_up_problem(ranges));

@@ -36,6 +36,7 @@ pub async fn process(global: &Global, address: &str, wait: bool) -> Result<(), F
         Ok((false, why)) if why.trim().is_empty() => {
             Err(Failure::new(UNHEALTHY, format!("{address} has no such check: upgrade it first")))
         }
+        Ok((false, why)) if why == healthcheck::NOT_HTTP => Err(Failure::new(UNREACHABLE, why)),
         Ok((false, why)) => Ok(Some(why.trim().to_owned())),
         Err(error) => Err(Failure::new(UNREACHABLE, format!("{address}: {error}"))),
     };

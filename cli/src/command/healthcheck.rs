@@ -11,6 +11,10 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The response is one sentence.
 const RESPONSE_BYTES_MAX: u64 = 4096;
 
+/// What the port for gRPC, or one with TLS, causes.
+pub const NOT_HTTP: &str = "the response is not HTTP: name the HTTP port, which is 1000 above that for gRPC, and give \
+                            --certs if the process has certificates";
+
 pub async fn run(address: &str) -> Result<(), Failure> {
     match readiness(address).await {
         Ok((true, text)) => output::line(text.trim()),
@@ -32,6 +36,9 @@ pub async fn check(address: &str, path: &str, limit: Duration) -> io::Result<(bo
         let mut response = Vec::new();
         socket.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await?;
         let response = String::from_utf8_lossy(&response);
+        if !response.starts_with("HTTP/") {
+            return Ok((false, NOT_HTTP.to_owned()));
+        }
         let (head, text) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
         let is_ready = head.split(' ').nth(1) == Some("200");
         Ok((is_ready, text.to_owned()))

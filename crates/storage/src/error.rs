@@ -114,7 +114,7 @@ impl StorageError {
     /// Whether a fault of the disk stops the whole engine, not only one replica: damage, or a failed write.
     pub fn stops_engine(&self) -> bool {
         matches!(self, Self::EngineStopped { source }
-            if is_damage(source) || is_failed_write(&source.to_string()))
+            if is_damage(source) || is_failed_write(source.as_ref()))
     }
 
     /// What is on disk is not what this software writes: `what`, and why it is refused.

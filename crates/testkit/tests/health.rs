@@ -77,8 +77,12 @@ async fn no_node_may_stop_right_after_another_one_was_emptied() {
     let mut operator = Operated::start(with_members(1)).await;
     assert_eq!(ask_process(&operator, Node(1), "--wait --timeout 30s").code, 0);
     assert_eq!(operator.run("node can-stop 99").code, 4);
+    let wrong_port = operator.run(&format!("healthcheck {} --can-stop", operator.script.meta));
+    assert_eq!(wrong_port.code, 3, "{wrong_port:?}");
     operator.lose_disks(&[Node(0)]);
     operator.launch(&[Node(0)]);
+    let status = operator.status_when(|status| status["nodes"][3].is_object());
+    assert_eq!(status["healthy"], false, "{status}");
     assert_must_not_stop(&operator, Node(1), "is down");
     assert_eq!(ask_process(&operator, Node(1), "--wait --timeout 4s").code, 6);
 }

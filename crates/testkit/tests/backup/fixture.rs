@@ -68,7 +68,7 @@ impl Fixture {
 
     /// Splits the only range, and waits until the meta service knows both.
     pub async fn split(&self, key: &str) {
-        self.client.admin().split(key.to_owned()).await.unwrap();
+        self.client.admin().split(String::from(key)).await.unwrap();
         eventually(Duration::from_secs(30), async || {
             (ranges(&self.client).await.len() == 2).then_some(()).ok_or_else(String::new)
         })
