@@ -184,7 +184,8 @@ mod tests {
                             && line.contains("Record<")
                             && line.contains(" for ");
                         let is_known = name.ends_with("codec/src/lib.rs")
-                            || name.ends_with("compat/src/stored.rs")
+// Records that only tests have.
+|| name.ends_with("compat/src/stored.rs") || name.ends_with("stored_tests.rs")
                             || name.ends_with("storage/src/sizes.rs");
                         assert!(!is_impl || is_known, "{name}: {line}: list it by records!");
                         if line.contains("records! {") && !is_known {

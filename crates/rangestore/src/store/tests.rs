@@ -166,6 +166,18 @@ async fn split_keeps_all_keys_after_crash_of_all_nodes() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn split_into_an_id_that_the_node_has_is_refused() {
+    let cluster = Cluster::start(1, StoreTuning::default()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.split("m", 2).await;
+    let (range, keys, used) = (cluster.locate(b"a"), vec![Key::from("f")], vec![RangeId(2)]);
+    let refused =
+        cluster.store(1).admin().split(range.id, range.epoch, keys, used).await.unwrap_err();
+    assert!(refused.to_string().contains("r2 is in use"), "{refused}");
+    cluster.stop().await;
+}
+
 /// A split at the maximum number of keys of the maximum length succeeds; one more key is refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn split_with_too_many_keys_is_refused() {
