@@ -41,6 +41,10 @@ fn used_seconds() -> f64 {
 /// The CPU limit of this process, in cores: the cores of the host, or the lowest quota of its control groups
 /// (version 1 or 2) if that is less.
 pub fn cpu_capacity() -> f64 {
+    if isotherm_task::is_simulated() {
+        // rustix asks the kernel directly, so the cores and the quota of the machine would make two runs differ.
+        return 1.0;
+    }
     let cores = match sched_getaffinity(None) {
         Ok(allowed) => f64::from(allowed.count()),
         // Only as a substitute, because it includes the quota, rounded down.
