@@ -7,7 +7,8 @@ use anyhow::{Context, ensure};
 
 /// The code that runs in a cluster and its clients, without tests and their support. Telemetry is part of it: its
 /// health checks say when a process is ready. Backups are not: no workload makes one.
-const CODE: [&str; 14] = [
+const CODE: [&str; 15] = [
+    ":/Cargo.lock",
     ":/crates",
     ":/node",
     ":/meta",
