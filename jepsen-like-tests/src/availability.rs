@@ -18,11 +18,11 @@ use crate::workload::LULL;
 
 /// Time until others have taken over from a lost process. The design promises 3 s for a range
 /// (`RaftTiming::FAST`) and less for the meta service. One more second is for clients that give up an attempt, and
-/// for a busy machine; on the one above it took up to 2.6 s.
+/// for a busy machine.
 const FAILOVER_MAX: Duration = Duration::from_secs(4);
 /// Time until a cluster serves requests after a restart of a quorum. Nodes wait up to 3 s for the meta service,
 /// their replicas do not vote for 1.9 s, and an election takes up to 1.5 s. The rest is for databases that recover on
-/// a busy disk; on the machine above it took 4.2 s.
+/// a busy disk.
 const RESTART_MAX: Duration = Duration::from_secs(8);
 /// Time until a change of a range no longer blocks it. A merge waits up to 2 s for a process that does not respond;
 /// without such a process, changes were not noticeable.
