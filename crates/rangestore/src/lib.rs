@@ -6,17 +6,14 @@
 //! | `store` | all replicas of one node: opening, starting and ending them, administration of ranges |
 //! | `replica` | one replica: its consensus instance, proposals, reads, snapshots |
 //! | `context` | services that all replicas of a node share |
-//! | `state` | the applied state of a replica, and the rules by which entries change it |
 //! | `load` | counts what each range does, and samples its keys |
-//! | `command` | the log entries of a range and their results |
 //! | `stage_timer` | where the time of a request goes, for those that ask |
 //! | `metrics` | names of the metrics |
 //!
 //! Imports run one way, from the top of this table to the bottom (`crates/testkit/tests/imports.rs`).
 //!
-//! Consensus itself is in `isotherm_raft`.
+//! Consensus itself is in `isotherm_raft`; log entries and apply are in `isotherm_rangestate`.
 
-mod command;
 mod context;
 mod faults;
 #[cfg(test)]
@@ -27,17 +24,16 @@ mod metrics;
 mod replica;
 pub mod sizes;
 mod stage_timer;
-mod state;
 mod store;
 #[cfg(test)]
 mod testing;
 
-pub use command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
 pub use context::{
     DiskRoom, OracleError, RangeError, SpanOverlap, StoreError, StoreEvent, StoreOptions,
     StoreTuning, TimestampSource,
 };
+pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
+pub use isotherm_rangestate::state::{AppliedEntry, observe_applied_entries};
 pub use replica::{Page, PageRead, PointRead, ReplicaStatus, StatusVersion};
 pub use stage_timer::{Stage, StageTimer};
-pub use state::{AppliedEntry, observe_applied_entries};
 pub use store::{LoadMeter, RangeAdmin, RangeLoadRates, Store, StoreSnapshot, distrust_all};

@@ -3,68 +3,30 @@
 //! The sizes follow from the limits on requests. Records that were persisted before a limit existed, and
 //! entries that are already in a log, are read whatever their size.
 
-use crate::command::Envelope;
 use crate::context::Ping;
 use crate::replica::{
     ABSORBED_REPLICAS_MAX, DedupRecord, InstallMarker, Preamble, STAGED_FILES_MAX, Tombstone,
 };
-use crate::state::{
-    ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, ORIGINS_MAX,
-    REMEMBERED_OP_BYTES,
-};
 use crate::store::{CreationRecord, Refused, SleepOrders};
-use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
-use isotherm_raft::sizes::{
-    DESCRIPTOR, OPTION_LOG_ID, READ_BYTES_MAX, SNAPSHOT_META, STORED_MEMBERSHIP, VOTE,
+use isotherm_codec::{list_bytes, sized_bytes};
+use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, READ_BYTES_MAX, SNAPSHOT_META, VOTE};
+use isotherm_rangestate::sizes::{
+    APPLIED, DEDUP_ROW, ENVELOPE, MORE_ORIGINS, U32, U64, VERSION, larger,
 };
+use isotherm_types::Timestamp;
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, KEY_BYTES_MAX, MESSAGE_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX,
-    SLEEP_ORDERS_MAX, SNAPSHOT_CHUNK_BYTES, SPLIT_KEYS_MAX,
+    KEY_BYTES_MAX, MESSAGE_BYTES_MAX, SLEEP_ORDERS_MAX, SNAPSHOT_CHUNK_BYTES,
 };
-use isotherm_types::{RangeDescriptor, Timestamp};
 
 /// Identifies the records of this crate in `isotherm_codec::records!`.
 pub struct RangestoreRecords;
 
 /// Bytes of a path: `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: usize = 4096;
-/// Largest number of time slots of the remembered results: 4 s each, a minute in total by default.
-const SLOTS_MAX: usize = 64;
-
-/// The version byte of the codec.
-const VERSION: usize = 1;
-/// Encoded integers of 64, 32 and 16 bits.
-const U64: usize = uint_bytes(u64::MAX);
-const U32: usize = uint_bytes(u32::MAX as u64);
-const U16: usize = uint_bytes(u16::MAX as u64);
 
 const SPAN: usize = 2 * sized_bytes(KEY_BYTES_MAX);
-const EPOCH: usize = 2 * U64;
-const MEMORY: usize = U64 + list_bytes(ORIGINS_MAX, 2 * U64) + list_bytes(SLOTS_MAX, U64 + U32);
-const BEFORE_MERGES: usize = OPTION_LOG_ID + STORED_MEMBERSHIP + U64 + U16 + MEMORY;
-const APPLIED: usize = BEFORE_MERGES + 1 + U64 + EPOCH + U64 + list_bytes(ABSORBED_MAX, U64);
 const HEADER: usize = DESCRIPTOR + APPLIED;
 
-/// One operation without its keys and values: number, kind and three lengths, one of them inside an option.
-const OP: usize = 1 + U32 + 1 + 3 + 1 + 5 + 5;
-/// One request without its operations: identity and number of operations.
-const REQUEST: usize = 5 * U64 + 3;
-/// Client writes: one large request, or as many small ones as fit into one entry.
-const WRITES: usize = REQUEST_BYTES_MAX + BATCH_OPS_MAX * OP + list_bytes(64, REQUEST);
-const SPLIT: usize = EPOCH
-    + list_bytes(SPLIT_KEYS_MAX, sized_bytes(KEY_BYTES_MAX))
-    + list_bytes(SPLIT_KEYS_MAX, U64 + list_bytes(REPLICAS_MAX, U64));
-const fn larger(a: usize, b: usize) -> usize {
-    if a > b { a } else { b }
-}
-const ENVELOPE: usize = VERSION + U16 + 3 * U64 + U32 + 1 + larger(WRITES, SPLIT);
-
-/// One remembered write without its operations: session, number, timestamp, index.
-const REMEMBERED_WRITE: usize = 4 * U64 + U32;
-/// The remembered results of one entry: at most one request whose many operations are remembered one by one.
-/// Entries with several requests have at most 64 operations.
-const DEDUP_ROW: usize =
-    VERSION + list_bytes(BATCH_OPS_MAX, REMEMBERED_WRITE + 1 + REMEMBERED_OP_BYTES);
 /// A chunk grows until it is full, and the row that fills it may be a large one. The smallest row has 45
 /// bytes.
 const DEDUP_CHUNK: usize =
@@ -78,22 +40,8 @@ const STAGED: usize = HEADER
 const INSTALL_MARKER: usize =
     VERSION + 1 + SPAN + STAGED + list_bytes(ABSORBED_REPLICAS_MAX, 2 * U64 + SPAN);
 
-/// Allowance for reading a state with more origins than `ORIGINS_MAX`, as older software could write it.
-const MORE_ORIGINS: usize = 1 << 20;
-
 isotherm_codec::records! {
     RECORDS of RangestoreRecords:
-    Envelope = ENVELOPE => usize::MAX,
-        "a log entry of a range: a request (`node/src/service/convert.rs`) and its framing, checked before it is proposed (`replica/proposer/limits.rs`)";
-    RangeDescriptor = VERSION + DESCRIPTOR,
-        "two keys (`node/src/service/range.rs`, `crates/proto/src/convert.rs`) and 16 replicas (`store/admin/change_members.rs`)";
-    AppliedState = VERSION + APPLIED => VERSION + APPLIED + MORE_ORIGINS,
-        "4,096 ranges whose remembered results it consults (`replica/proposer/limits.rs`), members, slots of remembered results";
-    BeforeMerges = VERSION + BEFORE_MERGES => VERSION + APPLIED + MORE_ORIGINS,
-        "`AppliedState` before ranges could be merged; it is only read";
-    CountedRows = VERSION + OPTION_LOG_ID + U64, "the position of an entry and a number";
-    DedupRow = DEDUP_ROW => usize::MAX,
-        "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
     Vec<DedupRecord> = VERSION + 5 + DEDUP_CHUNK => MESSAGE_BYTES_MAX,
         "a chunk of 256 KiB and one row more (`replica/snapshot/send.rs`); it is one message";
     InstallMarker = INSTALL_MARKER => INSTALL_MARKER + MORE_ORIGINS,

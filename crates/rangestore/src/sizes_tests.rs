@@ -1,21 +1,18 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
-use crate::command::{
-    Body, OpResult, Split, SplitChild, WriteEntry, WriteOp, WriteOutcome, WriteRequest,
-};
 use crate::replica::DestroyPhase;
-use crate::state::{Frozen, Origin, SessionMemory};
 use isotherm_codec as codec;
 use isotherm_codec::Record;
 use isotherm_raft::types::{
     Host, LeaderId, LogId, Membership, SnapshotMeta, StoredMembership, Vote,
 };
+use isotherm_rangestate::sizes::{RECORDS as STATE_RECORDS, SLOTS_MAX};
+use isotherm_rangestate::state::{AppliedState, Frozen, ORIGINS_MAX, Origin, SessionMemory};
 use isotherm_storage::{LocalKey, StateKind};
-use isotherm_types::limits::PAYLOAD_BYTES_MAX;
-use isotherm_types::request::Write;
+use isotherm_types::limits::{PAYLOAD_BYTES_MAX, REPLICAS_MAX};
 use isotherm_types::sizes::{SizeRow, with_rows};
 use isotherm_types::{
-    ClusterVersion, KeyRange, NodeId, RangeEpoch, RangeId, ReplicaId, SessionId, WriteId,
+    ClusterVersion, KeyRange, NodeId, RangeDescriptor, RangeEpoch, RangeId, ReplicaId,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -34,7 +31,8 @@ fn rows(list: &[(&str, usize, &str)]) -> Vec<SizeRow> {
 fn sizes_document_matches_the_records() {
     let path = std::env::var("CARGO_MANIFEST_DIR").unwrap() + "/../../docs/sizes.md";
     let document = std::fs::read_to_string(&path).unwrap();
-    let wanted = with_rows(&document, "crates/rangestore", &rows(RECORDS)).unwrap();
+    let records = [STATE_RECORDS, RECORDS].concat();
+    let wanted = with_rows(&document, "crates/rangestore", &rows(&records)).unwrap();
     let wanted = with_rows(&wanted, "crates/rangestore layouts", &rows(LAYOUTS)).unwrap();
     if std::env::var_os("WRITE_SIZES").is_some() {
         std::fs::write(path, wanted).unwrap();
@@ -47,6 +45,7 @@ fn sizes_document_matches_the_records() {
 fn every_state_and_local_record_has_a_row() {
     let named: Vec<_> = isotherm_raft::sizes::RECORDS
         .iter()
+        .chain(STATE_RECORDS)
         .chain(RECORDS)
         .chain(LAYOUTS)
         .map(|(name, _, _)| *name)
@@ -133,36 +132,11 @@ fn snapshot_meta() -> SnapshotMeta {
     SnapshotMeta { last_log_id: Some(log_id()), last_membership: membership() }
 }
 
-fn request(ops: Vec<WriteOp>) -> WriteRequest {
-    let session = SessionId { issuer: MAX, number: MAX };
-    WriteRequest {
-        id: WriteId { session, seq: MAX, lowest_outstanding_seq: MAX, issued_at: Timestamp(MAX) },
-        ops,
-    }
-}
-
-fn envelope(body: Body) -> Envelope {
-    Envelope {
-        apply_version: ClusterVersion(u16::MAX),
-        range_version: MAX,
-        ts: Timestamp(MAX),
-        closed_ts: Timestamp(MAX),
-        flags: u32::MAX,
-        body,
-    }
-}
-
-fn outcome(ops: usize) -> WriteOutcome {
-    let current = Some(bytes::Bytes::from(vec![7; 32]));
-    let results = vec![OpResult::Cas { applied: false, current }; ops];
-    WriteOutcome { ts: Timestamp(MAX), index: u32::MAX, results }
-}
-
 /// Checks that the largest value of a type is read back, and that a record one byte above the limit is
 /// refused. `is_exact`: the value has exactly the largest size.
-fn check<T>(largest: &T, is_exact: bool)
+fn check<T, Of>(largest: &T, is_exact: bool)
 where
-    T: Record<RangestoreRecords> + Serialize + DeserializeOwned,
+    T: Record<Of> + Serialize + DeserializeOwned,
 {
     let (name, max) = (T::NAME, T::BYTES_MAX);
     let bytes = codec::encode(largest);
@@ -188,13 +162,7 @@ fn largest_records_are_read_and_one_more_byte_is_refused() {
     check(&Ping { boot: MAX }, true);
     check(&vec![MAX; SLEEP_ORDERS_MAX], true);
     check(&applied(ORIGINS_MAX), false);
-    // A numbered batch is the largest: a request that is remembered as a whole takes less.
-    let session = SessionId { issuer: MAX, number: MAX };
-    let row: DedupRow = vec![(session, MAX, outcome(1)); BATCH_OPS_MAX];
-    check(&row, true);
-    check::<DedupRow>(&vec![(session, MAX, outcome(BATCH_OPS_MAX))], false);
-    let bytes = codec::encode(&row);
-    let records: Vec<DedupRecord> = vec![(RangeId(MAX), Timestamp(MAX), bytes)];
+    let records: Vec<DedupRecord> = vec![(RangeId(MAX), Timestamp(MAX), vec![7; DEDUP_ROW])];
     check(&records, false);
     let header =
         crate::replica::SnapshotHeader { descriptor: descriptor(), applied: applied(ORIGINS_MAX) };
@@ -238,24 +206,7 @@ fn largest_install_marker_has_the_sum_of_its_parts() {
 
 #[test]
 fn largest_entries_fit_and_larger_ones_are_refused() {
-    let size = REQUEST_BYTES_MAX / BATCH_OPS_MAX;
-    let key = bytes::Bytes::from(vec![1; 255]);
-    let expected = Some(bytes::Bytes::from(vec![2; size - 255 - 1]));
-    let write = Write::Cas { key, expected, value: bytes::Bytes::from(vec![3; 1]) };
-    let op = WriteOp { number: Some(u32::MAX), write };
-    let many = request(vec![op; BATCH_OPS_MAX]);
-    assert_eq!(many.size_bytes(), REQUEST_BYTES_MAX);
-    let many = envelope(Body::Writes(WriteEntry { writes: vec![many] }));
-    let largest = many.encode().len();
-    let max = <Envelope as Record<RangestoreRecords>>::BYTES_MAX;
-    assert!(largest <= max && largest > max - max / 50, "{largest} of {max}");
-    let replicas: Vec<_> = ids().map(ReplicaId).collect();
-    let split = Split {
-        epoch: epoch(),
-        keys: vec![vec![1; KEY_BYTES_MAX].into(); SPLIT_KEYS_MAX],
-        children: vec![SplitChild { range: RangeId(MAX), replicas }; SPLIT_KEYS_MAX],
-    };
-    assert!(envelope(Body::Split(split)).encode().len() <= max);
+    let max = ENVELOPE;
     assert!(crate::replica::check_entry(max).is_ok());
     let refused = crate::replica::check_entry(max + 1).unwrap_err().to_string();
     assert!(refused.contains(&format!("the limit is {max}")), "{refused}");

@@ -200,6 +200,7 @@ mod tests {
             lists,
             [
                 "crates/raft/src/sizes.rs",
+                "crates/rangestate/src/sizes.rs",
                 "crates/rangestore/src/sizes.rs",
                 "meta/src/state/sizes.rs"
             ]

@@ -1,6 +1,6 @@
 //! Errors of ranges and of the store.
 
-use crate::command::TooLarge;
+use isotherm_rangestate::command::TooLarge;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId, Timestamp};
 use std::time::Duration;
 use thiserror::Error;

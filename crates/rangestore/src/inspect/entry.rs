@@ -1,8 +1,8 @@
 //! A log entry of a range in short.
 
 use super::preview::Preview;
-use crate::command::{Body, Envelope};
 use isotherm_raft::types::{Entry, EntryPayload, LogId};
+use isotherm_rangestate::command::{Body, Envelope};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, Timestamp};
 use serde::Serialize;
@@ -132,8 +132,8 @@ impl StoredOp {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{WriteEntry, WriteRequest};
     use isotherm_raft::types::{Command, LeaderId};
+    use isotherm_rangestate::command::{WriteEntry, WriteRequest};
     use isotherm_types::{ClusterVersion, SessionId, WriteId};
 
     fn entry(payload: EntryPayload) -> Entry {

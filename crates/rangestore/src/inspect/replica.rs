@@ -2,11 +2,11 @@
 
 use super::entry::EntryId;
 use crate::replica::{DAMAGED, InstallMarker, LOG_LOSS, Tombstone};
-use crate::state::AppliedState;
 use crate::store::CreationRecord;
 use isotherm_codec as codec;
 use isotherm_raft::inspect::LogSummary;
 use isotherm_raft::types::Vote;
+use isotherm_rangestate::state::AppliedState;
 use isotherm_storage::inspect::{ReadOnlyData, ReadOnlyLog};
 use isotherm_storage::{LocalKey, ReplicaKey, StateKind, StorageError};
 use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, Timestamp};

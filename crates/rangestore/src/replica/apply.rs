@@ -8,10 +8,10 @@
 
 use super::Replica;
 use super::publish::{publish_absorbed, publish_own, publish_split};
-use crate::command::RangeReply;
-use crate::state::{ApplyRules, ReplicaState, Step, Structural, lacks_frozen_range};
+use isotherm_rangestate::command::RangeReply;
+use isotherm_rangestate::state::{ApplyRules, ReplicaState, Step, Structural, lacks_frozen_range};
 use isotherm_storage::{LocalKey, RowBuffer};
-use isotherm_types::RangeId;
+use isotherm_types::{RangeId, fault};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,6 +31,7 @@ fn rules(replica: &Replica) -> ApplyRules {
         no_session_floor: replica.ctx.faults.no_session_floor() == 1,
         no_span_check: replica.ctx.faults.no_span_check() == 1,
         no_result_bound: replica.ctx.faults.no_result_bound() == 1,
+        use_expired_results: fault!("ISOTHERM_FAULT_USE_EXPIRED_RESULTS"),
         suite: replica.ctx.faults.suite() == 1 || replica.ctx.faults.no_generations() == 1,
     }
 }

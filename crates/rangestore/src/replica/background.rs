@@ -1,7 +1,7 @@
 //! What background work of the store reads from the applied state.
 
 use super::Replica;
-use crate::state::ReplicaState;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::Garbage;
 use isotherm_types::{RangeId, Timestamp};
 use parking_lot::MutexGuard;

@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::context::StoreContext;
-use crate::state::AppliedState;
+use isotherm_rangestate::state::AppliedState;
 use isotherm_storage::LocalKey;
 use isotherm_types::RangeId;
 use std::io;

@@ -1,7 +1,7 @@
 //! What a replica needs of the store that hosts it.
 
 use super::Replica;
-use crate::state::ReplicaState;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_types::{RangeDescriptor, RangeId};
 use std::sync::Arc;
 

@@ -7,9 +7,9 @@
 
 use super::{Instance, Replica};
 use crate::context::RangeError;
-use crate::state::{is_joint, uniform};
 use isotherm_raft::consensus::ChangeMembersError;
 use isotherm_raft::types::{CommittedLeaderId, Host, LogId, Membership};
+use isotherm_rangestate::state::{is_joint, uniform};
 use isotherm_types::{NodeId, RangeDescriptor, ReplicaDescriptor, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

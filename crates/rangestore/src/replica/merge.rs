@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::context::{RangeError, StoreError};
-use crate::state::Frozen;
+use isotherm_rangestate::state::Frozen;
 use isotherm_types::{RangeDescriptor, RangeEpoch, RangeId};
 
 /// A range that is frozen to be absorbed by its left neighbour.

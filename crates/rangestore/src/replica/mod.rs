@@ -86,9 +86,9 @@ pub use tombstone::{DestroyPhase, Tombstone, clear_away, delete_log, has_tombsto
 
 use crate::context::{RangeError, StoreContext};
 use crate::load::LoadCounters;
-use crate::state::{Frozen, ReplicaState};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use isotherm_index::RangeIndexes;
+use isotherm_rangestate::state::{Frozen, ReplicaState};
 use isotherm_storage::{Checksum, ReplicaKey};
 use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, ReplicaId};
 use parking_lot::Mutex;

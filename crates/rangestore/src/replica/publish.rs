@@ -4,7 +4,7 @@ use super::Replica;
 use super::host::AppliedSplit;
 use super::tombstone::has_tombstone;
 use crate::context::{StoreContext, StoreEvent};
-use crate::state::ReplicaState;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataBatch, ReplicaKey, StorageError};
 use isotherm_types::RangeDescriptor;
 use std::io;

@@ -8,7 +8,7 @@
 
 use super::Replica;
 use crate::context::RangeError;
-use crate::state::ReplicaState;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{
     DataBatch, DataEngine, DataSnapshot, Garbage, InMemory, LocalKey, Row, RowBuffer, RowCount,
     StorageError,

@@ -8,13 +8,13 @@
 use super::Replica;
 use super::apply::{apply_plain, apply_structural};
 use super::snapshot::{self, RangeSnapshotBuilder, SnapshotData};
-use crate::command::Envelope;
-use crate::state::{self, Work};
 use futures::{Stream, StreamExt};
 use isotherm_raft::consensus::{CommittedEntry, ReplicaStateMachine};
 use isotherm_raft::types::{
     ApplyResponder, Entry, EntryPayload, LogId, Reply, Snapshot, SnapshotMeta, StoredMembership,
 };
+use isotherm_rangestate::command::Envelope;
+use isotherm_rangestate::state::{self, Work};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;

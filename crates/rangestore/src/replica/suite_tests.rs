@@ -8,12 +8,12 @@
 
 use super::{RangeStateMachine, Replica};
 use crate::context::{OracleError, StoreContext, StoreOptions, StoreTuning, TimestampSource};
-use crate::state::ReplicaState;
 use crate::store::Store;
 use crate::testing::Net;
 use futures::future::BoxFuture;
 use isotherm_raft::consensus::run_storage_suite;
 use isotherm_raft::log_store::LogStore;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataEngine, DataOptions, LogEngine, LogOptions, RocksLog};
 use isotherm_types::{
     ClusterId, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId, Timestamp,

@@ -4,7 +4,7 @@
 use super::{Instance, Replica, finish_install, is_install_error};
 use crate::context::{StoreError, StoreEvent};
 use crate::metrics as names;
-use crate::state::ReplicaState;
+use isotherm_rangestate::state::ReplicaState;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

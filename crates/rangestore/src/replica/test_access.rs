@@ -2,8 +2,8 @@
 
 use super::apply::apply_plain;
 use super::{Instance, Replica};
-use crate::command::RangeReply;
-use crate::state::{ReplicaState, Step, Work};
+use isotherm_rangestate::command::RangeReply;
+use isotherm_rangestate::state::{ReplicaState, Step, Work};
 use isotherm_types::{Key, ReplicaId, RowChange};
 use parking_lot::MutexGuard;
 use std::io;

@@ -8,10 +8,10 @@
 use super::Store;
 use crate::context::{DiskRoom, Payload, StoreContext, StoreMethod, decode_payload};
 use crate::replica::{Replica, has_tombstone};
-use crate::state::ReplicaState;
 use isotherm_codec as codec;
 use isotherm_proto::{ConvertError, internal as pb};
 use isotherm_raft::FrameHeader;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{LocalKey, ReplicaKey, StateKind};
 use isotherm_types::{NodeId, RangeDescriptor, ReplicaId};
 use serde::{Deserialize, Serialize};

@@ -20,8 +20,8 @@ use crate::metrics as names;
 use crate::replica::{
     DestroyPhase, Host, InstallMarker, Replica, Tombstone, delete_log, is_noted_lossy,
 };
-use crate::state::{AppliedState, Frozen};
 use isotherm_codec as codec;
+use isotherm_rangestate::state::{AppliedState, Frozen};
 use isotherm_storage::{DataBatch, LocalKey, ReplicaKey, StateKind, StorageError};
 use isotherm_task::guarded;
 use isotherm_types::{Key, RangeDescriptor, RangeId, Timestamp};

@@ -10,11 +10,11 @@
 //! proposed. The timestamp of the entry decides which results are dropped.
 
 use super::Store;
-use crate::command::WriteRequest;
 use crate::context::RangeError;
 use crate::metrics as names;
 use crate::replica::Replica;
 use futures::StreamExt;
+use isotherm_rangestate::command::WriteRequest;
 use isotherm_types::{RangeId, SessionId, Timestamp, WriteId};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -104,9 +104,9 @@ async fn forget_results(store: &Store, replica: Arc<Replica>) {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use crate::command::WriteRequest;
     use crate::context::{RangeError, StoreTuning, TimestampSource};
     use crate::testing::Cluster;
+    use isotherm_rangestate::command::WriteRequest;
     use isotherm_types::request::Write;
     use isotherm_types::{RangeId, WriteId};
     use std::time::{Duration, Instant};

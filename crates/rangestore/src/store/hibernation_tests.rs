@@ -2,11 +2,11 @@
 #![allow(clippy::unwrap_used)]
 
 use super::Store;
-use crate::command::WriteRequest;
 use crate::context::{RangeError, StoreTuning};
 use crate::replica::PointRead;
 use crate::testing::{Cluster, put};
 use isotherm_raft::network::Method;
+use isotherm_rangestate::command::WriteRequest;
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,10 +1,10 @@
 //! Tests of merges: during writes, with crashes, and when the merge is cancelled.
 #![allow(clippy::unwrap_used)]
 
-use crate::command::{OpResult, WriteRequest};
 use crate::context::{RangeError, StoreTuning};
 use crate::replica::PointRead;
 use crate::testing::{Cluster, put, value};
+use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_storage::{ReplicaKey, StateKind};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, KeyRange, NodeId, RangeId, ReplicaId};

@@ -2,10 +2,10 @@
 //! the batch are divided.
 #![allow(clippy::unwrap_used)]
 
-use crate::command::{OpResult, TooLarge, WriteOp, WriteRequest};
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::testing::{Cluster, put, value};
 use bytes::Bytes;
+use isotherm_rangestate::command::{OpResult, TooLarge, WriteOp, WriteRequest};
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, REQUEST_SEQ, RangeId, SessionId, Timestamp, WriteId};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Tests of reads: their order relative to concurrent writes, oracle outages, and the size of responses.
 #![allow(clippy::unwrap_used)]
 
-use crate::command::WriteRequest;
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::{PageRead, PointRead};
 use crate::testing::{Cluster, put};
+use isotherm_rangestate::command::WriteRequest;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

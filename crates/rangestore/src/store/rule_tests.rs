@@ -2,10 +2,10 @@
 //! very error that the rule prevents.
 #![allow(clippy::unwrap_used)]
 
-use crate::command::{OpResult, WriteRequest};
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::{PointRead, elect};
 use crate::testing::{Cluster, put};
+use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, NodeId, RangeId, WriteId};
 use std::sync::atomic::Ordering;

@@ -3,7 +3,7 @@
 use super::Store;
 use crate::context::StoreError;
 use crate::replica::{AppliedSplit, ProposalQueue, Replica};
-use crate::state::ReplicaState;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_types::ReplicaId;
 use std::sync::Arc;
 use std::time::Duration;

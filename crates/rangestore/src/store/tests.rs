@@ -1,10 +1,10 @@
 //! Tests of clusters: writes and reads, crashes, splits, snapshots, leadership.
 #![allow(clippy::unwrap_used)]
 
-use crate::command::{OpResult, Refusal};
 use crate::context::{RangeError, StoreTuning, TimestampSource};
-use crate::state::ReplicaState;
 use crate::testing::{Cluster, ORACLE_START_MS, put, value};
+use isotherm_rangestate::command::{OpResult, Refusal};
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_types::limits::{KEY_BYTES_MAX, SPLIT_KEYS_MAX};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, NodeId, RangeId, Timestamp, WriteId};
@@ -88,7 +88,7 @@ async fn retry_after_split_and_crash_takes_effect_once() {
     let range = cluster.locate(b"n");
     let leader = cluster.leader(range.id).await;
     let attempt = async |id: WriteId| {
-        let request = crate::command::WriteRequest::new(id, vec![incr("n", 1)]);
+        let request = isotherm_rangestate::command::WriteRequest::new(id, vec![incr("n", 1)]);
         let wait = Duration::from_secs(2);
         cluster.store(leader).write(range.id, range.epoch.version, request, wait).await
     };

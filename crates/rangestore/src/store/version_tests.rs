@@ -2,11 +2,11 @@
 //! show the problem that the limit prevents.
 #![allow(clippy::unwrap_used)]
 
-use crate::command::{OpResult, TooLarge, WriteRequest};
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::elect;
 use crate::testing::{Cluster, put, value};
 use bytes::Bytes;
+use isotherm_rangestate::command::{OpResult, TooLarge, WriteRequest};
 use isotherm_types::request::Write;
 use isotherm_types::{
     ClusterVersion, Key, KeyRange, NodeId, REQUEST_SEQ, RangeId, SessionId, WriteId,

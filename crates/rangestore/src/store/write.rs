@@ -2,10 +2,10 @@
 //! applied.
 
 use super::Store;
-use crate::command::{WriteOutcome, WriteRequest};
 use crate::context::{DiskRoom, RangeError};
 use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
+use isotherm_rangestate::command::{WriteOutcome, WriteRequest};
 use isotherm_types::RangeId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

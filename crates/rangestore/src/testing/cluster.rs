@@ -2,7 +2,6 @@
 
 use super::Net;
 use super::crash_copy::copy_at_one_moment;
-use crate::command::{WriteOp, WriteOutcome, WriteRequest};
 use crate::context::{
     OracleError, RangeError, StoreError, StoreOptions, StoreTuning, TimestampSource,
 };
@@ -10,6 +9,7 @@ use crate::replica::{PageRead, PointRead};
 use crate::store::Store;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use isotherm_rangestate::command::{WriteOp, WriteOutcome, WriteRequest};
 use isotherm_storage::{
     Checksum, DataDir, DataEngine, DataOptions, LogEngine, LogOptions, RocksLog, Row,
 };

@@ -2,8 +2,8 @@
 
 use super::proposal::Response;
 use super::{Applied, Proposer, check_origins};
-use crate::command::{Body, RangeReply, Split};
 use crate::context::RangeError;
+use isotherm_rangestate::command::{Body, RangeReply, Split};
 use isotherm_types::{ClusterVersion, KeyRange, RangeDescriptor};
 
 impl Proposer {

@@ -1,9 +1,9 @@
 //! Limits that are checked before an entry is proposed.
 
-use crate::command::Envelope;
 use crate::context::RangeError;
-use crate::state::ORIGINS_MAX;
 use isotherm_codec::Record;
+use isotherm_rangestate::command::Envelope;
+use isotherm_rangestate::state::ORIGINS_MAX;
 
 /// Largest encoded size of a record, in bytes (`sizes.rs`).
 const fn bytes_max<T: Record<Of>, Of>() -> usize {

@@ -25,11 +25,11 @@ pub use limits::{check_entry, check_origins};
 pub use proposal::{Proposal, ProposalQueue};
 
 use super::{BatchNumber, Instance, Replica};
-use crate::command::{Body, Envelope, NotApplied, RangeReply};
 use crate::context::RangeError;
 use crate::stage_timer::{StageTimer, time_commit};
 use isotherm_raft::consensus::{ProposeError, ProposedEntry};
 use isotherm_raft::types::{Command, CommittedLeaderId};
+use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply};
 use isotherm_types::{ClusterVersion, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;

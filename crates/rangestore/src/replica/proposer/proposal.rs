@@ -1,10 +1,10 @@
 //! Requests to the proposer of a replica, and queueing them.
 
-use crate::command::{Body, Split, WriteOutcome, WriteRequest};
 use crate::context::RangeError;
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
+use isotherm_rangestate::command::{Body, Split, WriteOutcome, WriteRequest};
 use isotherm_types::{ClusterVersion, RangeDescriptor};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -2,10 +2,12 @@
 
 use super::proposal::Response;
 use super::{Applied, Proposal, Proposer};
-use crate::command::{Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest};
 use crate::context::RangeError;
 use crate::replica::Replica;
 use crate::stage_timer::{Stage, StageTimer};
+use isotherm_rangestate::command::{
+    Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

@@ -3,12 +3,12 @@
 use super::SnapshotHeader;
 use super::chunk::{DATA, DEDUP, DONE, END, FILE, SAFE_POINT, chunk};
 use super::receive::stage;
-use crate::state::{ReplicaState, SessionMemory};
 use bytes::Bytes;
 use futures::StreamExt;
 use isotherm_codec as codec;
 use isotherm_fuzz::fuzz;
 use isotherm_raft::SendError;
+use isotherm_rangestate::state::{ReplicaState, SessionMemory};
 use isotherm_storage::SnapshotCf;
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId, Timestamp};
 use std::path::Path;

@@ -10,10 +10,10 @@ use crate::metrics as names;
 use crate::replica::Replica;
 use crate::replica::rows::Rows;
 use crate::replica::tombstone::clear_away;
-use crate::state::ReplicaState;
 use isotherm_codec as codec;
 use isotherm_raft::entry_codec::encode_message;
 use isotherm_raft::types::SnapshotMeta;
+use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{
     DataBatch, LocalKey, LogOp, ReplicaKey, SnapshotFile, StateKind, StorageError,
 };

@@ -6,9 +6,9 @@
 //! done returns the same result again.
 
 use super::RangeAdmin;
-use crate::command::{Absorb, Body, Fence, Freeze, Thaw};
 use crate::context::RangeError;
 use crate::replica::{FrozenRange, Replica, check_origins};
+use isotherm_rangestate::command::{Absorb, Body, Fence, Freeze, Thaw};
 use isotherm_types::{NodeId, RangeDescriptor, RangeEpoch, RangeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;

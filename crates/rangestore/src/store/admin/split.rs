@@ -7,8 +7,8 @@
 //! (`store/campaign.rs`).
 
 use super::RangeAdmin;
-use crate::command::{Split, SplitChild};
 use crate::context::RangeError;
+use isotherm_rangestate::command::{Split, SplitChild};
 use isotherm_types::limits::SPLIT_KEYS_MAX;
 use isotherm_types::{Key, RangeDescriptor, RangeEpoch, RangeId, ReplicaId};
 

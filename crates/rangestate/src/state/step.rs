@@ -48,6 +48,8 @@ pub struct ApplyRules {
     pub no_span_check: bool,
     /// Fault switch: the size of what a request returns is not limited.
     pub no_result_bound: bool,
+    /// Fault switch: results that should be forgotten by now answer retries.
+    pub use_expired_results: bool,
     /// For openraft's storage suite, which applies entries that are not consecutive.
     pub suite: bool,
 }
@@ -63,6 +65,7 @@ impl Work {
 
     /// Whether the entry must be the last of its batch: a split, a step of a merge, or a checksum, which
     /// needs the state exactly as of this entry.
+    #[inline]
     pub fn ends_batch(&self) -> bool {
         match self {
             Self::Envelope(e) => !matches!(e.body, Body::Writes(_) | Body::Raise(_)),
@@ -71,6 +74,7 @@ impl Work {
     }
 
     /// The client writes in the entry.
+    #[inline]
     pub fn writes(&self) -> impl Iterator<Item = &WriteRequest> {
         let entry = match self {
             Self::Envelope(Envelope { body: Body::Writes(entry), .. }) => Some(entry),

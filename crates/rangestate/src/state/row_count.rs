@@ -37,7 +37,7 @@ impl ReplicaState {
     }
 
     /// The row that stores the number of rows, if it is known.
-    pub(crate) fn row_count_row(&self, rows: &RowBuffer) -> Option<(LocalKey, Vec<u8>)> {
+    pub fn row_count_row(&self, rows: &RowBuffer) -> Option<(LocalKey, Vec<u8>)> {
         let counted = CountedRows { applied: self.applied.log_id, rows: rows.row_count()? };
         Some((LocalKey::RowCount(self.descriptor.id), codec::encode(&counted)))
     }

@@ -25,6 +25,7 @@ pub(super) const RULES: ApplyRules = ApplyRules {
     no_session_floor: false,
     no_span_check: false,
     no_result_bound: false,
+    use_expired_results: false,
     suite: false,
 };
 /// Largest number of actions per input.

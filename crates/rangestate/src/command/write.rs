@@ -51,6 +51,7 @@ impl WriteRequest {
     }
 
     /// Bytes of all keys and values.
+    #[inline]
     pub fn size_bytes(&self) -> usize {
         self.ops.iter().map(|op| op.write.size_bytes()).sum()
     }

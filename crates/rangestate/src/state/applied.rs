@@ -50,9 +50,8 @@ pub struct Frozen {
 pub const ABSORBED_MAX: usize = 8;
 
 /// Layout of [`AppliedState`] before ranges could be merged. It is a prefix of the current layout, so neither
-/// decodes as the other.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(Serialize))]
+/// decodes as the other. Only tests encode it.
+#[derive(Serialize, Deserialize)]
 pub struct BeforeMerges {
     log_id: Option<LogId>,
     membership: StoredMembership,
@@ -129,6 +128,7 @@ impl AppliedState {
     }
 
     /// Index of the last applied entry; 0 if none.
+    #[inline]
     pub fn index(&self) -> u64 {
         self.log_id.map_or(0, |id| id.index)
     }

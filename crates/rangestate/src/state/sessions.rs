@@ -79,6 +79,7 @@ impl Sessions {
     }
 
     /// Number of remembered results.
+    #[inline]
     pub fn count(&self) -> usize {
         let frozen: usize = self.frozen.iter().map(|layer| layer.results.len()).sum();
         self.own.results.len() + frozen

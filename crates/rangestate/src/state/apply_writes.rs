@@ -7,7 +7,7 @@ use crate::command::{
 };
 use isotherm_codec as codec;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, StorageError};
-use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, fault, numbered_seq};
+use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, numbered_seq};
 use std::collections::HashMap;
 
 impl ReplicaState {
@@ -93,7 +93,7 @@ impl ReplicaState {
         }
         let here = row.iter().find(|(s, seq, _)| (*s, *seq) == (id.session, id.seq));
         let known = here.map(|(_, _, outcome)| outcome);
-        let remembered = || self.remembered(id.session, id.seq);
+        let remembered = || self.remembered(id.session, id.seq, rules);
         known.or_else(remembered).cloned().map(WriteReply::Done)
     }
 
@@ -106,9 +106,9 @@ impl ReplicaState {
     /// still hold, so those must not be used. Versions before [`ClusterVersion::CONDITIONAL_REMOVALS`] do not
     /// check this. They need not: there, a write is always issued before its first attempt, so its result is
     /// newer than the floor.
-    fn remembered(&self, session: SessionId, seq: u64) -> Option<&WriteOutcome> {
+    fn remembered(&self, session: SessionId, seq: u64, rules: ApplyRules) -> Option<&WriteOutcome> {
         let is_exact = self.applied.apply_version >= ClusterVersion::CONDITIONAL_REMOVALS
-            && !fault!("ISOTHERM_FAULT_USE_EXPIRED_RESULTS");
+            && !rules.use_expired_results;
         let floor = if is_exact { self.applied.memory.floor } else { Timestamp::default() };
         self.sessions.get(session, seq, floor)
     }
@@ -135,7 +135,8 @@ impl ReplicaState {
             let here: HashMap<u64, &WriteOutcome> = of_session.map(|(_, n, o)| (*n, o)).collect();
             let known = |op: &WriteOp| {
                 let seq = seq(op);
-                let outcome = here.get(&seq).copied().or_else(|| self.remembered(session, seq));
+                let outcome =
+                    here.get(&seq).copied().or_else(|| self.remembered(session, seq, rules));
                 let outcome = outcome.filter(|_| !rules.no_dedup)?;
                 let result = Box::new(outcome.results.first()?.clone());
                 Some(OpResult::Earlier { ts: outcome.ts, result })

@@ -19,6 +19,7 @@ pub struct WriteOp {
 }
 
 impl From<Write> for WriteOp {
+    #[inline]
     fn from(write: Write) -> Self {
         Self { number: None, write }
     }
@@ -26,6 +27,7 @@ impl From<Write> for WriteOp {
 
 impl WriteOp {
     /// Key that the operation writes.
+    #[inline]
     pub fn key(&self) -> &Key {
         self.write.key()
     }

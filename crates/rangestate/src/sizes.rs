@@ -1,0 +1,81 @@
+//! Largest encoded size of every record of this crate: the rows of `docs/sizes.md`.
+//!
+//! The sizes follow from the limits on requests. Records that were persisted before a limit existed, and
+//! entries that are already in a log, are read whatever their size.
+
+use crate::command::Envelope;
+use crate::state::{
+    ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, ORIGINS_MAX,
+    REMEMBERED_OP_BYTES,
+};
+use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
+use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, STORED_MEMBERSHIP};
+use isotherm_types::RangeDescriptor;
+use isotherm_types::limits::{
+    BATCH_OPS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX, SPLIT_KEYS_MAX,
+};
+
+/// Identifies the records of this crate in `isotherm_codec::records!`.
+pub struct RangestateRecords;
+
+/// Largest number of time slots of the remembered results: 4 s each, a minute in total by default.
+pub const SLOTS_MAX: usize = 64;
+
+/// The version byte of the codec.
+pub const VERSION: usize = 1;
+/// An encoded integer of 64 bits.
+pub const U64: usize = uint_bytes(u64::MAX);
+/// An encoded integer of 32 bits.
+pub const U32: usize = uint_bytes(u32::MAX as u64);
+const U16: usize = uint_bytes(u16::MAX as u64);
+
+const EPOCH: usize = 2 * U64;
+const MEMORY: usize = U64 + list_bytes(ORIGINS_MAX, 2 * U64) + list_bytes(SLOTS_MAX, U64 + U32);
+const BEFORE_MERGES: usize = OPTION_LOG_ID + STORED_MEMBERSHIP + U64 + U16 + MEMORY;
+/// An [`AppliedState`] inside of another record.
+pub const APPLIED: usize = BEFORE_MERGES + 1 + U64 + EPOCH + U64 + list_bytes(ABSORBED_MAX, U64);
+
+/// One operation without its keys and values: number, kind and three lengths, one of them inside an option.
+const OP: usize = 1 + U32 + 1 + 3 + 1 + 5 + 5;
+/// One request without its operations: identity and number of operations.
+const REQUEST: usize = 5 * U64 + 3;
+/// Client writes: one large request, or as many small ones as fit into one entry.
+const WRITES: usize = REQUEST_BYTES_MAX + BATCH_OPS_MAX * OP + list_bytes(64, REQUEST);
+const SPLIT: usize = EPOCH
+    + list_bytes(SPLIT_KEYS_MAX, sized_bytes(KEY_BYTES_MAX))
+    + list_bytes(SPLIT_KEYS_MAX, U64 + list_bytes(REPLICAS_MAX, U64));
+/// The maximum, for constants.
+pub const fn larger(a: usize, b: usize) -> usize {
+    if a > b { a } else { b }
+}
+/// An encoded [`Envelope`].
+pub const ENVELOPE: usize = VERSION + U16 + 3 * U64 + U32 + 1 + larger(WRITES, SPLIT);
+
+/// One remembered write without its operations: session, number, timestamp, index.
+const REMEMBERED_WRITE: usize = 4 * U64 + U32;
+/// The remembered results of one entry: at most one request whose many operations are remembered one by one.
+/// Entries with several requests have at most 64 operations.
+pub const DEDUP_ROW: usize =
+    VERSION + list_bytes(BATCH_OPS_MAX, REMEMBERED_WRITE + 1 + REMEMBERED_OP_BYTES);
+
+/// Allowance for reading a state with more origins than `ORIGINS_MAX`, as older software could write it.
+pub const MORE_ORIGINS: usize = 1 << 20;
+
+isotherm_codec::records! {
+    RECORDS of RangestateRecords:
+    Envelope = ENVELOPE => usize::MAX,
+        "a log entry of a range: a request (`node/src/service/convert.rs`) and its framing, checked before it is proposed (`replica/proposer/limits.rs`)";
+    RangeDescriptor = VERSION + DESCRIPTOR,
+        "two keys (`node/src/service/range.rs`, `crates/proto/src/convert.rs`) and 16 replicas (`store/admin/change_members.rs`)";
+    AppliedState = VERSION + APPLIED => VERSION + APPLIED + MORE_ORIGINS,
+        "4,096 ranges whose remembered results it consults (`replica/proposer/limits.rs`), members, slots of remembered results";
+    BeforeMerges = VERSION + BEFORE_MERGES => VERSION + APPLIED + MORE_ORIGINS,
+        "`AppliedState` before ranges could be merged; it is only read";
+    CountedRows = VERSION + OPTION_LOG_ID + U64, "the position of an entry and a number";
+    DedupRow = DEDUP_ROW => usize::MAX,
+        "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
+}
+
+#[cfg(test)]
+#[path = "sizes_tests.rs"]
+mod tests;
