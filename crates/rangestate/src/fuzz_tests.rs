@@ -17,7 +17,8 @@ fn descriptor() -> RangeDescriptor {
     RangeDescriptor::first(RangeId(1), KeyRange::prefix(b"k"), &[NodeId(1), NodeId(2), NodeId(3)])
 }
 
-fn writes() -> Vec<Write> {
+/// One write of each kind.
+pub(crate) fn writes() -> Vec<Write> {
     let (key, ts) = (bytes::Bytes::from("k"), Timestamp(9));
     let expected = Some(bytes::Bytes::from("old"));
     vec![
@@ -39,7 +40,7 @@ fn bodies() -> Vec<Body> {
         lowest_outstanding_seq: 5,
         issued_at: ts,
     };
-    let numbered = |(n, write)| WriteOp { number: Some(n), write };
+    let numbered = |(n, write): (u32, Write)| WriteOp { number: Some(n), write: write.into() };
     let requests = vec![
         WriteRequest::new(id, writes()),
         WriteRequest { id, ops: (0..).zip(writes()).map(numbered).collect() },
@@ -79,7 +80,7 @@ fn nested(valid: &[u8], nested: [u8; 2], kept: usize) -> Vec<u8> {
 
 #[test]
 fn nested_operations_and_results_are_refused_without_an_overflow_of_the_stack() {
-    let write = WriteOp { number: Some(7), write: Write::delete("k") };
+    let write = WriteOp { number: Some(7), write: Write::delete("k").into() };
     let (ts, apply_version) = (Timestamp(1), ClusterVersion::FIRST);
     let session = SessionId::default();
     let id = WriteId { session, seq: 1, lowest_outstanding_seq: 0, issued_at: ts };

@@ -5,6 +5,7 @@
 //! | `sizes` | the largest size of each stored record |
 //! | `state` | the applied state of a replica, and the rules by which entries change it |
 //! | `command` | the log entries of a range and their results |
+//! | `ops` | the operations on rows, one file each |
 //!
 //! Imports run one way, from the top of this table to the bottom.
 //!
@@ -14,5 +15,6 @@
 pub mod command;
 #[cfg(test)]
 mod fuzz_tests;
+pub mod ops;
 pub mod sizes;
 pub mod state;

@@ -57,7 +57,7 @@ fn largest_writes_and_splits_fit_into_an_entry() {
     let key = bytes::Bytes::from(vec![1; 255]);
     let expected = Some(bytes::Bytes::from(vec![2; size - 255 - 1]));
     let write = Write::Cas { key, expected, value: bytes::Bytes::from(vec![3; 1]) };
-    let op = WriteOp { number: Some(u32::MAX), write };
+    let op = WriteOp { number: Some(u32::MAX), write: write.into() };
     let many = request(vec![op; BATCH_OPS_MAX]);
     assert_eq!(many.size_bytes(), REQUEST_BYTES_MAX);
     let many = envelope(Body::Writes(WriteEntry { writes: vec![many] }));

@@ -33,6 +33,7 @@ pub use context::{
     StoreTuning, TimestampSource,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
+pub use isotherm_rangestate::ops::Op;
 pub use isotherm_rangestate::state::{AppliedEntry, observe_applied_entries};
 pub use replica::{Page, PageRead, PointRead, ReplicaStatus, StatusVersion};
 pub use stage_timer::{Stage, StageTimer};

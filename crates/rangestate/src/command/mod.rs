@@ -11,9 +11,10 @@ mod stored_tests;
 mod write;
 mod write_op;
 
+pub use crate::ops::{OpResult, Refusal};
 pub use envelope::{
     Absorb, Body, Envelope, EnvelopeError, Fence, Freeze, Split, SplitChild, Thaw, WriteEntry,
 };
 pub use reply::{NotApplied, RangeReply, TooLarge, WriteReply};
-pub use write::{OpResult, Refusal, WriteOutcome, WriteRequest};
+pub use write::{WriteOutcome, WriteRequest};
 pub use write_op::WriteOp;

@@ -1,8 +1,8 @@
 //! One write of a request, and its form in the log.
 
-use bytes::Bytes;
+use crate::ops::{Cas, CasRemove, Delete, Incr, Op, Put, RemoveVersion};
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, Key, Timestamp};
+use isotherm_types::{ClusterVersion, Key};
 use serde::{Deserialize, Serialize};
 
 /// One write of a request. Its conditions are evaluated when the entry is applied, with the same result on
@@ -15,12 +15,19 @@ pub struct WriteOp {
     /// in ascending order. Since [`ClusterVersion::NUMBERED_WRITES`].
     pub number: Option<u32>,
     /// What to write.
-    pub write: Write,
+    pub write: Op,
 }
 
 impl From<Write> for WriteOp {
     #[inline]
     fn from(write: Write) -> Self {
+        Self { number: None, write: write.into() }
+    }
+}
+
+impl From<Op> for WriteOp {
+    #[inline]
+    fn from(write: Op) -> Self {
         Self { number: None, write }
     }
 }
@@ -42,16 +49,16 @@ impl WriteOp {
 /// A [`WriteOp`] as the log stores it.
 ///
 /// It is a type of its own because the log contains the numbers of the variants and the order of their
-/// fields: these never change, and new variants are added at the end. [`Write`] cannot have this form, because
+/// fields: these never change, and new variants are added at the end. [`Op`] cannot have this form, because
 /// the log counts `Numbered` as one of the variants, and callers do not number their writes themselves.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum StoredOp<N> {
-    Put { key: Key, value: Bytes },
-    Delete { key: Key },
-    Cas { key: Key, expected: Option<Bytes>, value: Bytes },
-    Incr { key: Key, by: i64 },
-    CasRemove { key: Key, expected: Option<Bytes> },
-    RemoveVersion { key: Key, ts: Timestamp },
+    Put(Put),
+    Delete(Delete),
+    Cas(Cas),
+    Incr(Incr),
+    CasRemove(CasRemove),
+    RemoveVersion(RemoveVersion),
     Numbered(N),
 }
 
@@ -67,29 +74,29 @@ struct Numbered {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum Never {}
 
-impl<N> From<Write> for StoredOp<N> {
-    fn from(write: Write) -> Self {
+impl<N> From<Op> for StoredOp<N> {
+    fn from(write: Op) -> Self {
         match write {
-            Write::Put { key, value } => Self::Put { key, value },
-            Write::Delete { key } => Self::Delete { key },
-            Write::Cas { key, expected, value } => Self::Cas { key, expected, value },
-            Write::Incr { key, by } => Self::Incr { key, by },
-            Write::CasRemove { key, expected } => Self::CasRemove { key, expected },
-            Write::RemoveVersion { key, ts } => Self::RemoveVersion { key, ts },
+            Op::Put(op) => Self::Put(op),
+            Op::Delete(op) => Self::Delete(op),
+            Op::Cas(op) => Self::Cas(op),
+            Op::Incr(op) => Self::Incr(op),
+            Op::CasRemove(op) => Self::CasRemove(op),
+            Op::RemoveVersion(op) => Self::RemoveVersion(op),
         }
     }
 }
 
 impl<N> StoredOp<N> {
     /// The write, or the content of `Numbered`.
-    fn into_write(self) -> Result<Write, N> {
+    fn into_write(self) -> Result<Op, N> {
         Ok(match self {
-            Self::Put { key, value } => Write::Put { key, value },
-            Self::Delete { key } => Write::Delete { key },
-            Self::Cas { key, expected, value } => Write::Cas { key, expected, value },
-            Self::Incr { key, by } => Write::Incr { key, by },
-            Self::CasRemove { key, expected } => Write::CasRemove { key, expected },
-            Self::RemoveVersion { key, ts } => Write::RemoveVersion { key, ts },
+            Self::Put(op) => Op::Put(op),
+            Self::Delete(op) => Op::Delete(op),
+            Self::Cas(op) => Op::Cas(op),
+            Self::Incr(op) => Op::Incr(op),
+            Self::CasRemove(op) => Op::CasRemove(op),
+            Self::RemoveVersion(op) => Op::RemoveVersion(op),
             Self::Numbered(numbered) => return Err(numbered),
         })
     }
@@ -118,7 +125,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::command::{Body, Envelope, WriteEntry, WriteRequest};
-    use isotherm_types::{SessionId, WriteId};
+    use bytes::Bytes;
+    use isotherm_types::{SessionId, Timestamp, WriteId};
 
     /// The bytes of an operation in a log entry, which are the last ones.
     fn stored(op: &WriteOp) -> Vec<u8> {
@@ -154,7 +162,7 @@ mod tests {
         assert_eq!(plain(Write::incr("k", -2)), [3, 1, b'k', 3]);
         assert_eq!(plain(cas_remove), [4, 1, b'k', 1, 1, b'x']);
         assert_eq!(plain(Write::RemoveVersion { key, ts }), [5, 1, b'k', 9]);
-        let numbered = WriteOp { number: Some(7), write: Write::delete("k") };
+        let numbered = WriteOp { number: Some(7), write: Write::delete("k").into() };
         assert_eq!(stored(&numbered), [6, 7, 1, 1, b'k']);
     }
 }

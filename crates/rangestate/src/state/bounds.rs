@@ -11,7 +11,6 @@
 use crate::command::{OpResult, TooLarge, WriteOp, WriteOutcome};
 use bytes::Bytes;
 use isotherm_storage::{Overlay, StorageError};
-use isotherm_types::request::Write;
 use std::collections::HashMap;
 
 /// Maximum of the current values, in bytes, that the failed conditions of one request can return together. A
@@ -55,10 +54,11 @@ pub fn check(
                     current
                 }
             };
-            if op.write.may_return_value() {
+            let bounds = op.write.bounds();
+            if bounds.may_return_value {
                 returned += largest_value;
             }
-            largest.insert(key, largest_value.max(written_bytes(&op.write)));
+            largest.insert(key, largest_value.max(bounds.written_bytes as u64));
             if returned > RESPONSE_BYTES_MAX {
                 return Ok(Err(TooLarge::Response { limit: RESPONSE_BYTES_MAX }));
             }
@@ -68,15 +68,6 @@ pub fn check(
         }
     }
     Ok(Ok(()))
-}
-
-/// Maximum size of the value that a write sets, in bytes.
-fn written_bytes(write: &Write) -> u64 {
-    match write {
-        // The decimal digits of an i64 and a sign.
-        Write::Incr { .. } => 20,
-        write => write.value().map_or(0, |value| value.len() as u64),
-    }
 }
 
 /// The part of a result that is remembered. At most 64 bytes per operation: the current value that a failed

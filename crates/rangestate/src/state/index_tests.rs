@@ -275,7 +275,7 @@ impl<'d> History<'d> {
                 3 => Write::Cas { key, expected: self.rng.bool().then(|| "1".into()), value },
                 _ => Write::Put { key, value },
             };
-            ops.extend(range.span.contains(write.key()).then_some(WriteOp { number: None, write }));
+            ops.extend(range.span.contains(write.key()).then_some(WriteOp::from(write)));
         }
         let (session, seq) = (SessionId { issuer: 1, number: 1 }, self.times.len() as u64);
         let id = WriteId { session, seq, lowest_outstanding_seq: seq, issued_at: self.now() };

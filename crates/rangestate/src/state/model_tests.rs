@@ -5,6 +5,7 @@ use crate::command::{
     Absorb, Body, Envelope, Freeze, OpResult, RangeReply, Refusal, Split, SplitChild, WriteEntry,
     WriteOp, WriteOutcome, WriteReply, WriteRequest,
 };
+use crate::ops::{Cas, CasRemove, Incr, Op, Put, RemoveVersion};
 use arbitrary::{Arbitrary, Unstructured};
 use bytes::Bytes;
 use isotherm_fuzz::fuzz;
@@ -177,7 +178,7 @@ impl<'d> Model<'d> {
         let n = self.sent.len() as u64 + 1;
         let ops = (0..=u32::from(ops % 4)).map(|number| {
             let number = is_numbered.then_some(number);
-            Ok(WriteOp { number, write: self.write(u)? })
+            Ok(WriteOp { number, write: self.write(u)?.into() })
         });
         let ops = ops.collect::<arbitrary::Result<_>>()?;
         // Requests with an identity of their own have a session each.
@@ -188,7 +189,7 @@ impl<'d> Model<'d> {
     }
 
     /// Evaluates `write` at `ts` on the map.
-    fn evaluate(&mut self, write: &Write, ts: Timestamp) -> OpResult {
+    fn evaluate(&mut self, write: &Op, ts: Timestamp) -> OpResult {
         let key = write.key();
         let current = self.rows.get(key).cloned();
         let value = current.as_ref().map(|(value, _)| value.clone());
@@ -201,36 +202,36 @@ impl<'d> Model<'d> {
             current: value.clone().filter(|_| !holds),
         };
         match write {
-            Write::Put { value, .. } => {
+            Op::Put(Put { value, .. }) => {
                 set(Some(value.clone()));
                 OpResult::Put
             }
-            Write::Delete { .. } => {
+            Op::Delete(_) => {
                 set(None);
                 OpResult::Deleted { existed: value.is_some() }
             }
-            Write::RemoveVersion { ts: of, .. } => {
+            Op::RemoveVersion(RemoveVersion { ts: of, .. }) => {
                 let existed = current.is_some_and(|(_, ts)| ts == *of);
                 if existed {
                     set(None);
                 }
                 OpResult::Deleted { existed }
             }
-            Write::Cas { expected, value: new, .. } => {
+            Op::Cas(Cas { expected, value: new, .. }) => {
                 let holds = *expected == value;
                 if holds {
                     set(Some(new.clone()));
                 }
                 compared(holds)
             }
-            Write::CasRemove { expected, .. } => {
+            Op::CasRemove(CasRemove { expected, .. }) => {
                 let holds = *expected == value;
                 if holds {
                     set(None);
                 }
                 compared(holds)
             }
-            Write::Incr { by, .. } => {
+            Op::Incr(Incr { by, .. }) => {
                 let text = value.map_or(Ok("0".to_owned()), |v| String::from_utf8(v.to_vec()));
                 let Ok(number) = text.expect("values are texts").parse::<i64>() else {
                     return OpResult::Refused { reason: Refusal::NotANumber };

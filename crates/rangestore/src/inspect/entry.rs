@@ -3,7 +3,7 @@
 use super::preview::Preview;
 use isotherm_raft::types::{Entry, EntryPayload, LogId};
 use isotherm_rangestate::command::{Body, Envelope};
-use isotherm_types::request::Write;
+use isotherm_rangestate::ops::{Dump, Op};
 use isotherm_types::{Key, Timestamp};
 use serde::Serialize;
 use std::fmt;
@@ -117,15 +117,9 @@ impl StoredEntry {
 }
 
 impl StoredOp {
-    fn of(write: &Write) -> Self {
-        let (kind, value) = match write {
-            Write::Put { value, .. } => ("put", Some(Preview::of(value))),
-            Write::Delete { .. } => ("delete", None),
-            Write::Cas { value, .. } => ("cas", Some(Preview::of(value))),
-            Write::Incr { by, .. } => ("incr", Some(Preview::of(by.to_string().as_bytes()))),
-            Write::CasRemove { .. } | Write::RemoveVersion { .. } => ("remove if", None),
-        };
-        Self { kind, key: write.key().clone(), value }
+    fn of(op: &Op) -> Self {
+        let Dump { kind, value } = op.dump();
+        Self { kind, key: op.key().clone(), value: value.as_deref().map(Preview::of) }
     }
 }
 
@@ -134,6 +128,7 @@ mod tests {
     use super::*;
     use isotherm_raft::types::{Command, LeaderId};
     use isotherm_rangestate::command::{WriteEntry, WriteRequest};
+    use isotherm_types::request::Write;
     use isotherm_types::{ClusterVersion, SessionId, WriteId};
 
     fn entry(payload: EntryPayload) -> Entry {

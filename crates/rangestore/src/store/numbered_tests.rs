@@ -35,7 +35,7 @@ async fn batch_id(cluster: &Cluster, number: u64) -> WriteId {
 fn part(keys: &[&str], positions: &[u32]) -> Vec<WriteOp> {
     let incr = |number: &u32| {
         let key = keys[*number as usize].to_owned().into();
-        WriteOp { number: Some(*number), write: Write::Incr { key, by: 1 } }
+        WriteOp { number: Some(*number), write: Write::Incr { key, by: 1 }.into() }
     };
     positions.iter().map(incr).collect()
 }
@@ -138,9 +138,9 @@ async fn new_writes_of_a_retry_are_bounded_and_atomic() {
         let (key, value) = ("k".to_owned().into(), Bytes::from_static(b"new"));
         let expected = Some(Bytes::from_static(b"no"));
         let write = Write::Cas { key, expected, value };
-        WriteOp { number: Some(number), write }
+        WriteOp { number: Some(number), write: write.into() }
     };
-    let set = |number| WriteOp { number: Some(number), write: put("side", "effect") };
+    let set = |number| WriteOp { number: Some(number), write: put("side", "effect").into() };
     let attempt = async |ops: Vec<WriteOp>| {
         let leader = cluster.leader(R).await;
         let request = WriteRequest::new(id, ops);

@@ -1,0 +1,44 @@
+//! An unconditional write.
+
+use super::{Bounds, Dump, OpResult, Operation};
+use bytes::Bytes;
+use isotherm_storage::{Overlay, StorageError};
+use isotherm_types::{ClusterVersion, Key, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// Sets the value of a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Put {
+    /// Key to write.
+    pub key: Key,
+    /// New value.
+    pub value: Bytes,
+}
+
+impl Operation for Put {
+    const SINCE: ClusterVersion = ClusterVersion(1);
+
+    #[inline]
+    fn bounds(&self) -> Bounds {
+        Bounds {
+            argument_bytes: self.value.len(),
+            written_bytes: self.value.len(),
+            may_return_value: false,
+            frees_disk_space: false,
+        }
+    }
+
+    fn evaluate(
+        &self,
+        overlay: &mut Overlay,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
+        overlay.set(&self.key, Some(self.value.clone()), ts, index)?;
+        Ok(OpResult::Put)
+    }
+
+    fn dump(&self) -> Dump {
+        Dump { kind: "put", value: Some(self.value.clone()) }
+    }
+}
