@@ -50,7 +50,8 @@ pub enum Body {
     Fence(Fence),
     /// Raises the version of the range's rules, if this version is newer.
     Raise(ClusterVersion),
-    /// Orders a checksum by an entry of a version that releases do not support. For tests of upgrades.
+    /// Orders a checksum by an entry of a version that releases do not support. For tests of upgrades. Only its
+    /// version rises: it keeps its number like every command, and new ones come after it.
     Rehearsal,
 }
 
@@ -206,5 +207,6 @@ mod tests {
         assert_eq!(number(Body::Absorb(absorb)), 5);
         assert_eq!(number(Body::Fence(Fence { epoch, right })), 6);
         assert_eq!(number(Body::Raise(ClusterVersion::FIRST)), 7);
+        assert_eq!(number(Body::Rehearsal), 8);
     }
 }

@@ -6,7 +6,7 @@ use isotherm_compat::check_stored;
 
 #[test]
 fn log_entries_keep_their_bytes() {
-    // No release stores it, and new commands are inserted before it.
+    // No release stores it. `numbers_of_log_commands_stay` pins its number.
     check_stored::<_, Envelope>("stored-range-commands", |entry| entry.body != Body::Rehearsal);
 }
 
