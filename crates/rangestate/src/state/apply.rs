@@ -3,7 +3,7 @@
 use super::applied_entry::Observation;
 use super::evaluate::KEYS_PER_READ;
 use super::members::descriptor_after;
-use super::{ApplyRules, ReplicaState, Step, Structural, Work};
+use super::{ApplyRules, ChangeConsumer, ReplicaState, Step, Structural, Work};
 use crate::command::{Body, Envelope, NotApplied, RangeReply};
 use isotherm_codec as codec;
 use isotherm_index::RangeIndexes;
@@ -19,7 +19,7 @@ const PREFETCH_KEYS_MAX: usize = 64;
 
 impl ReplicaState {
     /// Applies `steps` in order and returns one reply per entry. The changes wait in `rows`; of many, parts of about
-    /// `bytes_max` that end between entries are written.
+    /// `bytes_max` that end between entries are written. The indexes and all `consumers` get the changed rows.
     ///
     /// A split or a merge must be the last entry. Its effect on other ranges is returned, and the caller
     /// flushes before it publishes that effect. For a merge the caller passes the state of the `right`
@@ -33,11 +33,12 @@ impl ReplicaState {
         mut right: Option<&mut ReplicaState>,
         rules: ApplyRules,
         bytes_max: usize,
+        consumers: &mut [&mut dyn ChangeConsumer],
     ) -> Result<(Vec<RangeReply>, Option<Structural>), StorageError> {
         let mut replies = Vec::with_capacity(steps.len());
         let mut structural = None;
         self.load_row_count(rows)?;
-        rows.parts().0.record_changes(!self.indexes.lock().is_empty());
+        self.record_changes(rows.parts().0, !consumers.is_empty());
         let right_indexes = right.as_ref().map(|right| right.indexes.clone());
         let mut steps = VecDeque::from(steps);
         // Number of next steps whose values were read ahead.
@@ -63,11 +64,11 @@ impl ReplicaState {
             replies.push(reply);
             let is_too_much_read = prefetched == 0 && rows.size_bytes() > bytes_max;
             if rows.pending_bytes() > bytes_max || is_too_much_read {
-                self.end_entries(rows);
+                self.end_entries(rows, consumers);
                 rows.write()?;
             }
         }
-        self.end_entries(rows);
+        self.end_entries(rows, consumers);
         if let Some(structural) = &structural {
             self.reshape_indexes(structural, right_indexes.as_deref());
         }
@@ -92,15 +93,12 @@ impl ReplicaState {
         }
     }
 
-    /// Adds the progress to the changes, and gives the indexes the changes. Reads do not see them before the replica
+    /// Adds the progress to the changes, and delivers the changed rows. Reads do not see them before the replica
     /// publishes the index of the last applied entry.
-    fn end_entries(&self, rows: &mut RowBuffer) {
+    fn end_entries(&self, rows: &mut RowBuffer, consumers: &mut [&mut dyn ChangeConsumer]) {
         let applied = (LocalKey::Applied(self.descriptor.id), codec::encode(&self.applied));
         rows.end_entries([applied].into_iter().chain(self.row_count_row(rows)).collect());
-        let changes = rows.parts().0.take_changes();
-        if !changes.is_empty() {
-            self.indexes.lock().apply(changes);
-        }
+        self.deliver_changes(rows.parts().0, consumers);
     }
 
     /// Applies one entry. Returns its reply and its effect on other ranges. `right`: the state of the right neighbour for a

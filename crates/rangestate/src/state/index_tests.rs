@@ -146,7 +146,8 @@ impl Node<'_> {
         let ends_batch = last.ends_batch();
         let mut right = last.absorbs().map(|right| self.replicas.remove(&right).unwrap().state);
         let Replica { state, rows, .. } = self.replicas.get_mut(&range).unwrap();
-        let (_, structural) = state.apply(rows, steps, right.as_mut(), RULES, 1 << 20).unwrap();
+        let (_, structural) =
+            state.apply(rows, steps, right.as_mut(), RULES, 1 << 20, &mut []).unwrap();
         if ends_batch {
             rows.write_and_forget().unwrap();
         }

@@ -14,6 +14,7 @@
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `evaluate.rs` | client writes |
 //! | `bounds.rs` | limits on what one write request may return and replace |
+//! | `changes.rs` | the changed rows, for indexes and other consumers |
 //! | `apply_split.rs`, `apply_merge.rs` | entries that concern other ranges |
 //! | `members.rs` | how the descriptor follows the membership |
 
@@ -24,6 +25,7 @@ mod apply_merge;
 mod apply_split;
 mod apply_writes;
 mod bounds;
+mod changes;
 mod evaluate;
 #[cfg(test)]
 mod index_tests;
@@ -40,6 +42,7 @@ pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
 pub use bounds::REMEMBERED_OP_BYTES;
+pub use changes::ChangeConsumer;
 pub use members::{is_joint, uniform};
 pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;

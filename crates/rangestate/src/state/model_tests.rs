@@ -124,7 +124,7 @@ impl<'d> Model<'d> {
         let rows = self.buffers.entry(range.descriptor.id);
         let rows = rows.or_insert_with(|| RowBuffer::new(self.data));
         let (mut replies, structural) =
-            range.apply(rows, steps, right.as_mut(), RULES, 1 << 20).expect("applies");
+            range.apply(rows, steps, right.as_mut(), RULES, 1 << 20, &mut []).expect("applies");
         // Client writes may wait in memory.
         if ends_batch {
             rows.write_and_forget().expect("in memory");

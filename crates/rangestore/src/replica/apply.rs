@@ -75,7 +75,7 @@ pub fn apply_plain(
     }
     let tuning = &replica.ctx.tuning;
     let apply = |rows: &mut RowBuffer| {
-        state.apply(rows, work, None, rules(replica), tuning.apply_bytes_max)
+        state.apply(rows, work, None, rules(replica), tuning.apply_bytes_max, &mut [])
     };
     let applied = replica.rows.change(tuning.row_buffer_bytes, apply);
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
@@ -120,7 +120,7 @@ pub fn apply_structural(
     let applied = applied.and_then(|()| {
         let apply = |rows: &mut RowBuffer| {
             let bytes_max = ctx.tuning.apply_bytes_max;
-            state.apply(rows, work, right_state.as_deref_mut(), rules(replica), bytes_max)
+            state.apply(rows, work, right_state.as_deref_mut(), rules(replica), bytes_max, &mut [])
         };
         let applied = replica.rows.change(0, apply)?;
         // From now on, other ranges write the rows that left this one.
