@@ -18,3 +18,5 @@ mod fuzz_tests;
 pub mod ops;
 pub mod sizes;
 pub mod state;
+#[cfg(test)]
+mod tests;

@@ -5,11 +5,11 @@
 //! after a change of the leader.
 #![allow(clippy::unwrap_used)]
 
-use super::model_tests::RULES;
 use super::{ReplicaState, SessionMemory, Step, Structural, Work};
 use crate::command::{
     Absorb, Body, Envelope, Freeze, Split, SplitChild, WriteEntry, WriteOp, WriteRequest,
 };
+use crate::tests::RULES;
 use fastrand::Rng;
 use isotherm_aggregate::{Fold, Query, QueryText};
 use isotherm_index::{IndexBuilder, IndexDefinition, IndexFault, RangeIndexes};

@@ -1,11 +1,12 @@
 //! Random requests, retries, splits, merges and restarts, compared with a map in memory.
 
-use super::{ApplyRules, ReplicaState, SessionMemory, Step, Structural, Work, bounds};
+use super::{ReplicaState, SessionMemory, Step, Structural, Work, bounds};
 use crate::command::{
     Absorb, Body, Envelope, Freeze, OpResult, RangeReply, Refusal, Split, SplitChild, WriteEntry,
     WriteOp, WriteOutcome, WriteReply, WriteRequest,
 };
 use crate::ops::{Cas, CasRemove, Incr, Op, Put, RemoveVersion};
+use crate::tests::RULES;
 use arbitrary::{Arbitrary, Unstructured};
 use bytes::Bytes;
 use isotherm_fuzz::fuzz;
@@ -19,16 +20,6 @@ use isotherm_types::{
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-pub(super) const RULES: ApplyRules = ApplyRules {
-    retention_ms: 60_000,
-    results_max: 1_000_000,
-    no_dedup: false,
-    no_session_floor: false,
-    no_span_check: false,
-    no_result_bound: false,
-    use_expired_results: false,
-    suite: false,
-};
 /// Largest number of actions per input.
 const ACTIONS_MAX: usize = 40;
 const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];

@@ -1,0 +1,76 @@
+//! Formats the output of a script.
+
+use crate::command::{NotApplied, OpResult, RangeReply, WriteReply};
+use crate::ops::{Dump, Op};
+use isotherm_types::{RangeDescriptor, RowChange};
+
+pub fn bytes(value: &[u8]) -> String {
+    match value {
+        [] => "\"\"".to_owned(),
+        [first, rest @ ..] if value.len() > 20 && value.starts_with(rest) => {
+            format!("{}*{}", first.escape_ascii(), value.len())
+        }
+        _ => value.escape_ascii().to_string(),
+    }
+}
+
+fn optional(value: Option<&[u8]>) -> String {
+    value.map_or_else(|| "-".to_owned(), bytes)
+}
+
+pub fn change(change: &RowChange) -> String {
+    let (old, new) = (optional(change.old.as_deref()), optional(change.new.as_deref()));
+    format!("  {}: {old} -> {new} @{}", bytes(&change.key), change.ts.physical_ms())
+}
+
+pub fn op(op: &Op) -> String {
+    let Dump { kind, value } = op.dump();
+    let (value, since, size) = (optional(value.as_deref()), op.since(), op.size_bytes());
+    let space = if op.bounds().frees_disk_space { "frees" } else { "needs" };
+    format!("version {since}, size {size}, {space} disk space, dump: {kind} {value}")
+}
+
+fn op_result(result: &OpResult) -> String {
+    match result {
+        OpResult::Put => "put".to_owned(),
+        OpResult::Deleted { existed: true } => "deleted".to_owned(),
+        OpResult::Deleted { existed: false } => "not deleted".to_owned(),
+        OpResult::Cas { applied: true, current: None } => "applied".to_owned(),
+        OpResult::Cas { applied: false, current } => {
+            format!("failed (found {})", optional(current.as_deref()))
+        }
+        OpResult::CasLost => "failed (value forgotten)".to_owned(),
+        OpResult::Incr { value } => value.to_string(),
+        OpResult::Refused { reason } => format!("refused ({reason:?})"),
+        OpResult::Earlier { ts, result } => {
+            format!("{} (from @{})", op_result(result), ts.physical_ms())
+        }
+        other => format!("{other:?}"),
+    }
+}
+
+fn write_reply(reply: &WriteReply) -> String {
+    let WriteReply::Done(outcome) = reply else { return format!("{reply:?}") };
+    let results: Vec<String> = outcome.results.iter().map(op_result).collect();
+    format!("@{}.{} {}", outcome.ts.physical_ms(), outcome.index, results.join(", "))
+}
+
+fn range(range: &RangeDescriptor) -> String {
+    format!("{} {} epoch {}", range.id, range.span, range.epoch.version)
+}
+
+pub fn reply(reply: &RangeReply) -> Vec<String> {
+    let line = match reply {
+        RangeReply::Writes(replies) => return replies.iter().map(write_reply).collect(),
+        RangeReply::Split(ranges) => return ranges.iter().map(range).collect(),
+        RangeReply::Merge { descriptor, absorbed: false } => range(descriptor),
+        RangeReply::Merge { descriptor, absorbed: true } => range(descriptor) + ", absorbed",
+        RangeReply::Raised(version) => format!("version {version}"),
+        RangeReply::NotApplied(NotApplied::StaleVersion(now)) => {
+            format!("not applied: the range is {}", range(now))
+        }
+        RangeReply::NotApplied(NotApplied::Refused(why)) => format!("not applied: {why}"),
+        other => format!("{other:?}"),
+    };
+    vec![line]
+}
