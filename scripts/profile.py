@@ -42,7 +42,7 @@ FUNCTIONS = [
     (r"isotherm_(node|meta)::oracle", "timestamp"),
     (r"isotherm_storage::log", "log"),
     (r"isotherm_rangestore::replica::proposer", "proposer"),
-    (r"isotherm_(rangestore|storage|index)", "range store"),
+    (r"isotherm_(rangestate|rangestore|storage|index)", "range store"),
     (r"openraft|isotherm_raft::|base2histogram", "consensus"),
     (r"h2::|hyper|tonic|prost|http::|tower", "gRPC"),
     (r"isotherm_(transport|raft_transport|net|proto|codec)", "messages between nodes"),

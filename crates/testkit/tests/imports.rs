@@ -30,10 +30,23 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-telemetry", &["net", "task", "types"]),
     ("isotherm-transport", &["net", "proto", "task", "types"]),
     ("isotherm-raft", &["codec", "storage", "task", "types"]),
+    // Synchronous, so it has no tasks. Of `raft` it uses only types and their sizes.
+    ("isotherm-rangestate", &["codec", "index", "raft", "storage", "types"]),
     // Needs `proto` for what stores send each other. It sends through a trait, not through the transport.
     (
         "isotherm-rangestore",
-        &["aggregate", "codec", "index", "proto", "query", "raft", "storage", "task", "types"],
+        &[
+            "aggregate",
+            "codec",
+            "index",
+            "proto",
+            "query",
+            "raft",
+            "rangestate",
+            "storage",
+            "task",
+            "types",
+        ],
     ),
     // The only crate that depends on both Raft and the transport.
     ("isotherm-raft-transport", &["raft", "transport", "types"]),
@@ -175,9 +188,7 @@ const RANGESTORE_LAYERS: &[&str] = &[
     "store",
     "replica",
     "context",
-    "state",
     "load",
-    "command",
     "stage_timer",
     "faults",
     "metrics",
@@ -237,6 +248,16 @@ fn rocksdb_openraft_and_bincode_are_used_only_by_allowed_crates() {
             let may = users.contains(&name.as_str());
             assert!(!uses || may, "{name} must not use {library}: only {users:?} may");
         }
+    }
+}
+
+#[test]
+fn state_of_a_range_uses_no_runtime_and_no_clock() {
+    let libraries = &dependencies()["isotherm-rangestate"];
+    assert!(!libraries.iter().any(|name| name.starts_with("tokio") || name == "futures"));
+    let pairs = name_pairs_of(&directories()["isotherm-rangestate"]);
+    for clock in ["Instant::now", "SystemTime::now"] {
+        assert!(!pairs.contains_key(clock), "{:?} must not use {clock}", pairs[clock]);
     }
 }
 

@@ -23,7 +23,7 @@ impl ClusterVersion {
     /// Version of a cluster that has never agreed on one, and initial version of every range.
     pub const FIRST: Self = Self(2);
     /// Applying a write bounds the size of its results and rejects keys outside the range; see
-    /// `rangestore/src/state/bounds.rs`.
+    /// `rangestate/src/state/bounds.rs`.
     pub const BOUNDED_WRITES: Self = Self(3);
     /// Conditional removals: by the current value, or by the write that the value comes from.
     pub const CONDITIONAL_REMOVALS: Self = Self(4);

@@ -3,7 +3,7 @@
 use super::convert::{numbered_request, page_read, point_read, write_request};
 use isotherm_fuzz::fuzz;
 use isotherm_proto::internal as pb;
-use isotherm_rangestore::WriteRequest;
+use isotherm_rangestore::{Op, WriteRequest};
 use isotherm_types::request::Write;
 use isotherm_types::{KeyRange, Timestamp, limits};
 use prost::Message;
@@ -33,7 +33,7 @@ fn check_request(request: &WriteRequest, batch: &pb::WriteBatch) {
     assert!((1..=limits::BATCH_OPS_MAX).contains(&request.ops.len()));
     for (op, sent) in request.ops.iter().zip(&batch.ops) {
         assert!((1..=limits::KEY_BYTES_MAX).contains(&op.write.key().len()));
-        assert_eq!(Write::try_from(sent.clone()).ok().as_ref(), Some(&op.write));
+        assert_eq!(Write::try_from(sent.clone()).ok().map(Op::from).as_ref(), Some(&op.write));
     }
 }
 

@@ -1,4 +1,5 @@
-//! Results of operations. They are stored by the number of the variant, so new variants are added at the end.
+//! Results of operations. They are stored by the number of the variant, so a new one comes after the last stored one.
+//! `Earlier` stays behind them all: serde counts a skipped variant when it encodes, but not when it decodes.
 
 use bytes::Bytes;
 use isotherm_types::Timestamp;

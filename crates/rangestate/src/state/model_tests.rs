@@ -5,14 +5,13 @@ use crate::command::{
     Absorb, Body, Envelope, Freeze, OpResult, RangeReply, Refusal, Split, SplitChild, WriteEntry,
     WriteOp, WriteOutcome, WriteReply, WriteRequest,
 };
-use crate::ops::{Cas, CasRemove, Incr, Op, Put, RemoveVersion};
+use crate::ops::{Cas, CasRemove, Delete, Incr, Op, Put, RemoveVersion};
 use crate::tests::RULES;
 use arbitrary::{Arbitrary, Unstructured};
 use bytes::Bytes;
 use isotherm_fuzz::fuzz;
 use isotherm_raft::types::{LeaderId, LogId};
 use isotherm_storage::{DataBatch, DataEngine, DataOptions, RowBuffer};
-use isotherm_types::request::Write;
 use isotherm_types::{
     ClusterVersion, Key, KeyRange, NodeId, REQUEST_SEQ, RangeDescriptor, RangeId, ReplicaId,
     SessionId, Timestamp, WriteId,
@@ -139,7 +138,7 @@ impl<'d> Model<'d> {
         VALUES[usize::from(n) % VALUES.len()].into()
     }
 
-    fn write(&self, u: &mut Unstructured<'_>) -> arbitrary::Result<Write> {
+    fn write(&self, u: &mut Unstructured<'_>) -> arbitrary::Result<Op> {
         let (kind, key, value) = (u.int_in_range(0..=5)?, self.key(u.arbitrary()?), u.arbitrary()?);
         let current = self.rows.get(&key);
         // Half of the conditions hold.
@@ -148,14 +147,14 @@ impl<'d> Model<'d> {
             false => u.arbitrary::<Option<u8>>()?.map(Self::value),
         };
         Ok(match kind {
-            0 => Write::Put { key, value: Self::value(value) },
-            1 => Write::Delete { key },
-            2 => Write::Incr { key, by: u.arbitrary()? },
-            3 => Write::Cas { key, expected, value: Self::value(value) },
-            4 => Write::CasRemove { key, expected },
+            0 => Op::Put(Put { key, value: Self::value(value) }),
+            1 => Op::Delete(Delete { key }),
+            2 => Op::Incr(Incr { key, by: u.arbitrary()? }),
+            3 => Op::Cas(Cas { key, expected, value: Self::value(value) }),
+            4 => Op::CasRemove(CasRemove { key, expected }),
             _ => {
                 let ts = current.map_or(Timestamp(u64::from(value)), |(_, ts)| *ts);
-                Write::RemoveVersion { key, ts }
+                Op::RemoveVersion(RemoveVersion { key, ts })
             }
         })
     }
@@ -169,7 +168,7 @@ impl<'d> Model<'d> {
         let n = self.sent.len() as u64 + 1;
         let ops = (0..=u32::from(ops % 4)).map(|number| {
             let number = is_numbered.then_some(number);
-            Ok(WriteOp { number, write: self.write(u)?.into() })
+            Ok(WriteOp { number, write: self.write(u)? })
         });
         let ops = ops.collect::<arbitrary::Result<_>>()?;
         // Requests with an identity of their own have a session each.
