@@ -5,6 +5,7 @@
 //! files of the backup and a client, so that the command can copy what no node can write.
 
 mod begun;
+pub mod bulk;
 mod completion;
 mod copier;
 mod digest;

@@ -10,13 +10,14 @@ use crate::args::{Global, Restore};
 use crate::command::client;
 use crate::command::data::confirm;
 use crate::command::delete_span::delete_span;
-use crate::command::import::{Lanes, bar, presplit, row_queue};
+use crate::command::import::{bar, presplit};
 use crate::command::signals::stop_signal;
 use crate::failure::{Failure, INTERRUPTED, UNEXPECTED, UNHEALTHY, UNREACHABLE};
 use crate::output::{self, Format};
 use bytes::Bytes;
 use isotherm_backup::{Manifest, Place, Rows, StoredRow};
 use isotherm_client::Client;
+use isotherm_copier::bulk::{Lanes, row_queue};
 use isotherm_copier::digest;
 use isotherm_types::{KeyRange, limits};
 use serde_json::json;
@@ -89,7 +90,7 @@ async fn restore_rows(
         // A digest of all ranges at once would delay other clients.
         let one_by_one = target.span.split_at(bounds).filter(|_| args.speed.gentle);
         let spans = one_by_one.unwrap_or_else(|| vec![target.span.clone()]);
-        write(Lanes::new(client.clone(), args.speed), chain, target).await?;
+        write(Lanes::new(client.clone(), args.speed.into()), chain, target).await?;
         Ok::<_, Failure>(digest(client, &spans, None, target.new.len()).await?)
     };
     let (rows, digest) = step(stop, restored, &note).await?;

@@ -1,19 +1,24 @@
 //! Writes the rows of lines, and reports bad lines.
 
 use super::columns::Line;
-use super::lanes::Lanes;
-use super::row_queue;
 use crate::args::Speed;
 use crate::output;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
-use std::time::Duration;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use isotherm_copier::bulk::{self, Lanes, SendTimer, row_queue};
+use std::num::NonZeroU32;
 
-/// Incomplete batches are written at this interval, so that the rows of a slow pipe do not wait for more.
-const SEND_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of bad lines that are reported individually.
 const REPORTED_MAX: u64 = 20;
+
+impl From<Speed> for bulk::Speed {
+    fn from(speed: Speed) -> Self {
+        match speed.gentle {
+            true => Self::Gentle { mb_per_s: speed.max_rate.and_then(NonZeroU32::new) },
+            false => Self::Fast,
+        }
+    }
+}
 
 /// Passes rows to the [`Lanes`].
 pub struct LineWriter {
@@ -21,14 +26,13 @@ pub struct LineWriter {
     /// Number of bad lines.
     pub bad: u64,
     bar: ProgressBar,
-    send_timer: Interval,
+    send_timer: SendTimer,
 }
 
 impl LineWriter {
     pub fn new(client: Client, speed: Speed) -> Self {
-        let mut send_timer = interval_at(Instant::now() + SEND_INTERVAL, SEND_INTERVAL);
-        send_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { lanes: Lanes::new(client, speed), bad: 0, bar: super::bar(None, "rows"), send_timer }
+        let lanes = Lanes::new(client, speed.into());
+        Self { lanes, bad: 0, bar: super::bar(None, "rows"), send_timer: SendTimer::start() }
     }
 
     /// Adds the lines of `first`, then those of `queue` until it ends. The last batches are not awaited. If
@@ -52,16 +56,8 @@ impl LineWriter {
         &mut self,
         queue: &mut row_queue::Receiver<Line>,
     ) -> Result<Option<Line>, ClientError> {
-        loop {
-            tokio::select! {
-                line = queue.recv() => return Ok(line),
-                done = self.lanes.wait_for_batch(), if self.lanes.has_batch_in_flight() => {
-                    done?;
-                    self.bar.set_position(self.lanes.rows());
-                }
-                _ = self.send_timer.tick(), if self.lanes.has_unsent_rows() => self.lanes.send_all(),
-            }
-        }
+        let bar = &self.bar;
+        self.send_timer.recv(queue, &mut self.lanes, |rows| bar.set_position(rows)).await
     }
 
     async fn add(&mut self, line: Line) -> Result<(), ClientError> {

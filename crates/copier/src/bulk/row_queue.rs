@@ -19,6 +19,7 @@ pub fn channel<T>(size: fn(&T) -> usize) -> (Sender<T>, Receiver<T>) {
     (Sender { rows, size, free: free.clone() }, Receiver { rows: queue, free })
 }
 
+/// The end of the thread that reads.
 pub struct Sender<T> {
     rows: mpsc::Sender<Queued<T>>,
     size: fn(&T) -> usize,
@@ -37,6 +38,7 @@ impl<T> Sender<T> {
     }
 }
 
+/// The end of the task that writes.
 pub struct Receiver<T> {
     rows: mpsc::Receiver<Queued<T>>,
     free: Arc<Semaphore>,

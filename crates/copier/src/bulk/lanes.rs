@@ -6,14 +6,27 @@
 //! and ranges apply it once, so that a repetition does not restore an old value.
 
 use super::throttle::Throttle;
-use crate::args::Speed;
 use bytes::Bytes;
 use isotherm_client::{Client, ClientError, ErrorKind, Write};
 use isotherm_types::Key;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::num::NonZeroU32;
 use std::ops::Range;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
+
+/// How fast rows are written.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Speed {
+    /// Several large batches at a time.
+    #[default]
+    Fast,
+    /// One small batch at a time, with pauses. This takes much longer, and delays other clients less.
+    Gentle {
+        /// Upper limit of the rate, in megabytes of keys and values per second.
+        mb_per_s: Option<NonZeroU32>,
+    },
+}
 
 /// How much is written at a time.
 #[derive(Clone, Copy)]
@@ -89,10 +102,15 @@ pub struct Lanes {
 }
 
 impl Lanes {
+    /// Lanes that write with `client`.
     pub fn new(client: Client, speed: Speed) -> Self {
-        let pace = if speed.gentle { GENTLE } else { FAST };
+        let (pace, throttle) = match speed {
+            Speed::Fast => (FAST, None),
+            Speed::Gentle { mb_per_s } => {
+                (GENTLE, Some(Throttle::new(mb_per_s.map(NonZeroU32::get), Instant::now())))
+            }
+        };
         let lanes = (0..pace.lanes).map(|_| Lane::default()).collect();
-        let throttle = speed.gentle.then(|| Throttle::new(speed.max_rate, Instant::now()));
         Self { client, pace, throttle, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
     }
 
@@ -167,22 +185,22 @@ impl Lanes {
     }
 
     /// Whether a batch is in flight.
-    pub fn has_batch_in_flight(&self) -> bool {
+    pub(super) fn has_batch_in_flight(&self) -> bool {
         !self.in_flight.is_empty()
     }
 
     /// Whether a lane without a batch in flight has rows that were not sent.
-    pub fn has_unsent_rows(&self) -> bool {
+    pub(super) fn has_unsent_rows(&self) -> bool {
         self.lanes.iter().any(|lane| !lane.next.rows.is_empty() && lane.sent.is_none())
     }
 
     /// Sends the next batch of every lane, also if it is not full.
-    pub fn send_all(&mut self) {
+    pub(super) fn send_all(&mut self) {
         (0..self.pace.lanes).for_each(|at| self.send(at, true));
     }
 
     /// Waits for the result of one batch. A lane whose batch failed sends no further ones. Cancel-safe.
-    pub async fn wait_for_batch(&mut self) -> Result<(), ClientError> {
+    pub(super) async fn wait_for_batch(&mut self) -> Result<(), ClientError> {
         let Sent { lane: at, lines, time, outcome } = match self.in_flight.join_next().await {
             None => return Ok(()),
             Some(Ok(sent)) => sent,
