@@ -1,4 +1,4 @@
-//! Copies rows of a cluster into a backup, piece by piece.
+//! Copies rows of a cluster into a backup, piece by piece, and back ([`restore`], which writes with [`bulk`]).
 //!
 //! A [`Driver`] hands out the [`Pieces`] and completes the backup: the command `backup create`, or the leader of the meta
 //! service if that command has ended ([`resume()`]). The nodes copy what they lead ([`Copier`]). Each piece needs only the
@@ -14,6 +14,7 @@ mod pace;
 mod piece_writer;
 mod pieces;
 mod registration;
+pub mod restore;
 mod resume;
 
 pub use begun::BegunBackup;

@@ -5,15 +5,13 @@
 //! | `create.rs` | makes a backup of the rows of a span as of one timestamp |
 //! | `prune.rs` | deletes old backups |
 //! | `restore.rs` | writes the rows of a backup |
-//! | `restore_plan.rs` | checks everything that a restore needs, before it changes a row |
-//! | `restore_settings.rs` | checks and writes the settings of a backup |
+//! | `restore_failure.rs` | the exit codes and the advice of a restore that fails |
 //! | `verify.rs` | reads the files of a backup |
 
 mod create;
 mod prune;
 mod restore;
-mod restore_plan;
-mod restore_settings;
+mod restore_failure;
 mod verify;
 
 pub use restore::restore;

@@ -31,7 +31,7 @@ pub async fn presplit(
     client: &Client,
     mut keys: Vec<Key>,
     pieces: usize,
-    warn: impl Fn(PresplitWarning),
+    mut warn: impl FnMut(PresplitWarning),
 ) -> Result<(), ClientError> {
     keys.sort_unstable();
     keys.dedup();

@@ -1,7 +1,7 @@
-//! `restore --settings`: adds the settings of a backup to those of the cluster.
+//! Adds the settings of a backup to those of the cluster.
 
-use crate::failure::{CONDITION, Failure};
-use crate::output;
+use super::error::RestoreError;
+use super::event::Warning;
 use isotherm_backup::Manifest;
 use isotherm_client::{Client, ErrorKind};
 use isotherm_net::{Policy, Token, User};
@@ -12,27 +12,26 @@ type Settings = BTreeMap<String, String>;
 
 /// Fails if this client may not change settings, or if the users, revocations or audited prefixes do not fit into the
 /// cluster.
-pub async fn check(client: &Client, manifest: &Manifest) -> Result<(), Failure> {
+pub async fn check(client: &Client, manifest: &Manifest) -> Result<(), RestoreError> {
     let current = current(client).await?;
     let version = client.admin().upgrade_status().await?.cluster_version;
     let has_catalog = version >= ClusterVersion::CATALOG;
-    check_limits(&current, &changes(&current, &manifest.settings), has_catalog).map_err(|why| {
-        let upgrade = if has_catalog { "" } else { "run `isotherm upgrade finalize`, " };
-        let why = format!(
-            "nothing was restored, because {why}: {upgrade}remove entries from the cluster, or restore without --settings"
-        );
-        Failure::new(CONDITION, why)
-    })
+    check_limits(&current, &changes(&current, &manifest.settings), has_catalog)
+        .map_err(|why| RestoreError::SettingsTooLarge { why, has_catalog })
 }
 
 /// Sets the settings of the backup. Fails if the cluster refuses a part of the policy. Other refusals are only reported,
 /// such as that of the number of replicas, which is chosen when a cluster is created.
-pub async fn write(client: &Client, manifest: &Manifest) -> Result<(), Failure> {
+pub async fn write(
+    client: &Client,
+    manifest: &Manifest,
+    mut warn: impl FnMut(Warning),
+) -> Result<(), RestoreError> {
     // Read again, because restoring the rows can have taken hours.
     let before = current(client).await?;
     let existing = manifest.settings.keys().filter(|name| before.contains_key(*name));
     for user in existing.filter_map(|name| name.strip_prefix(User::SETTING)) {
-        output::stderr_line(&format!("the user {user} exists, and keeps its rights"));
+        warn(Warning::UserExists(user.to_owned()));
     }
     let mut failure = None;
     for (name, value) in changes(&before, &manifest.settings) {
@@ -41,10 +40,9 @@ pub async fn write(client: &Client, manifest: &Manifest) -> Result<(), Failure> 
         }
         match client.admin().set_setting(&name, &value).await {
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
-                output::stderr_line(&format!("the setting {name} was not restored: {error}"));
+                warn(Warning::SettingRefused(name.clone(), error));
                 if Policy::has_setting(&name) {
-                    failure =
-                        Some(Failure::new(CONDITION, "users or audited prefixes are missing"));
+                    failure = Some(RestoreError::PolicyRefused);
                 }
             }
             set => set?,
@@ -61,7 +59,7 @@ pub async fn write(client: &Client, manifest: &Manifest) -> Result<(), Failure> 
     failure.map_or(Ok(()), Err)
 }
 
-async fn current(client: &Client) -> Result<Settings, Failure> {
+async fn current(client: &Client) -> Result<Settings, RestoreError> {
     let settings = client.admin().settings().await?;
     Ok(settings.into_iter().map(|setting| (setting.name, setting.value)).collect())
 }

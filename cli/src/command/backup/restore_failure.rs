@@ -1,0 +1,85 @@
+//! The exit codes of `restore`, and its advice in terms of flags.
+
+use super::with_note;
+use crate::command::at::time;
+use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNHEALTHY};
+use isotherm_backup::Place;
+use isotherm_copier::bulk::DeleteError;
+use isotherm_copier::restore::{RestoreError, RunError, Stage};
+
+impl From<RestoreError> for Failure {
+    fn from(error: RestoreError) -> Self {
+        match error {
+            RestoreError::Backup(error) => error.into(),
+            RestoreError::Client(error) => error.into(),
+            RestoreError::Digest(error) => error.into(),
+            RestoreError::SeveralSources(_) => {
+                let why = format!("{error}: name one of those in `isotherm backup list`");
+                Self::new(CONDITION, why)
+            }
+            RestoreError::NoBackupUntil(place, at) => {
+                let at = time(at.physical_ms());
+                Self::new(NOT_FOUND, format!("{place} has no backup as of {at} or earlier"))
+            }
+            RestoreError::KeyLength(_) => Self::usage(format!("with --into {error}")),
+            RestoreError::NotEmpty => {
+                let why = format!(
+                    "{error}: remove them with --overwrite, choose another place with --into, or complete an interrupted \
+                     restore with --resume"
+                );
+                Self::new(CONDITION, why)
+            }
+            RestoreError::EmptyPrefix => Self::usage(
+                "with an empty --into, --overwrite would remove all rows of the cluster: name a prefix, leave out --into, \
+                 or run `isotherm delete --all` first",
+            ),
+            RestoreError::SettingsTooLarge { has_catalog, .. } => {
+                let upgrade = if has_catalog { "" } else { "run `isotherm upgrade finalize`, " };
+                let why = format!(
+                    "{error}: {upgrade}remove entries from the cluster, or restore without --settings"
+                );
+                Self::new(CONDITION, why)
+            }
+            RestoreError::PolicyRefused => Self::new(CONDITION, error),
+            RestoreError::UnreadableSpan | RestoreError::Differs { .. } => {
+                Self::new(UNHEALTHY, error)
+            }
+            RestoreError::Interrupted => Self::new(INTERRUPTED, error),
+            RestoreError::Panicked(_) => Self::new(UNEXPECTED, error),
+        }
+    }
+}
+
+/// The failure of a restore of `chosen` that has begun. It says in which state the cluster is.
+pub fn of_run(error: RunError, chosen: &Place, with_settings: bool) -> Failure {
+    let RunError { cause, stage } = error;
+    let mut failure = match (cause, stage) {
+        // The message and the exit code of an interrupted `delete`.
+        (RestoreError::Interrupted, Stage::Removing { .. }) => {
+            Failure::from(DeleteError::Interrupted)
+        }
+        (cause, _) => Failure::from(cause),
+    };
+    let note = match stage {
+        Stage::Splitting => "No row was changed.".to_owned(),
+        Stage::Removing { removed } => {
+            format!("{removed} rows were removed and none restored: run the same command again.")
+        }
+        Stage::Writing { removed } => {
+            let removed =
+                removed.map_or_else(String::new, |rows| format!("{rows} rows were removed. "));
+            format!("{removed}The restore of {chosen} is not complete: complete it with --resume.")
+        }
+        Stage::Comparing => {
+            if with_settings {
+                failure.message.push_str("; no setting was restored");
+            }
+            return failure;
+        }
+        Stage::Settings => format!(
+            "All rows are restored, but not all settings: repeat it for {chosen} with --resume --settings before any client \
+             writes these keys."
+        ),
+    };
+    with_note(failure, &note)
+}

@@ -1,0 +1,110 @@
+//! Errors of restores.
+
+use crate::CopyError;
+use crate::bulk::DeleteError;
+use isotherm_backup::BackupError;
+use isotherm_client::ClientError;
+use isotherm_types::Timestamp;
+use isotherm_types::limits::KEY_BYTES_MAX;
+use thiserror::Error;
+use tokio::task::JoinError;
+
+/// Why a restore was refused, or has failed.
+#[derive(Debug, Error)]
+pub enum RestoreError {
+    /// The files of the backup cannot be read, or are damaged.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    /// A request to the cluster has failed.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// The cluster has computed no digest.
+    #[error(transparent)]
+    Digest(#[from] CopyError),
+    /// A time does not identify one backup in this directory.
+    #[error("{0} has backups of several clusters or prefixes")]
+    SeveralSources(String),
+    /// This directory has no backup that is as old as this timestamp.
+    #[error("{0} has no backup as of timestamp {1} or earlier")]
+    NoBackupUntil(String, Timestamp),
+    /// The manifest has no valid span.
+    #[error("the span of the backup is unreadable")]
+    UnreadableSpan,
+    /// With its new prefix a key would have this number of bytes.
+    #[error("a key would have {0} bytes: keys have 1 to {KEY_BYTES_MAX}")]
+    KeyLength(usize),
+    /// The target has rows, which the options do not allow.
+    #[error("there are rows where the backup would be restored to")]
+    NotEmpty,
+    /// The rows of the target are to be removed, and its new prefix is empty.
+    #[error("a restore into an empty prefix would remove all rows of the cluster")]
+    EmptyPrefix,
+    /// The users, revocations or audited prefixes do not fit into the cluster.
+    #[error("nothing was restored, because {why}")]
+    SettingsTooLarge {
+        /// The limit that they exceed.
+        why: String,
+        /// Whether the cluster has the higher limits of a finalized upgrade.
+        has_catalog: bool,
+    },
+    /// The cluster has refused a part of the policy.
+    #[error("users or audited prefixes are missing")]
+    PolicyRefused,
+    /// All rows were written, but the target has another digest than the backup.
+    #[error(
+        "the cluster has {found} rows now, and the backup {expected}, or their content differs: another client has written \
+         these keys meanwhile"
+    )]
+    Differs {
+        /// Number of rows in the target.
+        found: u64,
+        /// Number of rows in the backup.
+        expected: u64,
+    },
+    /// The caller has stopped the restore.
+    #[error("interrupted")]
+    Interrupted,
+    /// A thread that read the files has panicked.
+    #[error(transparent)]
+    Panicked(#[from] JoinError),
+}
+
+impl From<DeleteError> for RestoreError {
+    fn from(error: DeleteError) -> Self {
+        match error {
+            DeleteError::Interrupted => Self::Interrupted,
+            DeleteError::Client(error) => Self::Client(error),
+        }
+    }
+}
+
+/// A restore that has begun and did not succeed.
+#[derive(Debug, Error)]
+#[error("{cause}")]
+pub struct RunError {
+    /// Why it ended.
+    pub cause: RestoreError,
+    /// What it has left in the cluster.
+    pub stage: Stage,
+}
+
+/// The stage in which a restore ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// No row was changed.
+    Splitting,
+    /// No row was restored. A restore with the same options completes it.
+    Removing {
+        /// Number of removed rows.
+        removed: u64,
+    },
+    /// Rows may be missing. A restore that resumes completes it.
+    Writing {
+        /// Number of removed rows, if the target was emptied.
+        removed: Option<u64>,
+    },
+    /// All rows were written, and no setting, but the target differs from the backup.
+    Comparing,
+    /// All rows are restored and verified, but not all settings.
+    Settings,
+}

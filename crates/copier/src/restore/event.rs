@@ -1,0 +1,36 @@
+//! What a restore reports while it runs.
+
+use crate::bulk::PresplitWarning;
+use isotherm_client::ClientError;
+
+/// Progress of a restore, or a warning.
+#[derive(Debug)]
+pub enum Event {
+    /// It begins to remove the rows of the target.
+    Removing,
+    /// It begins to write this number of rows.
+    Writing(u64),
+    /// Number of rows that were removed or written so far.
+    Progress(u64),
+    /// The removing or the writing has ended, with or without success. An interrupted restore may leave this out.
+    Ended,
+    /// Something is not as in the backup. The restore continues.
+    Warning(Warning),
+}
+
+/// A difference between the backup and the restored cluster, other than in rows.
+#[derive(Debug, thiserror::Error)]
+pub enum Warning {
+    /// This client may not split ranges.
+    #[error("the ranges are not divided as in the backup: that needs the role admin")]
+    NotAdmin,
+    /// The ranges were not prepared completely.
+    #[error(transparent)]
+    Presplit(PresplitWarning),
+    /// The cluster has a user with this name already.
+    #[error("the user {0} exists, and keeps its rights")]
+    UserExists(String),
+    /// The cluster has refused the setting with this name.
+    #[error("the setting {0} was not restored: {1}")]
+    SettingRefused(String, ClientError),
+}

@@ -1,0 +1,23 @@
+//! Writes the rows of a backup as ordinary writes, into a cluster of any size.
+//!
+//! The span must be empty, or is emptied first. It is divided into ranges as it was when the backup was made. Writing
+//! the same rows twice changes nothing, so an interrupted restore can simply be repeated. At the end the cluster
+//! computes the digest of the span, which must be that of the backup.
+//!
+//! [`ChosenBackup::find`] reads the manifests, and [`RestorePlan::check`] checks all that can be checked without a change.
+//! Only [`RestorePlan::run`] writes, with the client and the options that were checked.
+
+mod chosen;
+mod error;
+mod event;
+mod options;
+mod plan;
+mod run;
+mod settings;
+
+pub use chosen::ChosenBackup;
+pub use error::{RestoreError, RunError, Stage};
+pub use event::{Event, Warning};
+pub use options::{ExistingRows, RestoreOptions};
+pub use plan::RestorePlan;
+pub use run::Restored;

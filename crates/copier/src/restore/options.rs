@@ -1,0 +1,29 @@
+//! What the caller of a restore chooses.
+
+use crate::bulk::Speed;
+use bytes::Bytes;
+
+/// How a backup is restored. The default restores only rows, to their own keys, and only if their span is empty.
+#[derive(Debug, Clone, Default)]
+pub struct RestoreOptions {
+    /// The prefix that the keys get in place of the one that the backup was made with.
+    pub into: Option<Bytes>,
+    /// What happens if the target has rows.
+    pub existing: ExistingRows,
+    /// Whether the settings of the backup are added to those of the cluster.
+    pub settings: bool,
+    /// How fast the rows are written.
+    pub speed: Speed,
+}
+
+/// What a restore does if its target has rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ExistingRows {
+    /// It is refused.
+    #[default]
+    Refuse,
+    /// It removes them first.
+    Remove,
+    /// It writes over them, which completes an interrupted restore.
+    Resume,
+}

@@ -1,0 +1,215 @@
+//! Checks the backup, the cluster and the rights for a restore. This is all that a dry run does, and every restore
+//! begins with it.
+
+use super::chosen::ChosenBackup;
+use super::error::RestoreError;
+use super::event::Warning;
+use super::options::{ExistingRows, RestoreOptions};
+use super::settings;
+use crate::digest::digest;
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use isotherm_backup::{BackupError, Manifest, Place, Rows};
+use isotherm_client::aggregate::Digest;
+use isotherm_client::{Client, ErrorKind, ScanOptions, Write};
+use isotherm_task::blocking;
+use isotherm_types::{Key, KeyRange, limits};
+use tokio_util::sync::CancellationToken;
+
+/// Trial writes that are in flight at once. The response to each can contain a value.
+const PROBES_AT_ONCE: usize = 16;
+
+/// Where the rows go.
+#[derive(Clone)]
+pub struct Target {
+    /// Length of the prefix that the keys lose.
+    old: usize,
+    /// Prefix that they get instead.
+    pub new: Bytes,
+    pub span: KeyRange,
+}
+
+impl Target {
+    fn of(manifest: &Manifest, into: Option<Bytes>) -> Result<Self, RestoreError> {
+        let prefix: Bytes = manifest.prefix().into();
+        let span = manifest.span().ok_or(RestoreError::UnreadableSpan)?;
+        Ok(match into {
+            None => Self { old: prefix.len(), new: prefix, span },
+            Some(new) => Self { old: prefix.len(), span: KeyRange::prefix(&new), new },
+        })
+    }
+
+    pub fn key(&self, key: &[u8]) -> Key {
+        [&self.new, key.get(self.old..).unwrap_or_default()].concat().into()
+    }
+}
+
+/// A restore whose preconditions hold. They held at the time of the check, so it should be run soon.
+pub struct RestorePlan {
+    pub(super) client: Client,
+    pub(super) backup: ChosenBackup,
+    pub(super) options: RestoreOptions,
+    pub(super) target: Target,
+    /// The keys of the target at which the ranges of the backup begin.
+    pub(super) bounds: Vec<Key>,
+    /// Whether the target has rows now.
+    pub(super) has_rows: bool,
+    /// Whether this client may split ranges.
+    pub(super) is_admin: bool,
+}
+
+impl RestorePlan {
+    /// Changes no row, range or setting.
+    pub async fn check(
+        client: &Client,
+        backup: &ChosenBackup,
+        options: RestoreOptions,
+    ) -> Result<Self, RestoreError> {
+        let manifest = backup.manifest();
+        let target = Target::of(manifest, options.into.clone())?;
+        // First, because it can take hours, in which the cluster and the rights can change.
+        check_rows_on_thread(backup.clone(), target.clone()).await?;
+        // Fails if a node does not know the digest yet.
+        digest(client, &[KeyRange::point(&target.new)], None, target.new.len()).await?;
+        let has_rows = !is_empty(client, &target.span).await?;
+        if has_rows {
+            check_options(&options, &target)?;
+        }
+        if options.settings {
+            settings::check(client, manifest).await?;
+        }
+        let is_admin = match client.admin().status().await {
+            Err(error) if error.kind == ErrorKind::Condition => false,
+            status => status.map(|_| true)?,
+        };
+        check_writes(client, &target, is_admin).await?;
+        // A bound need not be the key of a row, so it can become too long although all rows fit.
+        let mut bounds: Vec<Key> =
+            manifest.range_bounds().iter().map(|key| target.key(key)).collect();
+        bounds.retain(|key| is_key(key));
+        let (client, backup) = (client.clone(), backup.clone());
+        Ok(Self { client, backup, options, target, bounds, has_rows, is_admin })
+    }
+
+    /// The prefix of the restored keys.
+    pub fn prefix(&self) -> &Bytes {
+        &self.target.new
+    }
+
+    /// Whether the target has rows, which the restore removes or writes over.
+    pub fn has_rows(&self) -> bool {
+        self.has_rows
+    }
+
+    /// What the restore will leave out, as far as that is known before it runs.
+    pub fn warning(&self) -> Option<Warning> {
+        (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin)
+    }
+}
+
+fn is_key(key: &[u8]) -> bool {
+    (1..=limits::KEY_BYTES_MAX).contains(&key.len())
+}
+
+/// Fails unless the options allow a restore into a target that has rows.
+fn check_options(options: &RestoreOptions, target: &Target) -> Result<(), RestoreError> {
+    match options.existing {
+        ExistingRows::Refuse => Err(RestoreError::NotEmpty),
+        // Most likely a variable of a script is not set.
+        ExistingRows::Remove if target.new.is_empty() && options.into.is_some() => {
+            Err(RestoreError::EmptyPrefix)
+        }
+        ExistingRows::Remove | ExistingRows::Resume => Ok(()),
+    }
+}
+
+/// Sends every range of the target a write whose condition does not hold. It is refused like the restored rows would be:
+/// without the right, without a quorum, or by a full disk, which still accepts deletions.
+async fn check_writes(
+    client: &Client,
+    target: &Target,
+    is_admin: bool,
+) -> Result<(), RestoreError> {
+    // Rights are granted for prefixes, so the right to write a key extends to all keys that begin with it.
+    let mut keys = vec![target.new.clone()];
+    if target.new.is_empty() {
+        let last = if is_admin { 0 } else { u8::MAX };
+        keys.extend((0..=last).map(|byte| Key::from(vec![byte])));
+    }
+    let ranges = client.admin().ranges(&target.span).await?;
+    keys.extend(ranges.iter().map(|range| range.descriptor.span.start().clone()));
+    keys.retain(|key| is_key(key) && target.span.contains(key));
+    let value = Bytes::copy_from_slice(&rand::random::<u128>().to_be_bytes());
+    let probe = |key: Key| {
+        client.write_all(vec![Write::Cas {
+            key,
+            expected: Some(value.clone()),
+            value: value.clone(),
+        }])
+    };
+    let mut probes = stream::iter(keys).map(probe).buffer_unordered(PROBES_AT_ONCE);
+    while let Some(outcome) = probes.next().await {
+        if let Err(mut error) = outcome {
+            // It changes nothing, even if it is applied.
+            if error.kind == ErrorKind::Indeterminate {
+                error.kind = ErrorKind::Unavailable;
+            }
+            error.message = format!("no row was changed, because a trial write failed: {error}");
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+/// The thread ends if the future is dropped.
+async fn check_rows_on_thread(backup: ChosenBackup, target: Target) -> Result<(), RestoreError> {
+    let stop = CancellationToken::new();
+    let _guard = stop.clone().drop_guard();
+    blocking(move || check_rows(&backup.chain, &target, &stop)).await?
+}
+
+/// Reads all rows before the first one is written, so that a backup that cannot be restored changes nothing.
+fn check_rows(
+    chain: &[(Place, Manifest)],
+    target: &Target,
+    stop: &CancellationToken,
+) -> Result<(), RestoreError> {
+    let (mut rows, mut sum, mut buffer) = (0_u64, Digest::default(), Vec::new());
+    for row in Rows::new(chain, &KeyRange::all())? {
+        if stop.is_cancelled() {
+            return Err(RestoreError::Interrupted);
+        }
+        let row = row?;
+        let key = target.key(&row.key);
+        if !is_key(&key) {
+            return Err(RestoreError::KeyLength(key.len()));
+        }
+        rows += 1;
+        sum.add(&key[target.new.len()..], &row.value, &mut buffer);
+    }
+    let (place, manifest) = &chain[0];
+    if rows != manifest.rows || sum.to_string() != manifest.digest {
+        let why = format!(
+            "it has {rows} rows with the digest {sum}, but its manifest says {} with {}",
+            manifest.rows, manifest.digest
+        );
+        return Err(BackupError::Damaged { name: place.to_string(), why }.into());
+    }
+    Ok(())
+}
+
+async fn is_empty(client: &Client, span: &KeyRange) -> Result<bool, RestoreError> {
+    let options = ScanOptions {
+        span: span.clone(),
+        limit: Some(1),
+        keys_only: true,
+        ..ScanOptions::default()
+    };
+    let mut scan = client.scan(options);
+    while let Some(page) = scan.next_page().await? {
+        if !page.rows.is_empty() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
