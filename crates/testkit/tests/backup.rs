@@ -1,8 +1,10 @@
 //! Backups of a cluster under load, and restoring them into others.
 
 mod bucket;
+mod directory;
 mod failed_create;
 mod fixture;
+mod library;
 mod memory;
 mod mock_s3;
 mod prune;

@@ -24,6 +24,7 @@ use isotherm_backup::{BackupError, Manifest, Place};
 use isotherm_copier::CopyError;
 use isotherm_types::limits;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 
 pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure> {
     match command {
@@ -107,8 +108,30 @@ fn backups(place: &Place) -> Result<Vec<(Place, Manifest)>, Failure> {
     Ok(found)
 }
 
+/// Reports the backups that lack their base, or a base of that one.
+fn warn_of_missing_bases(found: &[(Place, Manifest)]) {
+    let listed: HashSet<_> =
+        found.iter().map(|(_, m)| (&m.at, &m.digest, &m.start, &m.end)).collect();
+    // A backup as of the same timestamp as its base would find itself.
+    let has_listed_bases = found.iter().all(|(_, m)| {
+        m.base.as_ref().is_none_or(|base| {
+            base.at != m.at && listed.contains(&(&base.at, &base.digest, &m.start, &m.end))
+        })
+    });
+    // Following a chain reads its manifests again, which in a bucket takes a request for each.
+    if has_listed_bases {
+        return;
+    }
+    for (place, _) in found.iter().filter(|(_, manifest)| manifest.base.is_some()) {
+        if let Err(error) = place.chain() {
+            output::stderr_line(&format!("{place} cannot be restored: {error}"));
+        }
+    }
+}
+
 fn list(global: &Global, place: &Place) -> Result<(), Failure> {
     let found = backups(place)?;
+    warn_of_missing_bases(&found);
     if global.format() == Format::Json {
         return found
             .iter()

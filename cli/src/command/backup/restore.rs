@@ -59,7 +59,8 @@ async fn check(
 ) -> Result<(ChosenBackup, RestorePlan), Failure> {
     let place = Place::parse(&args.place)?;
     let at = ReadTime::resolve(client, args.at.clone()).await?.at();
-    let backup = ChosenBackup::find(&place, at).await?;
+    let backup = ChosenBackup::find(&place, at).await;
+    let backup = backup.map_err(|error| restore_failure::of_find(error, &place))?;
     let options = RestoreOptions {
         into: args.into.as_deref().map(|prefix| encoding.parse(prefix)).transpose()?,
         existing: match (args.overwrite, args.resume) {

@@ -3,7 +3,8 @@
 use super::with_note;
 use crate::command::at::time;
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNHEALTHY};
-use isotherm_backup::Place;
+use crate::output;
+use isotherm_backup::{BackupError, Place};
 use isotherm_copier::bulk::DeleteError;
 use isotherm_copier::restore::{RestoreError, RunError, Stage};
 
@@ -48,6 +49,30 @@ impl From<RestoreError> for Failure {
             RestoreError::Panicked(_) => Self::new(UNEXPECTED, error),
         }
     }
+}
+
+/// The failure to find a backup in `place`. If that is a directory of backups, it names the newest.
+pub fn of_find(error: RestoreError, place: &Place) -> Failure {
+    if matches!(error, RestoreError::Backup(BackupError::Incomplete(_)))
+        && let Some(note) = directory_note(place)
+    {
+        return with_note(error.into(), &note);
+    }
+    error.into()
+}
+
+fn directory_note(place: &Place) -> Option<String> {
+    let mut all = place.backups().ok()?;
+    all.retain(|backup| !matches!(backup, Err(BackupError::Incomplete(_))));
+    let readable = all.iter().flatten();
+    let (newest, manifest) =
+        readable.max_by_key(|(_, manifest)| manifest.at.parse::<u64>().unwrap_or_default())?;
+    let which = if all.iter().all(Result::is_ok) { "newest" } else { "newest readable one" };
+    Some(format!(
+        "It is a directory of {}. The {which} is {newest}, as of {}: name it, or another one in `isotherm backup list`.",
+        output::count(all.len(), "backup"),
+        manifest.time
+    ))
 }
 
 /// The failure of a restore of `chosen` that has begun. It says in which state the cluster is.
