@@ -2,22 +2,18 @@
 //!
 //! One thread reads the lines, and several batches are written concurrently. A bad line is reported with its
 //! number and skipped; the command fails at the end. If several lines have the same key, the last one wins
-//! (`lanes.rs`).
+//! (`isotherm_copier::bulk::Lanes`).
 
 pub(super) mod columns;
 mod file_lines;
 #[cfg(test)]
 mod fuzz_tests;
 mod jsonl;
-mod lanes;
 mod line_writer;
 pub(super) mod lines;
 mod presplit;
-pub(super) mod row_queue;
 mod separated;
-mod throttle;
 
-pub use lanes::Lanes;
 pub use presplit::presplit;
 
 use super::client;
@@ -27,6 +23,7 @@ use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
 use crate::output::{self, Format};
 use columns::{Columns, Line};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use isotherm_copier::bulk::row_queue;
 use line_writer::LineWriter;
 use lines::{by_name, read};
 use serde_json::json;
