@@ -1,9 +1,11 @@
 //! `import` and `export`.
 
 use super::Span;
+use crate::failure::Failure;
 use crate::numbers::number;
-use crate::text::At;
+use crate::text::{At, Encoding};
 use clap::{Args as ClapArgs, ValueEnum};
+use isotherm_tables::{self as tables, CellEncoding, Charset, KeyTemplate, Thousands};
 use isotherm_types::limits;
 use std::path::PathBuf;
 
@@ -21,9 +23,9 @@ pub enum FileFormat {
 /// `import`
 #[derive(Debug, ClapArgs)]
 pub struct Import {
-    /// File to read; - is stdin
+    /// File to read, also with gzip or zstd; - is stdin
     pub file: PathBuf,
-    /// Format of the file [default: by its extension, else tsv]
+    /// Format of the file [default: by its extension or first line, else tsv]
     #[arg(long)]
     pub format: Option<FileFormat>,
     /// Column or JSON field of the key: a name, or for columns a number (the first is 1)
@@ -32,6 +34,15 @@ pub struct Import {
     /// Column or JSON field of the value: a name, or for columns a number (the first is 1)
     #[arg(long)]
     pub value: Option<String>,
+    /// Build the key from columns or JSON fields, such as '{region}/{order_id}'
+    #[arg(long, value_name = "TEMPLATE", conflicts_with = "key")]
+    pub key_template: Option<KeyTemplate>,
+    /// Store the whole row as the value, as a JSON object
+    #[arg(long, conflicts_with = "value")]
+    pub record: bool,
+    /// Show the first rows as they would be stored, check the others, and write nothing
+    #[arg(long)]
+    pub dry_run: bool,
     /// Add this prefix to every key
     #[arg(long, default_value = "")]
     pub prefix: String,
@@ -40,6 +51,173 @@ pub struct Import {
     pub presplit: Option<usize>,
     #[command(flatten)]
     pub speed: Speed,
+    #[command(flatten)]
+    form: Box<FileForm>,
+}
+
+// No doc comment, which clap could take for the description of the command.
+#[derive(Debug, ClapArgs)]
+struct FileForm {
+    /// Character between columns, such as ';' or tab
+    #[arg(long, help_heading = FORM, value_name = "CHAR", value_parser = separator)]
+    separator: Option<u8>,
+    /// Character encoding, such as windows-1252 or utf-16le
+    #[arg(long, help_heading = FORM, value_name = "NAME")]
+    encoding: Option<Charset>,
+    /// Compression of the file
+    #[arg(long, help_heading = FORM)]
+    compression: Option<Compression>,
+    /// Whether only LF and CR LF end a line, or also a single CR
+    #[arg(long, help_heading = FORM)]
+    line_ends: Option<LineEnds>,
+    /// Number of lines above the table, from 0 to 1000000
+    #[arg(long, help_heading = FORM, value_name = "N", value_parser = number(0..=1_000_000_u64))]
+    skip_lines: Option<u64>,
+    /// The first row has the names of the columns
+    #[arg(long, help_heading = FORM, conflicts_with = "no_header")]
+    header: bool,
+    /// The first row is data
+    #[arg(long, help_heading = FORM)]
+    no_header: bool,
+    /// Quotes enclose cells, as in csv
+    #[arg(long, help_heading = FORM, conflicts_with = "no_quotes")]
+    quotes: bool,
+    /// Quotes are ordinary characters, as in tsv
+    #[arg(long, help_heading = FORM)]
+    no_quotes: bool,
+    /// Remove spaces around cells
+    #[arg(long, help_heading = FORM, conflicts_with = "no_trim")]
+    trim: bool,
+    /// Keep spaces around cells
+    #[arg(long, help_heading = FORM)]
+    no_trim: bool,
+    /// Decimal mark of numbers: '.' or ','
+    #[arg(long, help_heading = FORM, value_name = "MARK", value_parser = decimal)]
+    decimal: Option<char>,
+    /// Mark between thousands: ',', '.', space, apostrophe or none
+    #[arg(long, help_heading = FORM, value_name = "MARK", value_parser = thousands)]
+    thousands: Option<Thousands>,
+    /// What to do with a last row that has a name such as Total
+    #[arg(long, help_heading = FORM)]
+    total_row: Option<TotalRow>,
+    /// Names in records: as in the header, or in lower case with _ for spaces
+    #[arg(long, help_heading = FORM)]
+    field_names: Option<FieldNames>,
+}
+
+const FORM: &str = "Form of the file";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Compression {
+    None,
+    Gzip,
+    Zstd,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum LineEnds {
+    Lf,
+    Cr,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum TotalRow {
+    Keep,
+    Skip,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum FieldNames {
+    Keep,
+    Lower,
+}
+
+fn separator(typed: &str) -> Result<u8, &'static str> {
+    match typed.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        b"space" => Ok(b' '),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("use tab, space, or one ASCII character that is no quote or line end"),
+    }
+}
+
+fn decimal(typed: &str) -> Result<char, &'static str> {
+    match typed {
+        "." | "point" => Ok('.'),
+        "," | "comma" => Ok(','),
+        _ => Err("use '.' or ','"),
+    }
+}
+
+fn thousands(typed: &str) -> Result<Thousands, &'static str> {
+    match typed {
+        "none" => Ok(Thousands::None),
+        " " | "space" => Ok(Thousands::Mark(' ')),
+        "'" | "apostrophe" => Ok(Thousands::Mark('\'')),
+        _ => decimal(typed)
+            .map(Thousands::Mark)
+            .map_err(|_| "use ',', '.', space, apostrophe or none"),
+    }
+}
+
+impl From<FileFormat> for tables::Format {
+    fn from(format: FileFormat) -> Self {
+        match format {
+            FileFormat::Tsv => Self::Tsv,
+            FileFormat::Csv => Self::Csv,
+            FileFormat::Jsonl => Self::Jsonl,
+        }
+    }
+}
+
+impl From<Encoding> for CellEncoding {
+    fn from(encoding: Encoding) -> Self {
+        match encoding {
+            Encoding::Text => Self::Text,
+            Encoding::Hex => Self::Hex,
+            Encoding::Base64 => Self::Base64,
+        }
+    }
+}
+
+impl Import {
+    /// How to read the file.
+    pub fn options(&self, encoding: Encoding) -> Result<tables::Options, Failure> {
+        let form = &self.form;
+        if form.decimal.is_some_and(|mark| form.thousands == Some(Thousands::Mark(mark))) {
+            return Err(Failure::usage("--decimal and --thousands need different marks"));
+        }
+        let choice = |yes: bool, no: bool| (yes || no).then_some(yes);
+        Ok(tables::Options {
+            format: self.format.map(Into::into),
+            format_by_name: tables::Format::by_name(&self.file),
+            key: self.key.clone(),
+            key_template: self.key_template.clone(),
+            value: self.value.clone(),
+            record: self.record,
+            lower_names: form.field_names.map(|names| names == FieldNames::Lower),
+            prefix: encoding.parse(&self.prefix)?,
+            cells: encoding.into(),
+            compression: form.compression.map(|compression| match compression {
+                Compression::None => tables::Compression::None,
+                Compression::Gzip => tables::Compression::Gzip,
+                Compression::Zstd => tables::Compression::Zstd,
+            }),
+            charset: form.encoding,
+            line_ends: form.line_ends.map(|ends| match ends {
+                LineEnds::Lf => tables::LineEnds::Lf,
+                LineEnds::Cr => tables::LineEnds::Cr,
+            }),
+            skip_lines: form.skip_lines,
+            separator: form.separator,
+            header: choice(form.header, form.no_header),
+            quotes: choice(form.quotes, form.no_quotes),
+            trim: choice(form.trim, form.no_trim),
+            decimal: form.decimal,
+            thousands: form.thousands,
+            skip_total: form.total_row.map(|total| total == TotalRow::Skip),
+        })
+    }
 }
 
 /// How fast `import` and `restore` write.
@@ -64,4 +242,7 @@ pub struct Export {
     /// Format of the output
     #[arg(long, default_value = "jsonl")]
     pub format: FileFormat,
+    /// With --format csv: put ' before cells such as =1+1, so that a spreadsheet keeps them as text
+    #[arg(long)]
+    pub spreadsheet: bool,
 }

@@ -12,6 +12,9 @@ use std::io::{IsTerminal, Write};
 use std::time::Instant;
 
 pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
+    if args.spreadsheet && args.format != FileFormat::Csv {
+        return Err(Failure::usage("--spreadsheet needs --format csv"));
+    }
     let (client, started) = (client(global)?, Instant::now());
     let span = span(global, &args.span)?;
     // A scan at a given timestamp protects the history before the first page, because the reader of the
@@ -25,6 +28,9 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
     let mut scan = span.map(|span| client.scan(options(span)));
     let is_terminal = std::io::stdout().is_terminal();
     let mut rows = Rows::new(std::io::stdout(), args.format, global.encoding(), is_terminal);
+    if args.spreadsheet {
+        rows.formulas = Formulas::Escape;
+    }
     rows.begin()?;
     let mut count = 0u64;
     while let Some(scan) = &mut scan {
@@ -46,11 +52,28 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
     Ok(())
 }
 
+/// What happens to the next cell that a spreadsheet would take for a formula.
+#[derive(Clone, Copy)]
+enum Formulas {
+    Keep,
+    Warn,
+    Escape,
+}
+
+/// Whether a spreadsheet may evaluate the cell. A negative number stays a number.
+fn is_formula(cell: &str) -> bool {
+    let is_negative =
+        |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit()) && rest.parse::<f64>().is_ok();
+    (cell.starts_with(['\t', '\r']) || cell.trim_start().starts_with(['=', '+', '-', '@']))
+        && !cell.strip_prefix('-').is_some_and(is_negative)
+}
+
 /// Writes rows in a file format.
 struct Rows<W: Write> {
     format: FileFormat,
     encoding: Encoding,
     is_terminal: bool,
+    formulas: Formulas,
     out: csv::Writer<std::io::BufWriter<W>>,
 }
 
@@ -64,7 +87,8 @@ impl<W: Write> Rows<W> {
                 FileFormat::Tsv | FileFormat::Jsonl => csv::QuoteStyle::Never,
             })
             .from_writer(std::io::BufWriter::new(out));
-        Self { format, encoding, is_terminal, out }
+        let formulas = if format == FileFormat::Csv { Formulas::Warn } else { Formulas::Keep };
+        Self { format, encoding, is_terminal, formulas, out }
     }
 
     fn begin(&mut self) -> Result<(), Failure> {
@@ -86,7 +110,21 @@ impl<W: Write> Rows<W> {
             }
             return self.record([line]);
         }
-        let record = [self.field(key, key)?, self.field(key, value)?];
+        let mut record = [self.field(key, key)?, self.field(key, value)?];
+        for cell in &mut record {
+            match self.formulas {
+                Formulas::Escape if is_formula(cell) => cell.insert(0, '\''),
+                Formulas::Warn if is_formula(cell) => {
+                    self.formulas = Formulas::Keep;
+                    output::stderr_line(&format!(
+                        "warning: a spreadsheet would take a cell in the row of {} for a formula: \
+                         --spreadsheet keeps such cells as text",
+                        self.encoding.show(key)
+                    ));
+                }
+                _ => {}
+            }
+        }
         self.record(record)
     }
 
@@ -132,8 +170,7 @@ impl<W: Write> Rows<W> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::command::import::columns::{Columns, Line};
-    use crate::command::import::lines::read;
+    use isotherm_tables::{Line, Options, read};
 
     /// Keys and values.
     type Pairs<'a> = &'a [(&'a [u8], &'a [u8])];
@@ -154,11 +191,10 @@ mod tests {
     }
 
     fn imported(format: FileFormat, encoding: Encoding, text: Vec<u8>) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let columns =
-            Columns { format, key: None, value: None, prefix: bytes::Bytes::new(), encoding };
+        let options =
+            Options { format: Some(format.into()), cells: encoding.into(), ..Options::default() };
         let (sender, queue) = std::sync::mpsc::channel();
-        read(Box::new(std::io::Cursor::new(text)), &columns, |line| sender.send(line).is_ok())
-            .unwrap();
+        read(text.as_slice(), &options, |line| sender.send(line).is_ok(), |_| {}).unwrap();
         drop(sender);
         std::iter::from_fn(|| queue.try_recv().ok())
             .map(|line| match line {
@@ -190,6 +226,16 @@ mod tests {
             let back = imported(format, encoding, exported(format, encoding, rows).unwrap());
             let expected: Vec<_> = rows.iter().map(|(k, v)| (k.to_vec(), v.to_vec())).collect();
             assert_eq!(back, expected, "{format:?} {encoding:?}");
+        }
+    }
+
+    #[test]
+    fn formulas_are_told_from_numbers_and_text() {
+        for cell in ["=1+1", "+41 44", "-1+1", "-inf", "@A1", " =A1", "\tx"] {
+            assert!(is_formula(cell), "{cell:?}");
+        }
+        for cell in ["", "-1.50", "-1e3", "a=b", "7"] {
+            assert!(!is_formula(cell), "{cell:?}");
         }
     }
 

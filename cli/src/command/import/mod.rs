@@ -1,18 +1,14 @@
 //! `import`: writes the rows of a file.
 //!
-//! One thread reads the lines, and several batches are written concurrently. A bad line is reported with its
+//! One thread reads the lines (`isotherm_tables`), and several batches are written concurrently. A bad line is reported with its
 //! number and skipped; the command fails at the end. If several lines have the same key, the last one wins
 //! (`isotherm_copier::bulk::Lanes`).
 
-pub(super) mod columns;
-mod file_lines;
-#[cfg(test)]
-mod fuzz_tests;
-mod jsonl;
+mod bad_lines;
+mod dry_run;
 mod line_writer;
-pub(super) mod lines;
 mod presplit;
-mod separated;
+mod source;
 
 pub use presplit::presplit;
 
@@ -21,15 +17,15 @@ use super::signals::stop_signal;
 use crate::args::{Global, Import};
 use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
 use crate::output::{self, Format};
-use columns::{Columns, Line};
+use bad_lines::BadLines;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use isotherm_copier::bulk::row_queue;
+use isotherm_tables::Line;
 use line_writer::LineWriter;
-use lines::{by_name, read};
 use serde_json::json;
-use std::fs::File;
-use std::io::{IsTerminal, Read};
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The sample of a pipe ends at this size: its rows wait in memory until the ranges are split.
@@ -56,27 +52,37 @@ pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
 }
 
 pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
-    let client = client(global)?;
-    let columns = Arc::new(Columns {
-        format: args.format.unwrap_or_else(|| by_name(&args.file)),
-        key: args.key,
-        value: args.value,
-        prefix: global.encoding().parse(&args.prefix)?,
-        encoding: global.encoding(),
-    });
-    let is_stdin = args.file.as_os_str() == "-";
-    if let Some(pieces) = args.presplit.filter(|_| args.file.is_file()) {
-        presplit(&client, presplit::sample(&args.file, &columns).await?, pieces).await?;
+    let options = Arc::new(args.options(global.encoding())?);
+    let input = source::open(&args.file, &options)?;
+    if args.dry_run {
+        let input = input.map_err(|error| source::failure(&error))?;
+        return dry_run::run(global, input, &options, args.file.is_file());
     }
-    let input: Box<dyn Read + Send> = if is_stdin {
-        Box::new(std::io::stdin())
-    } else {
-        let shown = args.file.display();
-        let open = File::open(&args.file);
-        Box::new(open.map_err(|e| Failure::usage(format!("cannot read {shown}: {e}")))?)
+    let client = client(global)?;
+    let input = match input {
+        Ok(input) => input,
+        Err(error) => return stop_for(global, &error, Written::default()),
     };
+    if let Some(pieces) = args.presplit.filter(|_| args.file.is_file()) {
+        presplit(&client, presplit::sample(&args.file, &options).await?, pieces).await?;
+    }
     let (lines, mut queue) = row_queue::channel(Line::bytes);
-    let reader = std::thread::spawn(move || read(input, &columns, |line| lines.send(line)));
+    let shares_lines = Arc::new(AtomicBool::new(false));
+    let shares = shares_lines.clone();
+    let reader = std::thread::spawn(move || {
+        let (mut bad, mut previous) = (BadLines::default(), 0_u64);
+        let send = |line: Line| {
+            match &line {
+                Line::Row(number, ..) if *number == previous => {
+                    shares.store(true, Ordering::Relaxed)
+                }
+                Line::Row(number, ..) => previous = *number,
+                Line::Bad(number, why) => bad.add(*number, why),
+            }
+            lines.send(line)
+        };
+        isotherm_tables::read(input, &options, send, source::note).map(|()| bad)
+    });
     let mut sample = Vec::new();
     // A pipe can be read only once: the sample consists of its first rows.
     if let Some(pieces) = args.presplit.filter(|_| !args.file.is_file()) {
@@ -94,36 +100,48 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         });
         presplit(&client, keys.collect(), pieces).await?;
     }
-    let Written { rows, bad, elapsed, interrupted } =
-        write_all(LineWriter::new(client, args.speed), sample, &mut queue).await?;
-    if let Some(line) = interrupted {
+    let written =
+        write_all(LineWriter::new(client, args.speed), sample, &mut queue, &shares_lines).await?;
+    if let Some(line) = written.interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
         return Err(Failure::new(
             INTERRUPTED,
-            format!("interrupted; {}", resume_advice(rows, line)),
+            format!("interrupted; {}", resume_advice(written.rows, line)),
         ));
     }
     let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
-    read.map_err(|e| Failure::new(UNEXPECTED, format!("reading the file failed: {e}")))?;
-    let per_s = rows as f64 / elapsed.as_secs_f64().max(1e-6);
+    match read {
+        Ok(bad) => print(global, &written).and_then(|()| bad.result()),
+        Err(error) => stop_for(global, &error, written),
+    }
+}
+
+/// Ends an import for a problem of the whole file, whose cause is the last line of the message.
+fn stop_for(global: &Global, error: &io::Error, written: Written) -> Result<(), Failure> {
+    match written.rows {
+        0 => output::stderr_line("nothing was written"),
+        rows => output::stderr_line(&format!("{rows} rows were written before this problem")),
+    }
+    // Scripts get the summary, in which the problem counts as a bad line.
+    if global.format() == Format::Json {
+        print(global, &Written { bad: written.bad + 1, ..written })?;
+    }
+    Err(source::failure(error))
+}
+
+fn print(global: &Global, written: &Written) -> Result<(), Failure> {
+    let (rows, seconds) = (written.rows, written.elapsed.as_secs_f64());
+    let per_s = rows as f64 / seconds.max(1e-6);
     match global.format() {
         Format::Json => output::json(&json!({
-            "rows": rows, "bad_lines": bad, "seconds": elapsed.as_secs_f64(), "rows_per_s": per_s,
-        }))?,
-        Format::Table => {
-            output::line(&format!(
-                "{rows} rows in {:.1} s, {per_s:.0} rows/s",
-                elapsed.as_secs_f64()
-            ))?;
-        }
+            "rows": rows, "bad_lines": written.bad, "seconds": seconds, "rows_per_s": per_s,
+        })),
+        Format::Table => output::line(&format!("{rows} rows in {seconds:.1} s, {per_s:.0} rows/s")),
     }
-    if bad > 0 {
-        return Err(Failure::new(UNEXPECTED, format!("{bad} bad lines were left out")));
-    }
-    Ok(())
 }
 
 /// The result of an import.
+#[derive(Default)]
 struct Written {
     rows: u64,
     /// Number of bad lines.
@@ -141,17 +159,21 @@ fn resume_advice(rows: u64, line: u64) -> String {
     )
 }
 
-/// Writes the rows of `first` and `queue`, until the queue ends or the user interrupts.
+/// Writes the rows of `first` and `queue`, until the queue ends or the user interrupts. `shares_lines` says whether a
+/// line has several rows, as in a JSON array.
 async fn write_all(
     mut writer: LineWriter,
     first: Vec<Line>,
     queue: &mut row_queue::Receiver<Line>,
+    shares_lines: &AtomicBool,
 ) -> Result<Written, Failure> {
     let started = Instant::now();
     let stop = stop_signal()?;
     let added = stop.run_until_cancelled(writer.add_all(first, queue)).await;
     let finished = writer.finish(matches!(added, Some(Ok(())))).await;
     let (rows, line) = (writer.lanes.rows(), writer.lanes.written_up_to());
+    // More rows of the last line may follow.
+    let line = line.saturating_sub(u64::from(shares_lines.load(Ordering::Relaxed)));
     let interrupted = added.is_none().then_some(line);
     if let Err(error) = added.unwrap_or(Ok(())).and(finished) {
         let mut failure = Failure::from(error);

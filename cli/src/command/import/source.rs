@@ -1,0 +1,39 @@
+//! Opens the input of an import, and shows what its reader says.
+
+use crate::failure::{Failure, UNEXPECTED};
+use crate::output;
+use isotherm_tables::Options;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+pub type Input = Box<dyn Read + Send>;
+
+/// Fails if the file cannot be opened. The inner error is a problem of its content, which is checked if the file can be
+/// read twice.
+pub fn open(path: &Path, options: &Options) -> Result<io::Result<Input>, Failure> {
+    if path.as_os_str() == "-" {
+        return Ok(Ok(Box::new(io::stdin())));
+    }
+    let mut file = File::open(path)
+        .map_err(|e| Failure::usage(format!("cannot read {}: {e}", path.display())))?;
+    if path.is_file()
+        && let Err(error) = isotherm_tables::check(&mut file, options)
+    {
+        return Ok(Err(error));
+    }
+    Ok(Ok(Box::new(file)))
+}
+
+pub fn failure(error: &io::Error) -> Failure {
+    match error.kind() {
+        io::ErrorKind::InvalidData => Failure::new(UNEXPECTED, error),
+        _ => Failure::new(UNEXPECTED, format!("reading the file failed: {error}")),
+    }
+}
+
+/// Prints a warning, or what was recognized. On a terminal it replaces the line of the progress bar.
+pub fn note(text: &str) {
+    let clear = if output::is_interactive() { "\r\x1b[K" } else { "" };
+    output::stderr_line(&format!("{clear}{text}"));
+}

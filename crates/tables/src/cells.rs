@@ -1,0 +1,139 @@
+//! Builds a key and a value from the cells of a row, and warns about cells that may mean something else.
+
+use crate::fields::Fields;
+use crate::header::Layout;
+use crate::message::{listed, quoted, utf8};
+use crate::numbers::{Numbers, is_decorated};
+use crate::options::CellEncoding;
+use crate::sink::{Parsed, Sink};
+use isotherm_types::limits::VALUE_BYTES_MAX;
+use std::collections::BTreeSet;
+
+pub struct Cells<'a> {
+    layout: &'a Layout,
+    numbers: Numbers,
+    /// The names in a record; empty for a column without one.
+    names: Vec<String>,
+}
+
+/// The name in a record of a column that has none.
+fn unnamed(at: usize) -> String {
+    format!("column_{}", at + 1)
+}
+
+fn record_names(layout: &Layout, sink: &mut Sink<'_>) -> Result<Vec<String>, String> {
+    // A user who selects `Order ID` as `order_id` will also ask for `Amount` as `amount`.
+    let typed = layout.columns.respelled.as_deref();
+    let is_typed_lower = typed.is_some_and(|name| !name.contains(char::is_uppercase));
+    let is_lower = sink.options.lower_names.unwrap_or(is_typed_lower);
+    let (mut names, mut taken) = (Vec::new(), BTreeSet::new());
+    for (at, name) in layout.header.iter().enumerate() {
+        let name = utf8(name)?.trim();
+        let name = if is_lower { name.to_lowercase().replace(' ', "_") } else { name.to_owned() };
+        if let Some(twice) = taken.replace(if name.is_empty() { unnamed(at) } else { name.clone() })
+        {
+            return Err(format!("two columns have the name {}: rename one", quoted(twice)));
+        }
+        names.push(name);
+    }
+    if is_lower && sink.options.lower_names.is_none() {
+        sink.recognized(&format!("the fields {} (--field-names)", listed(&names)));
+    }
+    Ok(names)
+}
+
+fn push_string(json: &mut Vec<u8>, text: &str) -> Result<(), String> {
+    // Checked early, because escapes make a text up to six times as long.
+    if json.len() + text.len() > VALUE_BYTES_MAX {
+        return Err(format!("the record is longer than {VALUE_BYTES_MAX} bytes"));
+    }
+    serde_json::to_writer(json, text).map_err(|error| error.to_string())
+}
+
+impl<'a> Cells<'a> {
+    /// Fails if the header cannot name the fields of records.
+    pub fn new(layout: &'a Layout, sink: &mut Sink<'_>) -> Result<Self, String> {
+        let names = if sink.options.record { record_names(layout, sink)? } else { Vec::new() };
+        Ok(Self { layout, numbers: Numbers::new(sink.options, layout.dialect.separator), names })
+    }
+
+    pub fn row(&self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Parsed {
+        let (options, columns) = (sink.options, &self.layout.columns);
+        for at in &columns.key {
+            self.check_edges(number, fields, *at, sink);
+        }
+        let part = |at: usize| utf8(fields.get(columns.key[at]));
+        let key = match &options.key_template {
+            Some(template) => options.cells.decode(&template.fill(part)?)?,
+            None => options.cells.decode(part(0)?)?,
+        };
+        let Some(at) = columns.value else { return Ok((key, self.record(number, fields, sink)?)) };
+        let text = utf8(fields.get(at))?;
+        self.check_edges(number, fields, at, sink);
+        if options.cells == CellEncoding::Text {
+            self.check_number(number, text, at, sink);
+            if self.numbers.is_named
+                && let Some(plain) = self.numbers.read(text)
+            {
+                return Ok((key, plain.into_owned().into_bytes()));
+            }
+        }
+        Ok((key, options.cells.decode(text)?))
+    }
+
+    fn record(&self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Result<Vec<u8>, String> {
+        let mut json = vec![b'{'];
+        for (at, field) in fields.iter().enumerate() {
+            let name = self.names.get(at).filter(|name| !name.is_empty());
+            if name.is_none() && field.is_empty() {
+                continue;
+            }
+            if json.len() > 1 {
+                json.push(b',');
+            }
+            match name {
+                Some(name) => push_string(&mut json, name)?,
+                None => push_string(&mut json, &unnamed(at))?,
+            }
+            json.push(b':');
+            let text = utf8(field)?;
+            self.check_edges(number, fields, at, sink);
+            self.check_number(number, text, at, sink);
+            if let Some(plain) = self.numbers.read(text) {
+                json.extend_from_slice(plain.as_bytes());
+                continue;
+            }
+            push_string(&mut json, text)?;
+            if sink.is_new(("number", at)) && is_decorated(text) {
+                let why = "is no plain number: it is stored as text, which sums leave out";
+                sink.warn(("number", at), number, field, why);
+            }
+        }
+        json.push(b'}');
+        Ok(json)
+    }
+
+    fn check_number(&self, number: u64, text: &str, at: usize, sink: &mut Sink<'_>) {
+        if sink.is_new(("marks", at))
+            && let Some(why) = self.numbers.doubt(text)
+        {
+            sink.warn(("marks", at), number, text.as_bytes(), &why);
+        }
+    }
+
+    fn check_edges(&self, number: u64, fields: &Fields, at: usize, sink: &mut Sink<'_>) {
+        let (options, field) = (sink.options, fields.get(at));
+        match field {
+            [b'"', .., b'"'] if options.quotes.is_none() && !self.layout.dialect.quotes => {
+                let why =
+                    "is stored with its quotes: --quotes removes them, --no-quotes keeps them";
+                sink.warn(("quotes", 0), number, field, why);
+            }
+            [b' ', ..] | [.., b' '] if options.trim.is_none() && !fields.is_quoted(at) => {
+                let why = "is stored with its spaces: --trim removes them, --no-trim keeps them";
+                sink.warn(("spaces", 0), number, field, why);
+            }
+            _ => {}
+        }
+    }
+}

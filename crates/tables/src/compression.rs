@@ -1,0 +1,76 @@
+//! Decompresses gzip and zstd, and refuses files that are no text at all.
+
+use crate::input::{Input, buffered, peek};
+use crate::message::problem;
+use crate::options::Compression;
+use crate::sink::Sink;
+use std::io::{self, Read};
+
+/// A zstd frame says how much memory it needs. 64 MiB suffice for all levels up to 21.
+const WINDOW_LOG_MAX: u32 = 26;
+
+/// Position and bytes of the signatures of other files, with advice.
+const FOREIGN: &[(usize, &[u8], &str)] = &[
+    (0, b"PK\x03\x04", "a workbook (xlsx, ods) or a zip archive: save it as CSV, or unpack it"),
+    (0, b"\xd0\xcf\x11\xe0", "a workbook (xls): save it as CSV"),
+    (0, b"\xfd7zXZ\0", "compressed with xz: unpack it, or use gzip or zstd"),
+    (4, b"1AY&SY", "compressed with bzip2: unpack it, or use gzip or zstd"),
+    (0, b"\x1f\x8b", "still compressed with gzip: unpack it"),
+    (0, b"PAR1\x15", "a Parquet file: convert it to CSV"),
+    (0, b"SQLite format 3\0", "an SQLite database: export a table as CSV"),
+    (0, b"\xff\xfe\0\0", "UTF-32: save it as UTF-8"),
+    (0, b"\0\0\xfe\xff", "UTF-32: save it as UTF-8"),
+    (256, b"\0ustar", "a tar archive: unpack it"),
+];
+
+/// The content of a file that may be compressed.
+pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>> {
+    let (head, input) = peek(input, |_| true)?;
+    let found = match head.as_slice() {
+        [0x1f, 0x8b, ..] => Compression::Gzip,
+        // The second is a skippable frame, which parallel compressors write first.
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Compression::Zstd,
+        _ => Compression::None,
+    };
+    let input = match sink.options.compression.unwrap_or(found) {
+        Compression::None => input,
+        Compression::Gzip => {
+            sink.recognized("gzip (--compression)");
+            buffered(Explained { name: "gzip", inner: flate2::bufread::MultiGzDecoder::new(input) })
+        }
+        Compression::Zstd => {
+            sink.recognized("zstd (--compression)");
+            let mut inner = zstd::stream::read::Decoder::with_buffer(input)?;
+            inner.window_log_max(WINDOW_LOG_MAX)?;
+            buffered(Explained { name: "zstd", inner })
+        }
+    };
+    let (head, input) = peek(input, |_| true)?;
+    for (at, signature, what) in FOREIGN {
+        if head.get(*at..).is_some_and(|rest| rest.starts_with(signature)) {
+            return Err(problem(format!("the file is {what}")));
+        }
+    }
+    Ok(input)
+}
+
+/// Says what the errors of a decompressor mean.
+struct Explained<R> {
+    name: &'static str,
+    inner: R,
+}
+
+impl<R: Read> Read for Explained<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let name = self.name;
+        self.inner.read(into).map_err(|error| {
+            if error.raw_os_error().is_some() {
+                error
+            } else if error.to_string().contains("too much memory") {
+                problem("the zstd window is above 64 MiB: unpack the file with zstd -d --long=31")
+            } else {
+                problem(format!("the {name} data is truncated or damaged ({error})"))
+            }
+        })
+    }
+}

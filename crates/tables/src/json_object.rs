@@ -1,0 +1,155 @@
+//! Builds a key and a value from a JSON object.
+//!
+//! A field that is not a string is imported as its JSON text, so that numbers keep all digits and objects the
+//! order of their fields.
+
+use crate::message::{listed, quoted, utf8};
+use crate::options::{CellEncoding, Options};
+use crate::sink::{Parsed, Sink};
+use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The error for a missing field lists the fields of objects up to this size.
+const LISTED_BYTES_MAX: usize = 64 << 10;
+
+pub struct Objects<'a> {
+    options: &'a Options,
+    /// The names of the key and of the key in base64, or those of the template. Then, except for records, the names of
+    /// the value and of the value in base64.
+    names: Vec<String>,
+}
+
+impl<'a> Objects<'a> {
+    pub fn new(options: &'a Options) -> Self {
+        let pair = |name: &str| vec![name.to_owned(), format!("{name}_base64")];
+        let mut names = match &options.key_template {
+            Some(template) => template.columns().to_vec(),
+            None => pair(options.key.as_deref().unwrap_or("key")),
+        };
+        if !options.record {
+            names.extend(pair(options.value.as_deref().unwrap_or("value")));
+        }
+        Self { options, names }
+    }
+
+    pub fn row(&self, text: &[u8], sink: &mut Sink<'_>) -> Parsed {
+        if !text.trim_ascii_start().starts_with(b"{") {
+            return Err(format!("not a JSON object: {}", quoted(text)));
+        }
+        let exact = self.parse(text, false);
+        if exact.is_ok() {
+            return exact;
+        }
+        utf8(text)?;
+        let Ok(row) = self.parse(text, true) else { return exact };
+        sink.recognized("names of fields in another letter case");
+        Ok(row)
+    }
+
+    fn parse(&self, text: &[u8], ignores_case: bool) -> Parsed {
+        let mut parser = serde_json::Deserializer::from_slice(text);
+        let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser);
+        let found = found.and_then(|found| parser.end().map(|()| found));
+        let found = found.map_err(|error| format!("not a JSON object: {error}"))?;
+        let cells = self.options.cells;
+        let is_string = |raw: &RawValue| raw.get().starts_with('"');
+        let part = |of: usize| -> Result<String, String> {
+            match found[of] {
+                Some(raw) if is_string(raw) => string(raw),
+                Some(raw) if raw.get() != "null" => Ok(raw.get().to_owned()),
+                Some(_) => Err(format!("the field {} is null", quoted(&self.names[of]))),
+                None => Err(missing(&self.names[of], text)),
+            }
+        };
+        let bytes = |of: usize| -> Result<Vec<u8>, String> {
+            match (found[of].filter(|raw| raw.get() != "null"), found[of + 1]) {
+                (Some(raw), _) if is_string(raw) => cells.decode(&string(raw)?),
+                (None, Some(raw)) if is_string(raw) => CellEncoding::Base64.decode(&string(raw)?),
+                _ => part(of).map(String::into_bytes),
+            }
+        };
+        let key = match &self.options.key_template {
+            Some(template) => cells.decode(&template.fill(part)?)?,
+            None => bytes(0)?,
+        };
+        match self.options.record {
+            true => Ok((key, compact(utf8(text)?))),
+            false => Ok((key, bytes(self.names.len() - 2)?)),
+        }
+    }
+}
+
+fn missing(name: &str, object: &[u8]) -> String {
+    let start = &object[..object.len().min(LISTED_BYTES_MAX)];
+    let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(start).unwrap_or_default();
+    let names: Vec<_> = fields.into_keys().collect();
+    let why = format!("there is no field {}", quoted(name));
+    if names.is_empty() {
+        return why;
+    }
+    format!("{why}; the fields are {} (see --key, --value and --record)", listed(&names))
+}
+
+/// Valid JSON without the white space between its parts. Parsing and printing it would change numbers.
+pub fn compact(json: &str) -> Vec<u8> {
+    let (mut in_string, mut is_escaped) = (false, false);
+    let mut bytes = json.as_bytes().to_vec();
+    bytes.retain(|byte| {
+        in_string ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        in_string || !byte.is_ascii_whitespace()
+    });
+    bytes
+}
+
+fn string(raw: &RawValue) -> Result<String, String> {
+    serde_json::from_str(raw.get()).map_err(|error| error.to_string())
+}
+
+/// Deserializes the fields with these names as raw JSON text.
+struct Fields<'n> {
+    names: &'n [String],
+    ignores_case: bool,
+}
+
+impl<'de> DeserializeSeed<'de> for Fields<'_> {
+    type Value = Vec<Option<&'de RawValue>>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
+        from.deserialize_map(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Fields<'_> {
+    type Value = Vec<Option<&'de RawValue>>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Self::Value, M::Error> {
+        let mut found = vec![None; self.names.len()];
+        while let Some(name) = map.next_key::<Name>()? {
+            let is_it = |of: &String| {
+                *of == name.0 || (self.ignores_case && of.eq_ignore_ascii_case(&name.0))
+            };
+            if !self.names.iter().any(is_it) {
+                map.next_value::<IgnoredAny>()?;
+                continue;
+            }
+            let raw = map.next_value::<&RawValue>()?;
+            for (of, found) in self.names.iter().zip(&mut found) {
+                if is_it(of) && found.replace(raw).is_some() {
+                    return Err(M::Error::custom(format!("the field {of:?} occurs twice")));
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+#[derive(Deserialize)]
+struct Name(String);

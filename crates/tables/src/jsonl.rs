@@ -1,0 +1,22 @@
+//! JSON Lines: one object per line. A bad line does not affect the others.
+
+use crate::file_lines::{FileLines, too_long};
+use crate::json_object::Objects;
+use crate::sink::Sink;
+use std::io;
+
+/// Sends every row of a file, until the sink closes.
+pub fn read(mut file: FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
+    let objects = Objects::new(sink.options);
+    while sink.is_open {
+        file.release();
+        let Some(line) = file.next_line()? else { break };
+        if line.is_cut {
+            sink.send(line.number, Err(too_long()));
+        } else if !line.text.trim_ascii().is_empty() {
+            let row = objects.row(line.text, sink);
+            sink.send(line.number, row);
+        }
+    }
+    Ok(())
+}

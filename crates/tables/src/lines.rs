@@ -1,0 +1,89 @@
+//! Reads the rows of a file in any format.
+
+use crate::file_lines::FileLines;
+use crate::input::{buffered, peek};
+use crate::message::problem;
+use crate::options::{Format, LineEnds, Options};
+use crate::sink::{Line, Sink};
+use crate::{charset, compression, json_stream, jsonl, separated};
+use std::io::{self, Read};
+
+/// Calls `send` for every row of `input`, until it returns `false`. `note` gets a bounded number of lines for the
+/// user: what was recognized, and warnings.
+///
+/// A problem of the whole file is an error of the kind [`io::ErrorKind::InvalidData`], whose text names the cause.
+pub fn read(
+    input: impl Read,
+    options: &Options,
+    mut send: impl FnMut(Line) -> bool,
+    mut note: impl FnMut(&str),
+) -> io::Result<()> {
+    let sink = &mut Sink::new(options, &mut send, &mut note);
+    let input = compression::unpack(buffered(input), sink)?;
+    let (head, input) = peek(charset::decode(input, sink)?, |_| true)?;
+    let named = options.format.or(options.format_by_name);
+    let ends = options.line_ends.unwrap_or_else(|| line_ends(&head, named.unwrap_or(Format::Tsv)));
+    if ends == LineEnds::Cr && options.line_ends.is_none() {
+        sink.recognized("CR as the end of lines (--line-ends)");
+    }
+    let mut file = FileLines::new(input, ends);
+    while file.position().lines < options.skip_lines.unwrap_or(0) && file.next_line()?.is_some() {
+        file.release();
+    }
+    let skipped = file.position().lines;
+    let is_enough = |head: &[u8]| head.trim_ascii() != b"[" || head.contains(&b'\t');
+    let (head, input) = peek(file.into_input(), is_enough)?;
+    let format = named.unwrap_or_else(|| by_content(&head));
+    if format == Format::Jsonl && (options.decimal.is_some() || options.thousands.is_some()) {
+        return Err(problem("the file is JSON, and --decimal and --thousands are for CSV and TSV"));
+    }
+    let is_array = json_stream::is_array(&head);
+    if format == Format::Jsonl && (is_array || head.trim_ascii() == b"{") {
+        sink.recognized(if is_array { "a JSON array" } else { "indented JSON objects" });
+        json_stream::read(input, is_array, skipped, sink)?;
+    } else {
+        let mut file = FileLines::new(input, ends);
+        file.count_from(skipped);
+        if format == Format::Jsonl {
+            if named.is_none() {
+                sink.recognized("JSON Lines (--format)");
+            }
+            jsonl::read(file, sink)?;
+        } else {
+            separated::read(file, format, sink)?;
+        }
+    }
+    sink.finish();
+    Ok(())
+}
+
+fn first_line(head: &[u8]) -> &[u8] {
+    let mut lines = head.split(|byte| *byte == b'\n');
+    lines.find(|line| line.contains(&b'\t') || !line.trim_ascii().is_empty()).unwrap_or_default()
+}
+
+/// A line with a tab is a row of a TSV file, even if its key is JSON.
+fn by_content(head: &[u8]) -> Format {
+    let is_json = json_stream::is_array(head) || head.trim_ascii_start().starts_with(b"{");
+    if is_json && !first_line(head).contains(&b'\t') { Format::Jsonl } else { Format::Tsv }
+}
+
+/// A CR can be part of a value. It ends lines only if the text up to the first LF makes no sense as one line.
+fn line_ends(head: &[u8], format: Format) -> LineEnds {
+    // Programs on Windows write this when they convert the line ends of CSV a second time.
+    if format == Format::Csv && head.ends_with(b"\r\r\n") {
+        return LineEnds::Cr;
+    }
+    let mut in_quotes = false;
+    let is_end = |byte: &u8| {
+        in_quotes ^= format == Format::Csv && *byte == b'"';
+        *byte == b'\r' && !in_quotes
+    };
+    let parts: Vec<_> = first_line(head).split(is_end).filter(|part| !part.is_empty()).collect();
+    let are_lines = match format {
+        Format::Csv => true,
+        Format::Tsv => parts.iter().filter(|part| part.contains(&b'\t')).count() != 1,
+        Format::Jsonl => parts.iter().filter(|part| part.starts_with(b"{")).count() > 1,
+    };
+    if parts.len() > 1 && are_lines { LineEnds::Cr } else { LineEnds::Lf }
+}

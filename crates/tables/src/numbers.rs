@@ -1,0 +1,144 @@
+//! Decides which cells are numbers. They are handled as text, so every digit stays.
+
+use crate::options::{Options, Thousands};
+use std::borrow::Cow;
+
+/// Longer cells get no warning, which keeps large values fast.
+const DOUBTED_BYTES_MAX: usize = 64;
+
+/// Usual decimal and thousands marks, with the flags for them.
+const SPELLINGS: [(char, Option<char>, &str); 7] = [
+    ('.', None, "--decimal ."),
+    (',', None, "--decimal ,"),
+    ('.', Some(','), "--thousands ,"),
+    (',', Some('.'), "--decimal , --thousands ."),
+    ('.', Some(' '), "--thousands space"),
+    (',', Some(' '), "--decimal , --thousands space"),
+    ('.', Some('\''), "--thousands apostrophe"),
+];
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn starts_as_number(text: &str) -> bool {
+    matches!(text.as_bytes().first(), Some(b'0'..=b'9' | b'-'))
+}
+
+/// Whether the text is a number of JSON. `007` and `+41` are not.
+pub fn is_number(text: &str) -> bool {
+    if !starts_as_number(text) {
+        return false;
+    }
+    let text = text.strip_prefix('-').unwrap_or(text);
+    let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
+    is_digits(whole)
+        && (whole == "0" || !whole.starts_with('0'))
+        && is_digits(fraction)
+        && is_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent))
+}
+
+/// The ASCII form of a typographic mark.
+fn simple(c: char) -> char {
+    match c {
+        '\u{a0}' | '\u{2009}' | '\u{202f}' => ' ',
+        '\u{2019}' => '\'',
+        _ => c,
+    }
+}
+
+/// The text as a number of JSON, if it is a number with these marks.
+fn converted(text: &str, decimal: char, thousands: Option<char>) -> Option<String> {
+    let (sign, rest) = text.split_at(usize::from(text.starts_with('-')));
+    let parts = rest.split_once(decimal);
+    let whole = parts.map_or(rest, |(whole, _)| whole);
+    let mut groups = whole.split(|c: char| Some(simple(c)) == thousands).peekable();
+    let first = groups.next().filter(|first| is_digits(first))?;
+    let mut plain = [sign, first].concat();
+    while let Some(group) = groups.next() {
+        // As in 1,00,000.
+        let is_indian = group.len() == 2 && thousands == Some(',') && groups.peek().is_some();
+        if first.len() > 3 || !is_digits(group) || (group.len() != 3 && !is_indian) {
+            return None;
+        }
+        plain.push_str(group);
+    }
+    if let Some((_, fraction)) = parts {
+        plain.push('.');
+        plain.push_str(fraction);
+    }
+    is_number(&plain).then_some(plain)
+}
+
+/// Whether the text is a number with a currency, a percent sign, or a minus sign of accountants or typesetters.
+pub fn is_decorated(text: &str) -> bool {
+    let marks = ['$', '€', '£', '¥', '₹', '%', '(', ')', '\u{2212}', '-'];
+    let bare = text.trim_matches(marks);
+    bare.len() < text.len()
+        && SPELLINGS.iter().any(|marks| converted(bare.trim(), marks.0, marks.1).is_some())
+}
+
+/// How the numbers of a file are written.
+pub struct Numbers {
+    decimal: char,
+    thousands: Option<char>,
+    /// Whether a flag names a mark.
+    pub is_named: bool,
+    warns: bool,
+    /// Whether `1.300` may be 1300: files have semicolons where the comma is the decimal mark.
+    doubts_points: bool,
+}
+
+impl Numbers {
+    pub fn new(options: &Options, separator: u8) -> Self {
+        let thousands = match options.thousands {
+            Some(Thousands::Mark(mark)) => Some(mark),
+            Some(Thousands::None) | None => None,
+        };
+        let decimal = options.decimal.unwrap_or(if thousands == Some('.') { ',' } else { '.' });
+        let is_named = options.decimal.is_some() || thousands.is_some();
+        let warns = options.thousands != Some(Thousands::None);
+        Self { decimal, thousands, is_named, warns, doubts_points: separator == b';' && !is_named }
+    }
+
+    /// The cell as a number of JSON, if it is a number.
+    pub fn read<'t>(&self, text: &'t str) -> Option<Cow<'t, str>> {
+        if is_number(text) && (self.decimal == '.' || !text.contains('.')) {
+            Some(Cow::Borrowed(text))
+        } else if self.is_named {
+            converted(text, self.decimal, self.thousands).map(Cow::Owned)
+        } else {
+            None
+        }
+    }
+
+    /// The warning for a cell that other flags would read as a number, or as another one.
+    pub fn doubt(&self, text: &str) -> Option<String> {
+        let is_part = |c: char| matches!(simple(c), '0'..='9' | '.' | ',' | ' ' | '\'');
+        let may_be = self.warns
+            && text.len() <= DOUBTED_BYTES_MAX
+            && starts_as_number(text)
+            && !is_digits(text)
+            && text.chars().skip(1).all(is_part);
+        if !may_be {
+            return None;
+        }
+        let has_points = self.doubts_points && converted(text, ',', Some('.')).is_some();
+        if self.read(text).is_some() && !(has_points && text.contains('.')) {
+            return None;
+        }
+        let (mut found, mut ways) = (Vec::new(), Vec::new());
+        for (decimal, thousands, flags) in SPELLINGS {
+            if let Some(plain) = converted(text, decimal, thousands)
+                && !found.contains(&plain)
+            {
+                ways.push(format!("`{flags}` reads it as {plain}"));
+                found.push(plain);
+            }
+        }
+        (!ways.is_empty()).then(|| {
+            format!("is stored as written: {}; `--thousands none` keeps it", ways.join("; "))
+        })
+    }
+}

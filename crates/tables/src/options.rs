@@ -1,0 +1,152 @@
+//! What the user has said about a file.
+
+use crate::message::quoted;
+use crate::template::KeyTemplate;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use std::path::Path;
+use std::str::FromStr;
+
+/// How to read a file. What is `None` is recognized from the file, or gets a warning where it matters.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The format that the user has named.
+    pub format: Option<Format>,
+    /// The format that the name of the file suggests.
+    pub format_by_name: Option<Format>,
+    /// Column or field of the key: a name, or for columns a number from 1.
+    pub key: Option<String>,
+    /// Builds the key from several columns, instead of `key`.
+    pub key_template: Option<KeyTemplate>,
+    /// Column or field of the value.
+    pub value: Option<String>,
+    /// Whether the value is the whole row as a JSON object, instead of `value`.
+    pub record: bool,
+    /// Whether the names in a record are those of the header in lower case, with `_` for spaces.
+    pub lower_names: Option<bool>,
+    /// Added to every key.
+    pub prefix: Bytes,
+    /// How keys and values are spelled.
+    pub cells: CellEncoding,
+    /// Compression of the file.
+    pub compression: Option<Compression>,
+    /// Character encoding of the file.
+    pub charset: Option<Charset>,
+    /// What ends a line.
+    pub line_ends: Option<LineEnds>,
+    /// Number of lines above the table.
+    pub skip_lines: Option<u64>,
+    /// The ASCII character between columns.
+    pub separator: Option<u8>,
+    /// Whether the first row has the names of the columns.
+    pub header: Option<bool>,
+    /// Whether quotes enclose cells, as in RFC 4180.
+    pub quotes: Option<bool>,
+    /// Whether spaces around cells are removed.
+    pub trim: Option<bool>,
+    /// The decimal mark of numbers.
+    pub decimal: Option<char>,
+    /// The mark between the thousands of numbers.
+    pub thousands: Option<Thousands>,
+    /// Whether a last row with a name such as Total is left out.
+    pub skip_total: Option<bool>,
+}
+
+impl Options {
+    /// All columns that the user has selected.
+    pub(crate) fn selected(&self) -> impl Iterator<Item = &String> {
+        let of_template = self.key_template.iter().flat_map(|template| template.columns());
+        self.key.iter().chain(of_template).chain(&self.value)
+    }
+}
+
+/// Format of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// Columns between tabs, by default without a header and without quoting.
+    Tsv,
+    /// Columns with a header and with quoting.
+    Csv,
+    /// JSON objects: one per line, or in an array.
+    Jsonl,
+}
+
+impl Format {
+    /// The format that matches the extension of a file, or the extension before that of its compression.
+    pub fn by_name(file: &Path) -> Option<Self> {
+        match file.extension()?.to_str()?.to_ascii_lowercase().as_str() {
+            "csv" => Some(Self::Csv),
+            "tsv" => Some(Self::Tsv),
+            "jsonl" | "ndjson" | "json" => Some(Self::Jsonl),
+            "gz" | "gzip" | "zst" | "zstd" => Self::by_name(Path::new(file.file_stem()?)),
+            _ => None,
+        }
+    }
+}
+
+/// How the bytes of keys and values are spelled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum CellEncoding {
+    /// As text.
+    #[default]
+    Text,
+    /// Hexadecimal digits, two per byte.
+    Hex,
+    /// Base64 with padding.
+    Base64,
+}
+
+impl CellEncoding {
+    pub(crate) fn decode(self, text: &str) -> Result<Vec<u8>, String> {
+        let wrong = |what: &str, why: String| format!("{} is not {what}: {why}", quoted(text));
+        match self {
+            Self::Text => Ok(text.as_bytes().to_vec()),
+            Self::Hex => hex::decode(text).map_err(|e| wrong("hexadecimal", e.to_string())),
+            Self::Base64 => STANDARD.decode(text).map_err(|e| wrong("base64", e.to_string())),
+        }
+    }
+}
+
+/// Compression of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compression {
+    /// Not compressed.
+    None,
+    /// One or more gzip members.
+    Gzip,
+    /// One or more zstd frames.
+    Zstd,
+}
+
+/// A character encoding, parsed from a name such as `latin1`.
+#[derive(Debug, Clone, Copy)]
+pub struct Charset(pub(crate) &'static encoding_rs::Encoding);
+
+impl FromStr for Charset {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        let find = |name: &str| encoding_rs::Encoding::for_label_no_replacement(name.as_bytes());
+        let found = find(name).or_else(|| find(&name.replace('-', "")));
+        found.map(Self).ok_or("use a name such as utf-8, utf-16le, windows-1252 or shift_jis")
+    }
+}
+
+/// What ends a line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LineEnds {
+    /// LF and CR LF.
+    Lf,
+    /// Also a single CR.
+    Cr,
+}
+
+/// The mark between the thousands of numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Thousands {
+    /// Numbers have none, so a cell that seems to have one is text.
+    None,
+    /// This character. A space also stands for no-break spaces.
+    Mark(char),
+}

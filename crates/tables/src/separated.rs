@@ -1,0 +1,173 @@
+//! Decides which lines of a CSV or TSV file are rows.
+
+use crate::cells::Cells;
+use crate::fields::{Fields, SEPARATORS};
+use crate::file_lines::FileLines;
+use crate::header::{self, Layout};
+use crate::message::{problem, quoted};
+use crate::options::Format;
+use crate::sink::{Parsed, Sink};
+use std::io;
+
+/// Names of a last row that adds up the others.
+const TOTALS: [&str; 7] = ["Total", "Totals", "Grand total", "Subtotal", "Sum", "Summe", "Gesamt"];
+
+/// Sends every row of a file, until the sink closes.
+pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io::Result<()> {
+    let Some(layout) = header::layout(&mut file, format, sink)? else { return Ok(()) };
+    let cells = Cells::new(&layout, sink)
+        .map_err(|why| problem(format!("line {}: {why}", file.position().lines)))?;
+    let options = sink.options;
+    let mut shape = Shape { layout: &layout, rows: 0, first_count: 0, title: None };
+    let mut fields = Fields::default();
+    // Line and name of the previous row if it is named like a total, and that row if it is held back.
+    let mut total: Option<(u64, &str)> = None;
+    let mut held: Option<(u64, Parsed)> = None;
+    while sink.is_open {
+        file.release();
+        let number = file.position().lines + 1;
+        let Some(parsed) = fields.read(&mut file, layout.dialect)? else { break };
+        if parsed.is_ok() && (fields.is_blank() || (options.record && fields.filled() == 0)) {
+            shape.skip_blank(&fields, sink);
+            continue;
+        }
+        if let Some((number, row)) = held.take() {
+            sink.send(number, row);
+        }
+        let row = parsed.and_then(|()| {
+            shape.check(number, &fields, sink)?;
+            cells.row(number, &fields, sink)
+        });
+        total = total_name(&fields, &layout).map(|name| (number, name));
+        if total.is_some() && options.skip_total == Some(true) {
+            held = Some((number, row));
+        } else {
+            sink.send(number, row);
+        }
+    }
+    match (total.filter(|_| sink.is_open), options.skip_total) {
+        (Some((number, name)), None) => {
+            let why = "names the last row, so sums may count twice: `--total-row skip` leaves it \
+                       out, `--total-row keep` imports it";
+            sink.warn(("total", 0), number, name.as_bytes(), why);
+        }
+        (Some((number, _)), Some(true)) => {
+            sink.recognized(&format!("a total in line {number}, which is left out"));
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+fn total_name(fields: &Fields, layout: &Layout) -> Option<&'static str> {
+    let first = fields.iter().find(|field| !field.is_empty())?;
+    [first, fields.get(layout.columns.key[0])].into_iter().find_map(|cell| {
+        let cell = cell.trim_ascii();
+        let cell = cell.strip_suffix(b":").unwrap_or(cell);
+        TOTALS.into_iter().find(|name| cell.eq_ignore_ascii_case(name.as_bytes()))
+    })
+}
+
+/// Compares rows with the layout.
+struct Shape<'a> {
+    layout: &'a Layout,
+    /// Number of rows that had the right columns.
+    rows: u64,
+    /// Number of fields of the first of them.
+    first_count: usize,
+    /// Line and text of the only row so far, if it has a single cell.
+    title: Option<(u64, Vec<u8>)>,
+}
+
+impl Shape<'_> {
+    fn skip_blank(&mut self, fields: &Fields, sink: &mut Sink<'_>) {
+        if let Some((number, text)) = self.title.take() {
+            let why = format!("is imported as a row: if it is a title, use --skip-lines {number}");
+            sink.warn(("title", 0), number, &text, &why);
+        }
+        if fields.count() > 1 || !fields.get(0).is_empty() {
+            sink.recognized("empty rows, which are left out");
+        }
+    }
+
+    fn check(&mut self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Result<(), String> {
+        let (layout, count, first) = (self.layout, fields.count(), fields.get(0));
+        if count < layout.columns.least {
+            return Err(self.too_few(number, fields));
+        }
+        if count > layout.columns.most {
+            self.check_surplus(number, fields, sink)?;
+        }
+        self.rows += 1;
+        self.title = None;
+        if *fields == layout.header {
+            let why = "begins a row that repeats the header, and is imported: remove the line";
+            sink.warn(("repeated header", 0), number, first, why);
+        }
+        if self.rows > 1 {
+            return Ok(());
+        }
+        self.first_count = count;
+        if layout.header.count() == 0 {
+            let has = |name: &str| fields.iter().any(|f| f.eq_ignore_ascii_case(name.as_bytes()));
+            if sink.options.header.is_none() && has("key") && has("value") {
+                let why = "is imported as a row: use --header if it is a header, or --no-header";
+                sink.warn(("header", 0), number, first, why);
+            }
+            if sink.options.skip_lines.is_none() && fields.filled() == 1 {
+                self.title = Some((number, first.to_vec()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Accepts separators at the end of a row. In a wide CSV file they can also be an empty last cell, pushed aside by
+    /// a value such as 1,300 without quotes. So there the first row must have them too.
+    fn check_surplus(
+        &self,
+        number: u64,
+        fields: &Fields,
+        sink: &mut Sink<'_>,
+    ) -> Result<(), String> {
+        let (count, most) = (fields.count(), self.layout.columns.most);
+        let is_empty = fields.iter().skip(most).all(|field| field.trim_ascii().is_empty());
+        if is_empty && (most == 2 || self.layout.dialect.separator == b'\t') {
+            sink.recognized("separators at the end of rows");
+        } else if is_empty && (self.rows == 0 || self.first_count == count) {
+            let why = "begins a row with more separators than the header: its empty end is ignored";
+            sink.warn(("surplus", 0), number, fields.get(0), why);
+        } else {
+            let advice = if fields.iter().any(|field| field.contains(&b'\r')) {
+                "if a CR ends lines, use --line-ends cr"
+            } else if self.layout.header.count() == 0 {
+                "select columns with --key N and --value N, or use --record"
+            } else {
+                "quote values that contain the separator (TSV needs --quotes for that)"
+            };
+            return Err(format!("it has {count} columns instead of {most}: {advice}"));
+        }
+        Ok(())
+    }
+
+    fn too_few(&self, number: u64, fields: &Fields) -> String {
+        let (count, first) = (fields.count(), fields.get(0));
+        if first.starts_with(b"```") {
+            return "it is a code fence of Markdown: remove the line".to_owned();
+        }
+        let why = format!("it has {count} of {} columns", self.layout.columns.least);
+        if count > 1 {
+            return why;
+        }
+        let why = format!("{why}, {}", quoted(first));
+        let own = self.layout.dialect.separator;
+        match SEPARATORS.into_iter().find(|other| *other != own && first.contains(other)) {
+            _ if self.rows > 0 => why,
+            Some(other) => format!(
+                "{why}: try --separator '{}', and --header if there is one",
+                other.escape_ascii()
+            ),
+            None if self.layout.header.count() > 0 => why,
+            None => format!("{why}: if it is a title, use --skip-lines {number}"),
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Fields and bad lines of JSON Lines.
+
+use super::{lines_of, numbers_of};
+use crate::Format::Jsonl;
+
+#[test]
+fn field_that_is_not_a_string_is_imported_as_json_text() {
+    for value in [
+        "12345678901234567890123",
+        "1.10",
+        "1e2",
+        "-0",
+        "0.10000000000000000001",
+        "{\"b\": 1.10, \"a\": [12345678901234567890123]}",
+        "[ 1 ,2]",
+        "true",
+    ] {
+        let text = format!("{{\"key\": {value}, \"value\": {value}}}\r\n");
+        let expected = format!("p/{0}={0}", value.as_bytes().escape_ascii());
+        assert_eq!(numbers_of(Jsonl, &text), [Ok(expected)]);
+    }
+    let text = r#"{"key":"a\"\u00e4","value":"\n"}"#;
+    assert_eq!(numbers_of(Jsonl, text), [Ok(r#"p/a\"\xc3\xa4=\n"#.into())]);
+}
+
+#[test]
+fn bad_lines_are_reported_with_line_numbers() {
+    let text = "{\"key\":\"a\",\"value\":1}\n\n \r\n{\"key\":2\n{}\n[1]\n\
+                {\"key\":\"a\",\"key\":\"b\",\"value\":1}\n{\"key\":\"a\",\"value\":null}\n\
+                {\"key\":\"a\",\"value\":1} 2\n{\"value_base64\":\"/w==\",\"key\":\"z\"}\n";
+    let found = numbers_of(Jsonl, text);
+    let bad = [Err(4), Err(5), Err(6), Err(7), Err(8), Err(9)];
+    assert_eq!(found[0], Ok("p/a=1".into()));
+    assert_eq!(found[1..7], bad);
+    assert_eq!(found[7], Ok("p/z=\\xff".into()));
+}
+
+#[test]
+fn key_and_value_fields_are_selected_by_name() {
+    let text = b"{\"a\":\"x\",\"b\":{\"a\":1}}\n";
+    assert_eq!(lines_of(Jsonl, Some("a"), Some("b"), text)[0], Ok("p/x={\\\"a\\\":1}".into()));
+    let missing = lines_of(Jsonl, Some("c"), Some("b"), text).remove(0).unwrap_err();
+    assert!(missing.1.contains("no field \"c\""), "{missing:?}");
+}

@@ -1,0 +1,101 @@
+//! Tests of whole files.
+#![allow(clippy::unwrap_used)]
+
+mod any_format;
+mod bounds;
+mod doubts;
+mod forms;
+mod json_lines;
+mod plain_tables;
+mod problems;
+mod records;
+mod round_trips;
+
+use crate::{Format, Line, Options, read};
+use std::io::{Read, Write};
+
+fn csv() -> Options {
+    Options { format_by_name: Some(Format::Csv), ..Options::default() }
+}
+
+/// As for standard input, which is TSV by default.
+fn piped() -> Options {
+    Options::default()
+}
+
+fn record_by(key: &str) -> Options {
+    Options { record: true, key: Some(key.to_owned()), ..Options::default() }
+}
+
+fn gzip(text: &str) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(text.as_bytes()).unwrap();
+    encoder.finish().unwrap()
+}
+
+fn zstd_of(text: &str) -> Vec<u8> {
+    zstd::encode_all(text.as_bytes(), 1).unwrap()
+}
+
+fn utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+/// Rows as `key=value` and bad lines as `line N: why`; then all notes.
+fn outcome_of(options: &Options, input: impl Read) -> (Vec<String>, String) {
+    let (mut rows, mut notes) = (Vec::new(), Vec::<String>::new());
+    let send = |line: Line| {
+        rows.push(match line {
+            Line::Row(_, key, value) => {
+                format!("{}={}", String::from_utf8_lossy(&key), String::from_utf8_lossy(&value))
+            }
+            Line::Bad(number, why) => format!("line {number}: {why}"),
+        });
+        true
+    };
+    read(input, options, send, |note| notes.push(note.to_owned())).unwrap();
+    (rows, notes.join("\n"))
+}
+
+/// Asserts the rows of a file, and a part of its notes. An empty `note` means that there is none.
+#[track_caller]
+fn expect(options: Options, file: impl AsRef<[u8]>, rows: &[&str], note: &str) {
+    let (found, notes) = outcome_of(&options, file.as_ref());
+    assert_eq!(found, rows, "{notes}");
+    assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{notes:?}");
+}
+
+/// Reads `text`. Returns rows as `key=value` with escaped bytes, and bad lines with their numbers. A problem of the
+/// whole file counts as line 1.
+fn lines_of(
+    format: Format,
+    key: Option<&str>,
+    value: Option<&str>,
+    text: &[u8],
+) -> Vec<Result<String, (u64, String)>> {
+    let options = Options {
+        format: Some(format),
+        key: key.map(str::to_owned),
+        value: value.map(str::to_owned),
+        prefix: bytes::Bytes::from_static(b"p/"),
+        ..Options::default()
+    };
+    let mut lines = Vec::new();
+    let send = |line: Line| {
+        lines.push(match line {
+            Line::Row(_, k, v) => Ok(format!("{}={}", k.escape_ascii(), v.escape_ascii())),
+            Line::Bad(number, why) => Err((number, why)),
+        });
+        true
+    };
+    if let Err(error) = read(text, &options, send, |_| {}) {
+        lines.push(Err((1, error.to_string())));
+    }
+    lines
+}
+
+/// The same with default columns, and without the error texts.
+fn numbers_of(format: Format, text: &str) -> Vec<Result<String, u64>> {
+    let lines = lines_of(format, None, None, text.as_bytes());
+    lines.into_iter().map(|line| line.map_err(|(number, _)| number)).collect()
+}

@@ -1,0 +1,54 @@
+//! A problem of the whole file is found by the check, which names the cause.
+
+use super::{csv, gzip, piped, record_by, utf16, zstd_of};
+use crate::{Options, check};
+use std::io::Cursor;
+
+fn rows() -> String {
+    "a\t1\n".repeat(100_000)
+}
+
+fn cut(mut file: Vec<u8>) -> Vec<u8> {
+    file.truncate(file.len() - 3);
+    file
+}
+
+#[track_caller]
+fn expect_problem(options: Options, file: impl AsRef<[u8]>, cause: &str) {
+    let error = check(&mut Cursor::new(file), &options).unwrap_err().to_string();
+    assert!(error.contains(cause), "{error}");
+}
+
+macro_rules! problems {
+    ($($name:ident: $options:expr, $file:expr, $cause:expr;)*) => {$(
+        #[test]
+        fn $name() {
+            expect_problem($options, $file, $cause);
+        }
+    )*};
+}
+
+problems! {
+    truncated_gzip: piped(), cut(gzip(&rows())), "gzip data is truncated";
+    truncated_zstd: piped(), cut(zstd_of(&rows())), "zstd data is truncated";
+    zstd_window_of_a_gibibyte: piped(), b"\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00", "window";
+    truncated_utf16: piped(), cut(utf16("\u{feff}a\t1\nb\t22\n")), "line 2 is not UTF-16LE";
+    truncated_array: piped(), "[{\"key\":1,\"value\":2},\n{\"key\"", "JSON is truncated";
+    comma_after_last_item: piped(), "[{\"key\":1,\"value\":2},\n]", "trailing comma at line 2";
+    utf16_without_mark: piped(), utf16("ash\t5\n"), "--encoding utf-16le";
+    late_latin1: piped(), [rows().into_bytes(), b"\xe9\t2\n".to_vec()].concat(), "line 100001";
+    workbook: csv(), b"PK\x03\x04\x14\x00", "xlsx";
+    missing_column: record_by("id"), "Trees\n\na;b\n1;2\n", "line 3: there is no column \"id\"";
+    columns_not_selected: csv(), "a,b,c\n1,2,3\n", "--record";
+    name_that_is_a_cell: record_by("elm"), "a,b\nash,1\nelm,2\n", "--skip-lines 2";
+    repeated_name: record_by("id"), "id,a,a\n1,2,3\n", "two columns have the name \"a\"";
+    quoted_header_of_tsv: record_by("id"), "\"id\"\t\"a\"\n1\t2\n", "--quotes";
+    control_characters_in_names: csv(), "\x1b[2J,b,c\n", "\\u{1b}[2J, b, c";
+}
+
+#[test]
+fn bad_line_is_no_problem_of_the_file() {
+    let mut file = Cursor::new(gzip("bad\na\t1\n"));
+    check(&mut file, &piped()).unwrap();
+    assert_eq!(file.position(), 0);
+}

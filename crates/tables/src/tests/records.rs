@@ -1,0 +1,63 @@
+//! Whole rows as values, and keys from several columns.
+
+use super::{expect, piped, record_by};
+use crate::{Format, KeyTemplate, Options};
+
+fn of_csv(key: &str) -> Options {
+    Options { format: Some(Format::Csv), ..record_by(key) }
+}
+
+#[test]
+fn numbers_keep_every_digit_and_codes_stay_text() {
+    let file = "id,a,b,c,d,e\n007,2.50,98765432109876543210.1,+41,,\"x\"\"\n\"\n";
+    let row =
+        r#"007={"id":"007","a":2.50,"b":98765432109876543210.1,"c":"+41","d":"","e":"x\"\n"}"#;
+    expect(of_csv("id"), file, &[row], "");
+}
+
+#[test]
+fn json_record_loses_only_its_indentation() {
+    let file = "[\n {\"id\": 1,\n  \"b\": [1.10, 1e400],\n  \"a\": \"\\\\\\\" x\"},\n 7]";
+    let row = r#"1={"id":1,"b":[1.10,1e400],"a":"\\\" x"}"#;
+    expect(record_by("id"), file, &[row, "line 5: item 2: not a JSON object: \"7\""], "array");
+}
+
+#[test]
+fn column_without_a_name_keeps_its_cells() {
+    expect(of_csv("id"), ",id,\nx,1,\n", &[r#"1={"column_1":"x","id":1}"#], "");
+}
+
+#[test]
+fn names_follow_the_spelling_of_the_key() {
+    let (file, kept) = ("Tree ID,Age\n1,2\n", r#"1={"Tree ID":1,"Age":2}"#);
+    expect(of_csv("Tree ID"), file, &[kept], "");
+    expect(of_csv("tree_id"), file, &[r#"1={"tree_id":1,"age":2}"#], "--field-names");
+    expect(Options { lower_names: Some(false), ..of_csv("tree_id") }, file, &[kept], "spelling");
+}
+
+#[test]
+fn number_with_a_currency_stays_text_with_a_warning() {
+    expect(of_csv("id"), "id,a\n1,$2\n", &[r#"1={"id":1,"a":"$2"}"#], "no plain number");
+}
+
+#[test]
+fn repeated_key_gets_a_warning() {
+    let rows = [r#"1={"id":1}"#, r#"2={"id":2}"#, r#"1={"id":1}"#];
+    expect(of_csv("id"), "id\n1\n2\n1\n", &rows, "line 4: \"1\" is also the key");
+}
+
+#[test]
+fn template_needs_all_of_its_cells() {
+    let options = Options { key_template: "{{{a}}}/{b}!".parse().ok(), ..piped() };
+    let rows = ["{x}/1!=5", "line 3: \"a\" is empty, and the key needs it"];
+    expect(options.clone(), "a,b,value\nx,1,5\n,2,6\n", &rows, "separator");
+    let json = "{\"a\":\"x\",\"b\":1,\"value\":5}\n\n{\"a\":\"\",\"b\":2,\"value\":6}\n";
+    expect(options, json, &rows, "JSON");
+}
+
+#[test]
+fn template_without_a_column_or_with_a_single_brace_is_refused() {
+    for text in ["", "a", "{}", "{a", "{a}}", "{a{b}", "{{a}}"] {
+        assert!(text.parse::<KeyTemplate>().is_err(), "{text}");
+    }
+}
