@@ -64,7 +64,37 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     if global.format() == Format::Table {
         traced.print_with(&done);
     }
-    print(global, &args, &done, took, traced.json_of(&done))
+    print(global, &args, &done, took, traced.json_of(&done))?;
+    if done.response.skipped > 0 {
+        let flags = flags_for_skipped(&args);
+        output::stderr_line(&format!("To see their keys, repeat the command with: {flags}"));
+    }
+    Ok(())
+}
+
+/// Flags that show each skipped row as a group with the name of its key.
+fn flags_for_skipped(args: &Aggregate) -> String {
+    const NO_NUMBER: &str = "not (value < 0 or value >= 0)";
+    let by_key = format!("--group-by prefix:{}", limits::KEY_BYTES_MAX);
+    // A condition cannot tell 1.5 from a whole number, so all rows are listed, each with its count of skipped rows.
+    if args.value == "i64" {
+        return by_key;
+    }
+    let condition = match args.filter.as_deref().filter(|filter| !filter.trim().is_empty()) {
+        Some(filter) => format!("({filter}) and {NO_NUMBER}"),
+        None => NO_NUMBER.to_owned(),
+    };
+    format!("{by_key} --where '{}'", condition.replace('\'', r"'\''"))
+}
+
+/// Why rows are skipped with this `--value`.
+fn why_skipped(value: &str) -> String {
+    match (value, value.split_once(':')) {
+        (_, Some((_, path))) => format!("their fields {path} are missing or are not numbers"),
+        ("text" | "f64", _) => "their values are not numbers".to_owned(),
+        ("i64", _) => "their values are not whole numbers of 64 bits".to_owned(),
+        _ => "their values are not numbers of 8 bytes".to_owned(),
+    }
 }
 
 /// Prints a result. `trace` is only for JSON.
@@ -76,9 +106,15 @@ pub fn print(
     trace: Option<serde_json::Value>,
 ) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => json(global, args, done, took, trace),
-        Format::Table => table(global, args, done, took),
+        Format::Json => json(global, args, done, took, trace)?,
+        Format::Table => table(global, args, done, took)?,
     }
+    let (skipped, rows) = (done.response.skipped, done.response.rows);
+    if skipped > 0 {
+        let why = why_skipped(&args.value);
+        output::stderr_line(&format!("{skipped} of {rows} rows were skipped: {why}"));
+    }
+    Ok(())
 }
 
 fn show_progress(bar: &mut Option<ProgressBar>, started: Instant, progress: AggregateProgress) {
@@ -243,12 +279,6 @@ fn table(
         let skipped = skipped(total.skipped).map(|count| vec!["skipped".to_owned(), count]);
         let rows = total.figures.iter().map(row).chain(skipped).collect();
         output::table(&["FUNCTION", "VALUE"], rows)?;
-    }
-    if done.response.skipped > 0 {
-        output::stderr_line(&format!(
-            "{} of {} rows were skipped: their value is not of the kind {}",
-            done.response.skipped, done.response.rows, args.value
-        ));
     }
     if args.explain {
         let row = |work: &isotherm_client::RangeWork| {
