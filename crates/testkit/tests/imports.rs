@@ -22,6 +22,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-index", &["aggregate", "types"]),
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["types"]),
+    // Reads files, and does not know where the rows go.
+    ("isotherm-tables", &["types"]),
     // Pure functions: no clock, no thread, no network.
     ("isotherm-scheduler", &["types"]),
     ("isotherm-proto", &["types"]),
@@ -109,6 +111,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "meta",
             "rangestore",
             "storage",
+            "tables",
             "telemetry",
             "types",
         ],

@@ -49,6 +49,7 @@ mod returning_nodes;
 mod secure;
 mod service_manager;
 mod surface;
+mod tables;
 mod time_limits;
 mod up_down;
 mod upgrade;

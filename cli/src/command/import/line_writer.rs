@@ -1,11 +1,11 @@
 //! Writes the rows of lines, and reports bad lines.
 
-use super::columns::Line;
 use crate::args::Speed;
 use crate::output;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
 use isotherm_copier::bulk::{self, Lanes, SendTimer, row_queue};
+use isotherm_tables::Line;
 use std::num::NonZeroU32;
 
 /// Number of bad lines that are reported individually.

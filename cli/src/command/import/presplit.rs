@@ -1,11 +1,11 @@
 //! `--presplit`: splits the key space by a sample of the keys of a file.
 
-use super::columns::{Columns, Line};
-use super::lines::read;
+use super::source;
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use isotherm_client::Client;
 use isotherm_copier::bulk::{self, PresplitWarning, row_queue};
+use isotherm_tables::{Line, Options, read};
 use isotherm_types::Key;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -18,11 +18,12 @@ pub const SAMPLE_ROWS: usize = 20_000;
 
 /// A uniform random sample of the keys of a file (algorithm R, Vitter 1985). The first keys would not be
 /// representative, because files are often sorted.
-pub async fn sample(file: &Path, columns: &Arc<Columns>) -> Result<Vec<Key>, Failure> {
-    let input = Box::new(File::open(file)?);
+pub async fn sample(file: &Path, options: &Arc<Options>) -> Result<Vec<Key>, Failure> {
+    let input = File::open(file)?;
     let (lines, mut queue) = row_queue::channel(Line::bytes);
-    let columns = columns.clone();
-    let reader = std::thread::spawn(move || read(input, &columns, |line| lines.send(line)));
+    let options = options.clone();
+    // The import itself shows the warnings.
+    let reader = std::thread::spawn(move || read(input, &options, |line| lines.send(line), |_| {}));
     let mut rng = SmallRng::seed_from_u64(1);
     let mut keys = Vec::new();
     let mut row_count = 0;
@@ -39,7 +40,7 @@ pub async fn sample(file: &Path, columns: &Arc<Columns>) -> Result<Vec<Key>, Fai
         }
     }
     let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
-    read.map_err(|e| Failure::new(UNEXPECTED, format!("reading the file failed: {e}")))?;
+    read.map_err(|error| source::failure(&error))?;
     Ok(keys)
 }
 

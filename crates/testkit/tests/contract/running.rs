@@ -104,14 +104,14 @@ pub const RUNNING: &[Row] = &[
         "import - --format jsonl",
         1,
         "{\"bad_lines\":1,\"rows\":1,…}\n",
-        "line 2: …\nisotherm: 1 bad lines were left out\n",
+        "line 2: …\nisotherm: left out line 2: not a JSON object: \"nothing\"\n",
     )
     .reads("{\"key\":\"im/d\",\"value\":\"4\"}\nnothing\n"),
     row(
         "import - --format csv --key who",
         1,
         "{\"bad_lines\":1,\"rows\":0,…}\n",
-        "line 1: there is no column \"who\"; the columns are key, value\nisotherm: 1 bad lines were left out\n",
+        "nothing was written\nisotherm: line 1: there is no column \"who\"; the columns are key, value\n",
     )
     .reads("key,value\na,b\n"),
     row("delete --prefix im/ --yes", 0, "4 keys removed\n", ""),
