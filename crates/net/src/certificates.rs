@@ -170,12 +170,13 @@ impl Certificates {
             .is_some_and(|(own, host)| own.verify_is_valid_for_subject_name(&host).is_ok())
     }
 
-    /// Reads the files in `dir`, and checks that they belong together and are valid now.
-    pub fn load(dir: &Path) -> Result<Self, CertificateError> {
-        Self::checked(dir).map_err(|why| CertificateError::new(dir, why))
+    /// Reads the files in `dir`, and checks that they belong together and are valid now. With a `token`, only the
+    /// authorities are read.
+    pub fn load(dir: &Path, token: Option<&str>) -> Result<Self, CertificateError> {
+        Self::checked(dir, token).map_err(|why| CertificateError::new(dir, why))
     }
 
-    fn checked(dir: &Path) -> Result<Self, String> {
+    fn checked(dir: &Path, token: Option<&str>) -> Result<Self, String> {
         let named = |name: &str, error: &dyn Display| format!("{name}: {error}");
         let chain = |name: &str| -> Result<Vec<CertificateDer<'static>>, String> {
             let found =
@@ -191,14 +192,21 @@ impl Certificates {
         }
         let provider = provider();
         let versions = &[&version::TLS13];
-        if !dir.join(CERTIFICATE).exists() && dir.join(TOKEN).exists() {
+        if token.is_some() || (!dir.join(CERTIFICATE).exists() && dir.join(TOKEN).exists()) {
             let client = ClientConfig::builder_with_provider(provider)
                 .with_protocol_versions(versions)
                 .map_err(|e| e.to_string())?
                 .with_root_certificates(roots)
                 .with_no_client_auth();
             let [grpc, http] = Settings::of_both(None, &client);
-            let token = fs::read_to_string(dir.join(TOKEN)).map_err(|e| named(TOKEN, &e))?;
+            let token = match token {
+                Some(token) => token.to_owned(),
+                None => fs::read_to_string(dir.join(TOKEN)).map_err(|e| named(TOKEN, &e))?,
+            };
+            // A file is also empty while it is being rewritten, and must not replace a token then.
+            if token.trim().is_empty() {
+                return Err("the token is empty: `isotherm token create` makes one".to_owned());
+            }
             let mut token = HeaderValue::try_from(format!("Bearer {}", token.trim()))
                 .map_err(|e| named(TOKEN, &e))?;
             token.set_sensitive(true);

@@ -5,6 +5,7 @@
 //! * [`connect`]: connects to another process;
 //! * [`secure`]: encrypts and authenticates all connections of this process;
 //! * [`reload_certificates`]: makes it use new certificates at once;
+//! * [`Credentials`]: lets outgoing connections use other certificates than those of the process;
 //! * [`Policy`]: who may show a token instead of a certificate, and which certificates are refused;
 //! * [`AuditKind`]: records who did what;
 //! * [`Network`]: replaces TCP in a simulation, which runs whole processes inside of one.
@@ -13,6 +14,7 @@ mod audit;
 mod caller;
 mod certificates;
 mod connections;
+mod credentials;
 #[cfg(test)]
 mod fuzz_tests;
 mod grant;
@@ -31,6 +33,7 @@ pub use audit::AuditKind;
 pub use caller::{Caller, Unidentified};
 pub use certificates::CertificateError;
 pub use connections::{Accept, Connection, Connections};
+pub use credentials::Credentials;
 pub use grant::Grant;
 pub use listener::Listener;
 pub use network::{Boxed, ByteStream, Network, NetworkListener, replace_network, simulated};

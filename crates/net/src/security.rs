@@ -1,7 +1,7 @@
 //! Encrypts and authenticates the connections of this process, once it has certificates.
 //!
-//! Both sides of a connection show a certificate of the same authority. A process has one identity, so this is a
-//! setting of the whole process, like the simulated network.
+//! Both sides of a connection show a certificate of the same authority. This is a setting of the whole process, like
+//! the simulated network. Only outgoing connections can have other [`crate::Credentials`].
 
 mod lookup;
 
@@ -32,6 +32,8 @@ static SECURITY: OnceLock<Security> = OnceLock::new();
 
 pub(crate) struct Security {
     dir: PathBuf,
+    /// Replaces the certificate or the token in `dir`.
+    given_token: Option<String>,
     certificates: ArcSwap<Certificates>,
     renewal: Mutex<Renewal>,
     /// Of a process of the cluster: the host under which it is reached, and its [`connection_age`].
@@ -61,19 +63,12 @@ struct Renewal {
 /// Uses the certificates in `dir` for all connections of this process from now on. Without this call connections are
 /// neither encrypted nor authenticated. Returns whether this is the first call; later ones change nothing.
 ///
+/// A client with an identity of its own is not affected.
+///
 /// Changed files are read again for new connections, within ten seconds. Certificates that cannot be used are reported,
 /// and the old ones stay.
 pub fn secure(dir: &Path) -> Result<bool, CertificateError> {
-    let (checked, stamp) = (Instant::now(), stamp(dir));
-    let renewal = Renewal { checked, stamp, reloaded: stamp, refusal: String::new() };
-    let certificates = ArcSwap::from_pointee(Certificates::load(dir)?);
-    let security = Security {
-        dir: dir.to_owned(),
-        certificates,
-        renewal: Mutex::new(renewal),
-        server: OnceLock::new(),
-    };
-    Ok(SECURITY.set(security).is_ok())
+    Ok(SECURITY.set(Security::load(dir, None)?).is_ok())
 }
 
 /// Declares this process to be a part of the cluster, reached at `address` (`host:port`). From now on it refuses new
@@ -105,7 +100,7 @@ pub fn renew_certificates() {
 
 /// Checks the certificates in `dir`, and returns their holder and when they expire.
 pub fn check_certificates(dir: &Path) -> Result<(Peer, SystemTime), CertificateError> {
-    let loaded = Certificates::load(dir)?;
+    let loaded = Certificates::load(dir, None)?;
     let checked = loaded.check_server().and_then(|()| loaded.check_expiry());
     checked.map_err(|why| CertificateError::new(dir, why))?;
     let Certificates { own, valid_until, .. } = loaded;
@@ -130,7 +125,7 @@ pub fn is_secured() -> bool {
 
 /// The value of the `authorization` header of all requests of this process; `None` if it has no token.
 pub fn own_token() -> Option<HeaderValue> {
-    SECURITY.get().and_then(|security| security.certificates.load().token.clone())
+    SECURITY.get().and_then(Security::token)
 }
 
 /// When the certificate of this process, or one of those that it depends on, expires; `None` without one.
@@ -143,6 +138,29 @@ pub(crate) fn security() -> Option<&'static Security> {
 }
 
 impl Security {
+    pub fn load(dir: &Path, token: Option<&str>) -> Result<Self, CertificateError> {
+        let (checked, stamp) = (Instant::now(), stamp(dir));
+        let renewal = Renewal { checked, stamp, reloaded: stamp, refusal: String::new() };
+        Ok(Self {
+            dir: dir.to_owned(),
+            given_token: token.map(str::to_owned),
+            certificates: ArcSwap::from_pointee(Certificates::load(dir, token)?),
+            renewal: Mutex::new(renewal),
+            server: OnceLock::new(),
+        })
+    }
+
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// The token for a new request. A request gets it before its connection is made, so the renewal by that connection
+    /// would be too late.
+    pub fn token(&self) -> Option<HeaderValue> {
+        let has_token = self.certificates.load().token.is_some();
+        if has_token { self.current().token.clone() } else { None }
+    }
+
     /// The certificates for a new connection.
     fn current(&self) -> Arc<Certificates> {
         // While another thread reads the files, this connection uses the old certificates.
@@ -155,7 +173,7 @@ impl Security {
         self.certificates.load_full()
     }
 
-    fn reload(&self) -> Result<bool, CertificateError> {
+    pub fn reload(&self) -> Result<bool, CertificateError> {
         let mut renewal = self.renewal.lock().unwrap_or_else(PoisonError::into_inner);
         self.renew(&mut renewal)?;
         // A connection may have read the files just before, perhaps that of the request to read them.
@@ -189,7 +207,7 @@ impl Security {
     }
 
     fn load_replacement(&self) -> Result<Certificates, CertificateError> {
-        let new = Certificates::load(&self.dir)?;
+        let new = Certificates::load(&self.dir, self.given_token.as_deref())?;
         if let Some((host, _)) = self.server.get() {
             let checked = self.certificates.load().check_replacement(&new, host);
             checked.map_err(|why| CertificateError::new(&self.dir, why))?;
@@ -247,13 +265,22 @@ pub async fn connect_within(
     protocol: Protocol,
     tcp_timeout: Duration,
 ) -> io::Result<Stream> {
+    connect_with(security(), address, protocol, tcp_timeout).await
+}
+
+pub(crate) async fn connect_with(
+    security: Option<&Security>,
+    address: &str,
+    protocol: Protocol,
+    tcp_timeout: Duration,
+) -> io::Result<Stream> {
     if let Some(network) = simulated() {
         return network.connect(address).await.map(Either::Right);
     }
     let addresses = lookup::addresses_of(address).await?;
     let stream = tokio::time::timeout(tcp_timeout, open(addresses)).await??;
     stream.set_nodelay(true)?;
-    let Some(security) = security() else { return Ok(Either::Left(stream)) };
+    let Some(security) = security else { return Ok(Either::Left(stream)) };
     security.connect(stream, host_of(address), protocol).await
 }
 

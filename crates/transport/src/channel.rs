@@ -3,7 +3,7 @@
 use crate::TransportError;
 use crate::error::innermost;
 use hyper_util::rt::TokioIo;
-use isotherm_net::{LOOKUP_TIMEOUT, Protocol, Stream, is_secured, own_token, simulated};
+use isotherm_net::{Credentials, LOOKUP_TIMEOUT, Protocol, Stream, simulated};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -28,16 +28,23 @@ pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Sends requests to one address, with the token of this process if it has one.
+/// Sends requests to one address, with the token of its credentials if they have one.
 pub type Channel = InterceptedService<transport::Channel, ShowToken>;
 
-/// Adds the token of this process to each request.
-#[derive(Debug, Clone, Copy)]
-pub struct ShowToken;
+/// Adds the token of a channel to each request.
+#[derive(Debug, Clone)]
+pub struct ShowToken(Credentials);
+
+impl ShowToken {
+    /// A channel that begins without TLS never shows a token: the process can get one while a plain connection is open.
+    fn new(credentials: &Credentials, has_tls: bool) -> Self {
+        Self(if has_tls { credentials.clone() } else { Credentials::plain() })
+    }
+}
 
 impl Interceptor for ShowToken {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(token) = own_token() {
+        if let Some(token) = self.0.token() {
             let token = MetadataValue::try_from(token.as_bytes());
             let mut token = token.map_err(|e| Status::internal(e.to_string()))?;
             // Keeps it out of logs and of the tables of compressed headers.
@@ -87,13 +94,19 @@ fn endpoint(address: &str, has_tls: bool) -> Result<Endpoint, TransportError> {
 }
 
 /// Opens the connections of a channel.
-fn connector()
--> impl Service<Uri, Response = TokioIo<Stream>, Error = io::Error, Future: Send> + Send + 'static {
-    service_fn(|to: Uri| async move {
-        let address = to.authority().map_or("", |authority| authority.as_str());
-        isotherm_net::connect_within(address, Protocol::Grpc, CONNECT_TIMEOUT)
-            .await
-            .map(TokioIo::new)
+fn connector(
+    credentials: Credentials,
+) -> impl Service<Uri, Response = TokioIo<Stream>, Error = io::Error, Future: Send> + Send + 'static
+{
+    service_fn(move |to: Uri| {
+        let credentials = credentials.clone();
+        async move {
+            let address = to.authority().map_or("", |authority| authority.as_str());
+            credentials
+                .connect_within(address, Protocol::Grpc, CONNECT_TIMEOUT)
+                .await
+                .map(TokioIo::new)
+        }
     })
 }
 
@@ -102,31 +115,48 @@ fn needs_lookup(address: &str) -> bool {
 }
 
 /// Whether connections are more than plain TCP to an IP address.
-fn needs_connector(address: &str) -> bool {
-    simulated().is_some() || is_secured() || needs_lookup(address)
+fn needs_connector(address: &str, has_tls: bool) -> bool {
+    simulated().is_some() || has_tls || needs_lookup(address)
 }
 
 /// A channel to `address` (`host:port`). Connects at the first use, and again after a failure.
 pub fn channel(address: &str) -> Result<Channel, TransportError> {
-    let endpoint = endpoint(address, is_secured())?;
-    let channel = match needs_connector(address) {
-        true => endpoint.connect_with_connector_lazy(connector()),
+    channel_as(address, &Credentials::process())
+}
+
+/// As [`channel()`], with these `credentials`.
+pub fn channel_as(address: &str, credentials: &Credentials) -> Result<Channel, TransportError> {
+    let has_tls = credentials.is_secured();
+    let endpoint = endpoint(address, has_tls)?;
+    let channel = match needs_connector(address, has_tls) {
+        true => endpoint.connect_with_connector_lazy(connector(credentials.clone())),
         false => endpoint.connect_lazy(),
     };
-    Ok(Channel::new(channel, ShowToken))
+    Ok(Channel::new(channel, ShowToken::new(credentials, has_tls)))
 }
 
 /// A connected channel to `address`. After an error nothing was sent.
 pub async fn connect(address: &str) -> Result<Channel, TransportError> {
-    let endpoint = endpoint(address, is_secured())?;
-    let connected = match needs_connector(address) {
-        true => endpoint.connect_with_connector(connector()).await,
+    connect_as(address, &Credentials::process()).await
+}
+
+/// As [`connect`], with these `credentials`.
+pub async fn connect_as(
+    address: &str,
+    credentials: &Credentials,
+) -> Result<Channel, TransportError> {
+    let has_tls = credentials.is_secured();
+    let endpoint = endpoint(address, has_tls)?;
+    let connected = match needs_connector(address, has_tls) {
+        true => endpoint.connect_with_connector(connector(credentials.clone())).await,
         false => endpoint.connect().await,
     };
-    connected.map(|channel| Channel::new(channel, ShowToken)).map_err(|e| {
-        let why = innermost(&e).unwrap_or_else(|| e.to_string());
-        TransportError::Unreachable(format!("{address}: {why}"))
-    })
+    connected.map(|channel| Channel::new(channel, ShowToken::new(credentials, has_tls))).map_err(
+        |e| {
+            let why = innermost(&e).unwrap_or_else(|| e.to_string());
+            TransportError::Unreachable(format!("{address}: {why}"))
+        },
+    )
 }
 
 #[cfg(test)]

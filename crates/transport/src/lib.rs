@@ -44,7 +44,7 @@ mod tests;
 
 pub use accept::{FrameHandler, raft_server};
 pub use budget::{ByteBudget, BytesHeld, Waiter};
-pub use channel::{Channel, ShowToken, channel, check_reachable, connect};
+pub use channel::{Channel, ShowToken, channel, channel_as, check_reachable, connect, connect_as};
 pub use coalescer::Coalescer;
 pub use error::{TransportError, status_text};
 pub use gather::gather;

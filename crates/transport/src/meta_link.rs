@@ -10,11 +10,12 @@ mod search;
 
 pub use named_cluster::{NameCluster, check_named_cluster};
 
-use crate::channel::{Channel, channel};
+use crate::channel::{Channel, channel_as};
 use crate::error::status_text;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use isotherm_net::Credentials;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
@@ -45,6 +46,7 @@ pub type MetaClient = MetaServiceClient<InterceptedService<Channel, NameCluster>
 /// Finds the leader, and remembers it until a member names another one.
 pub struct MetaLink {
     seeds: Vec<String>,
+    credentials: Credentials,
     /// 0: not known yet.
     cluster: Arc<AtomicU64>,
     state: Mutex<State>,
@@ -62,7 +64,17 @@ struct State {
 impl MetaLink {
     /// A link to the service with these addresses of some of its members.
     pub fn new(seeds: Vec<String>) -> Self {
-        Self { seeds, cluster: Arc::default(), state: Mutex::default() }
+        Self::with_credentials(seeds, Credentials::process())
+    }
+
+    /// As [`Self::new`], with these `credentials`.
+    pub fn with_credentials(seeds: Vec<String>, credentials: Credentials) -> Self {
+        Self { seeds, credentials, cluster: Arc::default(), state: Mutex::default() }
+    }
+
+    /// What connections to this cluster show and trust.
+    pub fn credentials(&self) -> &Credentials {
+        &self.credentials
     }
 
     /// The id of the cluster; 0: not known yet.
@@ -86,7 +98,7 @@ impl MetaLink {
         let found = match state.channels.get(address) {
             Some(found) => found.clone(),
             None => {
-                let made = channel(address)
+                let made = channel_as(address, &self.credentials)
                     .map_err(|e| WireError::new(Code::Unavailable, e.to_string()))?;
                 state.channels.insert(address.to_owned(), made.clone());
                 made
@@ -147,7 +159,8 @@ impl MetaLink {
                 deadline = deadline.min(Instant::now() + OTHERS_TIMEOUT);
             }
         }
-        let Found { cluster, members, leader } = search.result()?;
+        let Found { cluster, members, leader } =
+            search.result().map_err(|error| self.with_advice(error))?;
         if !self.pin(cluster) {
             return Err(WireError::new(Code::Unavailable, "another cluster responded meanwhile"));
         }
@@ -156,6 +169,19 @@ impl MetaLink {
         let client = self.client(&leader)?;
         self.state.lock().leader = Some(leader);
         Ok(client)
+    }
+
+    /// Credentials that do not fit the cluster look like members that are down. They are suspected until a member has
+    /// responded.
+    fn with_advice(&self, error: WireError) -> WireError {
+        match self.credentials.advice() {
+            Some(advice)
+                if error.code() == Code::Unavailable && self.state.lock().members.is_empty() =>
+            {
+                WireError::new(Code::Unavailable, format!("{}. {advice}", error.0.message))
+            }
+            _ => error,
+        }
     }
 
     /// Sends a request to the leader and waits up to `limit` for the response. A leader that does not respond
