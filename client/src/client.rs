@@ -3,7 +3,8 @@
 use crate::connection::Connection;
 use crate::retry::{Attempts, Next};
 use crate::tracer::{TracePart, Tracer};
-use crate::{ClientError, ClientOptions, ErrorKind};
+use crate::{ClientError, ClientOptions, ErrorKind, Identity};
+use isotherm_net::Credentials;
 use isotherm_types::{ClusterId, NodeId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +19,25 @@ pub struct Client {
 
 impl Client {
     /// A client of the cluster whose meta service is at `options.meta`. Connects when it is first used.
+    /// It has the certificates that [`crate::secure`] has set for the process, if any.
     pub fn connect(options: ClientOptions) -> Result<Self, ClientError> {
+        Self::with_credentials(options, Credentials::process())
+    }
+
+    /// As [`Self::connect`], but all connections of the client have this `identity`, and nothing of the process.
+    pub fn connect_as(options: ClientOptions, identity: Identity) -> Result<Self, ClientError> {
+        Self::with_credentials(options, identity.credentials)
+    }
+
+    fn with_credentials(
+        options: ClientOptions,
+        credentials: Credentials,
+    ) -> Result<Self, ClientError> {
         if options.meta.is_empty() {
             let message = "no address of the meta service is given";
             return Err(ClientError::new(ErrorKind::Invalid, message));
         }
-        Ok(Self { connection: Arc::new(Connection::new(options)), tracer: None })
+        Ok(Self { connection: Arc::new(Connection::new(options, credentials)), tracer: None })
     }
 
     /// A client with the same connections, and the tracer that records where the time of its operations goes:

@@ -15,6 +15,7 @@ use crate::{ClientError, ClientOptions, ErrorKind};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use isotherm_net::Credentials;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
@@ -69,8 +70,8 @@ pub(crate) enum Failed {
 }
 
 impl Connection {
-    pub fn new(options: ClientOptions) -> Self {
-        let meta = Arc::new(MetaLink::new(options.meta.clone()));
+    pub fn new(options: ClientOptions, credentials: Credentials) -> Self {
+        let meta = Arc::new(MetaLink::with_credentials(options.meta.clone(), credentials));
         Self {
             options,
             router: Router::new(meta.clone()),
@@ -162,7 +163,8 @@ impl Connection {
         }
         let address = self.router.address(node);
         let address = address.ok_or_else(|| format!("the address of {node} is not known"))?;
-        let link = Arc::new(NodeLink::start(address, self.router.cluster()));
+        let credentials = self.meta.credentials().clone();
+        let link = Arc::new(NodeLink::start(address, self.router.cluster(), credentials));
         // Drop the links of removed nodes.
         links.retain(|node, _| self.router.address(*node).is_some());
         links.insert(node, link.clone());

@@ -23,6 +23,7 @@
 //! | `admin` | administration of a cluster: one file per subject |
 //! | `client` | the handle, which `request` and `admin` extend by their operations |
 //! | `connection` | what all operations share, and single attempts |
+//! | `identity` | the certificates or the token of one client |
 //! | `route` | the node for the next request to one range |
 //! | `router` | cache of range descriptors, leaders and node addresses |
 //! | `call_error` | errors of single requests |
@@ -39,6 +40,7 @@ mod connection;
 mod error;
 #[cfg(test)]
 mod fuzz_tests;
+mod identity;
 mod limits;
 mod node_link;
 mod node_routes;
@@ -66,6 +68,7 @@ pub use admin::{
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};
+pub use identity::Identity;
 pub use isotherm_aggregate as aggregate;
 pub use isotherm_net::{CertificateError, Grant, Right, secure};
 pub use options::ClientOptions;

@@ -7,12 +7,13 @@
 
 use crate::call_error::NoResponse;
 use futures::{Stream, StreamExt, stream};
+use isotherm_net::Credentials;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RequestTimes, range_request, range_response,
 };
 use isotherm_transport::{
-    ByteBudget, QueueError, QueueReceiver, QueueSender, connect, gather, queue,
+    ByteBudget, QueueError, QueueReceiver, QueueSender, connect_as, gather, queue,
 };
 use isotherm_types::limits;
 use parking_lot::Mutex;
@@ -94,12 +95,12 @@ impl Drop for RemoveOnDrop<'_> {
 
 impl NodeLink {
     /// Starts to connect to the node of `cluster` at `address` (0: of any cluster).
-    pub fn start(address: String, cluster: u64) -> Self {
+    pub fn start(address: String, cluster: u64, credentials: Credentials) -> Self {
         let (requests, queue) = queue(ByteBudget::new(QUEUE_BYTES_MAX));
         let (waiting, is_down) = (Arc::<Waiting>::default(), Arc::<AtomicBool>::default());
         let (to, table, down) = (address.clone(), waiting.clone(), is_down.clone());
         tokio::spawn(async move {
-            let why = run(&to, cluster, queue, &table).await;
+            let why = run(&to, cluster, &credentials, queue, &table).await;
             // In this order: a request that is entered after `fail_all` sees `is_down`.
             down.store(true, Ordering::SeqCst);
             table.fail_all(&why);
@@ -186,10 +187,11 @@ fn messages(
 async fn run(
     address: &str,
     cluster: u64,
+    credentials: &Credentials,
     queue: QueueReceiver<RangeRequest>,
     waiting: &Arc<Waiting>,
 ) -> NoResponse {
-    let channel = match connect(address).await {
+    let channel = match connect_as(address, credentials).await {
         Ok(channel) => channel,
         Err(error) => return NoResponse::from_source(error),
     };
@@ -240,7 +242,7 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let free = listener.local_addr().unwrap();
         drop(listener);
-        let link = NodeLink::start(free.to_string(), 0);
+        let link = NodeLink::start(free.to_string(), 0, Credentials::plain());
         let error =
             link.send(1, 1, Duration::from_secs(10), false, large_write()).await.unwrap_err();
         assert!(!error.is_indeterminate, "{error:?}");
@@ -251,7 +253,8 @@ mod tests {
     #[tokio::test]
     async fn queue_of_a_node_is_bounded_in_bytes() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let link = NodeLink::start(listener.local_addr().unwrap().to_string(), 0);
+        let link =
+            NodeLink::start(listener.local_addr().unwrap().to_string(), 0, Credentials::plain());
         // A request is queued as long as the queue is below its limit: the last one exceeds it.
         let fit = QUEUE_BYTES_MAX / (VALUE_BYTES_MAX + 256) + 1;
         let beyond = 5;

@@ -6,7 +6,7 @@
 use crate::router::Router;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{ListRoutesRequest, ListRoutesResponse};
-use isotherm_transport::{Channel, channel};
+use isotherm_transport::{Channel, channel_as};
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, limits};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ impl Router {
         if let Some(known) = channels.get(address) {
             return Ok(known.clone());
         }
-        let new = channel(address)?;
+        let new = channel_as(address, self.meta.credentials())?;
         channels.insert(address.to_owned(), new.clone());
         Ok(new)
     }

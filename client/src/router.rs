@@ -50,7 +50,7 @@ struct State {
 
 /// The route cache of a client.
 pub(crate) struct Router {
-    meta: Arc<MetaLink>,
+    pub(super) meta: Arc<MetaLink>,
     state: RwLock<State>,
     fetching: SharedLookup,
     addresses_refreshed: Mutex<Option<Instant>>,

@@ -4,6 +4,7 @@ use super::{Admin, META_TIMEOUT, ProcessVersion};
 use crate::call_error::NoResponse;
 use crate::{ClientError, ErrorKind};
 use futures::{StreamExt, stream};
+use isotherm_net::Credentials;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::process_service_client::ProcessServiceClient;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -28,19 +29,26 @@ impl Admin<'_> {
     pub async fn reload_certificates(&self) -> Result<Vec<ReloadedCertificates>, ClientError> {
         let deadline = Instant::now() + self.connection.timeout();
         let processes = self.upgrade_status().await?.processes;
+        let credentials = self.connection.meta.credentials();
         // With certificates, the cluster would not have responded to a client without encryption.
-        if !isotherm_net::is_secured() {
+        if !credentials.is_secured() {
             let why = "the processes of this cluster have no certificates: start them with --certs";
             return Err(ClientError::new(ErrorKind::Condition, why));
         }
-        let reloads = stream::iter(processes).map(|process| reload(process, deadline));
+        let reloads =
+            stream::iter(processes).map(|process| reload(process, credentials.clone(), deadline));
         Ok(reloads.buffered(AT_ONCE).collect().await)
     }
 }
 
-async fn reload(process: ProcessVersion, deadline: Instant) -> ReloadedCertificates {
+async fn reload(
+    process: ProcessVersion,
+    credentials: Credentials,
+    deadline: Instant,
+) -> ReloadedCertificates {
     let limit = META_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-    let response = tokio::time::timeout(limit, request_reload(&process.address)).await;
+    let response =
+        tokio::time::timeout(limit, request_reload(&process.address, &credentials)).await;
     let response = response.unwrap_or_else(|_| Err(NoResponse::timed_out(&process.address)));
     let (has_changed, valid_until) = match response {
         Ok(pb::ReloadCertificatesResponse { changed, refusal, valid_until }) => {
@@ -52,8 +60,13 @@ async fn reload(process: ProcessVersion, deadline: Instant) -> ReloadedCertifica
     ReloadedCertificates { process, has_changed, valid_until }
 }
 
-async fn request_reload(address: &str) -> Result<pb::ReloadCertificatesResponse, NoResponse> {
-    let channel = isotherm_transport::connect(address).await.map_err(NoResponse::from_source)?;
+async fn request_reload(
+    address: &str,
+    credentials: &Credentials,
+) -> Result<pb::ReloadCertificatesResponse, NoResponse> {
+    let channel = isotherm_transport::connect_as(address, credentials)
+        .await
+        .map_err(NoResponse::from_source)?;
     let request = pb::ReloadCertificatesRequest {};
     let response = ProcessServiceClient::new(channel).reload_certificates(request).await?;
     Ok(response.into_inner())
