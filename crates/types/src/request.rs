@@ -5,8 +5,11 @@ use bytes::Bytes;
 
 /// One write.
 ///
-/// Conditions are evaluated when the write is applied. A range stores writes in a form of its own, so that this
-/// type can change.
+/// Conditions are evaluated when the write is applied. A range stores writes in a form of its own.
+///
+/// This enum is frozen: it gets no new variant or field, so programs can match it without a wildcard arm. A new
+/// operation is a new method of the client, whose arguments and results are opaque or `#[non_exhaustive]` types.
+/// Operations that must share a batch with these get a `#[non_exhaustive]` enum that implements `From<Write>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Write {
     /// Sets the value of a key.
