@@ -3,6 +3,9 @@
 //! A [`Client`] routes every operation to the leader of its range, retries when that is safe, and ensures
 //! that a retried write is applied only once. It is cheap to clone and meant to be shared.
 //!
+//! A program needs only this crate and `tokio`: the types of all arguments and results are exported here. For a
+//! cluster with certificates, give the client an [`Identity`], or call [`secure`] for the whole process.
+//!
 //! ```no_run
 #![doc = include_str!("../examples/put_and_get.rs")]
 //! ```
@@ -57,7 +60,14 @@ mod tracer;
 // Types of arguments and results.
 pub use isotherm_types::load::Rates;
 pub use isotherm_types::request::Write;
-pub use isotherm_types::{Key, KeyRange, Timestamp};
+pub use isotherm_types::{
+    ClusterId, ClusterVersion, Key, KeyRange, KeyRangeError, NodeId, RangeDescriptor, RangeEpoch,
+    RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole, Timestamp, UnknownRole,
+};
+
+// Those of other libraries, so that a program need not depend on the same versions of them.
+#[doc(no_inline)]
+pub use {bytes::Bytes, futures::future::BoxFuture, num_bigint::BigInt, tokio::sync::Semaphore};
 
 pub use admin::{
     Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotRange, Index,

@@ -1,5 +1,6 @@
 //! A cluster with certificates: who may do what, and what happens when they are renewed.
 
+mod identities;
 mod policy;
 mod renewal;
 mod users;

@@ -23,19 +23,32 @@ fn is_exhaustive(attributes: &[Attribute]) -> bool {
     !attributes.iter().any(|a| a.path().is_ident("non_exhaustive"))
 }
 
+/// Whether `name` begins with a crate that not every program has. `Self` and type parameters are capitalized.
+fn needs_dependency(name: &[String]) -> bool {
+    name.len() > 1
+        && name[0].starts_with(char::is_lowercase)
+        && !matches!(name[0].as_str(), "std" | "core")
+}
+
 /// Describes items of one module, and notes the definitions that they mention.
 struct Describer<'a> {
     items: &'a Items,
     module: &'a [String],
     facts: Vec<String>,
     mentioned: Vec<Name>,
+    /// What they mention of crates that were not read.
+    foreign: Vec<Name>,
 }
 
 impl VisitMut for Describer<'_> {
     /// Keeps the last segment only: how a type is imported does not matter to callers.
     fn visit_path_mut(&mut self, path: &mut syn::Path) {
-        let found = self.items.resolve(self.module, &segments(path));
-        self.mentioned.extend(found.filter(|name| self.items.definitions.contains_key(name)));
+        let name = self.items.origin(self.module, &segments(path));
+        if self.items.definitions.contains_key(&name) {
+            self.mentioned.push(name);
+        } else if needs_dependency(&name) && !self.items.modules.contains(&name[..1]) {
+            self.foreign.push(name);
+        }
         *path = syn::Path::from(path.segments.last().unwrap().clone());
         visit_mut::visit_path_mut(self, path);
     }
@@ -43,7 +56,7 @@ impl VisitMut for Describer<'_> {
 
 impl<'a> Describer<'a> {
     fn new(items: &'a Items, module: &'a [String]) -> Self {
-        Self { items, module, facts: Vec::new(), mentioned: Vec::new() }
+        Self { items, module, facts: Vec::new(), mentioned: Vec::new(), foreign: Vec::new() }
     }
 
     fn typed(&mut self, what: &str, ty: &Type) {
@@ -128,9 +141,14 @@ impl<'a> Describer<'a> {
 
     fn implementation(&mut self, block: &ItemImpl) {
         if let Some((_, path, _)) = &block.trait_ {
-            let mut path = path.clone();
+            let (mut path, known) = (path.clone(), self.foreign.len());
             self.visit_path_mut(&mut path);
             self.facts.push(format!("impl {}", text(&path)));
+            // Only the client converts from the errors of the internal protocol: no function returns one.
+            if path.segments[0].ident == "From" {
+                let sources = self.foreign.split_off(known);
+                self.foreign.extend(sources.into_iter().filter(|name| name[0] != "isotherm_proto"));
+            }
         }
         for item in &block.items {
             match item {
@@ -152,8 +170,12 @@ fn exports(items: &Items, module: &[String], path: &str, lines: &mut Lines) -> V
     let mut definitions = Vec::new();
     for name in items.public.iter().filter(|name| name[..name.len() - 1] == *module) {
         let path = format!("{path}::{}", name[module.len()]);
-        let target = items.resolve(module, &name[module.len()..]);
-        let target = target.unwrap_or_else(|| panic!("{path}: add its crate to this test"));
+        let target = items.origin(module, &name[module.len()..]);
+        let is_read = items.modules.contains(&target[..1]);
+        assert!(
+            is_read || !target[0].starts_with("isotherm"),
+            "{path}: add its crate to this test"
+        );
         lines.insert(format!("use {path} = {}", target.last().unwrap()));
         if items.modules.contains(&target) {
             definitions.extend(exports(items, &target, &path, lines));
@@ -172,12 +194,18 @@ fn is_internal(items: &Items, module: &[String], block: &ItemImpl, exported: &[N
     text(path).contains("pb ::") || describer.mentioned.iter().any(|name| !exported.contains(name))
 }
 
-fn surface(items: &Items, package: &str) -> Lines {
+struct Surface {
+    lines: Lines,
+    /// Types that programs can reach, but cannot import from the package.
+    unexported: Vec<String>,
+}
+
+fn surface(items: &Items, package: &str) -> Surface {
     let (mut lines, mut seen) = (Lines::new(), BTreeSet::new());
     let exported = exports(items, &[package.to_owned()], package, &mut lines);
     let mut next = exported.clone();
     while let Some(name) = next.pop() {
-        if !seen.insert(name.clone()) {
+        if !seen.insert(name.clone()) || !items.definitions.contains_key(&name) {
             continue;
         }
         let (short, home) = name.split_last().unwrap();
@@ -194,18 +222,87 @@ fn surface(items: &Items, package: &str) -> Lines {
         }
         lines.extend(describer.facts.iter().map(|fact| format!("{short}: {fact}")));
         next.extend(describer.mentioned);
+        next.extend(describer.foreign);
     }
-    lines
+    let unexported = seen.into_iter().filter(|name| !exported.contains(name));
+    Surface { lines, unexported: unexported.map(|name| name.join("::")).collect() }
 }
 
-#[test]
-fn items_of_the_rust_client_are_only_added() {
+fn surface_of_source(source: &str) -> Surface {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("lib.rs"), source).unwrap();
+    let mut items = Items::default();
+    items.add_crate("sample", dir.path());
+    surface(&items, "sample")
+}
+
+fn surface_of_client() -> Surface {
     let mut items = Items::default();
     items.add_crate("isotherm_client", &root().join("client/src"));
     for name in ["aggregate", "index", "net", "types"] {
         items.add_crate(&format!("isotherm_{name}"), &root().join(format!("crates/{name}/src")));
     }
-    let lines = surface(&items, "isotherm_client");
+    surface(&items, "isotherm_client")
+}
+
+#[test]
+fn rust_client_exports_every_type_of_its_signatures() {
+    let missing = surface_of_client().unexported;
+    assert!(missing.is_empty(), "add `pub use` to client/src/lib.rs for {missing:#?}");
+}
+
+#[test]
+fn missing_export_is_found_behind_fields_variants_methods_and_aliases() {
+    const INNER: &str = "
+        pub use inner::Handle;
+        mod inner {
+            use bytes::Bytes as Buffer;
+            use std::time::Duration;
+            use tokio::sync;
+            pub struct Handle { pub state: Option<State>, private: other::Hidden }
+            pub enum State { Open(Id, Duration) }
+            pub struct Id;
+            pub type Key = Buffer;
+            impl Id { pub fn key(&self, limit: sync::Semaphore) -> Key {} }
+            impl futures::Stream for Handle {}
+        }";
+    let needed = [
+        "sample::inner::State",
+        "sample::inner::Id",
+        "sample::inner::Key",
+        "bytes::Bytes",
+        "tokio::sync::Semaphore",
+        "futures::Stream",
+    ];
+    for missing in needed {
+        let others: Vec<&str> = needed.into_iter().filter(|name| *name != missing).collect();
+        let source = format!("pub use {{{}}}; {INNER}", others.join(", "));
+        assert_eq!(surface_of_source(&source).unexported, [missing]);
+    }
+}
+
+/// Cargo lets an example use every dependency of the client, which a copy of it in another project cannot.
+#[test]
+fn examples_need_only_the_client_and_tokio() {
+    let manifest = std::fs::read_to_string(root().join("client/Cargo.toml")).unwrap();
+    let lines = manifest.split_once("[dependencies]").unwrap().1.lines();
+    let names =
+        lines.filter(|line| line.contains('=')).filter_map(|line| line.split(['.', ' ']).next());
+    let others: Vec<String> =
+        names.filter(|name| *name != "tokio").map(|name| name.replace('-', "_")).collect();
+    assert!(others.iter().any(|name| name == "isotherm_types"), "{others:?}");
+    for entry in std::fs::read_dir(root().join("client/examples")).unwrap() {
+        let path = entry.unwrap().path();
+        let source = std::fs::read_to_string(&path).unwrap();
+        for name in &others {
+            assert!(!source.contains(&format!("{name}::")), "{} uses {name}", path.display());
+        }
+    }
+}
+
+#[test]
+fn items_of_the_rust_client_are_only_added() {
+    let lines = surface_of_client().lines;
     for expanded in ["NodeId: struct field 0: u64", "OperationState: variant Done"] {
         assert!(lines.contains(expanded), "{expanded}");
     }
@@ -223,13 +320,7 @@ fn changes_that_break_rust_programs_are_told_from_additions() {
             #[non_exhaustive] pub enum Open { B, }
             impl Handle { pub fn get(&self, key: u8) -> Closed {} }
         }";
-    let of = |source: &str| {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("lib.rs"), source).unwrap();
-        let mut items = Items::default();
-        items.add_crate("sample", dir.path());
-        surface(&items, "sample")
-    };
+    let of = |source: &str| surface_of_source(source).lines;
     for (old, new, is_compatible) in [
         ("secret: u8,", "pub more: u8, other: u16,", true),
         ("B,", "B, C,", true),
@@ -258,9 +349,9 @@ fn changes_that_break_rust_programs_are_told_from_additions() {
 
 /// The sources do not show auto traits, so the compiler checks them.
 const _: () = {
-    use isotherm_client::{Client, ClientError, ClientOptions, ProtectedTimestamp, Scan};
+    use isotherm_client::{Client, ClientError, ClientOptions, Identity, ProtectedTimestamp, Scan};
     const fn shared<T: Send + Sync>() {}
     const fn sent<T: Send>() {}
-    shared::<(Client, ClientError, ClientOptions)>();
+    shared::<(Client, ClientError, ClientOptions, Identity)>();
     sent::<(ProtectedTimestamp, Scan)>();
 };

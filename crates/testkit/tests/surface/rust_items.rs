@@ -91,6 +91,19 @@ impl Items {
         Some(at)
     }
 
+    /// As [`Self::resolve`], but something of another crate has the path by which it is imported from there.
+    pub fn origin(&self, module: &[String], path: &[String]) -> Name {
+        let prefix = |length: usize| Some((self.resolve(module, &path[..length])?, length));
+        let (at, length) = (0..=path.len()).rev().find_map(prefix).unwrap();
+        let Some((next, rest)) = path[length..].split_first() else { return at };
+        match self.imports.get(&child(&at, next)) {
+            Some(target) if target[0] != *next => {
+                [self.origin(&at, target), rest.to_vec()].concat()
+            }
+            _ => path.to_vec(),
+        }
+    }
+
     /// Adds items of `module`, whose own modules are in `dir`.
     fn add(&mut self, module: &[String], dir: &Path, items: Vec<Item>) {
         self.modules.insert(module.to_vec());
