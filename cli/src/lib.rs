@@ -5,6 +5,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `args` | the flags of all commands, with environment variables and defaults |
+//! | `help` | the layout of `--help`, and the examples |
 //! | `environment` | flags from environment variables |
 //! | `config_file` | flags from a TOML file |
 //! | `command` | the commands, one file per command or group |
@@ -18,6 +19,7 @@ mod command;
 mod config_file;
 mod environment;
 mod failure;
+mod help;
 mod numbers;
 mod output;
 #[cfg(test)]
@@ -71,7 +73,7 @@ fn run_command_line() -> Result<(), failure::Failure> {
     let command = environment::name_variables(args::Args::command());
     let all_args = config_file::add_flags(command.clone(), command_line)?;
     let all_args = environment::add_flags(command.clone(), all_args);
-    let matches = match environment::show_in_help(command).try_get_matches_from(all_args) {
+    let matches = match help::parse(command, &all_args) {
         Ok(matches) => matches,
         // Also for help and version, which clap prints to stdout with exit code 0.
         Err(error) => error.exit(),

@@ -7,6 +7,13 @@ pub const USAGE: &[Row] = &[
     row("", 2, "", "error: …subcommand…"),
     row("help", 0, "Durable…Commands:…up…version…", ""),
     row("--help", 0, "Durable…Commands:…up…version…", ""),
+    row("-h", 0, "Durable…Examples:…Commands:…Global options:\n…ISOTHERM_META]…", ""),
+    row(
+        "help put",
+        0,
+        "Set a key\n…  isotherm put greeting hello\n…--trace…Global options:…--meta…",
+        "",
+    ),
     row("--version", 0, "isotherm #.#.#\n", ""),
     row("version", 0, "isotherm #.#.#\n", ""),
     row("version -o json", 0, "{\"faults\":…,\"format\":#,\"version\":\"#.#.#\"}\n", ""),
