@@ -270,10 +270,10 @@ test-pages: binary ## test the console in Chromium
 test-deb: binary ## test the package on a new Debian system
 	@BIN=$(BIN) scripts/test-deb.sh
 
-# Runs every command against a new cluster, and writes their output to docs/book/commands.md.
+# Generates commands.md, settings.md and metrics.md in docs/book/reference. Without the variable, these tests compare.
 .PHONY: book-commands
-book-commands: binary ## write docs/book/commands.md
-	@BIN=$(BIN) scripts/book-commands.sh
+book-commands: deps tools ## write the reference of commands, settings and metrics
+	ISOTHERM_WRITE_PAGES=1 $(CARGO) nextest run $(TESTS) --lib -E 'test(reference_page_is_up_to_date)'
 
 # Upgrades a cluster of the released binary process by process, under load. The first call builds that binary.
 .PHONY: test-upgrade

@@ -29,13 +29,14 @@ const TEXT_MAX: usize = isotherm_types::limits::SETTING_BYTES_MAX;
 pub struct Definition {
     pub name: &'static str,
     pub default: &'static str,
+    /// The meaning and the allowed values, for `config show` and the reference in the book.
     pub help: &'static str,
     /// Parses a value, and stores it if the meta service uses the setting itself. The error says what is wrong
     /// with the value.
     apply: fn(&mut Settings, &str) -> Result<(), String>,
 }
 
-static DEFINITIONS: [Definition; 15] = [
+const DEFINITIONS: &[Definition] = &[
     Definition {
         name: Policy::AUDITED,
         default: "",
@@ -47,7 +48,7 @@ static DEFINITIONS: [Definition; 15] = [
         name: LAST_BACKUP,
         default: "",
         help: "Time of the rows in the newest complete backup of all keys, for the alert about its age. Backups set it; \
-               empty it if the cluster is not backed up any more.",
+               empty it if the cluster is not backed up any more. An RFC 3339 time in UTC.",
         apply: |s, value| {
             let time = (!value.is_empty()).then(|| humantime::parse_rfc3339(value));
             time.transpose().map(|time| s.last_backup = time).map_err(|e| e.to_string())
@@ -94,7 +95,7 @@ static DEFINITIONS: [Definition; 15] = [
     Definition {
         name: "merge.size",
         default: "64MiB",
-        help: "Cold neighbours that would be larger than this together stay two.",
+        help: "Cold neighbours that would be larger than this together stay two; at least 1MiB.",
         apply: |s, value| size(value).map(|v| s.scheduler.merge_bytes = v),
     },
     Definition {
@@ -258,7 +259,7 @@ impl Settings {
     /// possible.
     pub fn parse(changed: &BTreeMap<String, String>, founding: Option<&Founding>) -> Self {
         let mut settings = Self::unchanged(founding);
-        for definition in &DEFINITIONS {
+        for definition in DEFINITIONS {
             if let Some(value) = changed.get(definition.name) {
                 // After an error the setting keeps its default.
                 let _ = (definition.apply)(&mut settings, value);
@@ -355,6 +356,10 @@ impl Settings {
         })
     }
 }
+
+#[cfg(test)]
+#[path = "settings_reference_tests.rs"]
+mod reference_tests;
 
 #[cfg(test)]
 mod tests {

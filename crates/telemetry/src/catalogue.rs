@@ -7,14 +7,26 @@
 use Kind::{Counter, Gauge, Histogram};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub(crate) enum Kind {
     Counter,
     Gauge,
     Histogram,
 }
 
-const METRICS: &[(Kind, &str, &str)] = &[
-    // Of every process.
+/// Type, name and help text.
+pub(crate) type Metric = (Kind, &'static str, &'static str);
+
+/// All metrics, under their headings in the reference of the book.
+pub(crate) const GROUPS: &[(&str, &[Metric])] = &[
+    ("Every process", PROCESS),
+    ("Links between processes", LINKS),
+    ("Storage", STORAGE),
+    ("Replicas", REPLICAS),
+    ("Requests to a node", REQUESTS),
+    ("The meta service", META),
+];
+
+const PROCESS: &[Metric] = &[
     (Gauge, "isotherm_build_info", "1, with the version of the software"),
     (Counter, "isotherm_audit_dropped_total", "Events that are missing in the audit log, by kind"),
     (
@@ -39,7 +51,9 @@ const METRICS: &[(Kind, &str, &str)] = &[
         "isotherm_certificate_expiry_timestamp_seconds",
         "When the certificate of the process expires, in seconds since 1970",
     ),
-    // Links between processes.
+];
+
+const LINKS: &[Metric] = &[
     (Gauge, "isotherm_link_inbound_bytes", "Bytes received on links and not processed yet"),
     (Gauge, "isotherm_link_queued_bytes", "Bytes queued for sending on links"),
     (Counter, "isotherm_link_calls_refused_total", "Calls refused because too many were running"),
@@ -47,7 +61,9 @@ const METRICS: &[(Kind, &str, &str)] = &[
     (Counter, "isotherm_link_streams_broken_total", "Streams on links that ended with an error"),
     (Counter, "isotherm_link_frames_total", "Frames sent on links"),
     (Counter, "isotherm_link_messages_total", "Messages sent on links, each of one or more frames"),
-    // Storage.
+];
+
+const STORAGE: &[Metric] = &[
     (Counter, "isotherm_log_appends_total", "Log records written for all groups"),
     (Counter, "isotherm_log_append_bytes_total", "Bytes of log records written"),
     (Counter, "isotherm_log_syncs_total", "Syncs of the log"),
@@ -75,7 +91,9 @@ const METRICS: &[(Kind, &str, &str)] = &[
         "isotherm_data_write_bytes_total",
         "Bytes of the batches written to the data database",
     ),
-    // Replicas.
+];
+
+const REPLICAS: &[Metric] = &[
     (Gauge, "isotherm_replicas", "Replicas on this node"),
     (Gauge, "isotherm_leaders", "Replicas on this node that lead their range"),
     (Gauge, "isotherm_replicas_asleep", "Replicas that hibernate because their range is not used"),
@@ -113,7 +131,9 @@ const METRICS: &[(Kind, &str, &str)] = &[
         "isotherm_remembered_results",
         "Results of writes that are kept for clients that retry",
     ),
-    // Requests to a node.
+];
+
+const REQUESTS: &[Metric] = &[
     (
         Counter,
         "isotherm_writes_refused_total",
@@ -159,7 +179,9 @@ const METRICS: &[(Kind, &str, &str)] = &[
         "isotherm_timestamp_wait_seconds",
         "Time from a request for timestamps to its response",
     ),
-    // The meta service.
+];
+
+const META: &[Metric] = &[
     (Gauge, "isotherm_meta_is_leader", "1 while this meta member leads, otherwise 0"),
     (Gauge, "isotherm_meta_ranges", "Ranges in the partition map"),
     (Gauge, "isotherm_meta_nodes", "Registered nodes"),
@@ -223,7 +245,7 @@ const METRICS: &[(Kind, &str, &str)] = &[
 
 /// Registers the help texts with the recorder.
 pub(crate) fn describe() {
-    for &(kind, name, help) in METRICS {
+    for &(kind, name, help) in GROUPS.iter().flat_map(|&(_, group)| group) {
         match kind {
             Counter => metrics::describe_counter!(name, help),
             Gauge => metrics::describe_gauge!(name, help),

@@ -11,6 +11,8 @@ mod incoming;
 mod logs;
 mod metrics;
 mod process;
+#[cfg(test)]
+mod reference_tests;
 mod service_manager;
 
 pub use audit_log::write_audit_log;

@@ -39,14 +39,13 @@ pub fn raise_file_limit() -> FileLimit {
     now
 }
 
-/// Memory, CPU time and open files in the text format of Prometheus. Values that cannot be read are omitted.
-/// Does not use the recorder: its counters are integers, and CPU time is a counter with fractions.
-pub(crate) fn render() -> String {
+/// The type, name and help text of each metric of resource usage, and its value if that can be read.
+pub(crate) fn usage() -> [(&'static str, &'static str, &'static str, Option<f64>); 6] {
     let open = fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as f64);
     let limit = getrlimit(Resource::Nofile).current.map(|files| files as f64);
     let resident = resident_bytes().map(|bytes| bytes as f64);
     let (allocated, held) = allocator_bytes().unzip();
-    let metrics = [
+    [
         ("gauge", "process_resident_memory_bytes", "Resident memory", resident),
         (
             "gauge",
@@ -58,9 +57,14 @@ pub(crate) fn render() -> String {
         ("counter", "process_cpu_seconds_total", "User and system CPU time", cpu_seconds()),
         ("gauge", "process_max_fds", "Files that the process may have open", limit),
         ("gauge", "process_open_fds", "Files that the process has open", open),
-    ];
+    ]
+}
+
+/// Memory, CPU time and open files in the text format of Prometheus. Values that cannot be read are omitted.
+/// Does not use the recorder: its counters are integers, and CPU time is a counter with fractions.
+pub(crate) fn render() -> String {
     let mut text = String::new();
-    for (kind, name, help, value) in metrics {
+    for (kind, name, help, value) in usage() {
         if let Some(value) = value {
             let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n\n");
         }

@@ -20,7 +20,6 @@ fn commands() -> Vec<Vec<&'static str>> {
         vec!["get", "k"],
         vec!["import", "-"],
         vec!["hot", "--once"],
-        vec!["range", "list"],
         vec!["range", "move", "r1", "--from", "1", "--to", "2"],
         vec!["range", "merge", "r1"],
         vec!["bench", "put", "--seconds", "1", "--clients", "1"],
@@ -35,8 +34,10 @@ fn commands() -> Vec<Vec<&'static str>> {
 fn bounded_flags(help: &str) -> Vec<(String, String, String)> {
     let mut found = Vec::new();
     let (mut flag, mut text) = (String::new(), String::new());
-    for line in help.lines().map(str::trim).chain(["--end"]) {
-        if let Some(at) = line.find("--").filter(|_| line.starts_with('-')) {
+    for line in help.lines().chain(["--end"]) {
+        // The text about a flag is indented further, and a line of it can begin with the name of another flag.
+        let is_flag = line.trim_start().starts_with('-') && !line.starts_with("        ");
+        if let Some(at) = line.find("--").filter(|_| is_flag) {
             let words: Vec<_> = text.split_whitespace().collect();
             let bounds = words.windows(4).find(|w| {
                 let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
@@ -77,15 +78,13 @@ fn assert_clean_exit(args: &[&str], output: &Output, took: Duration) {
 fn numbers_out_of_bounds_are_refused_and_the_help_names_the_bounds() {
     let mut checked = 0;
     for command in commands() {
-        let help = run(&[command.as_slice(), &["--help"]].concat());
+        // `get` stands for the global flags, which only the help of `isotherm` itself explains.
+        let described: &[&str] = if command[0] == "get" { &[] } else { command.as_slice() };
+        let help = run(&[described, &["--help"]].concat());
         let help = String::from_utf8(help.stdout).unwrap();
         let flags = bounded_flags(&help);
         assert!(!flags.is_empty(), "{command:?}: {help}");
         for (flag, least, most) in flags {
-            // `--timeout` is the same for every command, so one is enough.
-            if flag == "--timeout" && command[0] != "get" {
-                continue;
-            }
             let is_duration = least.ends_with(char::is_alphabetic);
             let beyond = match is_duration {
                 true => vec!["0ns".to_owned(), "2days".to_owned(), "500000000000y".to_owned()],
