@@ -10,21 +10,22 @@ import re
 import sys
 
 
-def unlink(text):
+def unlink(text, page):
     """
-    >>> unlink("[details](../api.md#indexes), [Totals](totals.md)")
-    'details (`docs/api.md#indexes` in the repository), [Totals](totals.md)'
+    >>> unlink("[rules](../../rules.md#reads), [Go](../programming/go.md)", "start/install.md")
+    'rules (`docs/rules.md#reads` in the repository), [Go](../programming/go.md)'
     """
 
     def path(link):
-        return f"{link[1]} (`{posixpath.normpath('docs/book/' + link[2])}` in the repository)"
+        target = posixpath.normpath(posixpath.join("docs/book", posixpath.dirname(page), link[2]))
+        return link[0] if target.startswith("docs/book/") else f"{link[1]} (`{target}` in the repository)"
 
     return re.sub(r"\[([^\[\]]+)\]\((\.\./[^)\s]+)\)", path, text)
 
 
 def convert(item):
     if "Chapter" in item:
-        item["Chapter"]["content"] = unlink(item["Chapter"]["content"])
+        item["Chapter"]["content"] = unlink(item["Chapter"]["content"], item["Chapter"]["path"])
     return item
 
 

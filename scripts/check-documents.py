@@ -4,7 +4,7 @@
 In every Markdown file but the changelog, which names what existed at the time: links to files and headings of this
 repository, paths in backticks, `make` targets, and names of metrics, all of which are registered in the catalogue.
 A path may leave out the folders before it, and `src`. Where a document says "`name` in `path`", the file, or a file of
-that folder, has to contain the name.
+that folder, has to contain the name. Every page of the book has to be in its table of contents.
 """
 
 import re
@@ -12,6 +12,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+BOOK = Path("docs/book")
+SUMMARY = BOOK / "SUMMARY.md"
 CATALOGUE = "crates/telemetry/src/catalogue.rs"
 SOURCE = re.compile(r"[\w./-]+\.(md|proto|rs|sh|toml)")
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)+/?")
@@ -65,6 +67,9 @@ class Tree:
 
     def faults(self, document):
         text = document.read_text()
+        is_page = BOOK in document.parents and document != SUMMARY
+        if is_page and f"({document.relative_to(BOOK)})" not in SUMMARY.read_text():
+            yield f"{SUMMARY} does not list this page, so mdBook leaves it out"
         # Every second part is a code block.
         prose = "".join(text.split("```")[::2])
         for link in re.findall(r"\]\(([^)\s]+)\)", prose):

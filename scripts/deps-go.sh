@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the dependencies of the program in docs/api/go.md from Debian's packages: Go, protoc with its
+# Installs the dependencies of the program in docs/book/programming/go.md from Debian's packages: Go, protoc with its
 # plugins for Go, and the libraries in /usr/share/gocode. GOPATH can name another directory with the
 # libraries.
 set -eu

@@ -142,7 +142,7 @@ ALERTS = [
 
 
 def alerts():
-    text = "# Written by scripts/monitoring.py. docs/book/runbook.md explains each alert.\n"
+    text = "# Written by scripts/monitoring.py. docs/book/operating/troubleshooting.md explains each alert.\n"
     text += "groups:\n  - name: isotherm\n    rules:\n"
     for name, severity, duration, summary, condition in ALERTS:
         text += f"""\
@@ -153,7 +153,7 @@ def alerts():
           severity: {severity}
         annotations:
           summary: "{summary}"
-          runbook: docs/book/runbook.md#isotherm{name.lower()}
+          runbook: docs/book/operating/troubleshooting.md#isotherm{name.lower()}
 """
     return text
 

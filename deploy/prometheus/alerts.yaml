@@ -1,4 +1,4 @@
-# Written by scripts/monitoring.py. docs/book/runbook.md explains each alert.
+# Written by scripts/monitoring.py. docs/book/operating/troubleshooting.md explains each alert.
 groups:
   - name: isotherm
     rules:
@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} ranges cannot be written or read"
-          runbook: docs/book/runbook.md#isothermrangesunavailable
+          runbook: docs/book/operating/troubleshooting.md#isothermrangesunavailable
       - alert: IsothermRangesUnderReplicated
         expr: max by (cluster, namespace) (isotherm_meta_under_replicated_ranges) > 0
         for: 15m
@@ -17,7 +17,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} ranges have lost a replica"
-          runbook: docs/book/runbook.md#isothermrangesunderreplicated
+          runbook: docs/book/operating/troubleshooting.md#isothermrangesunderreplicated
       - alert: IsothermNodeDown
         expr: max by (cluster, namespace) (isotherm_meta_down_nodes) > 0
         for: 2m
@@ -25,7 +25,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} nodes send no heartbeats"
-          runbook: docs/book/runbook.md#isothermnodedown
+          runbook: docs/book/operating/troubleshooting.md#isothermnodedown
       - alert: IsothermMetaWithoutLeader
         expr: (group by (cluster, namespace) (isotherm_meta_is_leader or isotherm_build_info or (up and on (cluster, namespace, job, instance) last_over_time(isotherm_build_info[1d]))) unless group by (cluster, namespace) (isotherm_meta_is_leader == 1)) or on () absent(isotherm_meta_is_leader)
         for: 30s
@@ -33,7 +33,7 @@ groups:
           severity: critical
         annotations:
           summary: "no member of the meta service leads"
-          runbook: docs/book/runbook.md#isothermmetawithoutleader
+          runbook: docs/book/operating/troubleshooting.md#isothermmetawithoutleader
       - alert: IsothermMetaMemberNotVoting
         expr: max by (cluster, namespace) (isotherm_meta_members_not_voting) > 0
         for: 2m
@@ -41,7 +41,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} members of the meta service do not vote"
-          runbook: docs/book/runbook.md#isothermmetamembernotvoting
+          runbook: docs/book/operating/troubleshooting.md#isothermmetamembernotvoting
       - alert: IsothermReplicasCatchingUp
         expr: max by (cluster, namespace) (isotherm_meta_catching_up_replicas) > 0
         for: 30m
@@ -49,7 +49,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} replicas need a snapshot or are far behind"
-          runbook: docs/book/runbook.md#isothermreplicascatchingup
+          runbook: docs/book/operating/troubleshooting.md#isothermreplicascatchingup
       - alert: IsothermNoNodeFailureTolerated
         expr: min by (cluster, namespace) (isotherm_meta_tolerated_node_failures and isotherm_meta_is_leader == 1) < 1
         for: 30m
@@ -57,7 +57,7 @@ groups:
           severity: warning
         annotations:
           summary: "the failure of one node can make ranges unavailable"
-          runbook: docs/book/runbook.md#isothermnonodefailuretolerated
+          runbook: docs/book/operating/troubleshooting.md#isothermnonodefailuretolerated
       - alert: IsothermNoMemberFailureTolerated
         expr: min by (cluster, namespace) (isotherm_meta_tolerated_member_failures and isotherm_meta_is_leader == 1) < 1
         for: 30m
@@ -65,7 +65,7 @@ groups:
           severity: warning
         annotations:
           summary: "the failure of one member of the meta service can stop all writes"
-          runbook: docs/book/runbook.md#isothermnomemberfailuretolerated
+          runbook: docs/book/operating/troubleshooting.md#isothermnomemberfailuretolerated
       - alert: IsothermUnhealthy
         expr: max by (cluster, namespace) (isotherm_meta_problems) > 0
         for: 30m
@@ -73,7 +73,7 @@ groups:
           severity: warning
         annotations:
           summary: "isotherm status lists {{ $value }} problems"
-          runbook: docs/book/runbook.md#isothermunhealthy
+          runbook: docs/book/operating/troubleshooting.md#isothermunhealthy
       - alert: IsothermSlowTimestamps
         expr: histogram_quantile(0.99, sum by (cluster, namespace, instance, le) (rate(isotherm_timestamp_wait_seconds_bucket[5m]))) > 0.1
         for: 5m
@@ -81,7 +81,7 @@ groups:
           severity: warning
         annotations:
           summary: "timestamps take {{ $value }} s"
-          runbook: docs/book/runbook.md#isothermslowtimestamps
+          runbook: docs/book/operating/troubleshooting.md#isothermslowtimestamps
       - alert: IsothermSlowDisk
         expr: histogram_quantile(0.99, sum by (cluster, namespace, instance, le) (rate(isotherm_log_sync_seconds_bucket[5m]))) > 0.1
         for: 5m
@@ -89,7 +89,7 @@ groups:
           severity: warning
         annotations:
           summary: "a sync of the log takes {{ $value }} s"
-          runbook: docs/book/runbook.md#isothermslowdisk
+          runbook: docs/book/operating/troubleshooting.md#isothermslowdisk
       - alert: IsothermDiskStalled
         expr: max by (cluster, namespace, instance) (isotherm_disk_stalled) > 0
         for: 10s
@@ -97,7 +97,7 @@ groups:
           severity: critical
         annotations:
           summary: "a write to the disk hangs"
-          runbook: docs/book/runbook.md#isothermdiskstalled
+          runbook: docs/book/operating/troubleshooting.md#isothermdiskstalled
       - alert: IsothermDiskNearlyFull
         expr: min by (cluster, namespace, instance) (isotherm_disk_free_bytes) < 3e9
         for: 5m
@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: "only {{ $value | humanize1024 }}B are free"
-          runbook: docs/book/runbook.md#isothermdisknearlyfull
+          runbook: docs/book/operating/troubleshooting.md#isothermdisknearlyfull
       - alert: IsothermCertificateExpires
         expr: min by (cluster, namespace, instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400
         for: 10m
@@ -113,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: "the certificate expires in {{ $value | humanizeDuration }}"
-          runbook: docs/book/runbook.md#isothermcertificateexpires
+          runbook: docs/book/operating/troubleshooting.md#isothermcertificateexpires
       - alert: IsothermReplicaDamaged
         expr: increase(isotherm_replicas_damaged_total[1h]) + increase(isotherm_replicas_lost_total[1h]) > 0
         for: 0s
@@ -121,7 +121,7 @@ groups:
           severity: warning
         annotations:
           summary: "a replica cannot be read, or lost log entries"
-          runbook: docs/book/runbook.md#isothermreplicadamaged
+          runbook: docs/book/operating/troubleshooting.md#isothermreplicadamaged
       - alert: IsothermRequestsRefused
         expr: sum by (cluster, namespace, instance) (rate(isotherm_requests_refused_total[5m])) > 10 or sum by (cluster, namespace, instance) (rate(isotherm_writes_refused_total[5m])) > 10
         for: 5m
@@ -129,7 +129,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} requests per second are refused"
-          runbook: docs/book/runbook.md#isothermrequestsrefused
+          runbook: docs/book/operating/troubleshooting.md#isothermrequestsrefused
       - alert: IsothermConsensusRestarts
         expr: increase(isotherm_replica_rebuilds_total[15m]) > 3
         for: 0s
@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "consensus instances fail repeatedly"
-          runbook: docs/book/runbook.md#isothermconsensusrestarts
+          runbook: docs/book/operating/troubleshooting.md#isothermconsensusrestarts
       - alert: IsothermHistoryNotRemoved
         expr: time() - max by (cluster, namespace) (isotherm_meta_safe_point_timestamp_seconds > 0) > 172800
         for: 1h
@@ -145,7 +145,7 @@ groups:
           severity: warning
         annotations:
           summary: "no history was removed for two days"
-          runbook: docs/book/runbook.md#isothermhistorynotremoved
+          runbook: docs/book/operating/troubleshooting.md#isothermhistorynotremoved
       - alert: IsothermHandshakesFailed
         expr: sum by (cluster, namespace, instance) (rate(isotherm_handshakes_failed_total[5m])) > 1
         for: 5m
@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} connections per second without a valid certificate"
-          runbook: docs/book/runbook.md#isothermhandshakesfailed
+          runbook: docs/book/operating/troubleshooting.md#isothermhandshakesfailed
       - alert: IsothermBackupTooOld
         expr: time() - max by (cluster, namespace) (isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600
         for: 10m
@@ -161,7 +161,7 @@ groups:
           severity: warning
         annotations:
           summary: "the last backup is {{ $value | humanizeDuration }} old"
-          runbook: docs/book/runbook.md#isothermbackuptooold
+          runbook: docs/book/operating/troubleshooting.md#isothermbackuptooold
       - alert: IsothermAuditEventsDropped
         expr: sum by (cluster, namespace, instance) (increase(isotherm_audit_dropped_total[10m])) > 0 or sum by (cluster, namespace, instance) (isotherm_audit_dropped_total unless isotherm_audit_dropped_total offset 10m) > 0
         for: 0s
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "events are missing in the audit log"
-          runbook: docs/book/runbook.md#isothermauditeventsdropped
+          runbook: docs/book/operating/troubleshooting.md#isothermauditeventsdropped
       - alert: IsothermIndexMismatch
         expr: increase(isotherm_index_mismatches_total[1h]) > 0
         for: 0s
@@ -177,4 +177,4 @@ groups:
           severity: critical
         annotations:
           summary: "an index differed from a scan of its rows"
-          runbook: docs/book/runbook.md#isothermindexmismatch
+          runbook: docs/book/operating/troubleshooting.md#isothermindexmismatch

@@ -1,4 +1,4 @@
-//! The public API from other languages: the programs of `docs/api/`, and increments that count once.
+//! The public API from other languages: the programs of `docs/book/programming/`, and increments that count once.
 //!
 //! A test runs if its language and gRPC library are installed; `make api-pages` installs them.
 
@@ -45,7 +45,7 @@ fn python_stubs(into: &Path) {
 
 /// The program of a page, and the output that the page shows.
 fn page(name: &str, language: &str) -> (String, String) {
-    let page = std::fs::read_to_string(root().join("docs/api").join(name)).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/book/programming").join(name)).unwrap();
     let block = |kind: &str| {
         let (_, rest) = page.split_once(&format!("```{kind}\n")).unwrap();
         rest.split_once("```").unwrap().0.to_owned()

@@ -124,15 +124,16 @@ fn every_command_and_every_exit_code_has_a_row() {
     ];
     assert_eq!(without_row(&all, &done), exceptions, "commands without a successful row");
 
-    let readme = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../README.md");
-    let readme = std::fs::read_to_string(readme).unwrap();
-    let documented = readme.lines().skip_while(|line| !line.starts_with("| exit code")).skip(2);
+    let page = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap())
+        .join("../../docs/book/reference/command-line.md");
+    let page = std::fs::read_to_string(page).unwrap();
+    let documented = page.lines().skip_while(|line| !line.starts_with("| exit code")).skip(2);
     let documented = documented.take_while(|line| line.starts_with("| "));
     let code = |line: &str| line.split('|').nth(1).unwrap().trim().parse::<i32>().unwrap();
     let documented: BTreeSet<_> = documented.map(code).collect();
     assert!(documented.len() > 9, "{documented:?}");
     let met: BTreeSet<_> = rows.iter().map(|row| row.code).collect();
-    assert_eq!(met, documented, "exit codes of the rows, and those in the README");
+    assert_eq!(met, documented, "exit codes of the rows, and those in the manual");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Executes every row of "When something is lost" in `docs/book/production.md`.
+//! Executes every row of "Lost disk, node or zone" in `docs/book/operating/troubleshooting.md`.
 
 use crate::common::client;
 use crate::common::operated::{Operated, with_members};
@@ -29,17 +29,18 @@ rows! {
     "a zone" => zone_returns,
     "a member of the meta service" => member_copies_the_state,
     "two of three members" => one_of_two_members_returns,
-    "two of three copies of a range" => one_of_two_nodes_returns,
-    "the disks of two of three copies" => lost_ranges_are_restored_into_a_new_cluster,
+    "two of three replicas of a range" => one_of_two_nodes_returns,
+    "the disks of two of three replicas" => lost_ranges_are_restored_into_a_new_cluster,
     "the disks of most members, with copies of all members' directories" => meta_continues_from_copies,
     "the disks of most members, without such copies" => lost_meta_is_restored_into_a_new_cluster,
 }
 
 fn rows_of_the_manual() -> Vec<String> {
     let page = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap())
-        .join("../../docs/book/production.md");
+        .join("../../docs/book/operating/troubleshooting.md");
     let page = std::fs::read_to_string(page).unwrap();
-    let (_, section) = page.split_once("## When something is lost").unwrap();
+    let (_, section) = page.split_once("## Lost disk, node or zone").unwrap();
+    let (section, _) = section.split_once("\n## ").unwrap();
     let rows = section.lines().filter_map(|line| line.strip_prefix("| ")).skip(1);
     rows.map(|row| row.split(" |").next().unwrap().to_owned()).collect()
 }

@@ -321,12 +321,16 @@ fn root() -> PathBuf {
 
 #[test]
 fn every_alert_has_a_chapter_of_the_runbook_and_passes_promtool() {
-    let (alerts, runbook) = (read(ALERTS), read("docs/book/runbook.md"));
+    const RUNBOOK: &str = "docs/book/operating/troubleshooting.md";
+    let (alerts, runbook) = (read(ALERTS), read(RUNBOOK));
     let names: Vec<_> =
         alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     assert!(names.len() >= 12, "{names:?}");
     for name in names {
-        assert!(runbook.contains(&format!("\n## {name}\n")), "{name} is missing in the runbook");
+        let id = name.to_lowercase();
+        let anchor = format!("<a id=\"{id}\"></a>`{name}`");
+        assert!(runbook.contains(&anchor), "{name} is missing in {RUNBOOK}");
+        assert!(alerts.contains(&format!("runbook: {RUNBOOK}#{id}\n")), "{name} links elsewhere");
     }
     for arguments in
         [["check", "rules", ALERTS], ["test", "rules", "deploy/prometheus/alerts-test.yaml"]]

@@ -1,4 +1,4 @@
-//! Runs the commands of the README's tour and compares their output with the output that the README shows.
+//! Runs the tours of the README and the manual, and compares their output with the output that the pages show.
 
 use isotherm_testkit::{PortBlock, isotherm_binary};
 use std::fs;
@@ -14,20 +14,18 @@ const HOME: &str = "/home/me";
 /// Number of ranges of a new cluster. The ids of later ranges are not compared.
 const FIRST_RANGES: u32 = 8;
 
-/// A command of the tour, with the output that the README shows.
+/// A command of the tour, with the output that the page shows.
 struct Step {
     command: String,
     shown: Vec<String>,
 }
 
-fn readme() -> String {
-    let path = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../README.md");
+fn page(name: &str) -> String {
+    let path = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../..").join(name);
     fs::read_to_string(path).unwrap()
 }
 
-fn steps(readme: &str) -> Vec<Step> {
-    let tour = readme.split_once("\n## A tour\n").unwrap().1;
-    let tour = tour.split_once("\n## ").unwrap().0;
+fn steps(tour: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     // Every second part is a code block.
     for block in tour.split("```").skip(1).step_by(2) {
@@ -163,11 +161,24 @@ fn is_as_shown(shown: &[String], printed: &[String]) -> bool {
 
 #[test]
 fn readme_tour_shows_the_output_of_its_commands() {
-    let steps = steps(&readme());
+    let readme = page("README.md");
+    let tour = readme.split_once("\n## A tour\n").unwrap().1;
+    let steps = steps(tour.split_once("\n## ").unwrap().0);
+    assert!(steps.iter().any(|step| step.command.starts_with("isotherm aggregate")));
+    assert_prints_as_shown(&steps);
+}
+
+#[test]
+fn first_cluster_page_shows_the_output_of_its_commands() {
+    let steps = steps(&page("docs/book/start/first-cluster.md"));
     assert!(steps.len() > 15, "{} commands", steps.len());
+    assert_prints_as_shown(&steps);
+}
+
+fn assert_prints_as_shown(steps: &[Step]) {
     let sandbox = Sandbox::new();
     let mut wrong = Vec::new();
-    for Step { command, shown } in &steps {
+    for Step { command, shown } in steps {
         let output = sandbox.run(command);
         let printed = sandbox.printed(&output);
         println!("$ {command}\n{}", printed.join("\n"));
@@ -183,7 +194,7 @@ fn readme_tour_shows_the_output_of_its_commands() {
     }
     assert!(
         wrong.is_empty(),
-        "{} commands print something else than the README shows:\n{}",
+        "{} commands print something else than the page shows:\n{}",
         wrong.len(),
         wrong.join("\n")
     );
