@@ -248,10 +248,10 @@ abuse: build ## misbehaving clients, and memory over time
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} ISOTHERM_ABUSE_SECONDS=$(SECONDS) \
 	  $(CARGO) test $(ALL) --test processes -- abuse:: --nocapture
 
-# Tests the programs of docs/api/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
+# Tests the programs of docs/book/programming/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
 # libraries for Python and Node.js are installed in $(API_LIBRARIES), those for Go from Debian's packages.
 API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
-api-pages: build ## test the programs of docs/api
+api-pages: build ## test the programs of docs/book/programming
 	@scripts/deps-go.sh
 	python3 -m venv $(API_LIBRARIES)/python
 	$(API_LIBRARIES)/python/bin/pip install --quiet grpcio grpcio-tools grpcio-status

@@ -1,4 +1,4 @@
-//! Errors of commands, and the exit codes that scripts rely on (listed in README.md).
+//! Errors of commands, and the exit codes that scripts rely on (listed in docs/book/reference/command-line.md).
 
 use isotherm_client::{ClientError, ErrorKind};
 use std::fmt::Display;

@@ -2,7 +2,7 @@
 //!
 //! Each needs several rare events in a certain order, within milliseconds: random faults hardly ever cause it. After
 //! its other checks, a life therefore builds one of them on purpose, in a cluster without other clients. All events can
-//! happen to any cluster, and what is checked is promised to every client (docs/book/guarantees.md). A situation that
+//! happen to any cluster, and what is checked is promised to every client (docs/book/concepts/guarantees.md). A situation that
 //! does not come about, because a node refuses a step, is no failure.
 
 mod chosen_range;
