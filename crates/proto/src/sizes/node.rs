@@ -96,7 +96,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.OpResult.refused",
         Bytes(WORD + 32),
-        "crates/rangestore/src/command/write.rs",
+        "crates/rangestate/src/command/write.rs",
     ),
     ("isotherm.internal.v1.CasResult.current", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     (
@@ -194,7 +194,7 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     (
         "isotherm.internal.v1.WriteBatchResult",
         RANGE_RESPONSE_BYTES_MAX,
-        "refused beyond it: node/src/service/range_stream.rs; from cluster version 3 on at most 4 MiB of values: crates/rangestore/src/state/bounds.rs",
+        "refused beyond it: node/src/service/range_stream.rs; from cluster version 3 on at most 4 MiB of values: crates/rangestate/src/state/bounds.rs",
     ),
     (
         "isotherm.internal.v1.PageResult",
