@@ -1,13 +1,15 @@
 //! etcd: three members.
 
-use crate::load;
 use crate::load::Workload;
 use crate::servers::Servers;
 use crate::system::System;
+use crate::{grpc, load};
 use api::kv_client::KvClient;
-use api::{PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
+use api::lease_client::LeaseClient;
+use api::{LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 use tonic::transport::Channel;
 
 #[allow(missing_docs)]
@@ -15,8 +17,10 @@ mod api {
     tonic::include_proto!("etcdserverpb");
 }
 
-/// As in etcd's own benchmark.
-const CLIENTS_PER_CONNECTION: usize = 32;
+/// Longer than the 100 ms between two commits of etcd's database.
+const COMMIT_WAIT: Duration = Duration::from_millis(200);
+/// Longer than a comparison, so that no lease expires during it.
+const LEASE_SECONDS: i64 = 86_400;
 const MEMBERS: u16 = 3;
 const RESPONSE_BYTES_MAX: usize = 2 << 30;
 
@@ -48,21 +52,30 @@ impl Etcd {
 impl System for Etcd {
     type Client = KvClient<Channel>;
     const NAME: &'static str = "etcd";
-    const PROMISE: &'static str = "three members; a write is synced by a majority; reads are linearizable; the client reads all rows \
-         and adds them up";
+    const PROMISE: &'static str = "three members; a write is synced by a majority; reads are linearizable, confirmed by \
+         a quorum; for a sum the client reads all rows and adds them up";
 
     fn servers(&self) -> &Servers {
         &self.servers
     }
 
-    async fn connect(&self, count: usize) -> anyhow::Result<Vec<Self::Client>> {
-        let connections = count.div_ceil(CLIENTS_PER_CONNECTION).max(self.addresses.len());
-        let mut clients = Vec::new();
-        for address in self.addresses.iter().cycle().take(connections) {
-            let client = KvClient::connect(address.clone()).await?;
-            clients.push(client.max_decoding_message_size(RESPONSE_BYTES_MAX));
-        }
-        Ok(clients.iter().cycle().take(count).cloned().collect())
+    async fn connect(&self, count: usize, round: usize) -> anyhow::Result<Vec<Self::Client>> {
+        let channels = grpc::channels(&self.addresses, count, round).await?;
+        let clients = channels.into_iter().map(KvClient::new);
+        Ok(clients.map(|client| client.max_decoding_message_size(RESPONSE_BYTES_MAX)).collect())
+    }
+
+    /// Makes every member drop its buffer of uncommitted rows.
+    ///
+    /// etcd 3.4 copies that buffer for each read, with its unused slots (`ConcurrentReadTx`), and the buffer keeps the
+    /// size of the largest burst of writes: about half a megabyte after the rows were written. It is dropped only by a
+    /// commit without a row, such as that of a new lease.
+    async fn prepare(&self) -> anyhow::Result<()> {
+        let mut leases = LeaseClient::connect(self.addresses[0].clone()).await?;
+        tokio::time::sleep(COMMIT_WAIT).await;
+        leases.lease_grant(LeaseGrantRequest { ttl: LEASE_SECONDS }).await?;
+        tokio::time::sleep(COMMIT_WAIT).await;
+        Ok(())
     }
 
     fn supports(&self, _: Workload) -> bool {

@@ -1,43 +1,65 @@
-//! Isotherm: three nodes and a member of the meta service.
+//! Isotherm: three nodes and three members of the meta service, through the Rust client.
 
 use crate::load;
 use crate::load::Workload;
 use crate::servers::Servers;
 use crate::system::System;
+use crate::unary::Unary;
 use anyhow::{Context, bail};
 use isotherm_client::aggregate::{Figure, QueryText};
 use isotherm_client::{AggregateOptions, Client, ClientOptions, Write};
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+
+/// Number of nodes, and of members of the meta service.
+const MEMBERS: u16 = 3;
+/// Where `isotherm up` puts the first node, above its base port.
+const NODE_PORTS: u16 = 10;
 
 pub struct Isotherm {
-    servers: Servers,
+    name: &'static str,
+    port: u16,
+    servers: Arc<Servers>,
     client: Client,
 }
 
 impl Isotherm {
-    pub fn start(binary: &Path, dir: &Path, port: u16) -> anyhow::Result<Self> {
-        let servers = Servers::new(dir);
+    pub fn start(name: &'static str, binary: &Path, dir: &Path, port: u16) -> anyhow::Result<Self> {
+        let servers = Arc::new(Servers::new(dir));
+        let members = MEMBERS.to_string();
         let mut up = Command::new(binary);
-        up.args(["up", "--nodes", "3", "--ranges", "8", "--base-port", &port.to_string(), "--dir"]);
+        up.args(["up", "--nodes", &members, "--meta-nodes", &members, "--ranges", "8"]);
+        up.args(["--base-port", &port.to_string(), "--dir"]);
         servers.start(up.arg(dir.join("cluster")))?;
-        let meta = vec![format!("127.0.0.1:{port}")];
+        let meta = (0..MEMBERS).map(|member| format!("127.0.0.1:{}", port + member)).collect();
         let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() })?;
-        Ok(Self { servers, client })
+        Ok(Self { name, port, servers, client })
+    }
+
+    /// The same cluster through its public API.
+    pub fn unary(&self, name: &'static str) -> Unary {
+        let address = |node: u16| format!("http://127.0.0.1:{}", self.port + NODE_PORTS + node);
+        let addresses = (0..MEMBERS).map(address).collect();
+        Unary { name, servers: Arc::clone(&self.servers), addresses }
     }
 }
 
 impl System for Isotherm {
     type Client = Client;
     const NAME: &'static str = "Isotherm";
-    const PROMISE: &'static str =
-        "three nodes, 8 ranges; a write is synced by a majority; reads are linearizable";
+    const PROMISE: &'static str = "three nodes, three meta members, 8 ranges at first, scheduler on; a write is synced by a \
+         majority; reads are linearizable by the leader's lease, without a quorum; the Rust client sends batches to the leaders";
+
+    fn label(&self) -> &'static str {
+        self.name
+    }
 
     fn servers(&self) -> &Servers {
         &self.servers
     }
 
-    async fn connect(&self, count: usize) -> anyhow::Result<Vec<Client>> {
+    async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<Client>> {
         Ok(vec![self.client.clone(); count])
     }
 

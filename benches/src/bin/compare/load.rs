@@ -7,6 +7,7 @@ use hdrhistogram::Histogram;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
 use rand_distr::{Distribution, Zipf};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -20,8 +21,11 @@ const FILL_ROWS: usize = 128;
 const FILLS_AT_ONCE: usize = 64;
 /// The printable characters, with which keys begin in equal shares.
 const PRINTABLE: std::ops::RangeInclusive<u8> = 0x21..=0x7e;
+/// The sum of the rows that `fill` writes.
+static TOTAL: LazyLock<f64> =
+    LazyLock::new(|| (0..ROWS).map(hundredths).sum::<u64>() as f64 / 100.0);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Workload {
     Put,
     /// Linearizable reads.
@@ -83,13 +87,18 @@ pub fn key(n: u64) -> String {
     format!("{}{n:015}", char::from(first))
 }
 
+/// The first value of the `n`-th key, in hundredths.
+fn hundredths(n: u64) -> u64 {
+    (n % 100_003) * 100 + n % 97
+}
+
 /// Writes all rows, with decimal numbers as values. Each request has adjacent keys, and the requests at one moment are
 /// spread over all keys.
 pub async fn fill<C: Client>(client: C) -> anyhow::Result<()> {
     let letters = PRINTABLE.len();
     let in_key_order = (0..letters as u64).flat_map(|letter| (letter..ROWS).step_by(letters));
     let numbers: Vec<u64> = in_key_order.collect();
-    let row = |n: &u64| (key(*n), format!("{}.{:02}", n % 100_003, n % 97));
+    let row = |n: &u64| (key(*n), format!("{}.{:02}", hundredths(*n) / 100, hundredths(*n) % 100));
     let parts = numbers.chunks(numbers.len().div_ceil(FILLS_AT_ONCE));
     let fills = parts.map(|part| {
         let mut client = client.clone();
@@ -118,12 +127,7 @@ pub struct Measured {
     pub p99_us: f64,
     /// Operations per second of CPU time that the servers used.
     pub ops_per_cpu_s: f64,
-    /// The sum of all rows, if the load computes it.
-    pub total: Option<f64>,
 }
-
-/// Latencies in microseconds, and the last total.
-type Recorded = (Histogram<u64>, Option<f64>);
 
 impl Load {
     /// Runs the load. Each client starts its next operation when the previous one has ended. Fails with the first error
@@ -140,11 +144,9 @@ impl Load {
             .cloned()
             .map(|client| run_client(client, self.workload, deadline))
             .collect();
-        let (mut latencies, mut total) = (Histogram::<u64>::new(3)?, None);
+        let mut latencies = Histogram::<u64>::new(3)?;
         while let Some(ended) = running.join_next().await {
-            let (recorded, sum) = ended??;
-            latencies.add(recorded)?;
-            total = sum.or(total);
+            latencies.add(ended??)?;
         }
         let elapsed = started.elapsed();
         let used = servers.cpu_time()?.saturating_sub(used);
@@ -156,7 +158,6 @@ impl Load {
             p50_us: latencies.value_at_quantile(0.5) as f64,
             p99_us: latencies.value_at_quantile(0.99) as f64,
             ops_per_cpu_s: ops / used.as_secs_f64().max(0.01),
-            total,
         })
     }
 }
@@ -165,11 +166,11 @@ async fn run_client<C: Client>(
     mut client: C,
     workload: Workload,
     deadline: Instant,
-) -> anyhow::Result<Recorded> {
+) -> anyhow::Result<Histogram<u64>> {
     let mut rng = SmallRng::from_os_rng();
     let zipf = Zipf::new(HOT_ROWS as f64, 0.99)?;
     let is_uniform = matches!(workload, Workload::Put | Workload::Get);
-    let (mut latencies, mut total) = (Histogram::new(3)?, None);
+    let mut latencies = Histogram::<u64>::new(3)?;
     let mut value = [0; VALUE_BYTES];
     while Instant::now() < deadline {
         let n = if is_uniform {
@@ -182,7 +183,8 @@ async fn run_client<C: Client>(
         rng.fill_bytes(&mut value);
         let begun = Instant::now();
         if workload == Workload::Sum {
-            total = Some(client.sum().await?);
+            let total = client.sum().await?;
+            anyhow::ensure!(total == *TOTAL, "the sum is {total} instead of {}", *TOTAL);
         } else if is_read {
             anyhow::ensure!(client.get(&key).await?, "{key} was not found");
         } else {
@@ -190,5 +192,5 @@ async fn run_client<C: Client>(
         }
         latencies.record(begun.elapsed().as_micros() as u64)?;
     }
-    Ok((latencies, total))
+    Ok(latencies)
 }

@@ -1,13 +1,14 @@
 //! `compare`: runs the same loads on Isotherm and on other systems, and prints a table.
 //!
-//! Every system has three members on this machine, Redis two. The systems take turns within one run, because only
-//! ratios within a run are meaningful. One load generator drives all of them.
+//! Every system has three members on this machine, Redis two; Isotherm also has three meta members. The systems take
+//! turns, because only ratios within a run are meaningful. One load generator drives all of them.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `load` | the loads, and clients that run them in a closed loop |
 //! | `system` | what the comparison needs of a system |
-//! | `isotherm`, `etcd`, `nats`, `postgres`, `redis` | the systems |
+//! | `isotherm`, `unary`, `etcd`, `nats`, `postgres`, `redis` | the systems |
+//! | `grpc` | the connections of gRPC clients |
 //! | `nats_connection` | requests and replies in the text protocol of NATS |
 //! | `servers` | the processes of a system, and their CPU time |
 //! | `report` | the table, the JSON file and the chart |
@@ -15,6 +16,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 mod etcd;
+mod grpc;
 mod isotherm;
 mod load;
 mod nats;
@@ -24,11 +26,12 @@ mod redis;
 mod report;
 mod servers;
 mod system;
+mod unary;
 
 use crate::load::{Load, Workload};
 use crate::report::{Report, Row};
 use crate::system::{AnySystem, start};
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use clap::{Parser, ValueEnum};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -52,6 +55,12 @@ struct Args {
     /// The isotherm binary
     #[arg(long, env = "BIN")]
     isotherm: PathBuf,
+    /// An older isotherm binary, which is measured as a further system
+    #[arg(long)]
+    baseline: Option<PathBuf>,
+    /// Loads to run; by default all
+    #[arg(long, value_delimiter = ',')]
+    workloads: Vec<Workload>,
     /// Systems to compare with
     #[arg(long, value_delimiter = ',', default_value = "etcd")]
     peers: Vec<Peer>,
@@ -89,8 +98,22 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
         port += PORTS_EACH;
         std::fs::create_dir(&place.0).map(|()| place)
     };
-    let (own, port) = place("isotherm")?;
-    systems.push(start(isotherm::Isotherm::start(&args.isotherm, &own, port)?).await?);
+    let builds = [
+        (
+            <isotherm::Isotherm as system::System>::NAME,
+            <unary::Unary as system::System>::NAME,
+            Some(&args.isotherm),
+        ),
+        ("baseline", "baseline, unary", args.baseline.as_ref()),
+    ];
+    for (name, unary_name, binary) in builds {
+        let Some(binary) = binary else { continue };
+        let (dir, port) = place(name)?;
+        let cluster = isotherm::Isotherm::start(name, binary, &dir, port)?;
+        let public = cluster.unary(unary_name);
+        systems.push(start(cluster).await.with_context(|| format!("start {name}"))?);
+        systems.push(Box::new(public));
+    }
     for peer in &args.peers {
         let (dir, port) = place(&format!("{peer:?}"))?;
         let started = match peer {
@@ -112,14 +135,17 @@ async fn compare(
 ) -> anyhow::Result<Vec<Row>> {
     let able: Vec<_> = systems.iter().filter(|system| system.supports(load.workload)).collect();
     let mut measured = vec![Vec::new(); able.len()];
-    for _ in 0..rounds {
-        for (system, measured) in able.iter().zip(&mut measured) {
-            let result = system.measure(load).await;
+    for round in 0..usize::from(rounds) {
+        let mut turns: Vec<_> = able.iter().zip(&mut measured).collect();
+        // Every other round is reversed, so that a drift of the machine favours no system.
+        if round % 2 == 1 {
+            turns.reverse();
+        }
+        for (system, measured) in turns {
+            let result = system.measure(load, round).await;
             measured.push(result.with_context(|| format!("{} {load:?}", system.name()))?);
         }
     }
-    let totals: Vec<_> = measured.iter().flatten().filter_map(|result| result.total).collect();
-    ensure!(totals.windows(2).all(|pair| pair[0] == pair[1]), "the totals differ: {totals:?}");
     let rows = able.iter().zip(measured);
     Ok(rows.map(|(system, results)| Row::median(system.name(), load, &results)).collect())
 }
@@ -136,8 +162,12 @@ async fn main() -> anyhow::Result<()> {
         for system in &systems {
             println!("* {}: {}", system.name(), system.promise());
         }
-        let mut report = Report::new(systems.iter().map(|system| system.name()).collect());
+        let mut report =
+            Report::new(systems.iter().map(|system| (system.name(), system.promise())).collect());
         for (workload, clients) in LOADS {
+            if !args.workloads.is_empty() && !args.workloads.contains(&workload) {
+                continue;
+            }
             for &clients in clients {
                 let duration = Duration::from_secs(args.seconds);
                 let load = Load { workload, clients, duration };

@@ -104,7 +104,7 @@ impl System for Nats {
         &self.servers
     }
 
-    async fn connect(&self, count: usize) -> anyhow::Result<Vec<Self::Client>> {
+    async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<Self::Client>> {
         let port = self.leader_port().await?;
         let mut connections = Vec::new();
         for _ in 0..count.div_ceil(CLIENTS_PER_CONNECTION) {

@@ -119,7 +119,7 @@ impl System for Postgres {
         &self.servers
     }
 
-    async fn connect(&self, count: usize) -> anyhow::Result<Vec<Client>> {
+    async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<Client>> {
         let mut clients = Vec::new();
         for _ in 0..count {
             let address = format!("host=127.0.0.1 port={} user={USER}", self.port);

@@ -44,7 +44,7 @@ impl System for Redis {
         &self.servers
     }
 
-    async fn connect(&self, count: usize) -> anyhow::Result<Vec<Self::Client>> {
+    async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<Self::Client>> {
         let mut connections = Vec::new();
         for _ in 0..count.div_ceil(CLIENTS_PER_CONNECTION) {
             connections.push(self.client.get_multiplexed_async_connection().await?);

@@ -7,12 +7,15 @@ use std::path::Path;
 
 /// Size of the chart in pixels.
 const SIZE: (u32, u32) = (960, 480);
-const COLORS: [RGBColor; 5] = [
+const COLORS: [RGBColor; 8] = [
     RGBColor(192, 57, 43),
     RGBColor(31, 111, 178),
     RGBColor(46, 139, 87),
     RGBColor(142, 94, 162),
     RGBColor(184, 134, 11),
+    RGBColor(23, 162, 184),
+    RGBColor(96, 96, 96),
+    RGBColor(214, 112, 160),
 ];
 
 /// The results of one system under one load.
@@ -21,6 +24,7 @@ pub struct Row {
     system: &'static str,
     load: Load,
     measured: Measured,
+    rounds: Vec<Measured>,
 }
 
 impl Row {
@@ -36,23 +40,23 @@ impl Row {
             p50_us: median(|m| m.p50_us),
             p99_us: median(|m| m.p99_us),
             ops_per_cpu_s: median(|m| m.ops_per_cpu_s),
-            total: None,
         };
-        Self { system, load, measured }
+        Self { system, load, measured, rounds: results.to_vec() }
     }
 }
 
 /// All results.
 #[derive(Debug)]
 pub struct Report {
-    systems: Vec<&'static str>,
+    /// The name and the promise of each system.
+    systems: Vec<(&'static str, &'static str)>,
     /// The rows of each load; the first one is that of Isotherm.
     loads: Vec<Vec<Row>>,
 }
 
 impl Report {
     /// Prints the head of the table.
-    pub fn new(systems: Vec<&'static str>) -> Self {
+    pub fn new(systems: Vec<(&'static str, &'static str)>) -> Self {
         println!();
         println!(
             "| load | clients | system | operations/s | Isotherm is faster by | p50 | p99 | operations per CPU second |"
@@ -64,7 +68,7 @@ impl Report {
     /// Adds and prints the rows of one load.
     pub fn add(&mut self, rows: Vec<Row>) {
         let own = rows.first().map_or(f64::NAN, |row| row.measured.ops_per_s);
-        for Row { system, load, measured } in &rows {
+        for Row { system, load, measured, .. } in &rows {
             let ratio = own / measured.ops_per_s;
             println!(
                 "| {} | {} | {system} | {:.0} | {ratio:.2} | {:.2} ms | {:.2} ms | {:.0} |",
@@ -81,7 +85,16 @@ impl Report {
 
     /// Writes the results to `json`, and a chart of the throughput to `chart`.
     pub fn write(&self, json: &Path, chart: &Path) -> anyhow::Result<()> {
-        let row = |Row { system, load, measured }: &Row| {
+        let round = |measured: &Measured| {
+            json!({
+                "ops_per_s": measured.ops_per_s,
+                "p50_us": measured.p50_us,
+                "p99_us": measured.p99_us,
+                "ops_per_server_cpu_s": measured.ops_per_cpu_s,
+            })
+        };
+        let row = |Row { system, load, measured, rounds }: &Row| {
+            let rounds: Vec<_> = rounds.iter().map(round).collect();
             json!({
                 "system": system,
                 "workload": load.workload.name(),
@@ -90,10 +103,11 @@ impl Report {
                 "p50_us": measured.p50_us,
                 "p99_us": measured.p99_us,
                 "ops_per_server_cpu_s": measured.ops_per_cpu_s.round(),
+                "rounds": rounds,
             })
         };
         let rows: Vec<_> = self.loads.iter().flatten().map(row).collect();
-        std::fs::write(json, format!("{}\n", json!({ "rows": rows })))?;
+        std::fs::write(json, format!("{}\n", json!({ "rows": rows, "systems": self.systems })))?;
         std::fs::write(chart, self.draw().map_err(|error| anyhow::anyhow!("{error}"))?)?;
         println!("\nwritten: {} and {}", json.display(), chart.display());
         Ok(())
@@ -124,7 +138,7 @@ impl Report {
             .x_label_formatter(&label)
             .draw()?;
         let width = 0.8 / self.systems.len() as f64;
-        for (number, (system, color)) in self.systems.iter().zip(COLORS).enumerate() {
+        for (number, ((system, _), color)) in self.systems.iter().zip(COLORS).enumerate() {
             let bars = self.loads.iter().enumerate().filter_map(|(place, rows)| {
                 let row = rows.iter().find(|row| row.system == *system)?;
                 let left = place as f64 + 0.1 + number as f64 * width;

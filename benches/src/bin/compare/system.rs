@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 /// How long a system may take until it serves its first write.
 const START_MAX: Duration = Duration::from_secs(60);
+/// Load before a run, which is not measured: ranges hibernate while other systems have their turn.
+const WARM_UP: Duration = Duration::from_millis(300);
 
 /// A running system.
 pub trait System: Send + Sync + 'static {
@@ -16,6 +18,11 @@ pub trait System: Send + Sync + 'static {
     const NAME: &'static str;
     /// Where an acknowledged write is, and what else a reader of the table must know.
     const PROMISE: &'static str;
+
+    /// The name in the table, where a system can appear twice.
+    fn label(&self) -> &'static str {
+        Self::NAME
+    }
 
     /// The promise of the installed version.
     fn promise(&self) -> &'static str {
@@ -28,7 +35,13 @@ pub trait System: Send + Sync + 'static {
     fn connect(
         &self,
         count: usize,
+        round: usize,
     ) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>> + Send;
+
+    /// Removes effects of earlier loads that would slow down the next run.
+    fn prepare(&self) -> impl Future<Output = anyhow::Result<()>> + Send {
+        async { Ok(()) }
+    }
 
     fn supports(&self, workload: Workload) -> bool {
         workload != Workload::Sum
@@ -40,12 +53,12 @@ pub trait AnySystem {
     fn name(&self) -> &'static str;
     fn promise(&self) -> &'static str;
     fn supports(&self, workload: Workload) -> bool;
-    fn measure(&self, load: Load) -> BoxFuture<'_, anyhow::Result<Measured>>;
+    fn measure(&self, load: Load, round: usize) -> BoxFuture<'_, anyhow::Result<Measured>>;
 }
 
 impl<S: System> AnySystem for S {
     fn name(&self) -> &'static str {
-        S::NAME
+        self.label()
     }
 
     fn promise(&self) -> &'static str {
@@ -56,8 +69,17 @@ impl<S: System> AnySystem for S {
         System::supports(self, workload)
     }
 
-    fn measure(&self, load: Load) -> BoxFuture<'_, anyhow::Result<Measured>> {
-        async move { load.run(self.connect(load.clients).await?, self.servers()).await }.boxed()
+    fn measure(&self, load: Load, round: usize) -> BoxFuture<'_, anyhow::Result<Measured>> {
+        async move {
+            self.prepare().await?;
+            let clients = self.connect(load.clients, round).await?;
+            if load.workload != Workload::Sum {
+                let warm_up = Load { duration: WARM_UP, ..load };
+                warm_up.run(clients.clone(), self.servers()).await?;
+            }
+            load.run(clients, self.servers()).await
+        }
+        .boxed()
     }
 }
 
@@ -66,7 +88,7 @@ pub async fn start<S: System>(system: S) -> anyhow::Result<Box<dyn AnySystem>> {
     let deadline = Instant::now() + START_MAX;
     let client = loop {
         let attempt = async {
-            let mut clients = system.connect(1).await?;
+            let mut clients = system.connect(1, 0).await?;
             let mut client = clients.pop().context("no client")?;
             client.put(&load::key(0), b"0").await.map(|()| client)
         };
