@@ -75,6 +75,7 @@ dist: deps ## build the optimized binary
 	RUSTFLAGS="$$([ ! -f $(PROFILE) ] || echo -Cprofile-use=$(PROFILE))" CARGO_INCREMENTAL=0 \
 	  $(CARGO) build --profile dist --workspace $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
 	@[ ! -f $(PROFILE) ] || scripts/check-profile.sh $(PROFILE) $(DIST_BIN)
+	@scripts/record-build.sh $(DIST_BIN) "dist, $$([ -f $(PROFILE) ] && echo with || echo without) the recorded profile"
 
 .PHONY: record-profile
 record-profile: deps ## record the profile that dist is optimized by
@@ -112,6 +113,11 @@ test: test-binary tools ## all tests that take minutes at most; TEST=name select
 	else \
 	  scripts/count-skips.sh $(CARGO) test $(CHECKED) --lib --bins --tests -- --test-threads=2 '$(TEST)'; \
 	fi
+
+.PHONY: test-harness
+test: $(if $(TEST),,test-harness)
+test-harness: ## unit tests of the benchmark harness
+	python3 -m unittest discover --buffer --start-directory benches/harness/tests --top-level-directory benches
 
 # With the examples, so that cargo selects the features that the tests need, and compiles nothing twice.
 .PHONY: test-binary
@@ -160,14 +166,17 @@ fix: tools ## format the code and apply lints
 	taplo fmt --config .config/taplo.toml
 	$(CARGO) clippy $(CHECKED) --all-targets --fix --allow-dirty --allow-staged
 
-bench: DIST_TOOLS = disk-sync etcd-sum rocksdb-scan
-bench: dist ## measure puts, gets, aggregates and indexes
-	@BIN=$(DIST_BIN) scripts/bench.sh
-	@BIN=$(DIST_BIN) scripts/bench-aggregate.sh
-	@BIN=$(DIST_BIN) scripts/bench-index.py
+# The benchmarks write benches/results/ and the pages of figures (benches/README.md). BASELINE is an older binary.
+BENCH = BIN=$(DIST_BIN) benches/run
+INDEX_BENCHMARKS := totals index-ranges index-writers index-rebuild index-cost index-sleeping
+WRITE_BENCHMARKS := messages syncs failover increments values cpu ranges aggregates import keys restart steady
 
-bench-hotspot: dist ## measure a moving hot spot
-	@BIN=$(DIST_BIN) scripts/bench-hotspot.sh
+bench: DIST_TOOLS = compare disk-sync etcd-sum rocksdb-scan
+bench: dist ## measure puts, gets, aggregates and indexes, or only PARTS
+	@$(BENCH) $(or $(PARTS),load scan aggregates $(INDEX_BENCHMARKS))
+
+bench-hotspot: dist ## measure a hot spot that is spread
+	@$(BENCH) hotspot
 
 # Packs the optimized binary and its services for Debian.
 .PHONY: deb
@@ -176,29 +185,29 @@ deb: dist ## build the package for Debian
 
 compare: DIST_TOOLS = compare disk-sync
 compare: dist ## compare with etcd and other systems
-	@BIN=$(DIST_BIN) scripts/compare.sh
+	@$(BENCH) compare
 
 # Compares totals from an index with scans.
 bench-index: dist ## compare totals from an index with scans
-	@BIN=$(DIST_BIN) scripts/bench-index.py
+	@$(BENCH) $(INDEX_BENCHMARKS)
 
 # Measures the cost of TLS; and backup and restore beside writers.
 .PHONY: bench-tls bench-backup
 bench-tls bench-backup: dist ## measure TLS; backup and restore
-	@BIN=$(DIST_BIN) scripts/$@.py
+	@$(BENCH) $(@:bench-%=%)
 
-# Measures writes under the conditions that `compare` leaves out, or only PARTS of them. BASELINE is an older binary.
+# Measures writes under the conditions that `compare` leaves out, or only PARTS of them.
 .PHONY: bench-writes
 bench-writes: dist ## measure writes under further conditions
-	@BIN=$(DIST_BIN) scripts/bench-writes.py $(PARTS)
+	@$(BENCH) $(or $(PARTS),$(WRITE_BENCHMARKS))
 
-# Writes to benches/RESULTS.md where the CPU time of a put goes. Needs perf.
+# Writes to benches/RESULTS.md, and to OUT, where the CPU time of a put goes. Needs perf.
 .PHONY: profile
 profile: dist ## show where the CPU time of a put goes
-	@BIN=$(DIST_BIN) OUT=$(or $(OUT),benches/RESULTS.md) scripts/profile.py
+	@$(BENCH) profile $(if $(OUT),--markdown "$(OUT)")
 
 bench-append: dist ## measure ascending keys
-	@BIN=$(DIST_BIN) scripts/bench-append.sh
+	@$(BENCH) append
 
 # Runs the scheduler's simulator at full size: 1,000 nodes and 100,000 ranges.
 simulate-scheduler: build ## the scheduler with 1,000 nodes

@@ -1,10 +1,11 @@
 #!/bin/bash
-# Runs ruff on Python files, mypy --strict on those that are not tests, and shellcheck on shell scripts, except for the
-# files of scripts/lint-exempt.txt. Runs every check, also after one has failed. `make check` installs the programs.
+# Runs ruff and mypy --strict on Python files, and shellcheck on shell scripts, except for the files of
+# scripts/lint-exempt.txt. Runs every check, also after one has failed. `make check` installs the programs.
 set -u
 cd "$(dirname "$0")/.." || exit
 cache=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}
-python=() typed=() shell=() failed=()
+python=() shell=() failed=()
+declare -A typed=()
 
 if ! files=$(git -c core.quotePath=false ls-files --cached --others --exclude-standard); then
     exec scripts/skip.sh "scripts were not linted: git cannot list the files"
@@ -15,7 +16,8 @@ while IFS= read -r file; do
     LC_ALL=C IFS= read -r -n 80 first <"$file"
     if [[ $file == *.py || $first =~ ^#!.*[/\ ]python ]]; then
         python+=("$file")
-        [[ /$file =~ /tests/|/test[-_][^/]*$ ]] || typed+=("$file")
+        # The tests of the deployment files have no type annotations.
+        [ "$file" = deploy/tests/test_files.py ] || typed[$(dirname "$file")]+=$file$'\n'
     elif [[ $file == *.sh || $first =~ ^#!.*[/\ ](bash|dash|sh)($|\ ) ]]; then
         shell+=("$file")
     fi
@@ -31,9 +33,13 @@ check() {
 }
 
 [ ${#python[@]} = 0 ] || check ruff check --quiet --no-cache -- "${python[@]}"
-# One at a time, because scripts in different folders can have the same name. Imports can be exempt files.
-for file in "${typed[@]}"; do
-    check mypy --strict --follow-imports=silent --no-error-summary --cache-dir "$cache/mypy" -- "$file"
+# A folder at a time, because scripts in different folders can have the same name. Imports can be exempt files.
+for folder in "${!typed[@]}"; do
+    mapfile -t group <<<"${typed[$folder]%$'\n'}"
+    # A script imports from its own folder.
+    [ -f "$folder/__init__.py" ] && imports='' || imports=$folder
+    MYPYPATH=$imports check mypy --strict --scripts-are-modules --follow-imports=silent --no-error-summary \
+        --cache-dir "$cache/mypy" -- "${group[@]}"
 done
 [ ${#shell[@]} = 0 ] || check shellcheck --external-sources -- "${shell[@]}"
 

@@ -22,6 +22,7 @@ check "unused dependencies" cargo-shear "${CARGO:-cargo}" shear
 check "format of TOML files" taplo env RUST_LOG=warn taplo fmt --config .config/taplo.toml --check --diff
 check "documents" python3 python3 scripts/check-documents.py
 check "dashboard and alerts" python3 python3 scripts/monitoring.py --check
+check "pages of figures" python3 benches/run --check
 check "terms" python3 python3 scripts/check-terms.py
 
 if [ ${#failed[@]} -gt 0 ]; then

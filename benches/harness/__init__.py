@@ -1,0 +1,13 @@
+"""The benchmark harness.
+
+| module | contents |
+|---|---|
+| cli | the command line |
+| benchmarks | one module for each benchmark |
+| run | parameters, variants and alternated rounds |
+| cluster, peers, quota, process | what a benchmark starts |
+| loads, rows | loads and rows that several benchmarks use |
+| origin | the binary and the machine of a result |
+| results | the JSON files |
+| pages, chart | what is generated from them |
+"""

@@ -1,0 +1,100 @@
+"""The command line."""
+
+import argparse
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from harness import origin, pages, results
+from harness.benchmarks import BENCHMARKS, DESCRIPTIONS
+from harness.process import ROOT, Failed, Skipped, output, require
+from harness.results import BASELINE, CURRENT, Result
+from harness.run import Run
+
+PUBLISHED = ROOT / "benches/results"
+VARIABLES = {CURRENT: "BIN", BASELINE: "BASELINE"}
+FAILURES = (Failed, OSError, subprocess.SubprocessError)
+
+
+def find_binaries() -> dict[str, Path]:
+    names = {
+        CURRENT: os.environ.get("BIN")
+        or output("make", "-s", "--no-print-directory", "-C", ROOT, "dist-binary").strip()
+    }
+    if os.environ.get("BASELINE"):
+        names[BASELINE] = os.environ["BASELINE"]
+    for build, name in names.items():
+        require(shutil.which(name), f"{VARIABLES[build]}: {name} is not a program; `make dist` builds one")
+    return {build: Path(str(shutil.which(name))).absolute() for build, name in names.items()}
+
+
+def measure(name: str, binaries: dict[str, Path], builds: dict[str, dict[str, str]]) -> Result:
+    run = Run(binaries, os.environ)
+    machine = origin.machine(run.tool("disk-sync"))
+    with run.stack:
+        BENCHMARKS[name].measure(run)
+    date = time.strftime("%Y-%m-%d", time.gmtime())
+    return Result(name, date, run.command(name), run.parameters, builds, machine, run.notes, run.series)
+
+
+def run_all(names: list[str], markdown: Path | None) -> None:
+    """Goes on after a failed benchmark, whose earlier result stays."""
+    folder, binaries = Path(os.environ.get("BENCH_RESULTS") or PUBLISHED).resolve(), find_binaries()
+    builds = {build: origin.build(binary, VARIABLES[build], os.environ) for build, binary in binaries.items()}
+    require(
+        folder != PUBLISHED or origin.UNKNOWN not in builds[CURRENT].values(),
+        "BIN is not from `make dist`: describe it with BIN_COMMIT and BIN_BUILT, or write elsewhere with BENCH_RESULTS=DIR",
+    )
+    folder.mkdir(parents=True, exist_ok=True)
+    failed, sections = [], []
+    for name in names:
+        started = time.monotonic()
+        try:
+            result = measure(name, binaries, builds)
+            results.write(result, folder)
+            sections.append(pages.section(result, DESCRIPTIONS[name]) + "\n")
+            print(sections[-1], flush=True)
+            if markdown:
+                markdown.write_text("\n".join(sections), encoding="utf-8")
+            if folder == PUBLISHED:
+                pages.update(ROOT, DESCRIPTIONS)
+        except Skipped as why:
+            print(f"SKIPPED: {name}: {why}", file=sys.stderr)
+        except FAILURES as error:
+            print(f"FAILED: {name}: {error}", file=sys.stderr)
+            failed.append(name)
+        print(f"{name} took {time.monotonic() - started:.0f} s", file=sys.stderr)
+    require(not failed, f"failed: {' '.join(failed)}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        prog="benches/run",
+        description="Runs benchmarks of the binary BIN. benches/README.md lists the variables.",
+        epilog="benchmarks:\n" + "\n".join(f"  {name:16}{text.splitlines()[0]}" for name, text in DESCRIPTIONS.items()),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("names", nargs="*", metavar="BENCHMARK")
+    parser.add_argument("--pages", action="store_true", help="generate benches/RESULTS.md and the figures of README.md")
+    parser.add_argument("--check", action="store_true", help="fail if those pages are out of date")
+    parser.add_argument("--markdown", type=Path, metavar="FILE", help="also write the tables of this run to a file")
+    args = parser.parse_args()
+    if bool(args.names) == (args.pages or args.check) or not set(args.names) <= set(BENCHMARKS):
+        parser.error(f"give --pages, --check, or some of: {' '.join(BENCHMARKS)}")
+    # By default these end Python without leaving the `with` blocks, and the clusters would keep running.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, signal.default_int_handler)
+    try:
+        if args.names:
+            run_all(args.names, args.markdown)
+        else:
+            pages.update(ROOT, DESCRIPTIONS, args.check)
+    except FAILURES as error:
+        sys.exit(str(error))
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,96 @@
+"""Loads of `isotherm bench`, and their figures."""
+
+import os
+import signal
+from functools import partial
+
+from harness.cluster import REPLICAS, Cluster, Command, Json, result
+from harness.process import require
+from harness.results import Figures
+from harness.run import Variant
+
+PUTS = ("put", "--clients", 256)
+APPENDS, SYNCS = "isotherm_log_appends_total", "isotherm_log_syncs_total"
+UNTIL_INTERRUPTED = ("--seconds", 86_400)
+
+
+def checked(load: Json, may_be_busy: bool = False) -> Json:
+    """Fails unless every request of a load succeeded."""
+    refused = sum(count for kind, count in load["errors_by_kind"].items() if may_be_busy and kind.lower() == "busy")
+    require(load["errors"] == refused, f"requests failed: {load['errors_by_kind']}")
+    require(not load.get("misses"), f"{load.get('misses')} reads did not find their keys")
+    require(load["ops"], "no request completed")
+    return load
+
+
+def start(cluster: Cluster, *args: object) -> Command:
+    # With one seed every round would use the same keys, and find them in the caches.
+    return cluster.start("bench", *args, "--seed", next(cluster.seeds), "--timeout", "60s")
+
+
+def bench(cluster: Cluster, seconds: int, *args: object) -> Json:
+    return checked(result(start(cluster, *args, "--seconds", seconds)))
+
+
+def interrupt(load: Command, may_be_busy: bool = False) -> Json:
+    """Ends a load, and returns what it has measured so far."""
+    load.send_signal(signal.SIGINT)
+    return checked(result(load, 130), may_be_busy)
+
+
+def paced(rate: int) -> tuple[object, ...]:
+    """Puts in an open loop, after a second of warm-up."""
+    return (*PUTS, "--rate", rate, "--accept-delays", "--warm-up", 1)
+
+
+def ms(load: Json, quantile: str) -> float:
+    return float(load["latency_us"][quantile]) / 1000
+
+
+def speed(load: Json) -> Figures:
+    return {"operations/s": load["ops_per_s"], "p50, ms": ms(load, "p50"), "p99, ms": ms(load, "p99")}
+
+
+def client_cpu_seconds() -> float:
+    """CPU time of the commands that have ended."""
+    return os.times().children_user + os.times().children_system
+
+
+def measure(cluster: Cluster, seconds: int, *args: object) -> Figures:
+    """The speed and the cost of a load. It must have no warm-up, which the counters would include."""
+    appends, syncs = cluster.metric(APPENDS), cluster.metric(SYNCS)
+    nodes, others = cluster.cpu_seconds(), cluster.cpu_seconds("meta") + client_cpu_seconds()
+    load = bench(cluster, seconds, *args)
+    nodes, others = cluster.cpu_seconds() - nodes, cluster.cpu_seconds("meta") + client_cpu_seconds() - others
+    appends, syncs = cluster.metric(APPENDS) - appends, cluster.metric(SYNCS) - syncs
+    figures = speed(load) | {
+        "CPU of the nodes, µs per operation": nodes * 1e6 / load["ops"],
+        "with meta and client": (nodes + others) * 1e6 / load["ops"],
+    }
+    if load["workload"] in ("put", "incr"):
+        figures |= {"writes per entry": load["ops"] * REPLICAS / appends, "appends per sync": appends / syncs}
+    return figures
+
+
+def variant(name: str, cluster: Cluster, seconds: int, *args: object, reference: str = "") -> Variant:
+    """Warms a cluster up with a load, which each round then measures."""
+    bench(cluster, 1, *args)
+    return Variant(name, partial(measure, cluster, seconds, *args), reference)
+
+
+def counting(name: str, cluster: Cluster, seconds: int, prefix: str, *args: object, reference: str = "") -> Variant:
+    """Increments. The counters must rise by as much as was acknowledged."""
+    expected = 0
+
+    def increment() -> Figures:
+        nonlocal expected
+        before = cluster.cpu_seconds()
+        load = bench(cluster, seconds, "incr", "--prefix", prefix, *args)
+        used = cluster.cpu_seconds() - before
+        expected += load["ops"]
+        total = cluster.run("aggregate", "--prefix", prefix, "--fn", "sum")["sum"]
+        require(total == expected, f"the counters add up to {total} after {expected} increments")
+        return speed(load) | {"CPU of the nodes, µs per operation": used * 1e6 / load["ops"]}
+
+    increment()
+    return Variant(name, increment, reference)

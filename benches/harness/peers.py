@@ -1,0 +1,96 @@
+"""Other systems: their installation, and single servers that compute totals."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Callable
+from statistics import median
+
+from harness.process import (
+    ROOT,
+    background,
+    cpu_seconds,
+    installed,
+    output,
+    require,
+    wait_until,
+)
+from harness.results import Figures
+from harness.rows import Rows
+from harness.run import Run
+
+# The program of each, and its Debian package.
+PEERS = {
+    "etcd": ("etcd", "etcd-server"),
+    "postgres": ("postgres", "postgresql"),
+    "redis": ("redis-server", "redis-server"),
+    "nats": ("nats-server", "nats-server"),
+}
+
+
+def available(run: Run, peer: str, install: bool = True) -> bool:
+    """Notes the version of a system, or that it is missing. Only root installs it."""
+    require(peer in PEERS, f"PEERS: there is no comparison with {peer}, only with {', '.join(PEERS)}")
+    program, package = PEERS[peer]
+    if install and not installed(program) and os.getuid() == 0:
+        subprocess.run([ROOT / "scripts/install-packages.sh", package], check=False)
+    path = installed(program)
+    run.note(output(path, "--version").splitlines()[0] if path else f"SKIPPED: {peer} (Debian's package {package})")
+    return bool(path)
+
+
+def postgres(run: Run, rows: Rows) -> Callable[[], Figures]:
+    """Loads the rows into a server on a Unix socket. Returns what measures the latency of their total."""
+    folder, user = run.folder(), []
+    if os.getuid() == 0:
+        # The server does not run as root.
+        user = ["runuser", "-u", "postgres", "--"]
+        shutil.chown(folder, "postgres")
+    output(*user, installed("initdb"), "-D", folder / "data", "-A", "trust", "-U", "postgres", "--no-sync")
+    control = [*user, installed("pg_ctl"), "-D", folder / "data", "-w"]
+    settings = f"-k {folder} -c listen_addresses= -c shared_buffers=2GB -c max_wal_size=4GB"
+    output(*control, "-l", folder / "log", "-o", settings, "start")
+    run.stack.callback(output, *control, "-m", "immediate", "stop")
+
+    def query(*commands: str) -> str:
+        psql = ["env", "LC_ALL=C", installed("psql"), "-XqAt", "-h", folder, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
+        return output(*psql, *(f"--command={command}" for command in commands))
+
+    def measure() -> Figures:
+        select = "select count(value), sum(value), min(value), max(value) from rows"
+        # The first query of a connection fills its caches.
+        text = query(select, r"\timing on", select, select, select)
+        rows.check(*text.split("|")[:2])
+        return {"p50, ms": median(map(float, re.findall(r"Time: ([\d.]+) ms", text)))}
+
+    query("create table rows (key text primary key, value numeric)", rf"\copy rows from '{rows.path}'")
+    query("vacuum analyze rows", "checkpoint")
+    return measure
+
+
+def etcd(run: Run, rows: Rows) -> Callable[[], float]:
+    """Loads the rows into one member. Returns what measures the rows that it reads per CPU second."""
+    port, tool = run.stack.enter_context(run.port()), run.tool("etcd-sum")
+    clients, members = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{port + 1}"
+    flags = ["--data-dir", run.folder(), "--quota-backend-bytes", 8 << 30, "--initial-cluster", f"default={members}"]
+    flags += ["--listen-client-urls", clients, "--advertise-client-urls", clients]
+    flags += ["--listen-peer-urls", members, "--initial-advertise-peer-urls", members]
+    server = run.stack.enter_context(background(installed("etcd"), *flags))
+
+    def serves() -> bool:
+        require(server.poll() is None, f"etcd has ended: is port {port} in use?")
+        return subprocess.run([tool, clients, "sum"], capture_output=True, timeout=60, check=False).returncode == 0
+
+    def measure() -> float:
+        before, read = cpu_seconds(server.pid), 0
+        while (used := cpu_seconds(server.pid) - before) < 0.5:
+            total = json.loads(output(tool, clients, "sum"))
+            rows.check(total["rows"], total["sum"])
+            read += rows.count
+        return read / used
+
+    wait_until("etcd serves", serves, 60)
+    output(tool, clients, "load", rows.path)
+    return measure

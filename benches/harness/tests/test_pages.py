@@ -1,0 +1,64 @@
+"""From the JSON files to the pages."""
+
+import tempfile
+import unittest
+from pathlib import Path
+
+from harness import pages, results
+from harness.benchmarks import DESCRIPTIONS, compare
+from harness.process import Failed
+from harness.results import CURRENT, Result, Series
+
+
+def puts(system: str, *rates: float) -> Series:
+    rounds = [{"ops_per_s": rate, "p50_us": 1, "p99_us": 2, "ops_per_server_cpu_s": 4} for rate in rates]
+    return compare.series({"system": system, "workload": "put", "clients": 1, "rounds": rounds})
+
+
+class PagesTest(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.root = Path(folder.name)
+        self.results, self.readme = self.root / "benches/results", self.root / "README.md"
+        self.results.mkdir(parents=True)
+        self.readme.write_text(f"before\n{pages.BEGIN}old\n{pages.END}\nafter\n")
+        series = [puts("Isotherm", 100, 900, 200), puts("baseline", 50, 450, 100), puts("etcd", 400, 1000, 250)]
+        builds = {CURRENT: {"commit": "abc", "built": "dist"}}
+        machine = {"cpu": "a CPU", "cores": "2", "memory_gib": "8"}
+        self.result = Result("compare", "2000-01-01", "benches/run compare", {}, builds, machine, [], series)
+        results.write(self.result, self.results)
+        pages.update(self.root, DESCRIPTIONS)
+        self.page = (self.root / "benches/RESULTS.md").read_text()
+
+    def test_a_table_has_medians_spreads_and_ratios_within_rounds(self) -> None:
+        self.assertIn("| put, 1 client: Isotherm | 200 (100–900) | 0.80 (0.25–0.90) × etcd | 2 |", self.page)
+
+    def test_a_benchmark_without_a_result_has_only_its_command(self) -> None:
+        self.assertIn("`benches/run tls`", self.page)
+        self.assertNotIn("## tls", self.page)
+
+    def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
+        text = self.readme.read_text()
+        self.assertIn("| put, 1 client | 200/s (0.80 × etcd) | 400/s |", text)
+        self.assertTrue(text.startswith(f"before\n{pages.BEGIN}") and text.endswith(f"{pages.END}\nafter\n"))
+
+    def test_the_check_finds_an_edited_figure_and_writes_nothing(self) -> None:
+        pages.update(self.root, DESCRIPTIONS, check=True)
+        for path in (self.readme, self.root / "benches/RESULTS.md"):
+            path.write_text(path.read_text().replace("0.80", "1.80"))
+            self.assertRaisesRegex(Failed, path.name, pages.update, self.root, DESCRIPTIONS, check=True)
+            self.assertIn("1.80", path.read_text())
+
+    def test_a_readme_without_both_markers_is_left_alone(self) -> None:
+        self.readme.write_text(f"{pages.BEGIN}text")
+        self.assertRaisesRegex(Failed, "needs the lines", pages.update, self.root, DESCRIPTIONS)
+        self.assertEqual(self.readme.read_text(), f"{pages.BEGIN}text")
+
+    def test_only_whole_files_of_this_format_are_read(self) -> None:
+        path = self.results / "compare.json"
+        self.assertEqual(results.read(path), self.result)
+        text = path.read_text()
+        for bad in (text.replace('"format": 1', '"format": 2'), text[:-9], "[]", "1", '{"format": 1}'):
+            path.write_text(bad)
+            self.assertRaisesRegex(Failed, "run the benchmark again", results.read, path)
