@@ -109,7 +109,8 @@ def page(descriptions: Mapping[str, str], found: Mapping[str, Result]) -> str:
 
 def headline_cell(result: Result, series: Series, unit: str) -> str:
     ratio = ratios(series, result.find(series.reference))
-    suffix = f" ({number(median(ratio))} × {short(series.reference, series.variant)})" if ratio else ""
+    times = "× the time of" if unit == " ms" else "×"
+    suffix = f" ({number(median(ratio))} {times} {short(series.reference, series.variant)})" if ratio else ""
     return number(median(series.values())) + unit + suffix
 
 

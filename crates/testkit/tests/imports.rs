@@ -138,7 +138,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "types",
         ],
     ),
-    ("isotherm-benches", &["client", "types"]),
+    ("isotherm-benches", &["client", "proto", "types"]),
 ];
 
 /// External libraries, each with the only crates that may use it.
