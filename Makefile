@@ -296,16 +296,17 @@ test-s3: binary ## test backups in a bucket of SeaweedFS
 	@BIN=$(BIN) scripts/test-s3.sh
 
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
-# rule in simulated clusters, and every fault of an earlier version (jepsen-like-tests/README.md).
-negative-controls: build faults tools ## show that the checks can fail
-	ISOTHERM_BIN=$(BIN) ISOTHERM_FAULTS_BIN=$(FAULTS_BIN) $(CARGO) nextest run $(ALL) \
+# rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).
+negative-controls bring-back: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
+negative-controls: test-binary tools ## show that the checks can fail
+	ISOTHERM_BIN=$(TEST_BIN) $(CARGO) nextest run $(TESTS) \
 	  -E 'test(/^negative_controls::|lying_disks|at_different_times|(^|::)without_/)'
-	@SEEDS_BIN=$(CARGO_TARGET_DIR)/release/seeds ISOTHERM_FAULTS_BIN=$(FAULTS_BIN) scripts/negative-controls.sh
+	@SEEDS_BIN=$(TEST_DIR)/seeds scripts/negative-controls.sh
 
-# Runs TEST with FAULT, a fault of an earlier version: the test must fail (jepsen-like-tests/README.md).
+# Runs TEST with the switch FAULT: the test must fail (jepsen-like-tests/README.md).
 .PHONY: bring-back
-bring-back: faults tools ## run a TEST with a FAULT switched on
-	ISOTHERM_BIN=$(FAULTS_BIN) ISOTHERM_FAULT_$(FAULT)=1 $(CARGO) nextest run $(ALL) -E 'test($(TEST))'
+bring-back: test-binary tools ## run a TEST with a FAULT switched on
+	ISOTHERM_BIN=$$ISOTHERM_FAULTS_BIN ISOTHERM_FAULT_$(FAULT)=1 $(CARGO) nextest run $(TESTS) -E 'test($(TEST))'
 
 # Lets libFuzzer run the decoders and parsers, or one TARGET of them, on damaged inputs for SECONDS each. The build
 # has coverage counters and a target directory of its own (scripts/fuzz.sh).

@@ -1,12 +1,12 @@
 #!/bin/bash
-# Breaks the code on purpose in every way that jepsen-like-tests/README.md lists, and expects a failure within five
-# minutes each: of a simulated cluster for a rule, and of one test for a fault of an earlier version.
+# Breaks the code on purpose in every way that `seeds --list-controls` lists, and expects a failure within five
+# minutes each: of a simulated cluster for a rule, and of one test for a fault switch.
 #
 #   SEEDS_BIN=seeds ISOTHERM_FAULTS_BIN=isotherm-faults scripts/negative-controls.sh [rules|faults]
 set -u
 cd "$(dirname "$0")/.."
 
-PAGE=jepsen-like-tests/README.md
+CONTROLS=$("$SEEDS_BIN" --list-controls) || exit 1
 SECONDS_MAX=300
 SEEDS_MAX=2000
 missed=0
@@ -32,18 +32,18 @@ control() {
 }
 
 if [ "${1:-rules}" = rules ]; then
-    rules=$(sed -n -E '/^\| rule \|/,/^$/s/^\| `([a-z-]+)` \|.*/\1/p' $PAGE)
-    [ -n "$rules" ] || { echo "$PAGE lists no rules" >&2; exit 1; }
+    rules=$(sed -n 's/^rule //p' <<<"$CONTROLS")
+    [ -n "$rules" ] || { echo "no rules are listed" >&2; exit 1; }
     for rule in $rules; do
         control "$rule" '^repeat it with' "$SEEDS_BIN" --without "$rule" --count $SEEDS_MAX
     done
 fi
 if [ "${1:-faults}" = faults ]; then
-    faults=$(sed -n -E 's/.*\| `([A-Z_]+)` \| `([a-z_]+)` \|$/\1=\2/p' $PAGE)
-    [ -n "$faults" ] || { echo "$PAGE lists no faults" >&2; exit 1; }
+    faults=$(sed -n -E 's/^fault ISOTHERM_FAULT_(.*) /\1=/p' <<<"$CONTROLS")
+    [ -n "$faults" ] || { echo "no faults are listed" >&2; exit 1; }
     for fault in $faults; do
         control "${fault%=*}" "FAIL .*${fault#*=}" env ISOTHERM_BIN="$ISOTHERM_FAULTS_BIN" "ISOTHERM_FAULT_${fault%=*}=1" \
-            cargo nextest run --release --workspace -E "test(${fault#*=})"
+            cargo nextest run --cargo-profile quick --workspace -E "test(${fault#*=})"
     done
 fi
 echo "controls that found nothing: $missed"

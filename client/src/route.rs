@@ -77,7 +77,7 @@ impl Route {
         let first = since.filter(|(last, _)| *last == node).map_or(now, |(_, first)| first);
         *since = Some((node, first));
         let is_too_long = now.saturating_duration_since(first) >= REFUSALS_MAX;
-        if is_too_long && !fault!("ISOTHERM_FAULT_KEEP_REFUSING_LEADERS") {
+        if is_too_long && !fault!(KeepRefusingLeaders) {
             *since = None;
             self.forget_leader(node);
         }

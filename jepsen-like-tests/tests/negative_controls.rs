@@ -7,6 +7,7 @@ use isotherm_jepsen::options::RunOptions;
 use isotherm_jepsen::run::run;
 use isotherm_jepsen::workload::Workload;
 use isotherm_testkit::{faults_binary, skip};
+use isotherm_types::Fault as Switch;
 
 /// Most runs of a control. A short run shows its defect only if a fault hits at the right moment, which the seed
 /// decides in part. One run after the other finds it sooner than a long run, which ends only when its time is over.
@@ -14,9 +15,9 @@ const RUNS_MAX: u64 = 18;
 
 /// Runs with `switch` set on every node, with one seed after the other, until a run is not valid with a reason that
 /// contains `because`. Fails if there is none.
-async fn assert_rejected(mut options: RunOptions, switch: &str, because: &str) {
+async fn assert_rejected(mut options: RunOptions, switch: Switch, because: &str) {
     options.binary = Some(faults_binary().unwrap());
-    options.node_env = BTreeMap::from([(switch.to_owned(), "1".to_owned())]);
+    options.node_env = BTreeMap::from([(switch.variable().to_owned(), "1".to_owned())]);
     for _ in 0..RUNS_MAX {
         let report = run(&options).await.unwrap();
         println!("{}", report.line());
@@ -35,7 +36,7 @@ async fn assert_rejected(mut options: RunOptions, switch: &str, because: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn set_check_finds_inserts_lost_without_log_sync() {
     let options = RunOptions::new(Workload::Set, &[Fault::PowerLossAll], 5, 4);
-    assert_rejected(options, "ISOTHERM_FAULT_SKIP_SYNC", "missing").await;
+    assert_rejected(options, Switch::SkipSync, "missing").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +44,7 @@ async fn counter_check_finds_increments_applied_twice() {
     let mut options = RunOptions::new(Workload::Counter, &[Fault::KillAll], 5, 1);
     // Many clients, so that at each kill some increments are applied, but not yet acknowledged.
     options.clients = 64;
-    assert_rejected(options, "ISOTHERM_FAULT_NO_DEDUP", "key").await;
+    assert_rejected(options, Switch::NoDedup, "key").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,5 +53,5 @@ async fn register_check_finds_stale_reads_without_read_index() {
     // With a single member of the meta service every cut hits a node. With many clients, some read there while
     // others already write to the next leader.
     (options.meta_nodes, options.clients) = (1, 24);
-    assert_rejected(options, "ISOTHERM_FAULT_SKIP_READ_CONFIRMATION", "no order").await;
+    assert_rejected(options, Switch::SkipReadConfirmation, "no order").await;
 }

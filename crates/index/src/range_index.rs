@@ -2,14 +2,13 @@
 
 use crate::answer::span_of;
 use crate::definition::IndexDefinition;
-use crate::fault::IndexFault;
 use crate::item_change::ItemChange;
 use crate::limits::WAITING_BYTES_MAX;
 use crate::retry::Retry;
 use crate::span_index::SpanIndex;
 use crate::status::{IndexState, IndexStatus};
 use isotherm_aggregate::Query;
-use isotherm_types::{Key, KeyRange, RowChange, Timestamp};
+use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
 use std::sync::Arc;
 
 /// The part of an index that one replica keeps.
@@ -135,12 +134,7 @@ impl RangeIndex {
     }
 
     /// Returns the index of the keys from `key` on, if that is strictly inside of the span.
-    pub fn split_off(
-        &mut self,
-        key: &Key,
-        at: Timestamp,
-        fault: Option<IndexFault>,
-    ) -> Option<Self> {
+    pub fn split_off(&mut self, key: &Key, at: Timestamp, fault: Option<Fault>) -> Option<Self> {
         let [own, span] = self.span.split_at(std::slice::from_ref(key))?.try_into().ok()?;
         self.span = own;
         self.abandon_build();

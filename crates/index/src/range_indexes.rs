@@ -3,7 +3,6 @@
 use crate::answer::Answer;
 use crate::build::Build;
 use crate::definition::IndexDefinition;
-use crate::fault::IndexFault;
 use crate::item_change::ItemChange;
 use crate::limits::WAITING_FEW;
 use crate::no_answer::NoAnswer;
@@ -15,7 +14,7 @@ use crate::span_index::SpanIndex;
 use crate::status::IndexStatus;
 use fastrand::Rng;
 use isotherm_aggregate::{AggregateError, LiveAggregate, Query};
-use isotherm_types::{Key, KeyRange, RowChange, Timestamp};
+use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
 use std::sync::Arc;
 
 /// The indexes of a range that a replica keeps. The owner gives it every change of a row, every split and every merge,
@@ -26,7 +25,7 @@ pub struct RangeIndexes {
     indexes: Vec<RangeIndex>,
     /// The last number that a build or an index got. Work for a number that no index has any more is ignored.
     last_number: u64,
-    fault: Option<IndexFault>,
+    fault: Option<Fault>,
 }
 
 /// Changes that waited for the end of a build.
@@ -47,7 +46,7 @@ impl RangeIndexes {
     }
 
     /// Breaks a rule. Only for tests.
-    pub fn set_fault(&mut self, fault: IndexFault) {
+    pub fn set_fault(&mut self, fault: Fault) {
         self.fault = Some(fault);
     }
 
@@ -139,10 +138,10 @@ impl RangeIndexes {
     /// Applies changes, in the order in which they were applied to the rows.
     pub fn apply(&mut self, mut changes: Vec<RowChange>) {
         match (self.fault, changes.last().map(|last| last.ts)) {
-            (Some(IndexFault::StampByEntry), Some(ts)) => {
+            (Some(Fault::StampByEntry), Some(ts)) => {
                 changes.iter_mut().for_each(|change| change.ts = ts)
             }
-            (Some(IndexFault::MissChange), Some(_)) => {
+            (Some(Fault::MissChange), Some(_)) => {
                 changes.pop();
                 self.fault = None;
             }

@@ -4,7 +4,6 @@ use crate::answer::{Answer, span_of};
 use crate::block_totals::BlockTotals;
 use crate::build::Build;
 use crate::change_ring::{Change, ChangeRing};
-use crate::fault::IndexFault;
 use crate::item_change::ItemChange;
 use crate::leaf::Leaf;
 use crate::limits::{
@@ -14,7 +13,7 @@ use crate::no_answer::NoAnswer;
 use crate::sample::Sample;
 use fastrand::Rng;
 use isotherm_aggregate::{AggregateError, LiveAggregate, LiveResults, Partial, Query, Undone};
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Fault, Key, KeyRange, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -93,19 +92,14 @@ impl SpanIndex {
 
     /// Returns the index of the keys from `key` on, which is strictly inside of the span. The rows of the leaf with this
     /// key have to be read again, on both sides. `at` is the timestamp of the split.
-    pub(crate) fn split_off(
-        &mut self,
-        key: &Key,
-        at: Timestamp,
-        fault: Option<IndexFault>,
-    ) -> Self {
+    pub(crate) fn split_off(&mut self, key: &Key, at: Timestamp, fault: Option<Fault>) -> Self {
         let first = self.leaf_of(key);
         let mut leaves = self.leaves.split_off(first);
         let is_cut = leaves[0].start != *key;
         if is_cut {
             let whole = std::mem::replace(&mut leaves[0], Leaf::cut(key, at));
             self.leaves.push(Leaf::cut(&whole.start, at));
-            if fault == Some(IndexFault::InheritCutLeaf) {
+            if fault == Some(Fault::InheritCutLeaf) {
                 leaves[0].aggregate = whole.aggregate;
             }
         }

@@ -58,7 +58,7 @@ mod world;
 use crate::error_count::ErrorCount;
 use crate::life::Life;
 use crate::mistakes::Mistake;
-use crate::rules::{is_any_broken, rule};
+use crate::rules::{controls, is_any_broken, rule};
 use crate::runner::Runner;
 use crate::situations::Situation;
 use clap::Parser;
@@ -116,6 +116,9 @@ struct Args {
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
+    /// List the negative controls: the rules for --without, and the fault switches with the tests that find them
+    #[arg(long, exclusive = true)]
+    list_controls: bool,
 }
 
 /// Prefixes log lines with the simulated time and the host.
@@ -144,6 +147,11 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
 
 fn main() -> ExitCode {
     let args = Args::parse();
+    if args.list_controls {
+        #[allow(clippy::print_stdout)]
+        controls().for_each(|line| println!("{line}"));
+        return ExitCode::SUCCESS;
+    }
     let Some(seed) = args.seed else {
         return run_many(args).unwrap_or_else(|error| {
             eprintln!("{error:#}");

@@ -136,7 +136,9 @@ impl Runner {
             command.arg("--mistakes").arg(kind.unwrap_or(Mistake::of(seed)).name());
         }
         if let Some(rule) = self.without {
-            command.envs(rule.switches.iter().copied());
+            command.envs(
+                rule.switches.iter().map(|(fault, value)| (fault.variable(), value.to_string())),
+            );
             if let Some(situation) = rule.situation().and_then(|one| one.to_possible_value()) {
                 command.args(["--situation", situation.get_name()]);
             }

@@ -148,6 +148,14 @@ fn documents_name_only_what_exists() {
 }
 
 #[test]
+fn fault_switches_name_tests_that_exist() {
+    let tree = Tree::read();
+    for test in isotherm_types::Fault::ALL.iter().filter_map(|fault| fault.found_by()) {
+        assert!(tree.tests.contains(test), "{test}");
+    }
+}
+
+#[test]
 fn wrong_names_in_a_document_are_found() {
     let wrong = "`no_test_has_this_name` `documents_name_only_…` `node/src/missing.rs` `missing.rs` \
                  `MissingType` [a link](missing.md)";

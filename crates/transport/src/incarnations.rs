@@ -84,7 +84,7 @@ impl Admitted {
     /// An error if a later incarnation is known.
     pub fn check(&self) -> Result<(), String> {
         let newest = self.newest.as_ref().map_or(0, |newest| newest.load(Ordering::Acquire));
-        if newest <= self.incarnation || fault!("ISOTHERM_FAULT_ADMIT_SUPERSEDED") {
+        if newest <= self.incarnation || fault!(AdmitSuperseded) {
             return Ok(());
         }
         let (node, own) = (self.node, Incarnation(self.incarnation));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt};
-use isotherm_types::{Incarnation, NodeId};
+use isotherm_types::{Fault, Incarnation, NodeId};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -166,7 +166,7 @@ async fn a_stream_keeps_its_order_and_ends_on_both_sides() {
 /// Sends ten frames to an echo server while each direction drops its seventh frame. Returns the frames that
 /// come back, and whether the stream ended by itself.
 async fn echoed_without_the_seventh() -> (Vec<u8>, bool) {
-    crate::faults::testing::DROPPED.set(Some(7));
+    crate::faults::OF_TEST.with(|faults| faults.set(Fault::DropFrame, 7));
     let (address, _stop) = server("127.0.0.1:0").await;
     let peers = peers(7, address);
     let (mut sender, mut receiver) = peers.open_stream(NodeId(2), Header::default()).await.unwrap();
@@ -192,7 +192,7 @@ async fn lost_frame_ends_its_stream() {
 /// The purpose of the frame numbers: without them both directions continue after a loss.
 #[tokio::test]
 async fn lost_frame_is_not_detected_if_gaps_are_ignored() {
-    crate::faults::testing::IGNORES_GAPS.set(true);
+    crate::faults::OF_TEST.with(|faults| faults.set(Fault::IgnoreGaps, 1));
     assert_eq!(echoed_without_the_seventh().await, (vec![1, 2, 3, 4, 5, 6, 9, 10], false));
 }
 

@@ -27,7 +27,7 @@ mod timing;
 pub use cluster_version::ClusterVersion;
 pub use descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole, UnknownRole};
 pub use epoch::RangeEpoch;
-pub use fault::{enable_fault_switches, fault_switch, has_fault_switches};
+pub use fault::{Fault, FaultSet, enable_fault_switches, has_fault_switches};
 pub use high_water::HighWater;
 pub use history_protection::HistoryProtection;
 pub use http_port::{HTTP_PORT_OFFSET, default_http_address};

@@ -126,8 +126,7 @@ impl LogPositions {
         let view = self.registry.view();
         let mut known = self.known.lock();
         let expected = known.positions.get(&node).copied().max(view.state.log_position(node));
-        let is_behind =
-            |expected: &LogPosition| log < *expected && !fault!("ISOTHERM_FAULT_ACCEPT_OLD_COPIES");
+        let is_behind = |expected: &LogPosition| log < *expected && !fault!(AcceptOldCopies);
         let Some(expected) = expected.filter(is_behind) else {
             return Ok(LogCheck::Complete);
         };

@@ -1,7 +1,6 @@
 //! The interface of the oracle within the process.
 
 use super::extender;
-use super::faults::Faults;
 use super::issuer::Issuer;
 use super::physical_clock::wall_us;
 use super::refusal::Refusal;
@@ -10,7 +9,7 @@ use super::shared::Shared;
 use crate::state::MetaState;
 use isotherm_raft::Group;
 use isotherm_task::until;
-use isotherm_types::{NodeId, Timestamp};
+use isotherm_types::{FaultSet, NodeId, Timestamp};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
@@ -42,7 +41,7 @@ impl Oracle {
             me,
             group,
             issuer: Mutex::new(Issuer::new(Instant::now())),
-            faults: Faults::from_env(),
+            faults: FaultSet::from_env(),
             extension_requested: Notify::new(),
             extended: watch::Sender::new(0),
         });
@@ -84,7 +83,7 @@ impl Oracle {
     }
 
     #[cfg(test)]
-    pub fn faults(&self) -> &Faults {
+    pub fn faults(&self) -> &FaultSet {
         &self.shared.faults
     }
 

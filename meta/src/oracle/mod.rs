@@ -31,7 +31,6 @@
 //! [`PhysicalClock`]: physical_clock::PhysicalClock
 
 mod extender;
-mod faults;
 mod handle;
 mod issuer;
 mod physical_clock;

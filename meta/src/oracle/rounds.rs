@@ -8,7 +8,7 @@ use crate::metrics as names;
 use crate::state::LeaderId;
 use isotherm_raft::GroupError;
 use isotherm_task::guarded;
-use isotherm_types::Timestamp;
+use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -68,7 +68,7 @@ pub(super) async fn collect(
 async fn round(shared: &Shared, batch: Vec<Request>, previous: oneshot::Receiver<()>) {
     let started = Instant::now();
     let leadership = ensure_leadership(shared).await;
-    let pause = shared.faults.pause_after_confirm();
+    let pause = Duration::from_millis(shared.faults.get(Fault::TsoPauseAfterConfirmMs));
     if !pause.is_zero() {
         tokio::time::sleep(pause).await;
     }
@@ -90,7 +90,7 @@ async fn round(shared: &Shared, batch: Vec<Request>, previous: oneshot::Receiver
 
 /// Returns the term in which this member leads, confirmed by a quorum round that begins now.
 async fn ensure_leadership(shared: &Shared) -> Result<u64, Refusal> {
-    if shared.faults.skip_confirm() {
+    if shared.faults.is_on(Fault::TsoSkipConfirm) {
         let leadership = *shared.group.leadership().borrow();
         let refused = Refusal::NotLeader(leadership.leader);
         return if leadership.is_leader { Ok(leadership.term) } else { Err(refused) };

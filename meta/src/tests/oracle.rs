@@ -5,9 +5,8 @@ use super::net::Net;
 use super::test_member::{TestMember, eventually};
 use crate::oracle::Refusal;
 use crate::state::Founding;
-use isotherm_types::Timestamp;
+use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const FOUNDING: Founding = Founding { nodes: 1, ranges: 1, replicas: 1 };
@@ -130,15 +129,15 @@ async fn responses_of_a_paused_leader(
     let (leader, before) = request_any(&members, None, 1).await;
     let old = members[leader].parts.oracle.clone();
     let faults = old.faults();
-    faults.skip_confirm.store(without_rounds.into(), Ordering::Relaxed);
-    faults.pause_after_confirm_ms.store(2_000, Ordering::Relaxed);
+    faults.set(Fault::TsoSkipConfirm, without_rounds.into());
+    faults.set(Fault::TsoPauseAfterConfirmMs, 2_000);
     let asking = old.clone();
     let covered = tokio::spawn(async move { asking.timestamps(1).await });
     // Its round is over by then, because no member was isolated.
     tokio::time::sleep(Duration::from_millis(500)).await;
     net.set_isolated(members[leader].id(), true);
     let (_, successor) = request_any(&members, Some(leader), 1).await;
-    faults.pause_after_confirm_ms.store(0, Ordering::Relaxed);
+    faults.set(Fault::TsoPauseAfterConfirmMs, 0);
     let late = old.timestamps(1).await;
     let covered = covered.await.unwrap();
     assert!(successor > before);

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 /// The pause after a batch, as a multiple of the time that the batch took. The import then occupies the cluster for a tenth
 /// of the time, and slows down when other clients make the cluster slower. The pause also pays for the flushes and
-/// compactions of the rows, which delay other clients more than the batch does (benches/README.md).
+/// compactions of the rows, which delay other clients more than the batch does (docs/book/operating/sizing.md).
 const PAUSE_FACTOR: u32 = 9;
 /// A batch that has waited for an election must not cause a much longer pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);

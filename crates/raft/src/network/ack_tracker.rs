@@ -58,7 +58,7 @@ impl AckTracker {
         let is_acknowledged = known.is_some_and(|known| {
             (known.vote == vote && includes_prev(known.last.index))
                 || (known.committed.is_some_and(includes_prev)
-                    && !fault!("ISOTHERM_FAULT_FORGET_ACKS_OF_EARLIER_LEADERS"))
+                    && !fault!(ForgetAcksOfEarlierLeaders))
         });
         SentRequest { vote, is_acknowledged, committed: leader_commit.map(|id| id.index) }
     }

@@ -239,7 +239,7 @@ where
         let Some(source) = source else { return Step::PeerClosed };
         let due = buffered.as_ref().filter(|_| waiting.is_none()).map(|(_, until)| *until);
         let oldest = self.unanswered.front().map(|oldest| oldest.at);
-        let oldest = oldest.filter(|_| !fault!("ISOTHERM_FAULT_LATE_RESPONSES_EXTEND_LEASES"));
+        let oldest = oldest.filter(|_| !fault!(LateResponsesExtendLeases));
         let expects = !self.unanswered.is_empty() || sink.is_none();
         tokio::select! {
             biased;

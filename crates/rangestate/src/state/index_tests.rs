@@ -12,12 +12,13 @@ use crate::command::{
 use crate::tests::RULES;
 use fastrand::Rng;
 use isotherm_aggregate::{Fold, Query, QueryText};
-use isotherm_index::{IndexBuilder, IndexDefinition, IndexFault, RangeIndexes};
+use isotherm_index::{IndexBuilder, IndexDefinition, RangeIndexes};
 use isotherm_raft::types::{LeaderId, LogId};
 use isotherm_storage::{DataBatch, DataEngine, DataOptions, RowBuffer};
 use isotherm_types::request::Write;
 use isotherm_types::{
-    Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId, SessionId, Timestamp, WriteId,
+    Fault, Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId, SessionId, Timestamp,
+    WriteId,
 };
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -187,11 +188,11 @@ struct History<'d> {
     definitions: Vec<Arc<IndexDefinition>>,
     prefix: String,
     last_range: u64,
-    fault: Option<IndexFault>,
+    fault: Option<Fault>,
 }
 
 impl<'d> History<'d> {
-    fn new(databases: &'d [DataEngine], seed: u64, fault: Option<IndexFault>) -> Self {
+    fn new(databases: &'d [DataEngine], seed: u64, fault: Option<Fault>) -> Self {
         let (prefix, last_range, mut rng) =
             (format!("{seed:08}/"), (seed + 1) << 16, Rng::with_seed(seed));
         let (all, now) =
@@ -391,7 +392,7 @@ fn indexes_of_all_replicas_equal_scans_in_random_histories() {
 
 #[test]
 fn random_histories_find_each_broken_rule_of_indexes() {
-    for fault in [IndexFault::StampByEntry, IndexFault::InheritCutLeaf, IndexFault::MissChange] {
+    for fault in [Fault::StampByEntry, Fault::InheritCutLeaf, Fault::MissChange] {
         with_databases(|databases| {
             // A wrong index can also panic, when it removes a row that it does not have. That does not count.
             let run = |seed| {

@@ -68,7 +68,7 @@ impl DataFlushes {
         for _ in 0..ATTEMPTS_MAX {
             self.data.flush()?;
             let durable = number(self.data.durable_local(&LocalKey::LastFlush)?)?;
-            if durable >= last || fault!("ISOTHERM_FAULT_TRUST_FLUSHES") {
+            if durable >= last || fault!(TrustFlushes) {
                 return Ok(());
             }
         }

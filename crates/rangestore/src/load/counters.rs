@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 /// Cost of one operation for the leader, in units of one point read. Measured with eight ranges on three
-/// nodes that share two cores (`benches/README.md`): six times as many gets as puts per second, and the
+/// nodes that share two cores: six times as many gets as puts per second, and the
 /// leader carries about half of the cost of a put.
 mod cost {
     pub const READ: f64 = 1.0;

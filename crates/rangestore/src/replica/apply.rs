@@ -11,7 +11,7 @@ use super::publish::{publish_absorbed, publish_own, publish_split};
 use isotherm_rangestate::command::RangeReply;
 use isotherm_rangestate::state::{ApplyRules, ReplicaState, Step, Structural, lacks_frozen_range};
 use isotherm_storage::{LocalKey, RowBuffer};
-use isotherm_types::{RangeId, fault};
+use isotherm_types::{Fault, RangeId, fault};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,17 +22,18 @@ const CHECKSUMS_MAX: usize = 4;
 fn rules(replica: &Replica) -> ApplyRules {
     let tuning = &replica.ctx.tuning;
     ApplyRules {
-        retention_ms: match replica.ctx.faults.session_retention_ms() {
+        retention_ms: match replica.ctx.faults.get(Fault::SessionRetentionMs) {
             0 => tuning.session_retention.as_millis() as u64,
             ms => ms,
         },
         results_max: tuning.session_results_max,
-        no_dedup: replica.ctx.faults.no_dedup() == 1,
-        no_session_floor: replica.ctx.faults.no_session_floor() == 1,
-        no_span_check: replica.ctx.faults.no_span_check() == 1,
-        no_result_bound: replica.ctx.faults.no_result_bound() == 1,
-        use_expired_results: fault!("ISOTHERM_FAULT_USE_EXPIRED_RESULTS"),
-        suite: replica.ctx.faults.suite() == 1 || replica.ctx.faults.no_generations() == 1,
+        no_dedup: replica.ctx.faults.is_on(Fault::NoDedup),
+        no_session_floor: replica.ctx.faults.is_on(Fault::NoSessionFloor),
+        no_span_check: replica.ctx.faults.is_on(Fault::NoSpanCheck),
+        no_result_bound: replica.ctx.faults.is_on(Fault::NoResultBound),
+        use_expired_results: fault!(UseExpiredResults),
+        suite: replica.ctx.faults.is_on(Fault::Suite)
+            || replica.ctx.faults.is_on(Fault::NoGenerations),
     }
 }
 
@@ -44,7 +45,7 @@ fn applies(
     generation: u64,
     first: u64,
 ) -> io::Result<bool> {
-    if replica.ctx.faults.no_generations() == 1 {
+    if replica.ctx.faults.is_on(Fault::NoGenerations) {
         return Ok(true);
     }
     if replica.is_retired() {
@@ -53,7 +54,7 @@ fn applies(
     if state.generation != generation {
         return Err(io::Error::other("a newer consensus instance owns this replica"));
     }
-    if first != state.applied.index() + 1 && replica.ctx.faults.suite() == 0 {
+    if first != state.applied.index() + 1 && !replica.ctx.faults.is_on(Fault::Suite) {
         let at = state.applied.index();
         return Err(io::Error::other(format!("entry {first} does not follow the applied {at}")));
     }

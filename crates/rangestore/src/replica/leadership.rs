@@ -113,7 +113,7 @@ impl Replica {
     /// Campaigns by `order` of the leader `from`.
     pub(crate) async fn campaign_for(&self, from: ReplicaId, order: &[u8]) -> Result<(), String> {
         let candidate = self.candidate()?;
-        if fault!("ISOTHERM_FAULT_CAMPAIGN_DURING_LEASES") {
+        if fault!(CampaignDuringLeases) {
             return candidate.campaign_at_once().await;
         }
         candidate.campaign_for(from, order).await

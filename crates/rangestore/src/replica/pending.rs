@@ -82,8 +82,8 @@ impl Pending {
             for key in keys {
                 if let Entry::Occupied(mut writes) = state.writes_of_key.entry(key) {
                     writes.get_mut().count -= 1;
-                    let forgets_earlier = fault!("ISOTHERM_FAULT_FORGET_EARLIER_WRITES")
-                        && writes.get().last == number.0;
+                    let forgets_earlier =
+                        fault!(ForgetEarlierWrites) && writes.get().last == number.0;
                     if writes.get().count == 0 || forgets_earlier {
                         writes.remove();
                     }

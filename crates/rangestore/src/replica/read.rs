@@ -12,7 +12,7 @@ use crate::load::ScannedRows;
 use crate::stage_timer::{Stage, StageTimer};
 use isotherm_query::SliceBudget;
 use isotherm_storage::{DataSnapshot, Row, Scanned};
-use isotherm_types::{Key, KeyRange, Timestamp, limits};
+use isotherm_types::{Fault, Key, KeyRange, Timestamp, limits};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -236,12 +236,12 @@ impl Replica {
         if descriptor.epoch.version != version || !covers(&descriptor.span) {
             return Err(self.epoch_mismatch());
         }
-        if self.is_frozen() && self.ctx.faults.read_while_frozen() == 0 {
+        if self.is_frozen() && !self.ctx.faults.is_on(Fault::ReadWhileFrozen) {
             // The range that absorbs it may accept writes of these keys from now on.
             return Err(Self::frozen_error());
         }
         if self.gate.is_closed()
-            && self.ctx.faults.no_split_gate() == 0
+            && !self.ctx.faults.is_on(Fault::NoSplitGate)
             && spans().iter().any(|span| self.gate.refuses(leadership.term, span))
         {
             return Err(RangeError::Busy { retry_after: std::time::Duration::from_millis(20) });

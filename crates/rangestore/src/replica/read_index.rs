@@ -10,6 +10,7 @@ use super::{Instance, Replica};
 use crate::context::RangeError;
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_task::guarded;
+use isotherm_types::Fault;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -151,10 +152,10 @@ impl Replica {
         };
         let slept = !self.hibernation.is_awake();
         self.touch();
-        if self.ctx.faults.skip_read_confirmation() == 1 {
+        if self.ctx.faults.is_on(Fault::SkipReadConfirmation) {
             return Ok(leadership);
         }
-        if slept && self.ctx.faults.lease_while_asleep() == 1 {
+        if slept && self.ctx.faults.is_on(Fault::LeaseWhileAsleep) {
             return Ok(leadership);
         }
         let wait = Duration::from_millis(self.ctx.timing.election_max_ms);

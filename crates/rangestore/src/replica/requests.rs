@@ -33,7 +33,7 @@ impl Replica {
     /// Tells the other voters that this replica runs. A leader that did not find it tries again only once per second. A
     /// node that has missed a chain of splits would wait so long for each of them, and could stay behind for ever.
     pub(crate) async fn announce_start(&self) {
-        if fault!("ISOTHERM_FAULT_START_SILENTLY") {
+        if fault!(StartSilently) {
             return;
         }
         let (descriptor, mut requests) = (self.descriptor(), Vec::new());
@@ -56,7 +56,7 @@ impl Replica {
         if is_new || !self.hibernation.is_awake() || !self.may_lead_now() {
             return Ok(());
         }
-        if fault!("ISOTHERM_FAULT_CAMPAIGN_ONLY_BY_TIMER") {
+        if fault!(CampaignOnlyByTimer) {
             return Ok(());
         }
         instance.campaign().await

@@ -9,6 +9,7 @@ use isotherm_raft::network::Factory;
 use isotherm_raft::types::LogId;
 use isotherm_storage::{StateKind, StorageError};
 use isotherm_task::guarded;
+use isotherm_types::Fault;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -49,7 +50,7 @@ impl Replica {
         };
         self.check_log(applied).await?;
         let voted = ctx.log.state(self.key(), StateKind::Vote)?.is_some();
-        let must_wait = voted && ctx.faults.no_vote_withholding() == 0;
+        let must_wait = voted && !ctx.faults.is_on(Fault::NoVoteWithholding);
         // The store triggers snapshots after a flush: see `durable.rs`.
         let snapshots = SnapshotPolicy::OnRequest;
         let mut config =
@@ -87,7 +88,7 @@ impl Replica {
             Some(_) => self.set_voting_disabled(),
         }
         let is_lossy = lacks(&*ctx.log, self.key(), applied).map_err(|e| self.unreadable(&e))?;
-        if is_lossy && !self.is_voting_disabled() && ctx.faults.suite() == 0 {
+        if is_lossy && !self.is_voting_disabled() && !ctx.faults.is_on(Fault::Suite) {
             let applied = applied.map_or(0, |id| id.index);
             tracing::error!(
                 range_id = %self.range,

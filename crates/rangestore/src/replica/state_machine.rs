@@ -15,6 +15,7 @@ use isotherm_raft::types::{
 };
 use isotherm_rangestate::command::Envelope;
 use isotherm_rangestate::state::{self, Work};
+use isotherm_types::Fault;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -49,7 +50,7 @@ impl RangeStateMachine {
     async fn apply_steps(&mut self, steps: Vec<Step>) -> io::Result<()> {
         let Some(last) = steps.last() else { return Ok(()) };
         let (index, structural) = (last.log_id.index, last.work.ends_batch());
-        if self.replica.ctx.faults.suite() == 0 {
+        if !self.replica.ctx.faults.is_on(Fault::Suite) {
             self.wait_until_durable(index).await?;
         }
         self.replica.ctx.faults.before_apply(self.generation).await;

@@ -16,9 +16,8 @@ use isotherm_raft::log_store::LogStore;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataEngine, DataOptions, LogEngine, LogOptions, RocksLog};
 use isotherm_types::{
-    ClusterId, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId, Timestamp,
+    ClusterId, Fault, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId, Timestamp,
 };
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 struct NoOracle;
@@ -49,7 +48,7 @@ fn open_storage() -> (Guard, LogStore, RangeStateMachine) {
     let staging = tmp.path().join("snapshots");
     let oracle = Arc::new(NoOracle);
     let ctx = StoreContext::new(options, data, engine, sender, oracle, staging);
-    ctx.faults.suite.store(1, Ordering::Relaxed);
+    ctx.faults.set(Fault::Suite, 1);
     let descriptor = RangeDescriptor::first(RangeId(1), KeyRange::all(), &[NodeId(1)]);
     let (host, state) = (Weak::<Store>::new(), ReplicaState::empty(descriptor));
     let (replica, _) = Replica::new(ctx.clone(), host, 1.into(), state);

@@ -10,7 +10,7 @@ use crate::context::StoreMethod;
 use crate::metrics as names;
 use bytes::Bytes;
 use isotherm_raft::network::Method;
-use isotherm_types::{NodeId, ReplicaId};
+use isotherm_types::{Fault, NodeId, ReplicaId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -101,7 +101,7 @@ impl Replica {
         from: NodeId,
         method: Method,
     ) -> Result<(), &'static str> {
-        let followers_first = self.ctx.faults.wake_followers_first() == 1;
+        let followers_first = self.ctx.faults.is_on(Fault::WakeFollowersFirst);
         match (self.hibernation.phase(), method) {
             // Its lease has run out while it slept, so openraft would grant this until followers respond again. The
             // request to wake up, from a follower that got the same pre-vote, can arrive first.
@@ -139,7 +139,7 @@ impl Replica {
     /// longer leads, this replica wakes itself.
     pub(super) fn request_leader_wake(self: &Arc<Self>) {
         let Phase::Following { leader, node } = self.hibernation.phase() else { return };
-        if self.ctx.faults.wake_followers_first() == 1 {
+        if self.ctx.faults.is_on(Fault::WakeFollowersFirst) {
             return self.wake(WakeReason::Leaderless);
         }
         let pause = self.ctx.liveness.silence();

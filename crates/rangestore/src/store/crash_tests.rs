@@ -5,9 +5,8 @@ use crate::context::StoreTuning;
 use crate::testing::{Cluster, put, value};
 use isotherm_storage::{ReplicaKey, StateKind};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, NodeId, RangeId};
+use isotherm_types::{Fault, Key, NodeId, RangeId};
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -34,7 +33,7 @@ async fn split_is_atomic_after_crash_at_any_step() {
             keys.push(Key::from(key));
         }
         let faults = &cluster.store(victim).ctx.faults;
-        faults.kill_at_split_step.store(step, Ordering::Relaxed);
+        faults.set(Fault::KillAtSplitStep, step);
         let at = format!("m{}", 9 - round / 2);
         let child = 10 + round as u64;
         let others: Vec<u64> = (1..=3).filter(|node| *node != victim).collect();
@@ -98,7 +97,7 @@ async fn interrupted_snapshot_install_is_completed_at_restart() {
         let replica = cluster.store(3).replica(R).unwrap();
         let key = ReplicaKey { range: R, replica: replica.id };
         let store = cluster.store(3).clone();
-        store.ctx.faults.kill_at_install_step.store(step, Ordering::Relaxed);
+        store.ctx.faults.set(Fault::KillAtInstallStep, step);
         cluster.net.isolate(NodeId(3), false);
         let is_marked = || store.ctx.log.state(key, StateKind::InstallMarker).unwrap().is_some();
         wait_for("an install has started", is_marked).await;

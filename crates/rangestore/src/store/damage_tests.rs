@@ -7,7 +7,7 @@ use crate::testing::{Cluster, put};
 use isotherm_raft::entry_codec::encode_message;
 use isotherm_raft::types::seed_log_id;
 use isotherm_storage::{DataBatch, DataEngine, LogOp, StateKind};
-use isotherm_types::{KeyRange, NodeId, RangeId, ReplicaId};
+use isotherm_types::{Fault, KeyRange, NodeId, RangeId, ReplicaId};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -313,7 +313,7 @@ async fn failed_install_is_completed_before_further_entries() {
     let (key, before) = (replica.key(), replica.applied_index());
     let generation = replica.generation();
     let store = cluster.store(node).clone();
-    store.ctx.faults.kill_at_install_step.store(1, Ordering::Relaxed);
+    store.ctx.faults.set(Fault::KillAtInstallStep, 1);
     // Only one snapshot is sent: the node is isolated again before it arrives.
     let gate = cluster.net.snapshot_gate.clone().write_owned().await;
     let sent = cluster.net.snapshots.load(Ordering::Relaxed);
@@ -325,7 +325,7 @@ async fn failed_install_is_completed_before_further_entries() {
     let is_marked = || store.ctx.log.state(key, StateKind::InstallMarker).unwrap().is_some();
     let has_failed = || is_marked() && replica.generation() > generation;
     cluster.wait_for("the install has failed", has_failed).await;
-    store.ctx.faults.kill_at_install_step.store(0, Ordering::Relaxed);
+    store.ctx.faults.set(Fault::KillAtInstallStep, 0);
     cluster
         .wait_for("the install is completed", || !is_marked() && replica.applied_index() > before)
         .await;

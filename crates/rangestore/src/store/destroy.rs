@@ -24,7 +24,7 @@ use isotherm_codec as codec;
 use isotherm_rangestate::state::{AppliedState, Frozen};
 use isotherm_storage::{DataBatch, LocalKey, ReplicaKey, StateKind, StorageError};
 use isotherm_task::guarded;
-use isotherm_types::{Key, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Fault, Key, RangeDescriptor, RangeId, Timestamp};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ impl Store {
             return descriptor.is_superseded_by(newer) && !replica.frozen().is_some_and(is_needed);
         }
         let proved = descriptor.is_removed_by(replica.id, newer);
-        proved || (self.ctx.faults.trust_any_map() == 1 && newer.replica(replica.id).is_none())
+        proved || (self.ctx.faults.is_on(Fault::TrustAnyMap) && newer.replica(replica.id).is_none())
     }
 
     /// Whether this node may still apply the entry that absorbs the range which begins at `start`.
@@ -75,7 +75,7 @@ impl Store {
     fn may_absorb(&self, frozen: &Frozen, start: &Key) -> bool {
         let is_behind = |left: &RangeDescriptor| left.epoch.version <= frozen.into_epoch.version;
         let neighbour = self.ctx.spans.ending_at(start);
-        let neighbour = neighbour.filter(|_| self.ctx.faults.forget_pending_splits() == 0);
+        let neighbour = neighbour.filter(|_| !self.ctx.faults.is_on(Fault::ForgetPendingSplits));
         let neighbour_may = neighbour.is_some_and(|range| {
             // Without a replica that ends there, one starts or changes right now. The meta service repeats its descriptor.
             let left = self.replica(range).map(|replica| replica.descriptor());

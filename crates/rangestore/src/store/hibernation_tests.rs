@@ -7,9 +7,8 @@ use crate::replica::PointRead;
 use crate::testing::{Cluster, put};
 use isotherm_raft::network::Method;
 use isotherm_rangestate::command::WriteRequest;
-use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId};
+use isotherm_types::{Fault, Key, NodeId, RangeDescriptor, RangeId};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 const WAIT: Duration = Duration::from_secs(2);
@@ -143,7 +142,7 @@ async fn sleeping_leader_that_was_replaced_is_not_confirmed() {
 async fn follower_that_wakes_before_its_leader_takes_over() {
     let cluster = Cluster::start(3, fast_hibernation()).await;
     for (_, store) in cluster.stores() {
-        store.ctx.faults.wake_followers_first.store(1, Ordering::Relaxed);
+        store.ctx.faults.set(Fault::WakeFollowersFirst, 1);
     }
     let range = cluster.seed(&[("", "")]).await.remove(0);
     cluster.write(vec![put("k", "1")]).await;
@@ -175,7 +174,7 @@ async fn without_failover_sleeping_group_gets_no_new_leader() {
     let range = cluster.seed(&[("", "")]).await.remove(0);
     let failed = wait_until_asleep(&cluster, range.id).await;
     for (_, store) in cluster.stores() {
-        store.ctx.faults.no_failover.store(1, Ordering::Relaxed);
+        store.ctx.faults.set(Fault::NoFailover, 1);
     }
     cluster.crash_node(failed).await;
     tokio::time::sleep(Duration::from_secs(4)).await;
@@ -339,7 +338,7 @@ async fn read_at_deposed_sleeping_leader(keep_lease: bool) -> Result<String, Ran
         "the old leader already knows that it was deposed"
     );
     assert!(sleeps(&old, range.id), "the old leader woke up");
-    old.ctx.faults.lease_while_asleep.store(u64::from(keep_lease), Ordering::Relaxed);
+    old.ctx.faults.set(Fault::LeaseWhileAsleep, u64::from(keep_lease));
     let read = get(&old, &range, "k").await;
     cluster.net.isolate(NodeId(leader), false);
     wait_until("the old leader does not learn that it was deposed", || {

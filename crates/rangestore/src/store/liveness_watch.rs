@@ -12,7 +12,7 @@ use crate::context::{
 use crate::replica::{Replica, WakeReason};
 use bytes::Bytes;
 use futures::StreamExt;
-use isotherm_types::NodeId;
+use isotherm_types::{Fault, NodeId};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -122,7 +122,7 @@ impl LivenessWatch {
         if leaderless.is_empty() || !self.failovers.lock().insert(failed) {
             return;
         }
-        if self.ctx.faults.no_failover() == 1 {
+        if self.ctx.faults.is_on(Fault::NoFailover) {
             return;
         }
         let watch = self.clone();

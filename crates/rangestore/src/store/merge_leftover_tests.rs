@@ -5,8 +5,7 @@ use super::merge_tests::{L, R, WAIT, halves, purging};
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put, value};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId};
-use std::sync::atomic::Ordering;
+use isotherm_types::{Fault, Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId};
 use std::time::Duration;
 
 /// Id of a range that a split creates.
@@ -119,7 +118,7 @@ async fn merge_into_child_that_node_3_lacks(cluster: &Cluster) -> RangeDescripto
     let is_rebuilt = || right.instance().is_some_and(|i| i.generation > instance.generation);
     cluster.wait_for("the instance is rebuilt", is_rebuilt).await;
     let left = store.replica(L).unwrap().instance().unwrap();
-    store.ctx.faults.stall_apply_of.store(left.generation, Ordering::Relaxed);
+    store.ctx.faults.set(Fault::StallApplyOf, left.generation);
     cluster.split("g", CHILD.get()).await;
     cluster.write(vec![put("h", "1")]).await;
     let merged = cluster.merge("h").await;
@@ -132,7 +131,7 @@ async fn frozen_replica_is_kept_for_the_child_of_a_pending_split() {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     let merged = merge_into_child_that_node_3_lacks(&cluster).await;
     let is_destroyed = cluster.store(3).destroy(R, &merged).await.unwrap();
-    cluster.store(3).ctx.faults.stall_apply_of.store(0, Ordering::Relaxed);
+    cluster.store(3).ctx.faults.set(Fault::StallApplyOf, 0);
     assert!(!is_destroyed, "the replica was destroyed before its node applied the merge");
     let has_merged =
         || cluster.store(3).replica(CHILD).is_some_and(|r| r.descriptor().span == merged.span);
@@ -146,9 +145,9 @@ async fn replica_that_lacks_the_range_to_absorb_is_rebuilt() {
     let mut cluster = Cluster::start(3, StoreTuning::default()).await;
     let merged = merge_into_child_that_node_3_lacks(&cluster).await;
     let faults = &cluster.store(3).ctx.faults;
-    faults.forget_pending_splits.store(1, Ordering::Relaxed);
+    faults.set(Fault::ForgetPendingSplits, 1);
     assert!(cluster.store(3).destroy(R, &merged).await.unwrap());
-    faults.stall_apply_of.store(0, Ordering::Relaxed);
+    faults.set(Fault::StallApplyOf, 0);
     let is_damaged = || cluster.store(3).replica(CHILD).is_some_and(|r| r.is_damaged());
     cluster.wait_for("the replica counts as damaged", is_damaged).await;
     // The entry must not keep the node from starting.

@@ -7,7 +7,7 @@ use crate::testing::{Cluster, put, value};
 use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_storage::{ReplicaKey, StateKind};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, KeyRange, NodeId, RangeId, ReplicaId};
+use isotherm_types::{Fault, Key, KeyRange, NodeId, RangeId, ReplicaId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -116,7 +116,7 @@ async fn merge_is_atomic_after_crash_at_any_step() {
         let m = cluster.plan_merge("a");
         cluster.freeze_everywhere(&m).await;
         let faults = &cluster.store(victim).ctx.faults;
-        faults.kill_at_absorb_step.store(step, Ordering::Relaxed);
+        faults.set(Fault::KillAtAbsorbStep, step);
         // The victim may be the leader.
         let _ = tokio::time::timeout(Duration::from_secs(3), cluster.absorb(&m)).await;
         let others: Vec<u64> = (1..=3).filter(|node| *node != victim).collect();
@@ -203,7 +203,7 @@ async fn replica_that_missed_merge_is_restored_from_snapshot() {
         cluster.net.isolate(NodeId(3), true);
         cluster.start_node(3).await;
         let store = cluster.store(3).clone();
-        store.ctx.faults.kill_at_install_step.store(step, Ordering::Relaxed);
+        store.ctx.faults.set(Fault::KillAtInstallStep, step);
         cluster.net.isolate(NodeId(3), false);
         if step > 0 {
             let key = ReplicaKey { range: L, replica: ReplicaId(3) };
@@ -307,7 +307,7 @@ async fn without_fence_late_absorb_takes_effect() {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(&halves()).await;
     for (_, store) in cluster.stores() {
-        store.ctx.faults.no_fence.store(1, Ordering::Relaxed);
+        store.ctx.faults.set(Fault::NoFence, 1);
     }
     let m = cluster.plan_merge("a");
     cluster.freeze_everywhere(&m).await;
@@ -335,7 +335,7 @@ async fn merge_waits_until_all_replicas_are_frozen() {
         cluster.net.isolate(NodeId(far), true);
         let m = cluster.plan_merge("a");
         let frozen = cluster.freeze(&m).await.unwrap();
-        cluster.store(far).ctx.faults.no_freeze_wait.store(no_wait, Ordering::Relaxed);
+        cluster.store(far).ctx.faults.set(Fault::NoFreezeWait, no_wait);
         let all = cluster.await_frozen(&[1, 2, 3], &frozen, Duration::from_secs(2)).await;
         assert_eq!(all, no_wait == 1);
         if all {
@@ -376,7 +376,7 @@ async fn read_during_merge(read_while_frozen: u64) -> Result<Option<String>, Ran
             })
             .await;
     }
-    cluster.store(old).ctx.faults.read_while_frozen.store(read_while_frozen, Ordering::Relaxed);
+    cluster.store(old).ctx.faults.set(Fault::ReadWhileFrozen, read_while_frozen);
     let m = cluster.plan_merge("a");
     cluster.freeze_everywhere(&m).await;
     // This read renews the lease.

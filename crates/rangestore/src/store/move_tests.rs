@@ -4,7 +4,7 @@
 use crate::context::{RangeError, StoreTuning};
 use crate::testing::{Cluster, put, value};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, NodeId, RangeId, ReplicaId, ReplicaRole};
+use isotherm_types::{Fault, Key, NodeId, RangeId, ReplicaId, ReplicaRole};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -191,7 +191,7 @@ async fn next_leader_completes_joint_configuration() {
     let leaves = (1..=3).find(|node| *node != leader).unwrap();
     let drop = cluster.locate(b"k").replica_on(NodeId(leaves)).unwrap().id;
     let store = cluster.store(leader).clone();
-    store.ctx.faults.stall_joint_ms.store(60_000, Ordering::Relaxed);
+    store.ctx.faults.set(Fault::StallJointMs, 60_000);
     let change = {
         let store = store.clone();
         tokio::spawn(async move {

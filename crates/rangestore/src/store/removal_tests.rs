@@ -11,7 +11,7 @@ use isotherm_raft::network::Method;
 use isotherm_raft::{FrameHeader, FrameReceiver};
 use isotherm_storage::{LocalKey, ReplicaKey, StateKind};
 use isotherm_types::{
-    KeyRange, NodeId, RangeDescriptor, RangeEpoch, RangeId, ReplicaId, Timestamp,
+    Fault, KeyRange, NodeId, RangeDescriptor, RangeEpoch, RangeId, ReplicaId, Timestamp,
 };
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -65,7 +65,7 @@ async fn destruction_continues_after_crash_at_each_step() {
         let added = cluster.add_learner(R, to).await;
         let after = cluster.promote(R, added, old).await;
         let store = cluster.store(from).clone();
-        store.ctx.faults.kill_at_destroy_step.store(step, Ordering::Relaxed);
+        store.ctx.faults.set(Fault::KillAtDestroyStep, step);
         store.destroy(after.id, &after).await.unwrap_err();
         assert!(
             store.ctx.spans.reserve(RangeId(9), &after.span).is_err(),
@@ -105,7 +105,7 @@ async fn older_descriptor_does_not_destroy_promoted_learner() {
     assert_eq!(cluster.store(4).replica(R).unwrap().id, ReplicaId(4));
     cluster.assert_replicas_agree("k").await;
     // Without the check, the same descriptor destroys a voter.
-    cluster.store(4).ctx.faults.trust_any_map.store(1, Ordering::Relaxed);
+    cluster.store(4).ctx.faults.set(Fault::TrustAnyMap, 1);
     assert!(cluster.store(4).destroy(stale.id, &stale).await.unwrap());
     assert!(cluster.store(4).replica(R).is_none());
     cluster.stop().await;
@@ -319,7 +319,7 @@ async fn promote_without_snapshot(without_check: bool) -> (bool, u64) {
     cluster.write(vec![put("a", "1")]).await;
     let leader = cluster.leader(R).await;
     let store = cluster.store(4);
-    store.ctx.faults.ack_rejected_snapshots.store(without_check.into(), Ordering::Relaxed);
+    store.ctx.faults.set(Fault::AckRejectedSnapshots, without_check.into());
     let epoch = cluster.locate(b"a").epoch;
     let added =
         cluster.store(leader).admin().add_learner(R, epoch, NodeId(4), ReplicaId(4)).await.unwrap();

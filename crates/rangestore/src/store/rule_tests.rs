@@ -7,8 +7,7 @@ use crate::replica::{PointRead, elect};
 use crate::testing::{Cluster, put};
 use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, NodeId, RangeId, WriteId};
-use std::sync::atomic::Ordering;
+use isotherm_types::{Fault, Key, NodeId, RangeId, WriteId};
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -36,7 +35,7 @@ async fn late_duplicate(without_check: bool) -> (Result<Vec<OpResult>, RangeErro
     let cluster = Cluster::start(3, tuning).await;
     cluster.seed(&[("", "")]).await;
     for (_, store) in cluster.stores() {
-        store.ctx.faults.no_session_floor.store(without_check.into(), Ordering::Relaxed);
+        store.ctx.faults.set(Fault::NoSessionFloor, without_check.into());
     }
     let id = cluster.write_id();
     cluster.write_as(id, vec![incr("n")]).await;
@@ -70,8 +69,8 @@ async fn write_with_old_timestamp(without_check: bool) -> (Option<String>, Optio
     cluster.write(vec![put("warm", "x")]).await;
     let first = cluster.leader(R).await;
     let store = cluster.store(first).clone();
-    store.ctx.faults.any_leadership.store(without_check.into(), Ordering::Relaxed);
-    store.ctx.faults.hold_ts_ms.store(60_000, Ordering::Relaxed);
+    store.ctx.faults.set(Fault::AnyLeadership, without_check.into());
+    store.ctx.faults.set(Fault::HoldTsMs, 60_000);
     let write = {
         let (store, id) = (store.clone(), cluster.write_id());
         let request = WriteRequest::new(id, vec![put("k", "late")]);
@@ -114,7 +113,7 @@ async fn write_with_old_timestamp(without_check: bool) -> (Option<String>, Optio
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    store.ctx.faults.hold_ts_ms.store(0, Ordering::Relaxed);
+    store.ctx.faults.set(Fault::HoldTsMs, 0);
     let _ = write.await.unwrap();
     let later = snapshot(&[1, 2, 3], at).await;
     cluster.stop().await;
@@ -144,9 +143,9 @@ async fn read_during_stalled_split(
     let old = cluster.leader(R).await;
     let store = cluster.store(old).clone();
     let faults = &store.ctx.faults;
-    faults.no_split_gate.store(without_gate.into(), Ordering::Relaxed);
-    faults.skip_read_confirmation.store(without_read_index.into(), Ordering::Relaxed);
-    faults.stall_split_ms.store(60_000, Ordering::Relaxed);
+    faults.set(Fault::NoSplitGate, without_gate.into());
+    faults.set(Fault::SkipReadConfirmation, without_read_index.into());
+    faults.set(Fault::StallSplitMs, 60_000);
     let splitting = store.clone();
     let split = tokio::spawn(async move {
         splitting.admin().split(R, range.epoch, vec![Key::from_static(b"m")], vec![CHILD]).await
@@ -170,14 +169,14 @@ async fn read_during_stalled_split(
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             Err(error) => {
-                faults.stall_split_ms.store(0, Ordering::Relaxed);
+                faults.set(Fault::StallSplitMs, 0);
                 panic!("{error}");
             }
         }
     }
     let read = PointRead { key: Key::from_static(b"z"), at: None };
     let read = store.read(R, 1, read, Duration::from_secs(2)).await;
-    faults.stall_split_ms.store(0, Ordering::Relaxed);
+    faults.set(Fault::StallSplitMs, 0);
     split.await.unwrap().unwrap();
     drop(store);
     cluster.stop().await;
@@ -215,12 +214,7 @@ async fn read_with_rebuilt_followers(
     let replica = |node: u64| cluster.store(node).replica(R).unwrap();
     let generation = |node: u64| replica(node).instance().map_or(0, |i| i.generation);
     for node in &others {
-        cluster
-            .store(*node)
-            .ctx
-            .faults
-            .no_vote_withholding
-            .store(without_withholding.into(), Ordering::Relaxed);
+        cluster.store(*node).ctx.faults.set(Fault::NoVoteWithholding, without_withholding.into());
     }
     // Waits until both followers have granted the lease: one that never followed the leader granted none. A
     // follower that granted a lease does not campaign by itself, so the test makes it do so.
@@ -294,11 +288,11 @@ async fn write_with_stalled_worker(
     cluster.write(vec![put("warm", "x")]).await;
     let store = cluster.store(cluster.leader(R).await).clone();
     let faults = &store.ctx.faults;
-    faults.no_generations.store(without_check.into(), Ordering::Relaxed);
+    faults.set(Fault::NoGenerations, without_check.into());
     let replica = store.replica(R).unwrap();
     let old = replica.instance().unwrap();
     let before = replica.applied_index();
-    faults.stall_apply_of.store(old.generation, Ordering::Relaxed);
+    faults.set(Fault::StallApplyOf, old.generation);
     let write = {
         let (store, id) = (store.clone(), cluster.write_id());
         let request = WriteRequest::new(id, vec![incr("n")]);
@@ -319,7 +313,7 @@ async fn write_with_stalled_worker(
     store.write_rows();
     let row = store.ctx.data.snapshot().get(b"n", None).unwrap().unwrap();
     let value = String::from_utf8(row.value.to_vec()).unwrap();
-    faults.stall_apply_of.store(0, Ordering::Relaxed);
+    faults.set(Fault::StallApplyOf, 0);
     let response = write.await.unwrap().map(|outcome| outcome.results);
     drop((replica, old));
     drop(store);

@@ -31,7 +31,7 @@ impl Store {
                     return Err(StoreError::Corrupt(why));
                 };
                 let key = ReplicaKey { range: descriptor.id, replica: me };
-                if has_tombstone(&self.ctx, key)? && !fault!("ISOTHERM_FAULT_SEED_AGAIN") {
+                if has_tombstone(&self.ctx, key)? && !fault!(SeedAgain) {
                     tracing::info!(range_id = %descriptor.id, replica_id = %me, "a first range was removed from this node: not creating it again");
                     continue;
                 }

@@ -9,9 +9,8 @@ use bytes::Bytes;
 use isotherm_rangestate::command::{OpResult, TooLarge, WriteRequest};
 use isotherm_types::request::Write;
 use isotherm_types::{
-    ClusterVersion, Key, KeyRange, NodeId, REQUEST_SEQ, RangeId, SessionId, WriteId,
+    ClusterVersion, Fault, Key, KeyRange, NodeId, REQUEST_SEQ, RangeId, SessionId, WriteId,
 };
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -348,12 +347,12 @@ async fn write_across_an_inherited_split(
     let (old, new) = (cluster.store(first).clone(), cluster.store(next).clone());
     let replica = new.replica(R).unwrap();
     let faults = &new.ctx.faults;
-    faults.any_version.store(without_check.into(), Ordering::Relaxed);
+    faults.set(Fault::AnyVersion, without_check.into());
     let generation = replica.generation();
-    faults.stall_apply_of.store(generation, Ordering::Relaxed);
+    faults.set(Fault::StallApplyOf, generation);
     let epoch = old.replica(R).unwrap().descriptor().epoch;
     old.admin().split(R, epoch, vec![Key::from_static(b"m")], vec![RangeId(9)]).await.unwrap();
-    faults.hold_ts_ms.store(60_000, Ordering::Relaxed);
+    faults.set(Fault::HoldTsMs, 60_000);
     cluster.net.isolate(NodeId(first), true);
     let leads = || replica.status().is_leader;
     while !leads() {
@@ -368,9 +367,9 @@ async fn write_across_an_inherited_split(
     };
     cluster.wait_for("the write has its timestamp", || !replica.has_no_pending_writes()).await;
     assert_eq!(replica.descriptor().epoch.version, 1, "the split was applied too early");
-    faults.stall_apply_of.store(0, Ordering::Relaxed);
+    faults.set(Fault::StallApplyOf, 0);
     cluster.wait_for("the split is applied", || replica.descriptor().epoch.version == 2).await;
-    faults.hold_ts_ms.store(0, Ordering::Relaxed);
+    faults.set(Fault::HoldTsMs, 0);
     let response = write.await.unwrap().map(|outcome| outcome.results);
     let inside = KeyRange::new("".to_owned(), "m".to_owned()).unwrap();
     assert_eq!(replica.descriptor().span, inside);

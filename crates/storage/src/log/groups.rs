@@ -137,7 +137,7 @@ pub(super) struct Opened {
 /// Opens the log in `dir`. Fails with [`StorageError::LostLog`] if a synced group is missing, unless
 /// `accepts_loss` is set.
 pub(super) fn open(dir: &Path, options: &Options, accepts_loss: bool) -> Result<Opened> {
-    let accepts_loss = accepts_loss || fault!("ISOTHERM_FAULT_IGNORE_LOST_GROUPS");
+    let accepts_loss = accepts_loss || fault!(IgnoreLostGroups);
     let found = scan_files(dir)?;
     if found.has_hole && !accepts_loss {
         // Opening the log for writing removes everything after the hole, and the next start would not

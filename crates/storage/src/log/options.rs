@@ -57,7 +57,7 @@ impl Default for LogOptions {
             sync_delay: Duration::ZERO,
             accepts_loss: false,
             on_fatal: Arc::new(abort),
-            skip_sync: isotherm_types::fault_switch("ISOTHERM_FAULT_SKIP_SYNC") == 1,
+            skip_sync: isotherm_types::Fault::SkipSync.value() == 1,
         }
     }
 }

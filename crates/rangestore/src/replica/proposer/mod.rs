@@ -30,7 +30,7 @@ use crate::stage_timer::{StageTimer, time_commit};
 use isotherm_raft::consensus::{ProposeError, ProposedEntry};
 use isotherm_raft::types::{Command, CommittedLeaderId};
 use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply};
-use isotherm_types::{ClusterVersion, Timestamp};
+use isotherm_types::{ClusterVersion, Fault, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -222,7 +222,7 @@ impl Proposer {
         if since > rules && !matches!(body, Body::Raise(_)) {
             return Err(self.unsupported(since, rules));
         }
-        let version = match self.replica.ctx.faults.any_version() {
+        let version = match self.replica.ctx.faults.get(Fault::AnyVersion) {
             0 => version,
             _ => self.replica.descriptor().epoch.version,
         };
@@ -236,7 +236,7 @@ impl Proposer {
         };
         let command = Command(envelope.encode());
         check_entry(command.0.len())?;
-        let leadership = match self.replica.ctx.faults.any_leadership() {
+        let leadership = match self.replica.ctx.faults.get(Fault::AnyLeadership) {
             0 => context.leadership,
             _ => context.instance.leadership().unwrap_or(context.leadership),
         };

@@ -17,7 +17,7 @@ use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{
     DataBatch, LocalKey, LogOp, ReplicaKey, SnapshotFile, StateKind, StorageError,
 };
-use isotherm_types::{RangeDescriptor, RangeId, fault};
+use isotherm_types::{Fault, RangeDescriptor, RangeId, fault};
 use std::io;
 use std::sync::atomic::Ordering;
 
@@ -31,12 +31,14 @@ pub fn install(
     let staged = match data {
         SnapshotData::Staged(staged) => *staged,
         // openraft's storage suite passes a snapshot on without a network in between.
-        SnapshotData::Outgoing(outgoing) if replica.ctx.faults.suite() == 1 => StagedSnapshot {
-            header: outgoing.header,
-            dir: replica.ctx.staging.join("suite"),
-            files: Vec::new(),
-            dedup_files: Vec::new(),
-        },
+        SnapshotData::Outgoing(outgoing) if replica.ctx.faults.is_on(Fault::Suite) => {
+            StagedSnapshot {
+                header: outgoing.header,
+                dir: replica.ctx.staging.join("suite"),
+                files: Vec::new(),
+                dedup_files: Vec::new(),
+            }
+        }
         // At a start, openraft installs the current snapshot if it is newer than the applied state. It never
         // is, because both are read from the same row.
         SnapshotData::Virtual | SnapshotData::Outgoing(_) => {
@@ -88,7 +90,7 @@ pub fn install(
 /// Completes an install that failed half way while the process kept running: its rows are deleted already,
 /// but the applied state is still the old one. `None`: there is no such install. Blocking.
 pub fn finish_install(replica: &Replica) -> Result<Option<ReplicaState>, StorageError> {
-    if fault!("ISOTHERM_FAULT_IGNORE_FAILED_INSTALLS") {
+    if fault!(IgnoreFailedInstalls) {
         return Ok(None);
     }
     let (ctx, key) = (&replica.ctx, replica.key());

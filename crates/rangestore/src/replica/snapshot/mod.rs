@@ -31,7 +31,7 @@ use isotherm_raft::consensus::SnapshotBuilder;
 use isotherm_raft::types::{Snapshot, SnapshotMeta};
 use isotherm_rangestate::state::AppliedState;
 use isotherm_storage::{DataSnapshot, ReplicaKey, SnapshotFile};
-use isotherm_types::{KeyRange, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Fault, KeyRange, RangeDescriptor, RangeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -128,7 +128,7 @@ impl SnapshotBuilder for RangeSnapshotBuilder {
     async fn build(&mut self) -> io::Result<Snapshot<SnapshotData>> {
         let replica = self.replica.clone();
         let load = move || {
-            if replica.ctx.faults.suite() == 1 {
+            if replica.ctx.faults.is_on(Fault::Suite) {
                 replica.rows.write().map_err(io::Error::other)?;
                 replica.ctx.data_flushes.flush().map_err(io::Error::other)?;
             }

@@ -11,7 +11,7 @@ use isotherm_codec as codec;
 use isotherm_raft::SendError;
 use isotherm_raft::types::{Snapshot, SnapshotResponse};
 use isotherm_storage::{SnapshotCf, SnapshotFile};
-use isotherm_types::{RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Fault, RangeDescriptor, RangeId, Timestamp};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -45,7 +45,7 @@ pub async fn receive(
     let spans = &replica.ctx.spans;
     let absorbed = AbsorbedReplicas::end(replica, &header.descriptor).await?;
     let reserved = spans.reserve_over(replica.range, &header.descriptor.span, &absorbed.ranges());
-    if replica.ctx.faults.ack_rejected_snapshots() == 1 && reserved.is_err() {
+    if replica.ctx.faults.is_on(Fault::AckRejectedSnapshots) && reserved.is_err() {
         let response = SnapshotResponse::new(preamble.vote);
         return Ok(codec::encode(&response).into());
     }

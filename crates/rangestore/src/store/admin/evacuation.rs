@@ -30,7 +30,7 @@ impl RangeAdmin {
             if checks == CHECKS_MIN {
                 tracing::warn!(?targets, "this node refuses writes: transferring its leaderships");
             }
-            if checks >= CHECKS_MIN && !fault!("ISOTHERM_FAULT_NO_EVACUATION") {
+            if checks >= CHECKS_MIN && !fault!(NoEvacuation) {
                 self.transfer_all(Some(&targets), TRANSFER_TIMEOUT).await;
             }
         }

@@ -9,7 +9,7 @@ use super::RangeAdmin;
 use crate::context::RangeError;
 use crate::replica::{FrozenRange, Replica, check_origins};
 use isotherm_rangestate::command::{Absorb, Body, Fence, Freeze, Thaw};
-use isotherm_types::{NodeId, RangeDescriptor, RangeEpoch, RangeId};
+use isotherm_types::{Fault, NodeId, RangeDescriptor, RangeEpoch, RangeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ impl RangeAdmin {
     /// Waits until the replica of `range` on this node is frozen at `version`, and the freeze is durable.
     pub async fn await_frozen(&self, range: RangeId, version: u64) -> Result<(), RangeError> {
         let replica = self.replicas.find(range)?;
-        if self.ctx.faults.no_freeze_wait() == 1 {
+        if self.ctx.faults.is_on(Fault::NoFreezeWait) {
             return Ok(());
         }
         replica.wait_until_frozen(version).await?;
@@ -138,7 +138,7 @@ impl RangeAdmin {
         right: RangeId,
     ) -> Result<(RangeDescriptor, bool), RangeError> {
         let replica = self.leading_replica(range).await?;
-        if self.ctx.faults.no_fence() == 1 {
+        if self.ctx.faults.is_on(Fault::NoFence) {
             return Ok(((*replica.descriptor()).clone(), false));
         }
         replica.merge(Body::Fence(Fence { epoch, right })).await

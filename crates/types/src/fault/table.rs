@@ -1,0 +1,170 @@
+//! Every fault switch.
+
+macro_rules! faults {
+    (@test) => { None };
+    (@test $test:ident) => { Some(stringify!($test)) };
+    ($($(#[$doc:meta])+ $fault:ident = $name:ident $(, found by $test:ident)?;)*) => {
+        /// A fault switch. 0 is off; 1 is on, unless its description gives the number a meaning.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum Fault {
+            $($(#[$doc])+ $fault,)*
+        }
+
+        impl Fault {
+            /// All switches, in the order of their discriminants.
+            pub const ALL: &[Self] = &[$(Self::$fault),*];
+
+            /// The environment variable that sets it.
+            pub const fn variable(self) -> &'static str {
+                match self {
+                    $(Self::$fault => concat!("ISOTHERM_FAULT_", stringify!($name)),)*
+                }
+            }
+
+            /// The test that must fail while the variable is 1 (`make negative-controls`). The other switches are
+            /// set by tests themselves, or by the rules of the simulation.
+            pub const fn found_by(self) -> Option<&'static str> {
+                match self {
+                    $(Self::$fault => faults!(@test $($test)?),)*
+                }
+            }
+        }
+    };
+}
+
+faults! {
+    // Range store
+
+    /// Reads are served without ensuring leadership.
+    SkipReadConfirmation = SKIP_READ_CONFIRMATION;
+    /// A sleeping leader serves the read that wakes it as if its lease were still valid.
+    LeaseWhileAsleep = LEASE_WHILE_ASLEEP;
+    /// A request to a sleeping follower wakes the follower, instead of its leader first.
+    WakeFollowersFirst = WAKE_FOLLOWERS_FIRST;
+    /// Groups that sleep under a leader on a silent node start no election.
+    NoFailover = NO_FAILOVER;
+    /// Retries are evaluated again.
+    NoDedup = NO_DEDUP;
+    /// Writes issued before the oldest remembered result are evaluated.
+    NoSessionFloor = NO_SESSION_FLOOR;
+    /// Milliseconds for which results of writes are remembered, instead of those of the tuning.
+    SessionRetentionMs = SESSION_RETENTION_MS;
+    /// Writes outside of the range's span are applied.
+    NoSpanCheck = NO_SPAN_CHECK;
+    /// The size of what a write request returns is not limited.
+    NoResultBound = NO_RESULT_BOUND;
+    /// An entry is proposed under the current leadership, not under the one that its timestamp was requested in.
+    AnyLeadership = ANY_LEADERSHIP;
+    /// An entry is proposed for the range's current version, not for the one that its writes were checked against.
+    AnyVersion = ANY_VERSION;
+    /// Milliseconds that the proposer waits between getting a timestamp and proposing under it.
+    HoldTsMs = HOLD_TS_MS;
+    /// Milliseconds that applying a split takes before its flush, as on a slow disk.
+    StallSplitMs = STALL_SPLIT_MS;
+    /// The leader serves reads of a span that it has proposed to split off.
+    NoSplitGate = NO_SPLIT_GATE;
+    /// A frozen range serves reads.
+    ReadWhileFrozen = READ_WHILE_FROZEN;
+    /// Waiting until a replica is frozen returns at once.
+    NoFreezeWait = NO_FREEZE_WAIT;
+    /// A fence does not end the epoch.
+    NoFence = NO_FENCE;
+    /// Aborts at this step of absorbing a range.
+    KillAtAbsorbStep = KILL_AT_ABSORB_STEP;
+    /// Votes are granted at once after a restart.
+    NoVoteWithholding = NO_VOTE_WITHHOLDING;
+    /// A replica is destroyed on account of any map that lacks it, even an old one.
+    TrustAnyMap = TRUST_ANY_MAP;
+    /// A frozen replica is destroyed if the range that absorbs it does not exist on its node yet.
+    ForgetPendingSplits = FORGET_PENDING_SPLITS;
+    /// Milliseconds that a change of members waits in the joint configuration.
+    StallJointMs = STALL_JOINT_MS;
+    /// Generation of the consensus instance whose worker waits before it applies entries.
+    StallApplyOf = STALL_APPLY_OF;
+    /// The work of a replaced consensus instance is accepted.
+    NoGenerations = NO_GENERATIONS;
+    /// A snapshot whose span is already taken is acknowledged as if it were installed.
+    AckRejectedSnapshots = ACK_REJECTED_SNAPSHOTS;
+    /// Aborts at this step of installing a snapshot.
+    KillAtInstallStep = KILL_AT_INSTALL_STEP;
+    /// Aborts at this step of destroying a replica.
+    KillAtDestroyStep = KILL_AT_DESTROY_STEP;
+    /// Aborts at this step of applying a split.
+    KillAtSplitStep = KILL_AT_SPLIT_STEP;
+    /// openraft's storage suite runs over these stores. It applies entries that were never appended and that are not
+    /// consecutive, and expects snapshots at the applied id.
+    Suite = NEVER_SET_SUITE;
+    /// A node that refuses writes keeps its leaderships.
+    NoEvacuation = NO_EVACUATION;
+    /// A flush counts as durable when it returns, also beside another one. A node that is killed then does not start.
+    TrustFlushes = TRUST_FLUSHES,
+        found by flushed_rows_are_durable_also_beside_other_flushes;
+    /// Expired results of writes are used while they exist, so a retried increment counts on some replicas only.
+    UseExpiredResults = USE_EXPIRED_RESULTS,
+        found by expired_result_is_ignored_on_all_replicas;
+    /// After a snapshot was installed half way, entries are applied to a range without rows.
+    IgnoreFailedInstalls = IGNORE_FAILED_INSTALLS,
+        found by failed_install_is_completed_before_further_entries;
+    /// A read waits only for the last pending write of its key, and is stale if that one fails first.
+    ForgetEarlierWrites = FORGET_EARLIER_WRITES,
+        found by read_of_a_key_waits_for_all_earlier_writes_of_it;
+    /// A late order to campaign starts an election during the lease of the next leader, whose reads become stale.
+    CampaignDuringLeases = CAMPAIGN_DURING_LEASES,
+        found by late_campaign_order_does_not_break_a_lease;
+    /// A restarted node creates the first ranges again, also those that moved away. Their empty replicas can lead.
+    SeedAgain = SEED_AGAIN,
+        found by repeated_seed_does_not_recreate_removed_replica;
+    /// The child of a split does not tell its leader that it started, so a node that missed many splits never catches
+    /// up.
+    StartSilently = START_SILENTLY,
+        found by chain_of_missed_splits_is_applied_faster_than_it_was_made;
+    /// A replica without a leader does not campaign when a peer starts, so each missed split costs an election
+    /// timeout.
+    CampaignOnlyByTimer = CAMPAIGN_ONLY_BY_TIMER,
+        found by chain_of_missed_splits_without_a_leader_waits_for_no_election_timeout;
+
+    // Raft and its log
+
+    /// The log is not synced.
+    SkipSync = SKIP_SYNC;
+    /// A log that is damaged in the middle opens with the part before the damage, and loses writes and votes.
+    IgnoreLostGroups = IGNORE_LOST_GROUPS,
+        found by a_flipped_bit_in_a_synced_group_is_a_log_loss;
+    /// A late response of a follower extends the lease of a leader that was replaced.
+    LateResponsesExtendLeases = LATE_RESPONSES_EXTEND_LEASES,
+        found by request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one;
+    /// A new leader trusts a follower that lost entries which it had acknowledged to an earlier leader.
+    ForgetAcksOfEarlierLeaders = FORGET_ACKS_OF_EARLIER_LEADERS,
+        found by committed_acks_count_under_every_leader;
+
+    // Meta service
+
+    /// Timestamps are issued without a quorum round.
+    TsoSkipConfirm = TSO_SKIP_CONFIRM;
+    /// Milliseconds between a quorum round and the timestamps that it covers.
+    TsoPauseAfterConfirmMs = TSO_PAUSE_AFTER_CONFIRM_MS;
+    /// A node that was restored from an older copy votes, so acknowledged writes are lost.
+    AcceptOldCopies = ACCEPT_OLD_COPIES,
+        found by a_node_that_was_restored_from_an_older_copy_is_refused;
+
+    // Transport and client
+
+    /// Drops the frame with this number: of every stream in unit tests, otherwise of one in a hundred.
+    DropFrame = DROP_FRAME;
+    /// Gaps in streams are ignored. Only in unit tests.
+    IgnoreGaps = IGNORE_GAPS;
+    /// A process is still admitted after it was started again elsewhere, so two answer as one node.
+    AdmitSuperseded = ADMIT_SUPERSEDED,
+        found by superseded_process_is_refused_on_open_and_new_links;
+    /// A client keeps its route to a leader that goes on refusing writes.
+    KeepRefusingLeaders = KEEP_REFUSING_LEADERS;
+
+    // Indexes, only in unit tests
+
+    /// Changes are kept under the timestamp of the last applied entry, instead of that of their row.
+    StampByEntry = STAMP_BY_ENTRY;
+    /// The child of a split inherits the whole leaf of which it has only a part of the rows.
+    InheritCutLeaf = INHERIT_CUT_LEAF;
+    /// The next change is left out.
+    MissChange = MISS_CHANGE;
+}
