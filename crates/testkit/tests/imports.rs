@@ -58,6 +58,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Shows what the client reads.
     ("isotherm-console", &["client", "types"]),
     // The gateway of a node is a client of its own cluster.
+    ("isotherm-gateway", &["aggregate", "client", "net", "proto", "task", "transport", "types"]),
     (
         "isotherm-node",
         &[
@@ -66,6 +67,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "client",
             "console",
             "copier",
+            "gateway",
             "index",
             "net",
             "query",
@@ -250,6 +252,20 @@ fn rocksdb_openraft_and_bincode_are_used_only_by_allowed_crates() {
             let uses = dependencies.iter().any(|d| d == library);
             let may = users.contains(&name.as_str());
             assert!(!uses || may, "{name} must not use {library}: only {users:?} may");
+        }
+    }
+}
+
+#[test]
+fn gateway_knows_grpc_only_in_its_front_end() {
+    let files = std::fs::read_dir(directories()["isotherm-gateway"].join("src")).unwrap();
+    let files: Vec<_> =
+        files.map(|file| file.unwrap().path()).filter(|path| path.is_file()).collect();
+    assert!(files.iter().any(|path| path.ends_with("execute.rs")));
+    for path in files {
+        let text = std::fs::read_to_string(&path).unwrap();
+        for name in ["tonic", "prost", "isotherm_proto", "grpc::"] {
+            assert!(!text.contains(name), "{path:?} names {name}");
         }
     }
 }

@@ -23,6 +23,7 @@ mod examples;
 mod failed_syncs;
 mod foreign_members;
 mod full_and_hanging_disks;
+mod gateway;
 mod golden;
 mod healing;
 mod health;

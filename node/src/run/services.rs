@@ -4,10 +4,10 @@ use super::process::Process;
 use crate::NodeError;
 use crate::oracle::Oracle;
 use crate::registration::{NodeStart, Registration};
-use crate::service::{
-    IndexGateway, KvGateway, MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, RequestMemory,
-};
+use crate::service::{MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc};
 use isotherm_client::{Client, ClientOptions};
+use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
+use isotherm_gateway::{Gateway, RequestMemory};
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::merge_service_server::MergeServiceServer;
 use isotherm_proto::internal::range_service_server::RangeServiceServer;
@@ -74,12 +74,13 @@ impl Services {
             stop.clone(),
         );
         let stream_idle = Duration::from_millis(tuning.stream_idle_ms);
-        let gateway = KvGateway::new(client.clone(), stream_idle);
+        let gateway = Gateway::new(client.clone(), stream_idle);
         let health = process.health.clone();
         let health = health_service(SERVICES, move || health.ready().is_ok(), stop.clone());
         let memory = RequestMemory::new(tuning.request_memory_bytes);
-        let routes = routes(Routes::new(raft), &range_rpc, gateway, &memory)?.add_service(health);
-        let indexes = IndexesServer::new(IndexGateway::new(client.clone()));
+        let kv = KvGateway(gateway.clone());
+        let routes = routes(Routes::new(raft), &range_rpc, kv, &memory)?.add_service(health);
+        let indexes = IndexesServer::new(IndexGateway(gateway));
         let routes =
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
         Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
@@ -150,6 +151,6 @@ fn routes(
         .add_service(replica)
         .add_service(merge)
         .add_service(process_service())
-        .add_service(memory.admit(kv))
+        .add_service(Admitted::new(kv, memory))
         .add_service(reflection))
 }

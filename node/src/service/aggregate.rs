@@ -2,9 +2,9 @@
 //! and its results as messages.
 
 use super::convert::{invalid, key_range, status, wire_error};
-use super::responses::ResponseSender;
-use super::rights::Authorized;
 use isotherm_aggregate::{AggregateError, Partial, QueryText, Rules};
+use isotherm_gateway::Authorized;
+use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::internal as pb;
 use isotherm_query::{Part, Query, QueryError, ResultSink, Results, Work};
 use isotherm_rangestore::RangeError;
@@ -175,10 +175,10 @@ fn next_message(
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use super::super::responses::{StreamLimits, response_channel};
     use super::*;
     use futures::StreamExt;
     use isotherm_aggregate::Fold;
+    use isotherm_gateway::{StreamLimits, response_channel};
     use isotherm_types::{KeyRange, RangeDescriptor};
     use std::collections::HashMap;
     use std::time::Duration;

@@ -4,10 +4,10 @@
 //! of the command: this proves that both see the same directory or bucket.
 
 use super::convert::{invalid, status};
-use super::responses::ResponseSender;
 use isotherm_backup::Piece;
 use isotherm_client::Client;
 use isotherm_copier::{BegunBackup, Copier, CopyError};
+use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
@@ -155,11 +155,12 @@ fn refusal(error: &CopyError) -> WireError {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::super::responses::{ResponseStream, StreamLimits, response_channel};
     use super::*;
     use futures::StreamExt;
     use isotherm_backup::{Place, Plan};
     use isotherm_client::ClientOptions;
+    use isotherm_gateway::grpc::ResponseStream;
+    use isotherm_gateway::{StreamLimits, response_channel};
     use isotherm_types::{KeyRange, Timestamp};
 
     type Responses = ResponseStream<pb::CopyPieceResponse>;

@@ -4,9 +4,9 @@ use super::aggregate::{self, AggregateSink};
 use super::convert::{check_key, invalid, status};
 use super::range_stream;
 use super::ready::Ready;
-use super::responses::{ResponseStream, response_channel};
-use super::rights::Authorized;
 use crate::message_budget::MessageBudget;
+use isotherm_gateway::grpc::ResponseStream;
+use isotherm_gateway::{Authorized, response_channel};
 use isotherm_index::IndexStatus;
 use isotherm_proto::internal::range_service_server::RangeService;
 use isotherm_proto::internal::{self as pb};
@@ -89,7 +89,8 @@ impl RangeService for RangeRpc {
         let (ready, sender) = (self.ready()?, Principal::of(&request));
         let request = request.into_inner();
         ready.check_cluster(request.cluster_id)?;
-        let request = Authorized::new(request, &sender).map_err(RangeError::Condition);
+        let request =
+            Authorized::new(request, &sender).map_err(|e| RangeError::Condition(e.to_string()));
         let query = request.and_then(aggregate::query).map_err(status)?;
         let limits = ready.stream_limits(PARTIALS_WAITING_MAX, PARTIALS_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);

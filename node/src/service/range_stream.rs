@@ -6,7 +6,7 @@
 //! (read index). Responses are produced only as fast as the client reads them: large sets of reads are
 //! answered in parts, each after the previous one was sent.
 //!
-//! Memory is bounded in bytes over all streams of the node (`service/request_memory.rs`): a message counts
+//! Memory is bounded in bytes over all streams of the node (`RequestMemory`): a message counts
 //! until the last of its operations is done, a response from its creation until it is sent. A message that
 //! does not fit into the budget is refused as `Busy`, and so is a read whose response does not fit. A write
 //! whose response does not fit is already applied: it is reported as `Indeterminate`, and its retry gets
@@ -17,14 +17,13 @@ use super::convert::{
     write_result,
 };
 use super::ready::other_cluster;
-use super::request_memory::BUSY_PAUSE;
 use super::request_times::add_times;
-use super::responses::ResponseSender;
-use super::rights::Authorized;
 use crate::metrics as names;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use isotherm_gateway::grpc::ResponseSender;
+use isotherm_gateway::{Authorized, BUSY_PAUSE};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
@@ -312,7 +311,8 @@ fn start(
             refused.push(response(id, Err(busy())));
             continue;
         }
-        let request = Authorized::new(request, sender).map_err(RangeError::Condition);
+        let request =
+            Authorized::new(request, sender).map_err(|e| RangeError::Condition(e.to_string()));
         match request.and_then(|request| operation(&context, request, &mut reads, &running.scans)) {
             Ok(operation) => {
                 running.unanswered += 1;

@@ -1,8 +1,7 @@
 //! The state that the services of a node share.
 
 use super::backup::PieceCopies;
-use super::request_memory::RequestMemory;
-use super::responses::StreamLimits;
+use isotherm_gateway::{RequestMemory, StreamLimits};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;

@@ -16,9 +16,13 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.v1.GetManyRequest.keys",
         Texts(GET_MANY_KEYS_MAX, KEY_BYTES_MAX),
-        "node/src/service/kv.rs",
+        "crates/gateway/src/execute.rs",
     ),
-    ("isotherm.v1.GetManyResponse.values", Cut(GET_MANY_BYTES_MAX), "node/src/service/kv.rs"),
+    (
+        "isotherm.v1.GetManyResponse.values",
+        Cut(GET_MANY_BYTES_MAX),
+        "crates/gateway/src/execute.rs",
+    ),
     ("isotherm.v1.PutRequest.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
     ("isotherm.v1.PutRequest.value", Bytes(VALUE_BYTES_MAX), "client/src/limits.rs"),
     ("isotherm.v1.PutWrite.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
@@ -33,11 +37,15 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.v1.CompareAndSetWrite.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
     ("isotherm.v1.CompareAndSetWrite.expected", Bytes(REQUEST_BYTES_MAX), "client/src/limits.rs"),
     ("isotherm.v1.CompareAndSetWrite.value", Bytes(VALUE_BYTES_MAX), "client/src/limits.rs"),
-    ("isotherm.v1.PutRequest.request_id", Bytes(16), "node/src/service/kv_convert.rs"),
-    ("isotherm.v1.DeleteRequest.request_id", Bytes(16), "node/src/service/kv_convert.rs"),
-    ("isotherm.v1.CompareAndSetRequest.request_id", Bytes(16), "node/src/service/kv_convert.rs"),
-    ("isotherm.v1.IncrementRequest.request_id", Bytes(16), "node/src/service/kv_convert.rs"),
-    ("isotherm.v1.BatchRequest.request_id", Bytes(16), "node/src/service/kv_convert.rs"),
+    ("isotherm.v1.PutRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
+    ("isotherm.v1.DeleteRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
+    (
+        "isotherm.v1.CompareAndSetRequest.request_id",
+        Bytes(16),
+        "crates/gateway/src/grpc/kv_convert.rs",
+    ),
+    ("isotherm.v1.IncrementRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
+    ("isotherm.v1.BatchRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
     (
         "isotherm.v1.CompareAndSetResponse.current",
         Bytes(VALUE_BYTES_MAX),
@@ -48,10 +56,18 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.v1.WriteFailure.message",
         Bytes(OUTCOME_BYTES_MAX),
-        "node/src/service/kv_convert.rs",
+        "crates/gateway/src/grpc/kv_convert.rs",
     ),
-    ("isotherm.v1.ScanRequest.start_key", Bytes(BOUND_BYTES_MAX), "node/src/service/kv_convert.rs"),
-    ("isotherm.v1.ScanRequest.end_key", Bytes(BOUND_BYTES_MAX), "node/src/service/kv_convert.rs"),
+    (
+        "isotherm.v1.ScanRequest.start_key",
+        Bytes(BOUND_BYTES_MAX),
+        "crates/gateway/src/grpc/kv_convert.rs",
+    ),
+    (
+        "isotherm.v1.ScanRequest.end_key",
+        Bytes(BOUND_BYTES_MAX),
+        "crates/gateway/src/grpc/kv_convert.rs",
+    ),
     (
         "isotherm.v1.ScanPage.rows",
         Items(SCAN_PAGE_KEYS_MAX as usize),
@@ -63,12 +79,12 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.v1.AggregateRequest.start_key",
         Bytes(BOUND_BYTES_MAX),
-        "node/src/service/kv_convert.rs",
+        "crates/gateway/src/grpc/kv_convert.rs",
     ),
     (
         "isotherm.v1.AggregateRequest.end_key",
         Bytes(BOUND_BYTES_MAX),
-        "node/src/service/kv_convert.rs",
+        "crates/gateway/src/grpc/kv_convert.rs",
     ),
     (
         "isotherm.v1.AggregateRequest.figures",
@@ -88,9 +104,13 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.v1.AggregateRequest.group_by",
         Texts(1, QUERY_TEXT_BYTES_MAX),
-        "node/src/service/kv_convert.rs",
+        "crates/gateway/src/grpc/kv_convert.rs",
     ),
-    ("isotherm.v1.AggregateGroups.groups", Cut(GROUPS_BYTES_MAX), "node/src/service/groups.rs"),
+    (
+        "isotherm.v1.AggregateGroups.groups",
+        Cut(GROUPS_BYTES_MAX),
+        "crates/gateway/src/grpc/groups.rs",
+    ),
     ("isotherm.v1.AggregateGroup.name", Bytes(VALUE_BYTES_MAX), "a part of a key or value"),
     (
         "isotherm.v1.AggregateGroup.figures",
@@ -129,7 +149,7 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     (
         "isotherm.v1.BatchResponse",
         OUTCOMES_BYTES_MAX + BATCH_OPS_MAX * OP_FRAMING,
-        "values and texts together, in results of 40 B: node/src/service/kv_convert.rs",
+        "values and texts together, in results of 40 B: crates/gateway/src/grpc/kv_convert.rs",
     ),
     ("isotherm.v1.ScanPage", PAGE, "pages are cut by bytes: crates/rangestore/src/replica/read.rs"),
 ];

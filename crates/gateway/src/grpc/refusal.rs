@@ -1,8 +1,11 @@
 //! Errors of the public API: a gRPC status with machine-readable details
 //! (google/rpc/error_details.proto).
 
+use crate::error::GatewayError;
+use crate::memory::BUSY_PAUSE;
 use isotherm_client::{ClientError, ErrorKind};
 use isotherm_proto::v1::Reason;
+use isotherm_proto::{WireError, internal};
 use isotherm_types::limits;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,11 +14,25 @@ use tonic_types::{ErrorDetails, StatusExt};
 
 /// The error domain of the reasons (`google.rpc.ErrorInfo.domain`).
 const DOMAIN: &str = "isotherm.v1";
-/// Suggested pause before a retry after `Busy`, if the error has none.
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
+
+impl From<GatewayError> for Status {
+    fn from(error: GatewayError) -> Self {
+        match error {
+            GatewayError::Denied(why) => denied(why),
+            GatewayError::NotRead(why) => refused(Reason::NotRead, why),
+            GatewayError::Failed(error) => status(error),
+        }
+    }
+}
+
+fn denied(why: String) -> Status {
+    let status = WireError::new(internal::error::Code::Condition, why).into_detailed_status();
+    let details = status.details().to_vec().into();
+    Status::with_details(Code::PermissionDenied, status.message(), details)
+}
 
 /// The gRPC status of an error of the client.
-pub(super) fn status(error: ClientError) -> Status {
+fn status(error: ClientError) -> Status {
     let ClientError { kind, message, retry_after, safe_point, .. } = error;
     let retry_after = match kind {
         ErrorKind::Busy => Some(retry_after.unwrap_or(BUSY_PAUSE)),
@@ -27,8 +44,7 @@ pub(super) fn status(error: ClientError) -> Status {
 
 /// The status of a request that is refused before it has any effect.
 pub(super) fn refused(reason: Reason, why: impl Into<String>) -> Status {
-    let retry_after = (reason == Reason::Busy).then_some(BUSY_PAUSE);
-    build(reason, why.into(), retry_after, None)
+    build(reason, why.into(), None, None)
 }
 
 /// The status of a malformed request.

@@ -1,10 +1,11 @@
 //! The result of an aggregate as messages of the public API.
 
-use super::refusal::refused;
+use crate::streams::{AggregateMessage, StreamMessage};
 use isotherm_aggregate::{Figure, Function, GroupResult};
-use isotherm_client::AggregatedGroups;
+use isotherm_client::{AggregateProgress, AggregatedGroups};
+use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::aggregate_response::Part;
-use isotherm_proto::v1::{self as pb, Reason};
+use isotherm_types::Timestamp;
 use isotherm_types::limits::GROUPS_BYTES_MAX;
 use prost::Message;
 use tonic::Status;
@@ -12,30 +13,33 @@ use tonic::Status;
 /// Most groups in one message, because each takes some time to compute.
 const MESSAGE_GROUPS: usize = 500;
 
-/// A result with the groups that are not sent yet.
-pub(super) struct Groups(AggregatedGroups);
+impl StreamMessage for pb::AggregateResponse {
+    type Error = Status;
 
-impl Groups {
-    pub fn new(left: AggregatedGroups) -> Self {
-        Self(left)
+    fn bytes(&self) -> usize {
+        self.encoded_len()
+    }
+}
+
+impl AggregateMessage for pb::AggregateResponse {
+    fn header(at: Timestamp) -> Self {
+        Self { part: Some(Part::Header(pb::AggregateHeader { at: at.get() })) }
     }
 
-    /// The next message, and the rest; `None` after the last message, which has the totals.
-    pub async fn next_message(self) -> Result<(pb::AggregateResponse, Option<Self>), Status> {
-        // Computing the figures of many groups would block the async threads.
-        let computed = isotherm_task::blocking(move || self.compute()).await;
-        computed.map_err(|e| refused(Reason::Internal, e.to_string()))
+    fn progress(progress: AggregateProgress) -> Self {
+        let AggregateProgress { rows, ranges, ranges_all, .. } = progress;
+        Self { part: Some(Part::Progress(pb::AggregateProgress { rows, ranges, ranges_all })) }
     }
 
-    fn compute(mut self) -> (pb::AggregateResponse, Option<Self>) {
-        let groups = take(&mut self.0);
-        let (part, left) = if groups.is_empty() {
-            let AggregatedGroups { ranges, rows, skipped, rows_read, .. } = self.0;
-            (Part::Totals(pb::AggregateTotals { ranges, rows, skipped, rows_read }), None)
-        } else {
-            (Part::Groups(pb::AggregateGroups { groups }), Some(self))
-        };
-        (pb::AggregateResponse { part: Some(part) }, left)
+    fn groups(left: &mut AggregatedGroups) -> Option<Self> {
+        let groups = take(left);
+        (!groups.is_empty())
+            .then_some(Self { part: Some(Part::Groups(pb::AggregateGroups { groups })) })
+    }
+
+    fn totals(done: &AggregatedGroups) -> Self {
+        let AggregatedGroups { ranges, rows, skipped, rows_read, .. } = *done;
+        Self { part: Some(Part::Totals(pb::AggregateTotals { ranges, rows, skipped, rows_read })) }
     }
 }
 

@@ -4,10 +4,9 @@
 //! permit for an aggregate. So a stream queues few bytes, the sender waits while the queue is full, and the
 //! stream ends with an error when the client reads nothing for some time.
 
-use super::refusal::refused;
+use crate::error::GatewayError;
 use crate::metrics as names;
 use futures::Stream;
-use isotherm_proto::v1::Reason;
 use isotherm_transport::BytesHeld;
 use parking_lot::Mutex;
 use std::pin::Pin;
@@ -16,7 +15,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout, timeout_at};
-use tonic::Status;
 
 /// Time limit for getting memory for a message from the budget of all streams; then the stream is refused.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,23 +35,23 @@ pub struct StreamLimits {
     pub memory: Option<Arc<Semaphore>>,
 }
 
-struct Item<T> {
-    message: Result<T, Status>,
+struct Item<T, E> {
+    message: Result<T, E>,
     _bytes: OwnedSemaphorePermit,
     _memory: Option<OwnedSemaphorePermit>,
     /// Released when the message is sent.
     _held: Option<BytesHeld>,
 }
 
-struct Queue<T> {
-    items: Mutex<mpsc::Receiver<Item<T>>>,
+struct Queue<T, E> {
+    items: Mutex<mpsc::Receiver<Item<T, E>>>,
     /// When the client read a message last.
     last_read: Mutex<Instant>,
     /// The error with which the stream ends early.
-    end: Mutex<Option<Status>>,
+    end: Mutex<Option<E>>,
 }
 
-impl<T> Queue<T> {
+impl<T, E> Queue<T, E> {
     /// Refuses further messages and drops the queued ones.
     fn close(&self) {
         let mut items = self.items.lock();
@@ -63,18 +61,20 @@ impl<T> Queue<T> {
 }
 
 /// The sending half of a response stream.
-pub struct ResponseSender<T> {
-    items: mpsc::Sender<Item<T>>,
-    queue: Arc<Queue<T>>,
+pub struct ResponseSender<T, E> {
+    items: mpsc::Sender<Item<T, E>>,
+    queue: Arc<Queue<T, E>>,
     bytes: Arc<Semaphore>,
     limits: StreamLimits,
 }
 
-/// The receiving half of a response stream, which tonic sends to the client.
-pub struct ResponseStream<T>(Arc<Queue<T>>);
+/// The receiving half of a response stream, which the front end sends to the client.
+pub struct ResponseStream<T, E>(Arc<Queue<T, E>>);
 
-/// Creates a response stream.
-pub fn response_channel<T>(limits: StreamLimits) -> (ResponseSender<T>, ResponseStream<T>) {
+/// Creates a stream of responses `T`, which can end with an error `E`.
+pub fn response_channel<T, E>(
+    limits: StreamLimits,
+) -> (ResponseSender<T, E>, ResponseStream<T, E>) {
     let (items, received) = mpsc::channel(limits.messages);
     let (received, last_read) = (Mutex::new(received), Mutex::new(Instant::now()));
     let queue = Arc::new(Queue { items: received, last_read, end: Mutex::new(None) });
@@ -82,7 +82,7 @@ pub fn response_channel<T>(limits: StreamLimits) -> (ResponseSender<T>, Response
     (ResponseSender { items, queue: queue.clone(), bytes, limits }, ResponseStream(queue))
 }
 
-impl<T> ResponseSender<T> {
+impl<T, E: From<GatewayError>> ResponseSender<T, E> {
     /// Sends a message of `bytes` bytes as soon as it fits into the queue. Returns whether the client still
     /// reads.
     pub async fn send(&self, message: T, bytes: usize) -> bool {
@@ -107,7 +107,7 @@ impl<T> ResponseSender<T> {
                     Ok(permit) => permit.ok(),
                     Err(_) => {
                         let why = "too many unread responses on this node: try again later";
-                        self.end(refused(Reason::Busy, why));
+                        self.end(GatewayError::busy(why));
                         return false;
                     }
                 }
@@ -131,7 +131,7 @@ impl<T> ResponseSender<T> {
             Some(None) => false,
             None => {
                 let idle = self.limits.idle.as_secs_f64();
-                self.end(refused(Reason::NotRead, format!(
+                self.end(GatewayError::NotRead(format!(
                     "nothing was read from this stream for {idle} s, so it was ended: request the rest \
                      again, and read it without such pauses"
                 )));
@@ -165,7 +165,7 @@ impl<T> ResponseSender<T> {
 
     /// Ends the stream with an error after the queued messages. If the client does not read, the queued
     /// messages are dropped.
-    pub async fn fail(&self, error: Status) {
+    pub async fn fail(&self, error: E) {
         let bytes = self.bytes.clone().try_acquire_many_owned(0).ok();
         let item = bytes.map(|bytes| Item {
             message: Err(error),
@@ -176,13 +176,13 @@ impl<T> ResponseSender<T> {
         if let Some(item) = item
             && self.while_read(self.items.send(item)).await.is_none()
         {
-            self.end(refused(Reason::NotRead, "this stream was not read"));
+            self.end(GatewayError::NotRead("this stream was not read".to_owned()));
         }
     }
 
-    fn end(&self, error: Status) {
+    fn end(&self, error: GatewayError) {
         metrics::counter!(names::STREAMS_GIVEN_UP).increment(1);
-        *self.queue.end.lock() = Some(error);
+        *self.queue.end.lock() = Some(error.into());
         self.queue.close();
     }
 
@@ -197,8 +197,8 @@ impl<T> ResponseSender<T> {
     }
 }
 
-impl<T> Stream for ResponseStream<T> {
-    type Item = Result<T, Status>;
+impl<T, E> Stream for ResponseStream<T, E> {
+    type Item = Result<T, E>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let polled = self.0.items.lock().poll_recv(cx);
@@ -212,7 +212,7 @@ impl<T> Stream for ResponseStream<T> {
     }
 }
 
-impl<T> Drop for ResponseStream<T> {
+impl<T, E> Drop for ResponseStream<T, E> {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -224,7 +224,6 @@ mod tests {
 
     use super::*;
     use futures::StreamExt;
-    use tonic::Code;
 
     const IDLE: Duration = Duration::from_millis(200);
 
@@ -234,7 +233,7 @@ mod tests {
 
     #[tokio::test]
     async fn queue_is_bounded_in_bytes_and_holds_a_large_message_alone() {
-        let (sender, mut responses) = response_channel(limits());
+        let (sender, mut responses) = response_channel::<_, GatewayError>(limits());
         assert!(sender.send("a", 60).await);
         let mut second = Box::pin(sender.send("b", 60));
         assert!(futures::poll!(&mut second).is_pending());
@@ -248,8 +247,10 @@ mod tests {
     #[tokio::test]
     async fn unread_stream_ends_with_an_error_and_frees_its_memory() {
         let memory = Arc::new(Semaphore::new(1_000));
-        let (sender, mut responses) =
-            response_channel(StreamLimits { memory: Some(memory.clone()), ..limits() });
+        let (sender, mut responses) = response_channel::<_, GatewayError>(StreamLimits {
+            memory: Some(memory.clone()),
+            ..limits()
+        });
         assert!(sender.send("a", 80).await);
         let begun = Instant::now();
         assert!(!sender.send("b", 80).await);
@@ -258,13 +259,13 @@ mod tests {
         drop(sender);
         // An error, since a plain end of the stream would look like a complete response.
         let error = responses.next().await.unwrap().unwrap_err();
-        assert_eq!(error.code(), Code::Aborted);
+        assert!(matches!(error, GatewayError::NotRead(_)), "{error}");
         assert!(responses.next().await.is_none());
     }
 
     #[tokio::test]
     async fn stream_of_a_slow_reader_is_not_ended() {
-        let (sender, mut responses) = response_channel(limits());
+        let (sender, mut responses) = response_channel::<_, GatewayError>(limits());
         for _ in 0..4 {
             assert!(sender.send("small", 25).await);
         }
@@ -281,7 +282,7 @@ mod tests {
 
     #[tokio::test]
     async fn disconnect_of_the_client_ends_the_stream_at_once() {
-        let (sender, responses) = response_channel(limits());
+        let (sender, responses) = response_channel::<_, GatewayError>(limits());
         assert!(sender.send("a", 100).await);
         let sending = tokio::spawn(async move { sender.send("b", 100).await });
         drop(responses);

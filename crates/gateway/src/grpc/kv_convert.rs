@@ -1,8 +1,9 @@
 //! Conversion between messages of the public API and the types of the client.
 
 use super::refusal::{invalid, reason};
+use crate::execute::check_bounds;
 use bytes::Bytes;
-use isotherm_aggregate::{Query, QueryText};
+use isotherm_aggregate::QueryText;
 use isotherm_client::{
     AggregateOptions, CasOutcome, ClientError, Deleted, ErrorKind, Incremented, RequestId,
     ScanOptions, Write, WriteResult,
@@ -27,63 +28,10 @@ pub(super) fn request_id(id: &[u8], since: Option<u64>) -> Result<Option<Request
     }
 }
 
-/// Validates the number of keys of a `GetMany`.
-pub(super) fn check_many(keys: usize) -> Result<(), Status> {
-    let max = limits::GET_MANY_KEYS_MAX;
-    if (1..=max).contains(&keys) {
-        return Ok(());
-    }
-    Err(invalid(format!("{keys} keys: 1 to {max} are allowed")))
-}
-
 /// Fails for a kind of write that this version does not know.
 pub(super) fn batch_write(write: pb::BatchWrite) -> Result<Write, Status> {
     write.try_into().map_err(|_| invalid("a write of the batch is of an unknown kind"))
 }
-
-/// The kind of a write, to check that a recorded result belongs to it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Put,
-    Delete,
-    Cas,
-    Incr,
-}
-
-impl Kind {
-    pub fn of(write: &Write) -> Self {
-        match write {
-            Write::Put { .. } => Self::Put,
-            Write::Delete { .. } | Write::RemoveVersion { .. } => Self::Delete,
-            Write::Cas { .. } | Write::CasRemove { .. } => Self::Cas,
-            Write::Incr { .. } => Self::Incr,
-        }
-    }
-
-    /// Returns `outcome`, or an error if it belongs to a write of another kind, which an earlier batch with
-    /// the same `request_id` had at this position.
-    pub fn checked(
-        self,
-        outcome: Result<WriteResult, ClientError>,
-    ) -> Result<WriteResult, ClientError> {
-        let kind = match &outcome {
-            Err(_) => self,
-            Ok(WriteResult::Put { .. }) => Self::Put,
-            Ok(WriteResult::Deleted(_)) => Self::Delete,
-            Ok(WriteResult::Cas(_)) => Self::Cas,
-            Ok(WriteResult::Incremented(_) | WriteResult::Refused { .. }) => Self::Incr,
-        };
-        if kind == self {
-            outcome
-        } else {
-            Err(ClientError::new(ErrorKind::Invalid, OTHER_REQUEST))
-        }
-    }
-}
-
-/// Error for a repeated `request_id`: the recorded result belongs to another write.
-pub(super) const OTHER_REQUEST: &str =
-    "this request_id was used for a write of another kind: draw 16 bytes for each write";
 
 pub(super) fn cas_response(outcome: CasOutcome) -> pb::CompareAndSetResponse {
     let CasOutcome { ts, applied, current, current_forgotten } = outcome;
@@ -179,17 +127,12 @@ pub(super) fn aggregate_options(request: pb::AggregateRequest) -> Result<Aggrega
         group_by,
         groups_max: request.groups_max,
     };
-    // Validated here, so that the call itself fails instead of its response stream.
-    Query::parse(&query).map_err(|e| invalid(e.to_string()))?;
     let at = request.at.map(Timestamp);
     Ok(AggregateOptions { span, query, at, no_index: request.no_index })
 }
 
 pub(super) fn key_range(start: Bytes, end: Bytes) -> Result<KeyRange, Status> {
-    let max = limits::BOUND_BYTES_MAX;
-    if start.len().max(end.len()) > max {
-        return Err(invalid(format!("a bound of the span has more than {max} bytes")));
-    }
+    check_bounds(&start, &end)?;
     KeyRange::new(start, end).map_err(|e| invalid(e.to_string()))
 }
 

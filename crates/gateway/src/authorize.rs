@@ -3,48 +3,33 @@
 //! A request is refused as a whole unless every key and every span that it names is covered by one grant. The handlers of
 //! requests for data take an [`Authorized`] message, which only this module can build.
 
-use super::kv_convert::batch_write;
+use crate::error::GatewayError;
 use crate::metrics as names;
+use crate::request::{Access, UsesData};
 use isotherm_net::{AuditKind, Grant, Policy, Role};
-use isotherm_proto::internal::error::Code;
-use isotherm_proto::internal::range_request::Body;
-use isotherm_proto::{WireError, internal, v1 as pb};
 use isotherm_transport::Principal;
-use isotherm_types::{Key, KeyRange};
-use tonic::{Request, Status};
+use isotherm_types::KeyRange;
 
 /// Keys are shown with at most so many bytes.
 const SHOWN_BYTES_MAX: usize = 128;
-
-/// What a request does with keys.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Access {
-    Read,
-    Write,
-}
-
-impl Access {
-    fn as_str(self) -> &'static str {
-        if self == Self::Read { "read" } else { "write" }
-    }
-}
-
-/// A request that says which data it uses.
-pub trait UsesData {
-    /// The spans that the request reads and writes. A malformed part counts as all keys.
-    fn uses(&self) -> Vec<(Access, KeyRange)>;
-}
 
 /// A message whose sender may use everything that it names.
 pub struct Authorized<T>(T);
 
 impl<T: UsesData> Authorized<T> {
     /// Checks a message of `sender`, and records its use of audited keys. The error says what the sender may not do.
-    pub fn new(message: T, sender: &Principal) -> Result<Self, String> {
+    pub fn new(message: T, sender: &Principal) -> Result<Self, GatewayError> {
         // The gateway of a node has checked and recorded the requests that it passes on.
         let Some(peer) = sender.peer().filter(|peer| peer.role < Role::Node) else {
             return Ok(Self(message));
         };
+        if peer.role < T::ROLE {
+            let (role, name, required) = (peer.role, &peer.name, T::ROLE);
+            let why = format!(
+                "the rights of the {role} {name} do not suffice: this needs the role {required}"
+            );
+            return Err(deny(sender, why));
+        }
         let policy = Policy::current();
         let audited = policy.as_deref().map_or(&[][..], Policy::audited);
         if peer.grants.is_none() && audited.is_empty() {
@@ -61,9 +46,13 @@ impl<T: UsesData> Authorized<T> {
                 access.as_str(),
                 describe(span)
             );
-            metrics::counter!(names::REQUESTS_REFUSED, "reason" => "rights").increment(1);
-            sender.audit(AuditKind::Refusal, &[("why", &why)]);
-            return Err(why);
+            return Err(deny(sender, why));
+        }
+        // Otherwise requests without keys would pass, and a hold keeps the history of all keys.
+        if sender.grants().is_some_and(<[Grant]>::is_empty) {
+            let why =
+                format!("the rights of {} do not allow anything: see `isotherm grant`", peer.name);
+            return Err(deny(sender, why));
         }
         let audited: Vec<_> = audited.iter().map(|prefix| KeyRange::prefix(prefix)).collect();
         for (access, span) in
@@ -79,15 +68,16 @@ impl<T: UsesData> Authorized<T> {
         Ok(Self(message))
     }
 
-    /// The same for a request of the public API.
-    pub fn of(request: Request<T>) -> Result<Self, Status> {
-        let sender = Principal::of(&request);
-        Self::new(request.into_inner(), &sender).map_err(denied)
-    }
-
+    /// The message.
     pub fn into_inner(self) -> T {
         self.0
     }
+}
+
+fn deny(sender: &Principal, why: String) -> GatewayError {
+    metrics::counter!(names::REQUESTS_REFUSED, "reason" => "rights").increment(1);
+    sender.audit(AuditKind::Refusal, &[("why", &why)]);
+    GatewayError::Denied(why)
 }
 
 fn allows(grants: &[Grant], access: Access, span: &KeyRange) -> bool {
@@ -110,108 +100,11 @@ fn describe(span: &KeyRange) -> String {
     }
 }
 
-fn denied(why: String) -> Status {
-    let status = WireError::new(Code::Condition, why).into_detailed_status();
-    let details = status.details().to_vec().into();
-    Status::with_details(tonic::Code::PermissionDenied, status.message(), details)
-}
-
-/// Implements [`UsesData`] for requests that name one key, by the access to it.
-macro_rules! uses_its_key {
-    ($($request:ident: $access:expr),* $(,)?) => {$(
-        impl UsesData for pb::$request {
-            fn uses(&self) -> Vec<(Access, KeyRange)> {
-                vec![($access, KeyRange::point(&self.key))]
-            }
-        }
-    )*};
-}
-
-uses_its_key! {
-    GetRequest: Access::Read,
-    PutRequest: Access::Write,
-    DeleteRequest: Access::Write,
-    CompareAndSetRequest: Access::Write,
-    IncrementRequest: Access::Write,
-}
-
-/// Implements [`UsesData`] for requests that name no keys.
-macro_rules! uses_none {
-    ($($request:ident),*) => {$(
-        impl UsesData for pb::$request {
-            fn uses(&self) -> Vec<(Access, KeyRange)> {
-                Vec::new()
-            }
-        }
-    )*};
-}
-
-uses_none!(TimestampRequest, HoldRequest, ReleaseRequest);
-
-fn read_between(start: &Key, end: &Key) -> (Access, KeyRange) {
-    (Access::Read, KeyRange::new(start.clone(), end.clone()).unwrap_or_else(|_| KeyRange::all()))
-}
-
-fn read_of(span: Option<&internal::KeyRange>) -> (Access, KeyRange) {
-    span.map_or((Access::Read, KeyRange::all()), |span| read_between(&span.start, &span.end))
-}
-
-impl UsesData for pb::GetManyRequest {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        self.keys.iter().map(|key| (Access::Read, KeyRange::point(key))).collect()
-    }
-}
-
-impl UsesData for pb::BatchRequest {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        let keys = |write| {
-            batch_write(write)
-                .map_or_else(|_| KeyRange::all(), |write| KeyRange::point(write.key()))
-        };
-        self.writes.iter().map(|write| (Access::Write, keys(write.clone()))).collect()
-    }
-}
-
-impl UsesData for pb::ScanRequest {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        vec![read_between(&self.start_key, &self.end_key)]
-    }
-}
-
-impl UsesData for pb::AggregateRequest {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        vec![read_between(&self.start_key, &self.end_key)]
-    }
-}
-
-impl UsesData for internal::AggregateRequest {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        self.parts.iter().map(|part| read_of(part.span.as_ref())).collect()
-    }
-}
-
-impl UsesData for internal::RangeRequest {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        let ops = match &self.body {
-            Some(Body::Read(read)) => return vec![(Access::Read, KeyRange::point(&read.key))],
-            Some(Body::Scan(read)) => return vec![read_of(read.span.as_ref())],
-            Some(Body::Write(batch)) => &batch.ops[..],
-            Some(Body::NumberedWrite(numbered)) => {
-                numbered.batch.as_ref().map_or(&[][..], |batch| &batch.ops)
-            }
-            None => &[],
-        };
-        match ops {
-            [] => vec![(Access::Write, KeyRange::all())],
-            ops => ops.iter().map(|op| (Access::Write, KeyRange::point(&op.key))).collect(),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::request::{DropIndex, Hold, ListIndexes};
     use isotherm_net::Peer;
 
     fn rights(grants: Option<&[(&str, bool)]>) -> Principal {
@@ -231,7 +124,7 @@ mod tests {
     }
 
     fn check(sender: &Principal, access: Access, span: KeyRange) -> Result<(), String> {
-        Authorized::new((access, span), sender).map(drop)
+        Authorized::new((access, span), sender).map(drop).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -251,6 +144,24 @@ mod tests {
         assert!(!allows(Access::Read, KeyRange::new("b/", "b1").unwrap()));
         assert!(!allows(Access::Read, KeyRange::all()));
         assert!(!allows(Access::Read, KeyRange::new("b/", "").unwrap()));
+    }
+
+    #[test]
+    fn indexes_need_the_role_admin() {
+        let peer = Peer { role: Role::Admin, name: "root".into(), grants: None };
+        assert!(
+            Authorized::new(ListIndexes, &Principal::new(peer, ([127, 0, 0, 1], 1).into())).is_ok()
+        );
+        assert!(Authorized::new(ListIndexes, &rights(None)).is_err());
+        let refused = Authorized::new(DropIndex("total".into()), &rights(None)).err().unwrap();
+        assert!(refused.to_string().ends_with("this needs the role admin"), "{refused}");
+    }
+
+    #[test]
+    fn request_without_keys_needs_some_grant() {
+        let hold = |grants| Authorized::new(Hold { id: None, at: None }, &rights(Some(grants)));
+        assert!(hold(&[("a/", false)]).is_ok());
+        assert!(hold(&[]).is_err());
     }
 
     #[test]

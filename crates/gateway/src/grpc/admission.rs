@@ -1,69 +1,21 @@
-//! The memory budget of all requests and responses of the node.
-//!
-//! | user | limit | duration |
-//! |---|---|---|
-//! | a stream of a client that routes (`range_stream.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
-//! | unary calls (`isotherm.v1`, [`Admitted`]) | half of the budget, all together | from the first byte of the request until the response exists |
-//!
-//! Unary calls of the public API are executed through streams, on this node or on others. Their limit leaves
-//! memory for those streams, so that unary calls cannot block each other.
+//! Counts gRPC requests toward the memory budget.
 
 use super::refusal::refused;
-use crate::metrics as names;
+use crate::memory::{CallMemory, RequestMemory};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body::Frame;
 use isotherm_proto::v1::Reason;
-use isotherm_transport::{ByteBudget, BytesHeld};
 use isotherm_types::limits;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
-
-/// The suggested pause before a retry when a request does not fit into the budget.
-pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
-
-/// Approximate memory of a unary call, in addition to its message.
-const CALL_BYTES: usize = 16 << 10;
-
-/// The memory budget of requests and responses.
-#[derive(Debug, Clone)]
-pub struct RequestMemory {
-    whole: ByteBudget,
-    unary: ByteBudget,
-}
-
-impl RequestMemory {
-    /// An unused budget of `bytes_max`.
-    pub fn new(bytes_max: usize) -> Self {
-        let whole = ByteBudget::with_gauge(bytes_max, metrics::gauge!(names::REQUEST_BYTES));
-        metrics::gauge!(names::REQUEST_LIMIT_BYTES).set(bytes_max as f64);
-        Self { unary: whole.share(bytes_max / 2), whole }
-    }
-
-    /// The share of one stream.
-    pub fn stream(&self) -> ByteBudget {
-        self.whole.share(self.whole.bytes_max() / 2)
-    }
-
-    /// Wraps `service` so that its unary calls are subject to the budget.
-    pub fn admit<S>(&self, service: S) -> Admitted<S> {
-        Admitted { service, memory: self.unary.clone() }
-    }
-}
-
-fn no_memory() -> Status {
-    metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory").increment(1);
-    let why = "the memory budget for requests on this node is exhausted: try again";
-    refused(Reason::Busy, why)
-}
 
 /// Whether tonic refused a message above the size limit of the service (tonic, codec/decode.rs). Its code
 /// OUT_OF_RANGE must be replaced, because the public API uses it for timestamps.
@@ -83,7 +35,14 @@ fn too_large() -> Status {
 #[derive(Debug, Clone)]
 pub struct Admitted<S> {
     service: S,
-    memory: ByteBudget,
+    memory: RequestMemory,
+}
+
+impl<S> Admitted<S> {
+    /// Wraps `service` so that its unary calls are subject to the budget.
+    pub fn new(service: S, memory: &RequestMemory) -> Self {
+        Self { service, memory: memory.clone() }
+    }
 }
 
 impl<S: NamedService> NamedService for Admitted<S> {
@@ -104,10 +63,10 @@ where
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let Some(held) = self.memory.try_take(CALL_BYTES) else {
-            return Box::pin(async { Ok(no_memory().into_http()) });
+        let held = match self.memory.call() {
+            Ok(held) => Arc::new(Mutex::new(held)),
+            Err(error) => return Box::pin(async { Ok(Status::from(error).into_http()) }),
         };
-        let held = Arc::new(Mutex::new(held));
         let of_body = held.clone();
         let response =
             self.service.call(request.map(|body| Body::new(Counted { body, held: of_body })));
@@ -122,7 +81,7 @@ where
 /// The body of a request; its bytes are taken from the budget as they arrive.
 struct Counted {
     body: Body,
-    held: Arc<Mutex<BytesHeld>>,
+    held: Arc<Mutex<CallMemory>>,
 }
 
 impl http_body::Body for Counted {
@@ -138,8 +97,10 @@ impl http_body::Body for Counted {
             Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
             _ => 0,
         };
-        if bytes > 0 && !self.held.lock().try_grow(bytes) {
-            return Poll::Ready(Some(Err(no_memory())));
+        if bytes > 0
+            && let Err(error) = self.held.lock().grow(bytes)
+        {
+            return Poll::Ready(Some(Err(error.into())));
         }
         Poll::Ready(frame)
     }
@@ -218,7 +179,7 @@ mod tests {
     #[test]
     fn incomplete_requests_count_toward_the_memory_budget() {
         let memory = RequestMemory::new(20 << 20);
-        let mut service = memory.admit(Taker);
+        let mut service = Admitted::new(Taker, &memory);
         // Unary calls have half of it: after four incomplete requests of 2 MiB there is no room for another.
         let mut arriving: Vec<_> = (0..4).map(|_| service.call(request(2, false))).collect();
         assert!(arriving.iter_mut().all(|call| call.now_or_never().is_none()));
@@ -228,7 +189,7 @@ mod tests {
         drop(arriving.pop());
         assert_eq!(code(service.call(request(2, true)).now_or_never()), tonic::Code::Ok);
         drop(arriving);
-        assert_eq!(memory.whole.used(), 0);
+        assert_eq!(memory.used(), 0);
         assert_eq!(code(service.call(request(16, true)).now_or_never()), tonic::Code::Ok, "alone");
     }
 }

@@ -1,0 +1,237 @@
+//! Executes authorized requests within their limits.
+//!
+//! The gateway is the Rust client inside the node, with its own sessions. A write that a thin client sends
+//! once is applied at most once, and its outcome stays unknown if the response is lost. With a `request_id`
+//! the client can repeat the write at any node, and it is still applied only once.
+
+use crate::authorize::Authorized;
+use crate::error::GatewayError;
+use crate::request::{
+    Batch, CreateIndex, DropIndex, Get, GetMany, Hold, ListIndexes, Now, Release, WriteOne,
+};
+use crate::responses::{ResponseStream, StreamLimits, response_channel};
+use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
+use crate::write_kind::Kind;
+use futures::stream::{self, StreamExt};
+use isotherm_aggregate::Query;
+use isotherm_client::{
+    AggregateOptions, Client, ClientError, ErrorKind, Holding, Index, RangeIndex, Row, ScanOptions,
+    WriteResult,
+};
+use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
+use isotherm_types::{Key, Timestamp};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// Most messages that wait for a slow client, and their bytes; the scan stops at this limit.
+const MESSAGES_AHEAD: usize = 2;
+const BYTES_AHEAD: usize = 2 << 20;
+/// Memory of all streams together, for unsent messages and for groups of aggregates. A stream that does not
+/// get memory within some seconds is refused.
+const MEMORY_BYTES: usize = 256 << 20;
+/// Keys of one `GetMany` that are read at the same time.
+const MANY_AT_ONCE: usize = 4;
+/// Memory reserved for one `GetMany`, and the time limit for getting it.
+const MANY_MEMORY: u32 = 1 << 20 << 2;
+const MANY_TIMEOUT: Duration = Duration::from_secs(5);
+/// What a response needs for one result of a `GetMany` at most, beside its value.
+const MANY_FRAMING_BYTES: usize = 25;
+
+/// Executes authorized requests. Its clones share their memory limits.
+#[derive(Clone)]
+pub struct Gateway {
+    client: Client,
+    /// `MEMORY_BYTES` permits, one per byte.
+    memory: Arc<Semaphore>,
+    idle: Duration,
+}
+
+impl Gateway {
+    /// A gateway over `client`. A stream from which the client reads nothing for `idle` is ended.
+    pub fn new(client: Client, idle: Duration) -> Self {
+        Self { client, memory: Arc::new(Semaphore::new(MEMORY_BYTES)), idle }
+    }
+
+    fn stream_limits(&self) -> StreamLimits {
+        StreamLimits {
+            messages: MESSAGES_AHEAD,
+            bytes: BYTES_AHEAD,
+            idle: self.idle,
+            memory: Some(self.memory.clone()),
+        }
+    }
+
+    /// The row of a key, if it has one.
+    pub async fn get(&self, request: Authorized<Get>) -> Result<Option<Row>, GatewayError> {
+        let Get { key, at } = request.into_inner();
+        Ok(match at {
+            None => self.client.get(key).await?,
+            Some(at) => self.client.get_at(key, at).await?,
+        })
+    }
+
+    /// The timestamp of the read, and the rows of as many of the first keys as fit into a response.
+    pub async fn get_many(
+        &self,
+        request: Authorized<GetMany>,
+    ) -> Result<(Timestamp, Vec<Option<Row>>), GatewayError> {
+        let GetMany { keys, at } = request.into_inner();
+        check_many(keys.len())?;
+        let memory = timeout(MANY_TIMEOUT, self.memory.acquire_many(MANY_MEMORY)).await;
+        let Ok(Ok(_memory)) = memory else {
+            let why = "too many reads of several keys on this node: try again later";
+            return Err(GatewayError::busy(why));
+        };
+        let at = match at {
+            Some(at) => at,
+            None => self.client.timestamp().await?,
+        };
+        Ok((at, get_many(&self.client, keys, at).await?))
+    }
+
+    /// The result is of the kind of the write. A refused increment is an error.
+    pub async fn write(&self, request: Authorized<WriteOne>) -> Result<WriteResult, GatewayError> {
+        let WriteOne { write, id } = request.into_inner();
+        match Kind::of(&write).checked(self.client.write_as(write, id).await)? {
+            WriteResult::Refused { reason } => Err(GatewayError::new(ErrorKind::Condition, reason)),
+            result => Ok(result),
+        }
+    }
+
+    /// The outcome of each write.
+    pub async fn batch(
+        &self,
+        request: Authorized<Batch>,
+    ) -> Result<Vec<Result<WriteResult, ClientError>>, GatewayError> {
+        let Batch { writes, id } = request.into_inner();
+        let kinds: Vec<_> = writes.iter().map(Kind::of).collect();
+        let outcomes = self.client.batch_outcomes(writes, id).await?;
+        Ok(kinds.into_iter().zip(outcomes).map(|(kind, outcome)| kind.checked(outcome)).collect())
+    }
+
+    /// Starts a scan, which ends when the stream is dropped.
+    pub fn scan<M: ScanMessage>(
+        &self,
+        request: Authorized<ScanOptions>,
+    ) -> Result<ResponseStream<M, M::Error>, GatewayError> {
+        let options = request.into_inner();
+        check_bounds(options.span.start(), options.span.end())?;
+        let reverse = options.reverse;
+        let scan = self.client.scan(options);
+        let (pages, stream) = response_channel(self.stream_limits());
+        // The task owns the scan, and with it the protected timestamp.
+        tokio::spawn(async move { send_pages(scan, reverse, &pages).await });
+        Ok(stream)
+    }
+
+    /// Starts an aggregate, which ends when the stream is dropped.
+    pub fn aggregate<M: AggregateMessage>(
+        &self,
+        request: Authorized<AggregateOptions>,
+    ) -> Result<ResponseStream<M, M::Error>, GatewayError> {
+        let options = request.into_inner();
+        check_bounds(options.span.start(), options.span.end())?;
+        // Validated here, so that the call itself fails instead of its response stream.
+        check_query(&options)?;
+        let (client, memory) = (self.client.clone(), self.memory.clone());
+        // No memory for messages: the memory of the groups is already accounted for.
+        let limits = StreamLimits { memory: None, ..self.stream_limits() };
+        let (messages, stream) = response_channel(limits);
+        tokio::spawn(async move { send_aggregate(client, options, memory, &messages).await });
+        Ok(stream)
+    }
+
+    /// A timestamp above that of every acknowledged write.
+    pub async fn timestamp(&self, _: Authorized<Now>) -> Result<Timestamp, GatewayError> {
+        Ok(self.client.timestamp().await?)
+    }
+
+    /// The protected timestamp, and how long it stays so.
+    pub async fn hold(
+        &self,
+        request: Authorized<Hold>,
+    ) -> Result<(Timestamp, Holding), GatewayError> {
+        let Hold { id, at } = request.into_inner();
+        let at = match (id, at) {
+            (_, Some(at)) => at,
+            (None, None) => self.client.timestamp().await?,
+            (Some(_), None) => {
+                return Err(GatewayError::invalid("renewing a hold needs its timestamp: set `at`"));
+            }
+        };
+        Ok((at, self.client.hold_once(id, at).await?))
+    }
+
+    /// Cannot fail: a hold also ends by itself.
+    pub async fn release(&self, request: Authorized<Release>) {
+        self.client.release_hold(request.into_inner().0).await;
+    }
+
+    /// Returns before the index is built.
+    pub async fn create_index(&self, request: Authorized<CreateIndex>) -> Result<(), GatewayError> {
+        self.client.admin().create_index(&request.into_inner().0).await?;
+        Ok(())
+    }
+
+    /// Every index, with its state in each range.
+    pub async fn list_indexes(
+        &self,
+        _: Authorized<ListIndexes>,
+    ) -> Result<Vec<(Index, Vec<RangeIndex>)>, GatewayError> {
+        let admin = self.client.admin();
+        let indexes = admin.indexes().await?;
+        let ranges = admin.index_ranges(&indexes).await?;
+        Ok(indexes.into_iter().zip(ranges).collect())
+    }
+
+    /// Drops an index; the rows stay.
+    pub async fn drop_index(&self, request: Authorized<DropIndex>) -> Result<(), GatewayError> {
+        self.client.admin().drop_index(&request.into_inner().0).await?;
+        Ok(())
+    }
+}
+
+/// Validates the number of keys of a `GetMany`.
+pub(crate) fn check_many(keys: usize) -> Result<(), GatewayError> {
+    let max = limits::GET_MANY_KEYS_MAX;
+    if (1..=max).contains(&keys) {
+        return Ok(());
+    }
+    Err(GatewayError::invalid(format!("{keys} keys: 1 to {max} are allowed")))
+}
+
+pub(crate) fn check_bounds(start: &[u8], end: &[u8]) -> Result<(), GatewayError> {
+    let max = limits::BOUND_BYTES_MAX;
+    if start.len().max(end.len()) > max {
+        return Err(GatewayError::invalid(format!(
+            "a bound of the span has more than {max} bytes"
+        )));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_query(options: &AggregateOptions) -> Result<(), GatewayError> {
+    Query::parse(&options.query).map(drop).map_err(|e| GatewayError::invalid(e.to_string()))
+}
+
+/// The values of `keys`, from the first up to the byte limit of a response.
+async fn get_many(
+    client: &Client,
+    keys: Vec<Key>,
+    at: Timestamp,
+) -> Result<Vec<Option<Row>>, ClientError> {
+    let read = |key: Key| async move { client.get_at(key, at).await };
+    let mut read = stream::iter(keys).map(read).buffered(MANY_AT_ONCE);
+    let (mut values, mut bytes) = (Vec::new(), 0);
+    while let Some(row) = read.next().await {
+        let value = row?;
+        bytes += value.as_ref().map_or(0, |row| row.value.len()) + MANY_FRAMING_BYTES;
+        if bytes > GET_MANY_BYTES_MAX && !values.is_empty() {
+            break;
+        }
+        values.push(value);
+    }
+    Ok(values)
+}

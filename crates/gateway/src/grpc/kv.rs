@@ -1,0 +1,160 @@
+//! The service `isotherm.v1`, for clients that do not route: any node accepts any key.
+
+use super::call::{Reply, authorize};
+use super::kv_convert::{
+    aggregate_options, batch_write, cas_response, request_id, scan_options, write_outcomes,
+};
+use super::refusal::invalid;
+use crate::execute::Gateway;
+use crate::request::{Batch, Get, GetMany, Hold, Now, Release, WriteOne};
+use crate::responses::ResponseStream;
+use crate::streams::{ScanMessage, StreamMessage};
+use crate::write_kind::OTHER_REQUEST;
+use isotherm_client::{Deleted, Incremented, Row, Write, WriteResult};
+use isotherm_proto::v1 as pb;
+use isotherm_proto::v1::kv_server::Kv;
+use isotherm_types::{Key, Timestamp};
+use prost::Message;
+use tonic::{Request, Response, Status};
+
+/// The implementation of `isotherm.v1.Kv`.
+#[derive(Clone)]
+pub struct KvGateway(pub Gateway);
+
+#[tonic::async_trait]
+impl Kv for KvGateway {
+    type ScanStream = ResponseStream<pb::ScanPage, Status>;
+    type AggregateStream = ResponseStream<pb::AggregateResponse, Status>;
+
+    async fn get(&self, r: Request<pb::GetRequest>) -> Reply<pb::GetResponse> {
+        let request = authorize(r, |r| Ok(Get { key: r.key, at: r.at.map(Timestamp) }))?;
+        Ok(Response::new(get_response(self.0.get(request).await?)))
+    }
+
+    async fn get_many(&self, r: Request<pb::GetManyRequest>) -> Reply<pb::GetManyResponse> {
+        let request = authorize(r, |r| Ok(GetMany { keys: r.keys, at: r.at.map(Timestamp) }))?;
+        let (at, rows) = self.0.get_many(request).await?;
+        let values = rows.into_iter().map(get_response).collect();
+        Ok(Response::new(pb::GetManyResponse { at: at.get(), values }))
+    }
+
+    async fn put(&self, r: Request<pb::PutRequest>) -> Reply<pb::PutResponse> {
+        let request =
+            authorize(r, |r| one(Write::put(r.key, r.value), &r.request_id, r.request_since))?;
+        match self.0.write(request).await? {
+            WriteResult::Put { ts } => Ok(Response::new(pb::PutResponse { ts: ts.get() })),
+            _ => Err(invalid(OTHER_REQUEST)),
+        }
+    }
+
+    async fn delete(&self, r: Request<pb::DeleteRequest>) -> Reply<pb::DeleteResponse> {
+        let request = authorize(r, |r| {
+            one(
+                pb::DeleteWrite { key: r.key, written_at: r.written_at },
+                &r.request_id,
+                r.request_since,
+            )
+        })?;
+        match self.0.write(request).await? {
+            WriteResult::Deleted(Deleted { ts, existed }) => {
+                Ok(Response::new(pb::DeleteResponse { ts: ts.get(), existed }))
+            }
+            _ => Err(invalid(OTHER_REQUEST)),
+        }
+    }
+
+    async fn compare_and_set(
+        &self,
+        r: Request<pb::CompareAndSetRequest>,
+    ) -> Reply<pb::CompareAndSetResponse> {
+        let request = authorize(r, |r| {
+            one(
+                pb::CompareAndSetWrite { key: r.key, expected: r.expected, value: r.value },
+                &r.request_id,
+                r.request_since,
+            )
+        })?;
+        match self.0.write(request).await? {
+            WriteResult::Cas(outcome) => Ok(Response::new(cas_response(outcome))),
+            _ => Err(invalid(OTHER_REQUEST)),
+        }
+    }
+
+    async fn increment(&self, r: Request<pb::IncrementRequest>) -> Reply<pb::IncrementResponse> {
+        let request =
+            authorize(r, |r| one(Write::incr(r.key, r.amount), &r.request_id, r.request_since))?;
+        match self.0.write(request).await? {
+            WriteResult::Incremented(Incremented { ts, value }) => {
+                Ok(Response::new(pb::IncrementResponse { ts: ts.get(), value }))
+            }
+            _ => Err(invalid(OTHER_REQUEST)),
+        }
+    }
+
+    async fn batch(&self, r: Request<pb::BatchRequest>) -> Reply<pb::BatchResponse> {
+        let request = authorize(r, |r| {
+            let id = request_id(&r.request_id, r.request_since)?;
+            let writes = r.writes.into_iter().map(batch_write).collect::<Result<_, _>>()?;
+            Ok(Batch { writes, id })
+        })?;
+        let outcomes = self.0.batch(request).await?;
+        let complete = outcomes.iter().all(Result::is_ok);
+        Ok(Response::new(pb::BatchResponse { outcomes: write_outcomes(outcomes), complete }))
+    }
+
+    async fn scan(&self, r: Request<pb::ScanRequest>) -> Reply<Self::ScanStream> {
+        Ok(Response::new(self.0.scan(authorize(r, scan_options)?)?))
+    }
+
+    async fn aggregate(&self, r: Request<pb::AggregateRequest>) -> Reply<Self::AggregateStream> {
+        Ok(Response::new(self.0.aggregate(authorize(r, aggregate_options)?)?))
+    }
+
+    async fn timestamp(&self, r: Request<pb::TimestampRequest>) -> Reply<pb::TimestampResponse> {
+        let ts = self.0.timestamp(authorize(r, |_| Ok(Now))?).await?;
+        Ok(Response::new(pb::TimestampResponse { ts: ts.get() }))
+    }
+
+    async fn hold(&self, r: Request<pb::HoldRequest>) -> Reply<pb::HoldResponse> {
+        let request = authorize(r, |r| {
+            Ok(Hold { id: (r.hold_id > 0).then_some(r.hold_id), at: r.at.map(Timestamp) })
+        })?;
+        let (at, held) = self.0.hold(request).await?;
+        Ok(Response::new(pb::HoldResponse {
+            hold_id: held.id,
+            at: at.get(),
+            lifetime_ms: u64::try_from(held.lifetime.as_millis()).unwrap_or(u64::MAX),
+        }))
+    }
+
+    async fn release(&self, r: Request<pb::ReleaseRequest>) -> Reply<pb::ReleaseResponse> {
+        self.0.release(authorize(r, |r| Ok(Release(r.hold_id)))?).await;
+        Ok(Response::new(pb::ReleaseResponse {}))
+    }
+}
+
+fn one(write: impl Into<Write>, id: &[u8], since: Option<u64>) -> Result<WriteOne, Status> {
+    Ok(WriteOne { write: write.into(), id: request_id(id, since)? })
+}
+
+fn get_response(row: Option<Row>) -> pb::GetResponse {
+    match row {
+        Some(row) => pb::GetResponse { found: true, value: row.value, ts: row.ts.get() },
+        None => pb::GetResponse::default(),
+    }
+}
+
+impl StreamMessage for pb::ScanPage {
+    type Error = Status;
+
+    fn bytes(&self) -> usize {
+        self.encoded_len()
+    }
+}
+
+impl ScanMessage for pb::ScanPage {
+    fn page(at: Timestamp, rows: Vec<(Key, Row)>, resume_key: Option<Key>) -> Self {
+        let row = |(key, row): (Key, Row)| pb::KeyValue { key, value: row.value, ts: row.ts.get() };
+        Self { at: at.get(), rows: rows.into_iter().map(row).collect(), resume_key }
+    }
+}

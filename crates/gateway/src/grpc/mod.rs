@@ -1,0 +1,21 @@
+//! The front end for gRPC: conversion only.
+
+mod admission;
+mod call;
+mod groups;
+mod indexes;
+mod internal;
+mod kv;
+mod kv_convert;
+mod refusal;
+#[cfg(test)]
+mod size_tests;
+
+pub use admission::Admitted;
+pub use indexes::IndexGateway;
+pub use kv::KvGateway;
+
+/// The sending half of a stream of gRPC responses.
+pub type ResponseSender<T> = crate::responses::ResponseSender<T, tonic::Status>;
+/// The receiving half, which tonic sends to the client.
+pub type ResponseStream<T> = crate::responses::ResponseStream<T, tonic::Status>;

@@ -1,0 +1,27 @@
+//! Serves clients that do not route: any node accepts any key.
+//!
+//! A front end, such as [`grpc`], identifies the sender and converts messages. The rest is the same for every protocol:
+//!
+//! 1. the bytes of a request count toward the [`RequestMemory`] while they arrive;
+//! 2. it becomes a typed [`request`], which names the role and the keys that it needs;
+//! 3. [`Authorized::new`] checks those, and records the use of audited keys;
+//! 4. the [`Gateway`], which takes only authorized requests, checks their limits and executes them;
+//! 5. long results go through a [`ResponseStream`], which is bounded in bytes and time.
+
+mod authorize;
+mod error;
+mod execute;
+pub mod grpc;
+mod memory;
+mod metrics;
+pub mod request;
+mod responses;
+mod streams;
+mod write_kind;
+
+pub use authorize::Authorized;
+pub use error::GatewayError;
+pub use execute::Gateway;
+pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
+pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
+pub use streams::{AggregateMessage, ScanMessage, StreamMessage};

@@ -1,0 +1,67 @@
+//! The memory budget of all requests and responses of the node.
+//!
+//! | user | limit | duration |
+//! |---|---|---|
+//! | a stream of a client that routes (`node/src/service/range_stream.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
+//! | unary calls ([`CallMemory`]) | half of the budget, all together | from the first byte of the request until the response exists |
+//!
+//! Unary calls of the public API are executed through streams, on this node or on others. Their limit leaves
+//! memory for those streams, so that unary calls cannot block each other.
+
+use crate::error::GatewayError;
+use crate::metrics as names;
+use isotherm_transport::{ByteBudget, BytesHeld};
+use std::time::Duration;
+
+/// The suggested pause before a retry when a request does not fit into the budget.
+pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Approximate memory of a unary call, in addition to its message.
+const CALL_BYTES: usize = 16 << 10;
+
+/// The memory budget of requests and responses.
+#[derive(Debug, Clone)]
+pub struct RequestMemory {
+    whole: ByteBudget,
+    unary: ByteBudget,
+}
+
+impl RequestMemory {
+    /// An unused budget of `bytes_max`.
+    pub fn new(bytes_max: usize) -> Self {
+        let whole = ByteBudget::with_gauge(bytes_max, metrics::gauge!(names::REQUEST_BYTES));
+        metrics::gauge!(names::REQUEST_LIMIT_BYTES).set(bytes_max as f64);
+        Self { unary: whole.share(bytes_max / 2), whole }
+    }
+
+    /// The share of one stream.
+    pub fn stream(&self) -> ByteBudget {
+        self.whole.share(self.whole.bytes_max() / 2)
+    }
+
+    /// Reserves the memory of a call whose first byte has arrived.
+    pub fn call(&self) -> Result<CallMemory, GatewayError> {
+        self.unary.try_take(CALL_BYTES).map(CallMemory).ok_or_else(no_memory)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn used(&self) -> usize {
+        self.whole.used()
+    }
+}
+
+/// The memory of one call, until it is dropped.
+pub struct CallMemory(BytesHeld);
+
+impl CallMemory {
+    /// Adds `bytes` of the request.
+    pub fn grow(&mut self, bytes: usize) -> Result<(), GatewayError> {
+        if self.0.try_grow(bytes) { Ok(()) } else { Err(no_memory()) }
+    }
+}
+
+fn no_memory() -> GatewayError {
+    metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory").increment(1);
+    let why = "the memory budget for requests on this node is exhausted: try again";
+    GatewayError::busy(why)
+}

@@ -1,0 +1,146 @@
+//! Typed requests, and the keys that they use. Scans and aggregates are the options of the client.
+
+use isotherm_client::{AggregateOptions, Index, RequestId, ScanOptions, Write};
+use isotherm_net::Role;
+use isotherm_types::{Key, KeyRange, Timestamp};
+
+/// What a request does with keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// Reads them.
+    Read,
+    /// Changes them, and may return their values.
+    Write,
+}
+
+impl Access {
+    pub(crate) fn as_str(self) -> &'static str {
+        if self == Self::Read { "read" } else { "write" }
+    }
+}
+
+/// A request that says which data it uses.
+pub trait UsesData {
+    /// The least role that may send it.
+    const ROLE: Role = Role::Client;
+
+    /// The spans that the request reads and writes. A malformed part counts as all keys.
+    fn uses(&self) -> Vec<(Access, KeyRange)>;
+}
+
+/// Reads one key.
+#[derive(Debug)]
+pub struct Get {
+    /// The key.
+    pub key: Key,
+    /// `None`: the newest value.
+    pub at: Option<Timestamp>,
+}
+
+impl UsesData for Get {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Read, KeyRange::point(&self.key))]
+    }
+}
+
+/// Reads several keys at one timestamp.
+#[derive(Debug)]
+pub struct GetMany {
+    /// The keys, in the order of the results.
+    pub keys: Vec<Key>,
+    /// `None`: a new timestamp.
+    pub at: Option<Timestamp>,
+}
+
+impl UsesData for GetMany {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        self.keys.iter().map(|key| (Access::Read, KeyRange::point(key))).collect()
+    }
+}
+
+/// Changes one key.
+#[derive(Debug)]
+pub struct WriteOne {
+    /// The change.
+    pub write: Write,
+    /// With it the request is applied once, at whichever nodes it is repeated.
+    pub id: Option<RequestId>,
+}
+
+impl UsesData for WriteOne {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Write, KeyRange::point(self.write.key()))]
+    }
+}
+
+/// Changes several keys, atomically on each range.
+#[derive(Debug)]
+pub struct Batch {
+    /// The changes, in the order of the results.
+    pub writes: Vec<Write>,
+    /// As [`WriteOne::id`].
+    pub id: Option<RequestId>,
+}
+
+impl UsesData for Batch {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        self.writes.iter().map(|write| (Access::Write, KeyRange::point(write.key()))).collect()
+    }
+}
+
+impl UsesData for ScanOptions {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Read, self.span.clone())]
+    }
+}
+
+impl UsesData for AggregateOptions {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Read, self.span.clone())]
+    }
+}
+
+/// Asks for a new timestamp.
+#[derive(Debug)]
+pub struct Now;
+
+/// Protects a timestamp from garbage collection, or renews that.
+#[derive(Debug)]
+pub struct Hold {
+    /// The hold to renew.
+    pub id: Option<u64>,
+    /// `None`: a new timestamp, only for a new hold.
+    pub at: Option<Timestamp>,
+}
+
+/// Ends the hold with this id.
+#[derive(Debug)]
+pub struct Release(pub u64);
+
+/// Creates this index.
+#[derive(Debug)]
+pub struct CreateIndex(pub Index);
+
+/// Lists the indexes, with their state in each range.
+#[derive(Debug)]
+pub struct ListIndexes;
+
+/// Drops the index with this name.
+#[derive(Debug)]
+pub struct DropIndex(pub String);
+
+/// Implements [`UsesData`] for requests that need only a role.
+macro_rules! uses_none {
+    ($role:expr => $($request:ident),*) => {$(
+        impl UsesData for $request {
+            const ROLE: Role = $role;
+
+            fn uses(&self) -> Vec<(Access, KeyRange)> {
+                Vec::new()
+            }
+        }
+    )*};
+}
+
+uses_none!(Role::Client => Now, Hold, Release);
+uses_none!(Role::Admin => CreateIndex, ListIndexes, DropIndex);

@@ -1,0 +1,47 @@
+//! Detects a request id that was used for another write.
+
+use isotherm_client::{ClientError, ErrorKind, Write, WriteResult};
+
+/// The kind of a write, to check that a recorded result belongs to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Put,
+    Delete,
+    Cas,
+    Incr,
+}
+
+impl Kind {
+    pub fn of(write: &Write) -> Self {
+        match write {
+            Write::Put { .. } => Self::Put,
+            Write::Delete { .. } | Write::RemoveVersion { .. } => Self::Delete,
+            Write::Cas { .. } | Write::CasRemove { .. } => Self::Cas,
+            Write::Incr { .. } => Self::Incr,
+        }
+    }
+
+    /// Returns `outcome`, or an error if it belongs to a write of another kind, which an earlier batch with
+    /// the same `request_id` had at this position.
+    pub fn checked(
+        self,
+        outcome: Result<WriteResult, ClientError>,
+    ) -> Result<WriteResult, ClientError> {
+        let kind = match &outcome {
+            Err(_) => self,
+            Ok(WriteResult::Put { .. }) => Self::Put,
+            Ok(WriteResult::Deleted(_)) => Self::Delete,
+            Ok(WriteResult::Cas(_)) => Self::Cas,
+            Ok(WriteResult::Incremented(_) | WriteResult::Refused { .. }) => Self::Incr,
+        };
+        if kind == self {
+            outcome
+        } else {
+            Err(ClientError::new(ErrorKind::Invalid, OTHER_REQUEST))
+        }
+    }
+}
+
+/// Error for a repeated `request_id`: the recorded result belongs to another write.
+pub(crate) const OTHER_REQUEST: &str =
+    "this request_id was used for a write of another kind: draw 16 bytes for each write";
