@@ -1,6 +1,6 @@
 //! The service `isotherm.v1.Indexes`.
 
-use super::call::{Reply, authorize};
+use super::call::{Malformed, Reply, authorize};
 use super::kv_convert::key_range;
 use super::refusal::invalid;
 use crate::execute::Gateway;
@@ -25,9 +25,10 @@ impl Indexes for IndexGateway {
         r: Request<pb::CreateIndexRequest>,
     ) -> Reply<pb::CreateIndexResponse> {
         let request = authorize(r, |r| {
-            let index = r.index.ok_or_else(|| invalid("set `index`"))?;
+            let malformed = |why| Malformed { uses: Vec::new(), why };
+            let index = r.index.ok_or_else(|| malformed(invalid("set `index`")))?;
             let pb::Index { name, start_key, end_key, figures, value, group_by } = index;
-            let span = key_range(start_key, end_key)?;
+            let span = key_range(start_key, end_key).map_err(malformed)?;
             Ok(CreateIndex(Index { name, span, functions: figures.join(","), value, group_by }))
         })?;
         self.0.create_index(request).await?;

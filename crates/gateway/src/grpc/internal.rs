@@ -1,12 +1,9 @@
 //! The keys that the requests of routing clients use. A node checks them like typed requests, and executes them itself.
 
+use super::call::read_between;
 use crate::request::{Access, UsesData};
 use isotherm_proto::internal::{self, range_request::Body};
-use isotherm_types::{Key, KeyRange};
-
-fn read_between(start: &Key, end: &Key) -> (Access, KeyRange) {
-    (Access::Read, KeyRange::new(start.clone(), end.clone()).unwrap_or_else(|_| KeyRange::all()))
-}
+use isotherm_types::KeyRange;
 
 fn read_of(span: Option<&internal::KeyRange>) -> (Access, KeyRange) {
     span.map_or((Access::Read, KeyRange::all()), |span| read_between(&span.start, &span.end))

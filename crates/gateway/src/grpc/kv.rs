@@ -1,19 +1,19 @@
 //! The service `isotherm.v1`, for clients that do not route: any node accepts any key.
 
-use super::call::{Reply, authorize};
+use super::call::{Malformed, Reply, authorize, read_between};
 use super::kv_convert::{
     aggregate_options, batch_write, cas_response, request_id, scan_options, write_outcomes,
 };
 use super::refusal::invalid;
 use crate::execute::Gateway;
-use crate::request::{Batch, Get, GetMany, Hold, Now, Release, WriteOne};
+use crate::request::{Access, Batch, Get, GetMany, Hold, Now, Release, UsesData, WriteOne};
 use crate::responses::ResponseStream;
 use crate::streams::{ScanMessage, StreamMessage};
 use crate::write_kind::OTHER_REQUEST;
 use isotherm_client::{Deleted, Incremented, Row, Write, WriteResult};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_server::Kv;
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp};
 use prost::Message;
 use tonic::{Request, Response, Status};
 
@@ -92,22 +92,25 @@ impl Kv for KvGateway {
     }
 
     async fn batch(&self, r: Request<pb::BatchRequest>) -> Reply<pb::BatchResponse> {
-        let request = authorize(r, |r| {
-            let id = request_id(&r.request_id, r.request_since)?;
-            let writes = r.writes.into_iter().map(batch_write).collect::<Result<_, _>>()?;
-            Ok(Batch { writes, id })
-        })?;
-        let outcomes = self.0.batch(request).await?;
+        let outcomes = self.0.batch(authorize(r, batch)?).await?;
         let complete = outcomes.iter().all(Result::is_ok);
         Ok(Response::new(pb::BatchResponse { outcomes: write_outcomes(outcomes), complete }))
     }
 
     async fn scan(&self, r: Request<pb::ScanRequest>) -> Reply<Self::ScanStream> {
-        Ok(Response::new(self.0.scan(authorize(r, scan_options)?)?))
+        let request = authorize(r, |r| {
+            let read = read_between(&r.start_key, &r.end_key);
+            scan_options(r).map_err(|why| Malformed { uses: vec![read], why })
+        })?;
+        Ok(Response::new(self.0.scan(request)?))
     }
 
     async fn aggregate(&self, r: Request<pb::AggregateRequest>) -> Reply<Self::AggregateStream> {
-        Ok(Response::new(self.0.aggregate(authorize(r, aggregate_options)?)?))
+        let request = authorize(r, |r| {
+            let read = read_between(&r.start_key, &r.end_key);
+            aggregate_options(r).map_err(|why| Malformed { uses: vec![read], why })
+        })?;
+        Ok(Response::new(self.0.aggregate(request)?))
     }
 
     async fn timestamp(&self, r: Request<pb::TimestampRequest>) -> Reply<pb::TimestampResponse> {
@@ -133,8 +136,19 @@ impl Kv for KvGateway {
     }
 }
 
-fn one(write: impl Into<Write>, id: &[u8], since: Option<u64>) -> Result<WriteOne, Status> {
-    Ok(WriteOne { write: write.into(), id: request_id(id, since)? })
+fn one(write: impl Into<Write>, id: &[u8], since: Option<u64>) -> Result<WriteOne, Malformed> {
+    let mut one = WriteOne { write: write.into(), id: None };
+    one.id = request_id(id, since).map_err(|why| Malformed { uses: one.uses(), why })?;
+    Ok(one)
+}
+
+fn batch(r: pb::BatchRequest) -> Result<Batch, Malformed> {
+    let unknown = |why| Malformed { uses: vec![(Access::Write, KeyRange::all())], why };
+    let writes = r.writes.into_iter().map(batch_write).collect::<Result<_, _>>();
+    let mut batch = Batch { writes: writes.map_err(unknown)?, id: None };
+    let id = request_id(&r.request_id, r.request_since);
+    batch.id = id.map_err(|why| Malformed { uses: batch.uses(), why })?;
+    Ok(batch)
 }
 
 fn get_response(row: Option<Row>) -> pb::GetResponse {
