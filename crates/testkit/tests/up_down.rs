@@ -390,3 +390,29 @@ fn any_order_of_up_and_down_gives_consistent_results() {
         sandbox.expect_down(name);
     }
 }
+
+#[test]
+fn node_that_replaced_a_lost_disk_is_started_again() {
+    let sandbox = Sandbox::new();
+    let run = |line: &str| {
+        let ended = sandbox.run("a", &line.split(' ').collect::<Vec<_>>());
+        assert_eq!(ended.code, Some(0), "{line}: {ended:?}");
+    };
+    let nodes = || {
+        let file = fs::read(sandbox.dir("a").join("cluster.json")).unwrap();
+        serde_json::from_slice::<Value>(&file).unwrap()["nodes"].as_array().unwrap().clone()
+    };
+    let up = format!("up --detach --nodes 3 --ranges 1 --base-port {}", sandbox.base_port);
+    run(&up);
+    run("put k v --timeout 30s");
+    run("range checksum --all");
+    run("down");
+    fs::remove_dir_all(nodes()[1]["data_dir"].as_str().unwrap()).unwrap();
+    run(&up);
+    run("put k w --timeout 30s");
+    run("node decommission 2 --wait --timeout 60s");
+    run("down");
+    run(&up);
+    let ids: Vec<_> = nodes().iter().map(|node| node["id"].clone()).collect();
+    assert_eq!(ids, [1, 4, 3]);
+}

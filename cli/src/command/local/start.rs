@@ -51,7 +51,9 @@ impl Start<'_> {
             let nodes =
                 retry(register_deadline(), || async { client.admin().nodes().await.ok() }).await;
             let is_gone = |node: &Process| {
-                let known = nodes.iter().flatten().find(|n| n.address == node.address);
+                // After a lost disk the address has several ids, and the directory belongs to the newest.
+                let at_address = nodes.iter().flatten().filter(|n| n.address == node.address);
+                let known = at_address.max_by_key(|n| n.id.get());
                 known.is_some_and(|n| n.state == NodeState::Decommissioned)
             };
             cluster.nodes.retain(|node| node.is_running() || !is_gone(node));
