@@ -36,8 +36,6 @@ const MANY_AT_ONCE: usize = 4;
 /// Memory reserved for one `GetMany`, and the time limit for getting it.
 const MANY_MEMORY: u32 = 1 << 20 << 2;
 const MANY_TIMEOUT: Duration = Duration::from_secs(5);
-/// What a response needs for one result of a `GetMany` at most, beside its value.
-const MANY_FRAMING_BYTES: usize = 25;
 
 /// Executes authorized requests. Its clones share their memory limits.
 #[derive(Clone)]
@@ -72,10 +70,12 @@ impl Gateway {
         })
     }
 
-    /// The timestamp of the read, and the rows of as many of the first keys as fit into a response.
+    /// The timestamp of the read, and the rows of as many of the first keys as fit into a response. `bytes_of` is the size of
+    /// one result in it.
     pub async fn get_many(
         &self,
         request: Authorized<GetMany>,
+        bytes_of: fn(&Option<Row>) -> usize,
     ) -> Result<(Timestamp, Vec<Option<Row>>), GatewayError> {
         let GetMany { keys, at } = request.into_inner();
         check_many(keys.len())?;
@@ -88,7 +88,7 @@ impl Gateway {
             Some(at) => at,
             None => self.client.timestamp().await?,
         };
-        Ok((at, get_many(&self.client, keys, at).await?))
+        Ok((at, get_many(&self.client, keys, at, bytes_of).await?))
     }
 
     /// The result is of the kind of the write. A refused increment is an error.
@@ -221,13 +221,14 @@ async fn get_many(
     client: &Client,
     keys: Vec<Key>,
     at: Timestamp,
+    bytes_of: fn(&Option<Row>) -> usize,
 ) -> Result<Vec<Option<Row>>, ClientError> {
     let read = |key: Key| async move { client.get_at(key, at).await };
     let mut read = stream::iter(keys).map(read).buffered(MANY_AT_ONCE);
     let (mut values, mut bytes) = (Vec::new(), 0);
     while let Some(row) = read.next().await {
         let value = row?;
-        bytes += value.as_ref().map_or(0, |row| row.value.len()) + MANY_FRAMING_BYTES;
+        bytes += bytes_of(&value);
         if bytes > GET_MANY_BYTES_MAX && !values.is_empty() {
             break;
         }

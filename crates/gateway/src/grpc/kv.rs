@@ -33,7 +33,8 @@ impl Kv for KvGateway {
 
     async fn get_many(&self, r: Request<pb::GetManyRequest>) -> Reply<pb::GetManyResponse> {
         let request = authorize(r, |r| Ok(GetMany { keys: r.keys, at: r.at.map(Timestamp) }))?;
-        let (at, rows) = self.0.get_many(request).await?;
+        let (at, rows) =
+            self.0.get_many(request, |row| get_response(row.clone()).encoded_len() + 8).await?;
         let values = rows.into_iter().map(get_response).collect();
         Ok(Response::new(pb::GetManyResponse { at: at.get(), values }))
     }
@@ -143,9 +144,17 @@ fn one(write: impl Into<Write>, id: &[u8], since: Option<u64>) -> Result<WriteOn
 }
 
 fn batch(r: pb::BatchRequest) -> Result<Batch, Malformed> {
-    let unknown = |why| Malformed { uses: vec![(Access::Write, KeyRange::all())], why };
-    let writes = r.writes.into_iter().map(batch_write).collect::<Result<_, _>>();
-    let mut batch = Batch { writes: writes.map_err(unknown)?, id: None };
+    let writes: Vec<_> = r.writes.into_iter().map(batch_write).collect();
+    if let Some(Err(why)) = writes.iter().find(|write| write.is_err()) {
+        let keys = writes.iter().map(|write| {
+            write.as_ref().map_or(KeyRange::all(), |write| KeyRange::point(write.key()))
+        });
+        return Err(Malformed {
+            uses: keys.map(|keys| (Access::Write, keys)).collect(),
+            why: why.clone(),
+        });
+    }
+    let mut batch = Batch { writes: writes.into_iter().flatten().collect(), id: None };
     let id = request_id(&r.request_id, r.request_since);
     batch.id = id.map_err(|why| Malformed { uses: batch.uses(), why })?;
     Ok(batch)

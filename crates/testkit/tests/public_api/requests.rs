@@ -75,6 +75,9 @@ async fn get_as_many_values_as_fit_into_a_message(kv: &mut Kv) {
     let rest = kv.get_many(rest).await.unwrap().into_inner();
     let found: Vec<_> = rest.values.iter().map(|value| value.found).collect();
     assert_eq!((rest.at, found), (some.at, vec![true, true, false]));
+    kv.put(put("m0", &"x".repeat(1024))).await.unwrap();
+    let most = GetManyRequest { keys: vec!["m0".into(); 1000], at: None };
+    assert_eq!(kv.get_many(most).await.unwrap().into_inner().values.len(), 1000, "values of 1 KiB");
     for keys in [vec![], vec!["k".into(); 1001]] {
         let refused = kv.get_many(GetManyRequest { keys, at: None }).await.unwrap_err();
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
