@@ -51,4 +51,4 @@ load aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1 --seconds 3
 mkdir -p "$(dirname "$OUT")"
 "$PROFDATA" merge -o "$OUT.new" "$SCRATCH/counts"
 mv "$OUT.new" "$OUT"
-rm -rf "$TARGET"
+rm -rf "$TARGET" "$SCRATCH/cluster"
