@@ -1,5 +1,6 @@
 //! Converts a file to UTF-8. `encoding_rs_io` is not used, because it replaces invalid bytes without an error.
 
+use crate::fields::SEPARATORS;
 use crate::input::{Input, buffered, peek};
 use crate::message::problem;
 use crate::sink::Sink;
@@ -43,7 +44,10 @@ fn refuse_unmarked_utf16(head: &[u8]) -> io::Result<()> {
             unit[1 - low] == 0 && matches!(unit[low], b'\t' | b'\n' | b'\r' | b' '..=b'~')
         };
         let count = units.iter().filter(|unit| is_ascii(unit)).count();
-        if count >= 3 && 2 * count > units.len() && is_ascii(&units[0]) {
+        let has_wide_separator =
+            units.iter().any(|unit| is_ascii(unit) && SEPARATORS.contains(&unit[low]));
+        let is_row = head.contains(&b'\t') && !has_wide_separator;
+        if !is_row && count >= 3 && 2 * count > units.len() && is_ascii(&units[0]) {
             return Err(problem(format!(
                 "the file looks like UTF-16 without a byte order mark: use --encoding {name}, or \
                  --encoding utf-8 if its zero bytes are data"

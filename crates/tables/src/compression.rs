@@ -14,7 +14,7 @@ const FOREIGN: &[(usize, &[u8], &str)] = &[
     (0, b"PK\x03\x04", "a workbook (xlsx, ods) or a zip archive: save it as CSV, or unpack it"),
     (0, b"\xd0\xcf\x11\xe0", "a workbook (xls): save it as CSV"),
     (0, b"\xfd7zXZ\0", "compressed with xz: unpack it, or use gzip or zstd"),
-    (4, b"1AY&SY", "compressed with bzip2: unpack it, or use gzip or zstd"),
+    (0, b"BZh91AY&SY", "compressed with bzip2: unpack it, or use gzip or zstd"),
     (0, b"\x1f\x8b", "still compressed with gzip: unpack it"),
     (0, b"PAR1\x15", "a Parquet file: convert it to CSV"),
     (0, b"SQLite format 3\0", "an SQLite database: export a table as CSV"),
@@ -23,10 +23,16 @@ const FOREIGN: &[(usize, &[u8], &str)] = &[
     (256, b"\0ustar", "a tar archive: unpack it"),
 ];
 
+/// Whether the first line is a row of a TSV file, whose key may begin like a signature.
+fn is_row(line: &[u8]) -> bool {
+    line.contains(&b'\t') && !line.contains(&0) && std::str::from_utf8(line).is_ok()
+}
+
 /// The content of a file that may be compressed.
 pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>> {
     let (head, input) = peek(input, |_| true)?;
     let found = match head.as_slice() {
+        line if is_row(line) => Compression::None,
         [0x1f, 0x8b, ..] => Compression::Gzip,
         // The second is a skippable frame, which parallel compressors write first.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Compression::Zstd,
@@ -45,7 +51,14 @@ pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>
             buffered(Explained { name: "zstd", inner })
         }
     };
-    let (head, input) = peek(input, |_| true)?;
+    let (mut head, input) = peek(input, |_| true)?;
+    if is_row(&head) {
+        return Ok(input);
+    }
+    // The signature of bzip2 contains its level.
+    if let [b'B', b'Z', b'h', level, ..] = head.as_mut_slice() {
+        *level = b'9';
+    }
     for (at, signature, what) in FOREIGN {
         if head.get(*at..).is_some_and(|rest| rest.starts_with(signature)) {
             return Err(problem(format!("the file is {what}")));

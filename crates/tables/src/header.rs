@@ -32,7 +32,11 @@ pub fn layout(
     sink: &mut Sink<'_>,
 ) -> io::Result<Option<Layout>> {
     let options = sink.options;
-    let declared = skip_preamble(file, sink)?;
+    let has_names = options.selected().any(|column| position_of(column).is_none());
+    let needs_header = |format: Format| {
+        options.header.unwrap_or(format == Format::Csv || has_names || options.record)
+    };
+    let declared = skip_preamble(file, needs_header(format), sink)?;
     let format = if declared.is_some_and(|byte| byte != b'\t') { Format::Csv } else { format };
     let usual = if format == Format::Csv { b',' } else { b'\t' };
     let fixed = options.separator.or(declared);
@@ -46,9 +50,8 @@ pub fn layout(
         trim: options.trim == Some(true),
     };
     let dialects: Vec<_> = separators.into_iter().map(dialect).collect();
-    let has_names = options.selected().any(|column| position_of(column).is_none());
     let by_number = !has_names && options.selected().next().is_some();
-    let is_needed = options.header.unwrap_or(format == Format::Csv || has_names || options.record);
+    let is_needed = needs_header(format);
     let search = Search { options, dialects: &dialects, is_needed, by_number };
     let start = file.position();
     // Without a tab it can be a CSV file in a pipe, which only the names `key` and `value` prove.
@@ -74,7 +77,11 @@ pub fn layout(
 }
 
 /// Skips empty lines and a line such as `sep=;`. Returns the separator of that line.
-fn skip_preamble(file: &mut FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<Option<u8>> {
+fn skip_preamble(
+    file: &mut FileLines<'_>,
+    has_header: bool,
+    sink: &mut Sink<'_>,
+) -> io::Result<Option<u8>> {
     let mut declared = None;
     loop {
         file.release();
@@ -84,6 +91,13 @@ fn skip_preamble(file: &mut FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<Op
         match bare.unwrap_or(line.text).split_last() {
             None => {}
             // `export` writes such a line for the key `sep=`.
+            Some((b'\t', name)) if !has_header && name.eq_ignore_ascii_case(b"sep=") => {
+                let why =
+                    format!("is imported as a row: --skip-lines {} leaves it out", line.number);
+                sink.warn(("title", 0), line.number, line.text, &why);
+                file.go_to(start);
+                return Ok(declared);
+            }
             Some((last, name))
                 if name.eq_ignore_ascii_case(b"sep=")
                     && last.is_ascii()
@@ -228,7 +242,9 @@ impl Search<'_> {
         let mut next = Fields::default();
         let is_read = matches!(next.read(file, found.dialect)?, Some(Ok(())));
         let is_single = found.fields.count() == 1 && self.options.separator.is_none();
-        Ok(is_single || (is_read && next.is_blank() && !found.fields.get(0).is_empty()))
+        // A spreadsheet that pads its title with separators also pads the empty row below it.
+        let is_gap = is_read && next.is_blank() && next.count() >= found.fields.count();
+        Ok(is_single || (is_gap && !found.fields.get(0).is_empty()))
     }
 
     /// The line at `start` with the separator that fits best.

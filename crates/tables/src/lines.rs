@@ -1,5 +1,6 @@
 //! Reads the rows of a file in any format.
 
+use crate::columns::position_of;
 use crate::file_lines::FileLines;
 use crate::input::{buffered, peek};
 use crate::message::problem;
@@ -22,7 +23,9 @@ pub fn read(
     let input = compression::unpack(buffered(input), sink)?;
     let (head, input) = peek(charset::decode(input, sink)?, |_| true)?;
     let named = options.format.or(options.format_by_name);
-    let ends = options.line_ends.unwrap_or_else(|| line_ends(&head, named.unwrap_or(Format::Tsv)));
+    let last = last_numbered(options);
+    let ends =
+        options.line_ends.unwrap_or_else(|| line_ends(&head, named.unwrap_or(Format::Tsv), last));
     if ends == LineEnds::Cr && options.line_ends.is_none() {
         sink.recognized("CR as the end of lines (--line-ends)");
     }
@@ -33,7 +36,8 @@ pub fn read(
     let skipped = file.position().lines;
     let is_enough = |head: &[u8]| head.trim_ascii() != b"[" || head.contains(&b'\t');
     let (head, input) = peek(file.into_input(), is_enough)?;
-    let format = named.unwrap_or_else(|| by_content(&head));
+    let format =
+        named.unwrap_or_else(|| if last.is_some() { Format::Tsv } else { by_content(&head) });
     if format == Format::Jsonl && (options.decimal.is_some() || options.thousands.is_some()) {
         return Err(problem("the file is JSON, and --decimal and --thousands are for CSV and TSV"));
     }
@@ -57,6 +61,13 @@ pub fn read(
     Ok(())
 }
 
+/// The position of the later column, if the key and the value are both selected by number. Then a row of a TSV file
+/// may have any number of further columns.
+fn last_numbered(options: &Options) -> Option<usize> {
+    let key = position_of(options.key.as_deref()?)?;
+    Some(key.max(position_of(options.value.as_deref()?)?))
+}
+
 fn first_line(head: &[u8]) -> &[u8] {
     let mut lines = head.split(|byte| *byte == b'\n');
     lines.find(|line| line.contains(&b'\t') || !line.trim_ascii().is_empty()).unwrap_or_default()
@@ -69,7 +80,7 @@ fn by_content(head: &[u8]) -> Format {
 }
 
 /// A CR can be part of a value. It ends lines only if the text up to the first LF makes no sense as one line.
-fn line_ends(head: &[u8], format: Format) -> LineEnds {
+fn line_ends(head: &[u8], format: Format, last: Option<usize>) -> LineEnds {
     // Programs on Windows write this when they convert the line ends of CSV a second time.
     if format == Format::Csv && head.ends_with(b"\r\r\n") {
         return LineEnds::Cr;
@@ -80,8 +91,12 @@ fn line_ends(head: &[u8], format: Format) -> LineEnds {
         *byte == b'\r' && !in_quotes
     };
     let parts: Vec<_> = first_line(head).split(is_end).filter(|part| !part.is_empty()).collect();
+    let tabs = |part: &[u8]| memchr::memchr_iter(b'\t', part).count();
     let are_lines = match format {
         Format::Csv => true,
+        Format::Tsv if last.is_some() && head.ends_with(b"\n") => {
+            parts.iter().all(|part| Some(tabs(part)) >= last && tabs(part) == tabs(parts[0]))
+        }
         Format::Tsv => parts.iter().filter(|part| part.contains(&b'\t')).count() != 1,
         Format::Jsonl => parts.iter().filter(|part| part.starts_with(b"{")).count() > 1,
     };

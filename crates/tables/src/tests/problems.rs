@@ -37,6 +37,7 @@ problems! {
     comma_after_last_item: piped(), "[{\"key\":1,\"value\":2},\n]", "trailing comma at line 2";
     utf16_without_mark: piped(), utf16("ash\t5\n"), "--encoding utf-16le";
     late_latin1: piped(), [rows().into_bytes(), b"\xe9\t2\n".to_vec()].concat(), "line 100001";
+    bzip2: csv(), b"BZh11AY&SY\xc1\x00", "bzip2";
     workbook: csv(), b"PK\x03\x04\x14\x00", "xlsx";
     missing_column: record_by("id"), "Trees\n\na;b\n1;2\n", "line 3: there is no column \"id\"";
     columns_not_selected: csv(), "a,b,c\n1,2,3\n", "--record";
