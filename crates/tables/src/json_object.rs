@@ -53,7 +53,10 @@ impl<'a> Objects<'a> {
         let mut parser = serde_json::Deserializer::from_slice(text);
         let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser);
         let found = found.and_then(|found| parser.end().map(|()| found));
-        let found = found.map_err(|error| format!("not a JSON object: {error}"))?;
+        let found = found.map_err(|error| {
+            // The parser sees one line, so its line number is not that of the file.
+            format!("not a JSON object: {error}").replace(" at line 1 column ", " at column ")
+        })?;
         let cells = self.options.cells;
         let is_string = |raw: &RawValue| raw.get().starts_with('"');
         let part = |of: usize| -> Result<String, String> {

@@ -71,8 +71,16 @@ fn converted(text: &str, decimal: char, thousands: Option<char>) -> Option<Strin
     is_number(&plain).then_some(plain)
 }
 
-/// Whether the text is a number with a currency, a percent sign, or a minus sign of accountants or typesetters.
+/// Whether the text is a number with a currency, a percent sign, or a minus sign of accountants or typesetters; or one
+/// with full-width digits, or without a digit before its point.
 pub fn is_decorated(text: &str) -> bool {
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let is_wide = |c: char| matches!(c, '\u{ff0c}'..='\u{ff0e}' | '\u{ff10}'..='\u{ff19}');
+    if unsigned.strip_prefix('.').is_some_and(is_digits)
+        || (unsigned.ends_with(char::is_numeric) && unsigned.chars().all(is_wide))
+    {
+        return true;
+    }
     let marks = ['$', '€', '£', '¥', '₹', '%', '(', ')', '\u{2212}', '-'];
     let bare = text.trim_matches(marks);
     bare.len() < text.len()

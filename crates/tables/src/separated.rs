@@ -12,6 +12,10 @@ use std::io;
 /// Names of a last row that adds up the others.
 const TOTALS: [&str; 7] = ["Total", "Totals", "Grand total", "Subtotal", "Sum", "Summe", "Gesamt"];
 
+/// Limits for the footnotes below a total, which may be held back with it.
+const FOOTNOTES_MAX: usize = 10;
+const FOOTNOTE_BYTES_MAX: usize = 1 << 10;
+
 /// Sends every row of a file, until the sink closes.
 pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io::Result<()> {
     let Some(layout) = header::layout(&mut file, format, sink)? else { return Ok(()) };
@@ -20,9 +24,11 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
     let options = sink.options;
     let mut shape = Shape { layout: &layout, rows: 0, first_count: 0, title: None };
     let mut fields = Fields::default();
-    // Line and name of the previous row if it is named like a total, and that row if it is held back.
+    // Line and name of the previous row if it is named like a total, not counting footnotes.
     let mut total: Option<(u64, &str)> = None;
-    let mut held: Option<(u64, Parsed)> = None;
+    let mut footnotes = 0;
+    // That row and its footnotes, if it may have to be left out.
+    let mut held: Vec<(u64, Parsed)> = Vec::new();
     while sink.is_open {
         file.release();
         let number = file.position().lines + 1;
@@ -31,19 +37,32 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
             shape.skip_blank(&fields, sink);
             continue;
         }
-        if let Some((number, row)) = held.take() {
-            sink.send(number, row);
+        let name = total_name(&fields, &layout);
+        if total.is_some()
+            && name.is_none()
+            && footnotes < FOOTNOTES_MAX
+            && is_footnote(&fields, &layout)
+        {
+            footnotes += 1;
+        } else {
+            for (number, row) in held.drain(..) {
+                sink.send(number, row);
+            }
+            total = name.map(|name| (number, name));
+            footnotes = 0;
         }
         let row = parsed.and_then(|()| {
             shape.check(number, &fields, sink)?;
             cells.row(number, &fields, sink)
         });
-        total = total_name(&fields, &layout).map(|name| (number, name));
         if total.is_some() && options.skip_total == Some(true) {
-            held = Some((number, row));
+            held.push((number, row));
         } else {
             sink.send(number, row);
         }
+    }
+    for (number, row) in held.into_iter().skip(1) {
+        sink.send(number, row);
     }
     match (total.filter(|_| sink.is_open), options.skip_total) {
         (Some((number, name)), None) => {
@@ -57,6 +76,13 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
         _ => {}
     }
     Ok(())
+}
+
+/// Whether the row is a single short cell in a wider table, such as the source of its figures.
+fn is_footnote(fields: &Fields, layout: &Layout) -> bool {
+    layout.columns.least > 1
+        && fields.filled() == 1
+        && fields.iter().map(<[u8]>::len).sum::<usize>() <= FOOTNOTE_BYTES_MAX
 }
 
 fn total_name(fields: &Fields, layout: &Layout) -> Option<&'static str> {
@@ -92,6 +118,17 @@ impl Shape<'_> {
 
     fn check(&mut self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Result<(), String> {
         let (layout, count, first) = (self.layout, fields.count(), fields.get(0));
+        let has_more = count > layout.columns.most && !fields.get(layout.columns.most).is_empty();
+        if (count < layout.columns.least || has_more)
+            && !layout.dialect.quotes
+            && sink.options.quotes.is_none()
+            && let Some(cell) = fields.iter().find(|f| f.starts_with(b"\"") && !f.ends_with(b"\""))
+        {
+            return Err(format!(
+                "{} opens a quote: a cell with tabs or line breaks needs --quotes",
+                quoted(cell)
+            ));
+        }
         if count < layout.columns.least {
             return Err(self.too_few(number, fields));
         }

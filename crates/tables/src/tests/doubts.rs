@@ -83,9 +83,14 @@ fn row_shifted_by_a_comma_in_a_number_is_bad() {
 
 #[test]
 fn bad_lines_name_their_cause() {
-    for (file, cause) in
-        [("a;1\n", "--separator ';'"), ("```\n", "code fence"), ("Trees\n", "--skip-lines 1")]
-    {
+    for (file, cause) in [
+        ("\"a\nb\"\t1\n", "--quotes"),
+        ("\"a\tb\"\t1\n", "--quotes"),
+        ("{\"key\":1,}\n", "comma at column"),
+        ("a;1\n", "--separator ';'"),
+        ("```\n", "code fence"),
+        ("Trees\n", "--skip-lines 1"),
+    ] {
         let (rows, _) = outcome_of(&piped(), file.as_bytes());
         assert!(rows[0].contains(cause), "{rows:?}");
     }
@@ -94,4 +99,13 @@ fn bad_lines_name_their_cause() {
 #[test]
 fn latin1_is_converted_when_it_is_named() {
     expect(Options { charset: "latin-1".parse().ok(), ..piped() }, b"\xe9\t1\n", &["é=1"], "");
+}
+
+#[test]
+fn total_above_a_footnote_is_found() {
+    let file = "a\t1\nTotal\t1\n\nEstimated\t\n";
+    let skip = Options { skip_total: Some(true), ..piped() };
+    expect(piped(), file, &["a=1", "Total=1", "Estimated="], "line 2: \"Total\"");
+    expect(skip.clone(), file, &["a=1", "Estimated="], "line 2");
+    expect(skip, format!("{file}b\t2\n"), &["a=1", "Total=1", "Estimated=", "b=2"], "");
 }

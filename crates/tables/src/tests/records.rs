@@ -61,3 +61,11 @@ fn template_without_a_column_or_with_a_single_brace_is_refused() {
         assert!(text.parse::<KeyTemplate>().is_err(), "{text}");
     }
 }
+
+#[test]
+fn number_that_json_cannot_spell_stays_text_with_a_warning() {
+    for cell in [".5", "-.5", "\u{ff11}\u{ff0e}\u{ff15}"] {
+        let row = format!(r#"1={{"id":1,"a":"{cell}"}}"#);
+        expect(of_csv("id"), format!("id,a\n1,{cell}\n"), &[row.as_str()], "no plain number");
+    }
+}
