@@ -137,6 +137,7 @@ def headlines(found: Mapping[str, Result]) -> str:
         f"\n{table({'median': load} | cells for load, cells in rows.items())}\n\n"
         f"3 nodes, {members} meta members and the clients share one machine: {origins}.\n"
         "Isotherm reads by the leader's lease; etcd confirms reads with a quorum.\n"
+        "A ratio is the median of the ratios within each round.\n"
         "[All figures](benches/RESULTS.md) have their spread, commands and caveats.\n"
     )
 
