@@ -6,10 +6,10 @@ mod bounds;
 mod doubts;
 mod forms;
 mod json_lines;
-mod look_alikes;
 mod plain_tables;
 mod problems;
 mod records;
+mod resemblance;
 mod round_trips;
 
 use crate::{Format, Line, Options, read};
