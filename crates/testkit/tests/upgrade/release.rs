@@ -159,7 +159,10 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
         if cluster.nodes().iter().all(knows) { Ok(()) } else { Err("no policy".to_owned()) }
     })
     .await;
-    old.acting_as("shop").until_ok("get count/a");
+    // So does every member: one that lags behind refuses the token when it takes over from the leader.
+    for member in cluster.meta_addresses() {
+        old.acting_as("shop").until_ok(&format!("get count/a --meta {member}"));
+    }
     let writers = [("shop", "count/a"), ("app", "count/b")]
         .map(|(name, key)| Writer::start(old.acting_as(name), key));
     let version = old.cluster_version();
