@@ -150,6 +150,12 @@ pub fn decode<T: Record<Of> + DeserializeOwned, Of>(bytes: &[u8]) -> Result<T, D
     Ok(value)
 }
 
+/// Decodes the first fields of a record as the tuple `T`, without reading or checking the rest.
+pub fn peek<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (fields, _) = decode_limited(bytes.strip_prefix(&[VERSION])?).ok()?;
+    Some(fields)
+}
+
 /// Decodes a value and returns the number of bytes that it has. Refuses lengths far beyond the input: bincode
 /// allocates texts and byte strings before it reads them, so one damaged length would end the process.
 ///

@@ -42,6 +42,8 @@ impl ClusterVersion {
     pub const CATALOG: Self = Self(9);
     /// The meta service can continue from an older copy of its state; see `meta/src/nodes/witnesses.rs`.
     pub const OLDER_COPIES: Self = Self::CATALOG;
+    /// No leader relies on a lease longer than that of [`RaftTiming::shortened`](crate::RaftTiming::shortened).
+    pub const SHORT_LEASES: Self = Self::CATALOG;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(10);

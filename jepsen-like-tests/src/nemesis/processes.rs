@@ -60,7 +60,7 @@ impl Nemesis<'_> {
         }
         let timing = match members.first() {
             Some(Member::Meta(_)) => RaftTiming::META,
-            _ => RaftTiming::FAST,
+            _ => RaftTiming::FAST.shortened(),
         };
         (timing.election_max_ms, timing.election_max_ms * 5 / 3)
     }

@@ -22,6 +22,8 @@ use tokio_util::sync::PollSender;
 pub(super) struct Net {
     groups: Mutex<HashMap<NodeId, Weak<Group<MetaState>>>>,
     isolated: Mutex<HashSet<NodeId>>,
+    /// Added to every call. Streams are not delayed.
+    pub round_trip: Mutex<Duration>,
 }
 
 impl Net {
@@ -99,6 +101,14 @@ impl PeerSender for NetSender {
         let (net, from) = (self.net.clone(), self.from);
         async move {
             let called = net.reach(from, to)?.call(from, header, payload);
+            let round_trip = *net.round_trip.lock();
+            let called = async {
+                let response = called.await;
+                if !round_trip.is_zero() {
+                    tokio::time::sleep(round_trip).await;
+                }
+                response
+            };
             let response = tokio::time::timeout(timeout, called).await;
             let response = response.map_err(|_| SendError::TimedOut)?.map_err(SendError::Refused);
             net.reach(from, to).and(response)

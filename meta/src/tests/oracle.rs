@@ -162,3 +162,17 @@ async fn without_a_round_a_deposed_leader_issues_old_timestamps() {
     let (_, successor, late) = responses_of_a_paused_leader(true).await;
     assert!(late.unwrap() < successor);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_150_ms_apart_issue_timestamps_and_replace_their_leader() {
+    let (dir, net) = (tempfile::tempdir().unwrap(), Arc::new(Net::default()));
+    *net.round_trip.lock() = Duration::from_millis(150);
+    let members = three_members(&net, dir.path()).await;
+    let (leader, first) = request_any(&members, None, 1).await;
+    net.set_isolated(isotherm_types::NodeId(leader as u64 + 1), true);
+    let (_, second) = request_any(&members, Some(leader), 1).await;
+    assert!(second > first);
+    for member in members {
+        member.close().await;
+    }
+}

@@ -1,8 +1,9 @@
 //! The settings of a consensus instance.
 
+use super::timer::{Schedule, Switches};
 use isotherm_types::RaftTiming;
 use openraft::{Config, ConfigError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// When an instance builds snapshots and purges its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,7 +16,11 @@ pub enum SnapshotPolicy {
 }
 
 /// The settings of an instance, validated.
-pub struct InstanceConfig(pub(super) Config);
+pub struct InstanceConfig {
+    pub(super) raft: Config,
+    pub(super) schedule: Schedule,
+    pub(super) switches: Switches,
+}
 
 impl InstanceConfig {
     /// Settings for an instance of the `group` that logs name. Sending and installing a snapshot may take
@@ -32,11 +37,15 @@ impl InstanceConfig {
                 (openraft::SnapshotPolicy::LogsSinceLast(entries), entries)
             }
         };
+        let lease_ms = timing.shortened().election_max_ms;
         let config = Config {
             cluster_name: group.into(),
-            heartbeat_interval: timing.heartbeat_ms,
-            election_timeout_min: timing.election_min_ms,
-            election_timeout_max: timing.election_max_ms,
+            // `timer.rs` is the clock. Without ticks, the next two are the timeouts of a heartbeat and of a vote.
+            enable_tick: false,
+            // A follower gets no heartbeat while one has no response, so this must stay well below the lease.
+            heartbeat_interval: lease_ms / 2,
+            election_timeout_min: lease_ms.saturating_sub(1),
+            election_timeout_max: lease_ms,
             snapshot_policy,
             max_in_snapshot_log_to_keep: keep,
             purge_batch_size: 1,
@@ -50,16 +59,26 @@ impl InstanceConfig {
             allow_log_reversion: Some(true),
             ..Config::default()
         };
-        config.validate().map(Self)
+        let schedule = Schedule { timing, group: 0, origin: Instant::now().into() };
+        Ok(Self {
+            raft: config.validate()?,
+            schedule,
+            switches: Switches { runs: true, campaigns: true },
+        })
+    }
+
+    /// Makes this the group with this `number` among many. Those with one `origin` send their heartbeats together.
+    pub fn set_group(&mut self, number: u64, origin: Instant) {
+        (self.schedule.group, self.schedule.origin) = (number, origin.into());
     }
 
     /// Sets whether the instance takes part in elections from its start.
     pub fn set_elections(&mut self, enabled: bool) {
-        self.0.enable_elect = enabled;
+        self.switches.campaigns = enabled;
     }
 
     /// Sets whether the Raft clock runs from the start.
     pub fn set_clock(&mut self, runs: bool) {
-        self.0.enable_tick = runs;
+        self.switches.runs = runs;
     }
 }

@@ -4,12 +4,16 @@ use super::adapter::Adapter;
 use super::config::InstanceConfig;
 use super::error::NotLeader;
 use super::state_machine::ReplicaStateMachine;
+use super::timer::{Switches, Timer};
 use crate::log_store::{LogStore, LogView};
-use crate::network::{Factory, SnapshotSender, VoteGate};
+use crate::network::{Factory, LongLease, SnapshotSender, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use isotherm_types::ReplicaId;
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 
 /// An instance that does not end within this time is left to itself. Its work is refused.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,6 +28,9 @@ pub struct Instance<S: ReplicaStateMachine> {
     pub built: Instant,
     pub(crate) raft: Raft<Adapter<S>>,
     pub(super) metrics: MetricsReceiver,
+    pub(super) long_lease: Arc<LongLease>,
+    switches: watch::Sender<Switches>,
+    timer: AbortOnDropHandle<()>,
     /// Until this time the replica neither grants nor requests votes. The lease that its last vote granted is
     /// not persisted, so the replica waits until it must have expired.
     votes_withheld_until: Option<Instant>,
@@ -43,12 +50,34 @@ impl<S: ReplicaStateMachine> Instance<S> {
         N: SnapshotSender<SnapshotData = S::SnapshotData>,
     {
         let view = log.view();
-        let (config, state_machine) = (Arc::new(config.0), Adapter(state_machine));
+        let InstanceConfig { raft: config, schedule, switches } = config;
+        let long_lease = network.long_lease();
+        let (config, state_machine) = (Arc::new(config), Adapter(state_machine));
         let raft = Raft::new(replica.get(), config, network, log, state_machine).await;
         let raft = raft.map_err(|fatal| fatal.to_string())?;
         let metrics = raft.metrics();
         let built = Instant::now();
-        Ok(Self { generation, log: view, built, raft, metrics, votes_withheld_until: None })
+        let (switches, watched) = watch::channel(switches);
+        let timer = Timer {
+            me: replica.get(),
+            raft: raft.clone(),
+            metrics: metrics.clone(),
+            long_lease: long_lease.clone(),
+            schedule,
+        };
+        let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
+        let timer = AbortOnDropHandle::new(tokio::spawn(timer));
+        Ok(Self {
+            generation,
+            log: view,
+            built,
+            raft,
+            metrics,
+            long_lease,
+            switches,
+            timer,
+            votes_withheld_until: None,
+        })
     }
 
     /// The leadership that this replica holds now, if any.
@@ -74,11 +103,11 @@ impl<S: ReplicaStateMachine> Instance<S> {
     {
         let until = Instant::now() + period;
         self.votes_withheld_until = Some(until);
-        let raft = self.raft.clone();
+        let switches = self.switches.clone();
         async move {
             tokio::time::sleep_until(until.into()).await;
             if may_vote() {
-                raft.runtime_config().elect(true);
+                switches.send_modify(|switches| switches.campaigns = true);
             }
         }
     }
@@ -96,12 +125,18 @@ impl<S: ReplicaStateMachine> Instance<S> {
 
     /// Sets whether the replica campaigns when it hears of no leader.
     pub fn set_elections(&self, enabled: bool) {
-        self.raft.runtime_config().elect(enabled);
+        self.switches.send_if_modified(|s| mem::replace(&mut s.campaigns, enabled) != enabled);
     }
 
     /// Starts or stops the Raft clock: without it the replica neither sends heartbeats nor campaigns.
     pub fn set_clock(&self, runs: bool) {
-        self.raft.runtime_config().tick(runs);
+        self.switches.send_if_modified(|s| mem::replace(&mut s.runs, runs) != runs);
+    }
+
+    /// Lets the replica vote as soon as the short lease has ended (`RaftTiming::shortened`). The caller knows that no
+    /// leader of this group relies on a longer one, now or later.
+    pub fn shorten_lease(&self) {
+        self.long_lease.retire();
     }
 
     /// Starts an election, beginning with a pre-vote: leases are respected. The error is the reason of a
@@ -143,6 +178,7 @@ impl<S: ReplicaStateMachine> Instance<S> {
 
     /// Ends the instance, or stops waiting for that after some seconds. Returns whether it has ended.
     pub async fn shutdown(&self) -> bool {
+        self.timer.abort();
         tokio::time::timeout(SHUTDOWN_TIMEOUT, self.raft.shutdown()).await.is_ok()
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `instance.rs` | [`Instance`]: start, elections, clock and shutdown |
 //! | `config.rs` | the settings of an instance |
+//! | `timer.rs` | the Raft clock: heartbeats and campaigns |
 //! | `status.rs` | leader, term and progress of the replicas |
 //! | `propose.rs` | log entries: propose → append → commit → apply → reply |
 //! | `read_index.rs` | ensures leadership for reads |
@@ -24,6 +25,7 @@ mod serve;
 mod state_machine;
 mod status;
 mod storage_suite;
+mod timer;
 
 pub use config::{InstanceConfig, SnapshotPolicy};
 pub use error::{ChangeMembersError, NotLeader, ProposeError, ReadIndexError};

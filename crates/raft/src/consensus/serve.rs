@@ -19,7 +19,8 @@ impl<S: ReplicaStateMachine> Instance<S> {
         gate: VoteGate,
         has_disk_space: bool,
     ) -> Result<Bytes, String> {
-        network::serve_call(&self.raft, method, payload, gate, has_disk_space).await
+        network::serve_call(&self.raft, &self.long_lease, method, payload, gate, has_disk_space)
+            .await
     }
 
     /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it,
@@ -31,7 +32,15 @@ impl<S: ReplicaStateMachine> Instance<S> {
         has_disk_space: impl Fn() -> bool + Send + Sync + 'static,
         taken: impl Fn(),
     ) {
-        network::serve_stream(&self.raft, source, sink, has_disk_space, taken).await;
+        network::serve_stream(
+            &self.raft,
+            self.long_lease.clone(),
+            source,
+            sink,
+            has_disk_space,
+            taken,
+        )
+        .await;
     }
 
     /// Installs a snapshot of the leader with this `vote`, unless it is not newer than the applied state.
@@ -40,6 +49,7 @@ impl<S: ReplicaStateMachine> Instance<S> {
         vote: Vote,
         snapshot: Snapshot<S::SnapshotData>,
     ) -> Result<SnapshotResponse, String> {
+        self.long_lease.renew(&vote);
         self.raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal.to_string())
     }
 

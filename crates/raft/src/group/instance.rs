@@ -44,6 +44,7 @@ impl<M: StateMachine> Group<M> {
             self.sender.clone(),
             self.key.range,
             replica,
+            self.timing,
             WholeSnapshots,
             on_log_regression,
         );

@@ -38,13 +38,6 @@ impl AckTracker {
         Self { acknowledged: Mutex::default(), on_log_regression }
     }
 
-    /// Whether `follower` has acknowledged `prev` to the leader with this `vote`.
-    pub(super) fn has(&self, follower: ReplicaId, vote: &Vote, prev: Option<LogId>) -> bool {
-        let acknowledged = self.acknowledged.lock();
-        let known = acknowledged.get(&follower).filter(|known| known.vote == *vote);
-        known.is_some_and(|known| prev.is_some_and(|prev| prev.index <= known.last.index))
-    }
-
     /// Called before a request is sent to `follower`. The result is needed for the response.
     pub(super) fn before_request(
         &self,

@@ -9,10 +9,10 @@
 //!                                └── lost frame, timeout, closed: error     └──► end
 //! ```
 //!
-//! A request without entries only reports a commit. It is buffered for a moment, because the next request
-//! with entries reports the same: that saves a message, its sync and its response on both sides. For a client
-//! that writes one key after the other this halves the number of messages. openraft matches responses by log
-//! id and not by number, so a request that was never sent needs no response.
+//! A request without entries only reports a commit. It is held back, because the next request with entries, or the
+//! next heartbeat, reports the same: an entry then costs one request and one response per follower. openraft matches
+//! responses by log id and not by number, so a request that was never sent needs no response. The commit of an urgent
+//! entry, which others wait for the follower to apply, is sent at once.
 //!
 //! The size of requests without a response is limited: the leader waits for a slow follower, or one that
 //! catches up, instead of filling its own memory and the link, which all groups share.
@@ -22,16 +22,19 @@ use super::error::{malformed, rpc_error};
 use crate::clock::with_time;
 use crate::entry_codec::{decode_message, encode_append};
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
-use crate::types::{AppendEntriesRequest, RpcError, StreamAppendResult};
+use crate::types::{
+    AppendEntriesRequest, Command, Entry, EntryPayload, LogId, RpcError, StreamAppendResult,
+};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use isotherm_types::{NodeId, fault};
 use openraft::network::RPCOption;
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep};
 
 /// Minimum time without progress after which a stream counts as stuck. Longer than a slow disk takes.
 const STUCK_AFTER_MIN: Duration = Duration::from_secs(3);
@@ -45,9 +48,6 @@ pub(super) const UNANSWERED_BYTES_MAX: usize = 4 << 20;
 /// The same limit as a number of requests.
 const UNANSWERED_MAX: usize = 256;
 
-/// How long a request without entries is buffered.
-const COMMIT_DELAY_MAX: Duration = Duration::from_millis(20);
-
 /// Receiver of a stream.
 pub(super) struct Peer {
     pub sender: Arc<dyn PeerSender>,
@@ -55,6 +55,7 @@ pub(super) struct Peer {
     /// `to_replica` is the follower.
     pub header: FrameHeader,
     pub acks: Arc<AckTracker>,
+    pub is_urgent: fn(&Command) -> bool,
 }
 
 /// A request without a response yet.
@@ -73,8 +74,12 @@ pub(super) struct AppendStream<I> {
     peer: Peer,
     /// `None` after the last request.
     requests: Option<I>,
-    /// A request without entries, and the time at which it is sent at the latest.
-    buffered: Option<(AppendEntriesRequest, Instant)>,
+    /// A request without entries that is held back.
+    buffered: Option<AppendEntriesRequest>,
+    /// The last entry that the follower has if it accepts all requests of this stream.
+    sent: Option<LogId>,
+    /// The last entry that may be urgent, until its commit is sent.
+    urgent: Option<LogId>,
     /// An encoded request that is not sent yet.
     waiting: Option<Bytes>,
     /// `None` before the stream is open and after our direction is closed.
@@ -87,6 +92,8 @@ pub(super) struct AppendStream<I> {
     /// Time of the last progress.
     progressed_at: Instant,
     stuck_after: Duration,
+    /// Ends no later than the stream can be stuck. It is set again only then, which saves a timer per request.
+    alarm: Pin<Box<Sleep>>,
 }
 
 /// An event of a stream.
@@ -94,10 +101,9 @@ enum Step {
     Response(Result<Bytes, SendError>),
     PeerClosed,
     Request(Option<AppendEntriesRequest>),
-    BufferedLongEnough,
     Sent,
     SinkClosed,
-    Stuck,
+    Alarm,
 }
 
 impl<I> AppendStream<I>
@@ -105,17 +111,21 @@ where
     I: Stream<Item = AppendEntriesRequest> + Send + Unpin + 'static,
 {
     pub(super) fn new(peer: Peer, requests: I, option: &RPCOption) -> Self {
+        let stuck_after = (option.hard_ttl() * 6).max(STUCK_AFTER_MIN);
         Self {
             peer,
             requests: Some(requests),
             buffered: None,
+            sent: None,
+            urgent: None,
             waiting: None,
             sink: None,
             source: None,
             unanswered: VecDeque::new(),
             unanswered_bytes: 0,
             progressed_at: Instant::now(),
-            stuck_after: (option.hard_ttl() * 10).max(STUCK_AFTER_MIN),
+            stuck_after,
+            alarm: Box::pin(tokio::time::sleep(stuck_after)),
         }
     }
 
@@ -126,33 +136,40 @@ where
         let opened = tokio::time::timeout(self.stuck_after, opened).await;
         let (sink, source) = opened.unwrap_or(Err(SendError::TimedOut)).map_err(rpc_error)?;
         (self.sink, self.source) = (Some(sink), Some(source));
+        // This stream has not seen the entries up to there.
+        self.urgent = first.prev_log_id;
         self.post(&first);
         Ok(true)
     }
 
     fn take(&mut self, request: AppendEntriesRequest) {
-        let Peer { header, acks, .. } = &self.peer;
-        // If the follower has not acknowledged the previous entry, the request asks for the follower's
-        // position and must be sent.
-        let reports_only_commit = request.entries.is_empty()
-            && acks.has(header.to_replica, &request.vote, request.prev_log_id);
-        let buffered = self.buffered.take();
-        if reports_only_commit {
-            let until =
-                buffered.map_or_else(|| Instant::now() + COMMIT_DELAY_MAX, |(_, until)| until);
-            self.buffered = Some((request, until));
+        let reports_only_commit = request.entries.is_empty() && request.prev_log_id == self.sent;
+        if reports_only_commit && self.urgent.is_none() {
+            self.buffered = Some(request);
         } else {
+            self.buffered = None;
             self.post(&request);
         }
     }
 
+    fn note_sent(&mut self, request: &AppendEntriesRequest) {
+        let is_urgent = |entry: &&Entry| match &entry.payload {
+            EntryPayload::Normal(command) => (self.peer.is_urgent)(command),
+            EntryPayload::Blank | EntryPayload::Membership(_) => true,
+        };
+        let urgent = request.entries.iter().rfind(is_urgent).map(|entry| entry.log_id);
+        self.urgent = urgent.or(self.urgent).filter(|id| Some(*id) > request.leader_commit);
+        self.sent = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+    }
+
     fn post_buffered(&mut self) {
-        if let Some((request, _)) = self.buffered.take() {
+        if let Some(request) = self.buffered.take() {
             self.post(&request);
         }
     }
 
     fn post(&mut self, request: &AppendEntriesRequest) {
+        self.note_sent(request);
         if self.unanswered.is_empty() {
             self.progressed_at = Instant::now();
         }
@@ -217,10 +234,15 @@ where
                         self.sink = None;
                     }
                 }
-                Step::BufferedLongEnough => self.post_buffered(),
                 Step::Sent if self.requests.is_none() => self.sink = None,
                 Step::Sent => {}
-                Step::Stuck => return Err(rpc_error(SendError::TimedOut)),
+                Step::Alarm => {
+                    let (now, stuck_at) = (Instant::now(), self.progressed_at + self.patience());
+                    if stuck_at <= now {
+                        return Err(rpc_error(SendError::TimedOut));
+                    }
+                    self.alarm.as_mut().reset(stuck_at.min(now + self.stuck_after));
+                }
             }
         }
     }
@@ -234,10 +256,8 @@ where
     async fn step(&mut self) -> Step {
         let may_take =
             self.unanswered_bytes < UNANSWERED_BYTES_MAX && self.unanswered.len() < UNANSWERED_MAX;
-        let stuck_at = self.progressed_at + self.patience();
-        let Self { requests, buffered, waiting, sink, source, .. } = self;
+        let Self { requests, waiting, sink, source, alarm, .. } = self;
         let Some(source) = source else { return Step::PeerClosed };
-        let due = buffered.as_ref().filter(|_| waiting.is_none()).map(|(_, until)| *until);
         let oldest = self.unanswered.front().map(|oldest| oldest.at);
         let oldest = oldest.filter(|_| !fault!(LateResponsesExtendLeases));
         let expects = !self.unanswered.is_empty() || sink.is_none();
@@ -253,10 +273,7 @@ where
             request = next(requests, oldest), if waiting.is_none() && requests.is_some() && may_take => {
                 Step::Request(request)
             }
-            () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                Step::BufferedLongEnough
-            }
-            () = tokio::time::sleep_until(stuck_at), if expects => Step::Stuck,
+            () = alarm, if expects => Step::Alarm,
         }
     }
 }

@@ -3,12 +3,13 @@
 use super::ack_tracker::AckTracker;
 use super::append_stream::{AppendStream, Peer};
 use super::error::{malformed, rpc_error};
+use super::long_lease::LongLease;
 use super::method::Method;
 use super::snapshot::SnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
-use crate::sender::{FrameHeader, PeerSender};
+use crate::sender::{FrameHeader, PeerSender, SendError};
 use crate::types::{
-    AppendEntriesRequest, AppendEntriesResponse, RpcError, Snapshot, SnapshotResponse,
+    AppendEntriesRequest, AppendEntriesResponse, Command, RpcError, Snapshot, SnapshotResponse,
     StreamAppendResult, StreamingError, TransferLeaderRequest, TransferLeaderResponse, TypeConfig,
     Vote, VoteRequest, VoteResponse,
 };
@@ -47,6 +48,8 @@ pub struct Network<S> {
     pub(super) appends: Appends,
     pub(super) snapshots: Arc<S>,
     pub(super) acks: Arc<AckTracker>,
+    pub(super) long_lease: Arc<LongLease>,
+    pub(super) is_urgent: fn(&Command) -> bool,
 }
 
 impl<S: SnapshotSender> Network<S> {
@@ -75,7 +78,17 @@ impl<S: SnapshotSender> Network<S> {
         request: AppendEntriesRequest,
         option: &RPCOption,
     ) -> Result<AppendEntriesResponse, RpcError> {
-        self.call(Method::AppendEntries, encode_append(&request), option.soft_ttl()).await
+        self.call(Method::AppendEntries, encode_append(&request), option.hard_ttl()).await
+    }
+
+    async fn request_vote(
+        &self,
+        method: Method,
+        request: &VoteRequest,
+        option: &RPCOption,
+    ) -> Result<VoteResponse, RpcError> {
+        self.long_lease.check(request).map_err(|why| rpc_error(SendError::Refused(why)))?;
+        self.call(method, encode_message(request).into(), option.hard_ttl()).await
     }
 
     async fn append_in_stream(
@@ -121,6 +134,7 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
                         node: self.node,
                         header,
                         acks: self.acks.clone(),
+                        is_urgent: self.is_urgent,
                     };
                     AppendStream::new(peer, input, &option).into_stream().boxed()
                 }
@@ -143,7 +157,7 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
         request: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.call(Method::Vote, encode_message(&request).into(), option.soft_ttl()).await
+        self.request_vote(Method::Vote, &request, &option).await
     }
 
     async fn pre_vote(
@@ -151,7 +165,7 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
         request: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.call(Method::PreVote, encode_message(&request).into(), option.soft_ttl()).await
+        self.request_vote(Method::PreVote, &request, &option).await
     }
 
     async fn full_snapshot(

@@ -2,10 +2,11 @@
 
 use super::ack_tracker::{AckTracker, OnLogRegression};
 use super::client::{Appends, Network};
+use super::long_lease::LongLease;
 use super::snapshot::SnapshotSender;
 use crate::sender::PeerSender;
-use crate::types::{Host, TypeConfig};
-use isotherm_types::{RangeId, ReplicaId};
+use crate::types::{Command, Host, TypeConfig};
+use isotherm_types::{RaftTiming, RangeId, ReplicaId};
 use openraft::network::RaftNetworkFactory;
 use std::sync::Arc;
 
@@ -17,6 +18,8 @@ pub struct Factory<S> {
     replica: ReplicaId,
     snapshots: Arc<S>,
     acks: Arc<AckTracker>,
+    long_lease: Arc<LongLease>,
+    is_urgent: fn(&Command) -> bool,
 }
 
 impl<S: SnapshotSender> Factory<S> {
@@ -26,11 +29,23 @@ impl<S: SnapshotSender> Factory<S> {
         sender: Arc<dyn PeerSender>,
         range: RangeId,
         replica: ReplicaId,
+        timing: RaftTiming,
         snapshots: S,
         on_log_regression: OnLogRegression,
     ) -> Self {
         let acks = Arc::new(AckTracker::new(on_log_regression));
-        Self { sender, range, replica, snapshots: Arc::new(snapshots), acks }
+        let (snapshots, long_lease) = (Arc::new(snapshots), Arc::new(LongLease::new(timing)));
+        Self { sender, range, replica, snapshots, acks, long_lease, is_urgent: |_| true }
+    }
+
+    /// Followers learn at once only that an `is_urgent` command is committed. They learn it of others with the next entry
+    /// or heartbeat.
+    pub fn with_urgent_commands(self, is_urgent: fn(&Command) -> bool) -> Self {
+        Self { is_urgent, ..self }
+    }
+
+    pub(crate) fn long_lease(&self) -> Arc<LongLease> {
+        self.long_lease.clone()
     }
 
     fn network(&self, target: u64, host: &Host, appends: Appends) -> Network<S> {
@@ -43,6 +58,8 @@ impl<S: SnapshotSender> Factory<S> {
             appends,
             snapshots: self.snapshots.clone(),
             acks: self.acks.clone(),
+            long_lease: self.long_lease(),
+            is_urgent: self.is_urgent,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Server side of the network: passes requests to openraft and returns its responses.
 
+use super::long_lease::LongLease;
 use super::method::Method;
 use crate::entry_codec::{RaftRecords, decode_append, decode_message, encode_message};
 use crate::sender::{FrameSink, FrameSource};
@@ -10,6 +11,7 @@ use isotherm_codec::Record;
 use openraft::storage::RaftStateMachine;
 use serde::Serialize;
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// Whether this instance takes part in elections.
@@ -47,6 +49,7 @@ const DISK_FULL: &str = "the disk of this process is full";
 /// without them.
 pub async fn serve_call<S>(
     raft: &Raft<S>,
+    long_lease: &LongLease,
     method: Method,
     payload: Bytes,
     gate: VoteGate,
@@ -61,16 +64,23 @@ where
             if !has_disk_space && !request.entries.is_empty() {
                 return Err(DISK_FULL.into());
             }
+            long_lease.renew(&request.vote);
             encode_response(raft.append_entries(request).await)
         }
         Method::Vote => {
             gate.check()?;
             let request: VoteRequest = decode_message(&payload).map_err(|e| e.to_string())?;
-            encode_response(raft.vote(check_transfer(raft, request).await?).await)
+            let request = check_transfer(raft, request).await?;
+            // The first check keeps the leader undisturbed, and the second one protects its reads.
+            long_lease.check(&request)?;
+            let response = raft.vote(request.clone()).await;
+            long_lease.check(&request)?;
+            encode_response(response)
         }
         Method::PreVote => {
             gate.check()?;
             let request: VoteRequest = decode_message(&payload).map_err(|e| e.to_string())?;
+            long_lease.check(&request)?;
             encode_response(raft.pre_vote(request).await)
         }
         Method::TransferLeader => {
@@ -109,6 +119,7 @@ fn encode_response<T: Serialize + Record<RaftRecords>, E: Display>(
 /// entries arrive while `has_disk_space` is false. Calls `taken` after each response of openraft.
 pub async fn serve_stream<S>(
     raft: &Raft<S>,
+    long_lease: Arc<LongLease>,
     source: FrameSource,
     mut sink: FrameSink,
     has_disk_space: impl Fn() -> bool + Send + Sync + 'static,
@@ -137,6 +148,7 @@ pub async fn serve_stream<S>(
                 }
             }
         });
+    let requests = requests.inspect(move |request| long_lease.renew(&request.vote));
     let responses = raft.stream_append(requests);
     pin_mut!(responses);
     while let Some(Ok(response)) = responses.next().await {

@@ -94,6 +94,7 @@ fn follower() -> (Peer, Arc<AtomicU64>, mpsc::UnboundedSender<Bytes>) {
         node: NodeId(2),
         header: FrameHeader { range, from_replica, to_replica, method: 2 },
         acks: Arc::new(AckTracker::new(Box::new(|_| {}))),
+        is_urgent: |_| false,
     };
     (peer, requests, response)
 }
@@ -170,4 +171,24 @@ async fn stream_with_several_unanswered_mib_waits_longer_than_three_seconds() {
     let mut results = Box::pin(AppendStream::new(peer, log, &option).into_stream());
     let ended = tokio::time::timeout(Duration::from_millis(3_300), results.next()).await;
     assert!(ended.is_err(), "the stream counted as stuck");
+}
+
+/// Number of requests that a silent follower gets for three entries, each followed by its commit.
+fn requests_for_three_entries(is_urgent: fn(&Command) -> bool) -> u64 {
+    let (peer, requests, _response) = follower();
+    let entry =
+        |index| AppendEntriesRequest { leader_commit: Some(id(index - 1)), ..request(index) };
+    let commit = move |index| AppendEntriesRequest { entries: Vec::new(), ..entry(index + 1) };
+    let log = stream::iter((1..=3).flat_map(move |index| [entry(index), commit(index)]));
+    let option = RPCOption::new(Duration::from_secs(10));
+    let stream =
+        AppendStream::new(Peer { is_urgent, ..peer }, log.chain(stream::pending()), &option);
+    assert!(Box::pin(stream.into_stream()).next().now_or_never().is_none());
+    requests.load(Ordering::SeqCst)
+}
+
+#[tokio::test]
+async fn only_the_commit_of_an_urgent_entry_costs_a_request() {
+    assert_eq!(requests_for_three_entries(|_| false), 3);
+    assert_eq!(requests_for_three_entries(|_| true), 6);
 }

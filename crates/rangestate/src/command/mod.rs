@@ -5,6 +5,7 @@
 //! is applied.
 
 mod envelope;
+mod peek;
 mod reply;
 #[cfg(test)]
 mod stored_tests;
@@ -15,6 +16,7 @@ pub use crate::ops::{OpResult, Refusal};
 pub use envelope::{
     Absorb, Body, Envelope, EnvelopeError, Fence, Freeze, Split, SplitChild, Thaw, WriteEntry,
 };
+pub use peek::has_writes;
 pub use reply::{NotApplied, RangeReply, TooLarge, WriteReply};
 pub use write::{WriteOutcome, WriteRequest};
 pub use write_op::WriteOp;

@@ -52,6 +52,11 @@ impl Clock {
         }
     }
 
+    /// When the store was opened.
+    pub fn opened(&self) -> Instant {
+        self.opened
+    }
+
     /// Milliseconds since the store was opened.
     pub fn now_ms(&self) -> u64 {
         self.opened.elapsed().as_millis() as u64

@@ -98,7 +98,7 @@ impl StoreContext {
             staging,
             vote_checks: VoteChecks::new(sender.clone(), tasks.clone(), stop.clone()),
             sender,
-            liveness: Liveness::new(timing),
+            liveness: Liveness::new(timing.shortened()),
             clock: Clock::start(timing),
             spans: SpanTable::default(),
             claims: Claims::default(),

@@ -116,7 +116,8 @@ impl Replica {
     fn lease(&self) -> Duration {
         match self.ctx.reads_by_quorum() || self.ctx.clock.was_suspended() {
             true => Duration::ZERO,
-            false => self.ctx.timing.lease(),
+            false if self.ctx.faults.is_on(Fault::LongLeases) => self.ctx.timing.lease(),
+            false => self.ctx.timing.shortened().lease(),
         }
     }
 

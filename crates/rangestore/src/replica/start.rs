@@ -7,6 +7,7 @@ use isotherm_raft::consensus::{InstanceConfig, SnapshotPolicy};
 use isotherm_raft::log_store::{self, LogStore, lacks};
 use isotherm_raft::network::Factory;
 use isotherm_raft::types::LogId;
+use isotherm_rangestate::command::has_writes;
 use isotherm_storage::{StateKind, StorageError};
 use isotherm_task::guarded;
 use isotherm_types::Fault;
@@ -58,6 +59,7 @@ impl Replica {
                 .map_err(|e| StoreError::Raft { range: self.range, reason: e.to_string() })?;
         config.set_elections(!must_wait && self.may_lead());
         config.set_clock(ticks);
+        config.set_group(self.range.get(), ctx.clock.opened());
         let (engine, current) = (ctx.log.clone(), self.generation.clone());
         let log = LogStore::open(engine, self.key(), current, generation, applied)
             .map_err(|e| self.unreadable(&e))?;
@@ -113,7 +115,9 @@ impl Replica {
             }
         });
         let sender = self.ctx.sender.clone();
-        Factory::new(sender, self.range, self.id, source, on_log_regression)
+        // Splits, merges and checksums wait until followers have applied them. Writes do not.
+        Factory::new(sender, self.range, self.id, self.ctx.timing, source, on_log_regression)
+            .with_urgent_commands(|command| !has_writes(&command.0))
     }
 
     /// Excludes the replica from elections until every lease must have expired that an earlier instance

@@ -52,6 +52,8 @@ mod index_memory;
 mod index_tests;
 mod index_verifier;
 mod indexer;
+#[cfg(test)]
+mod lease_tests;
 mod liveness_watch;
 mod load_meter;
 #[cfg(test)]

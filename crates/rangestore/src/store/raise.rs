@@ -23,6 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn raise_ranges(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
     let stop = ctx.stop.clone();
     while stop.run_until_cancelled(tokio::time::sleep(CHECK_INTERVAL)).await.is_some() {
+        replicas.read().values().for_each(|replica| shorten_lease(replica));
         let to = ctx.cluster_version();
         if to == ClusterVersion::FIRST {
             continue;
@@ -34,6 +35,16 @@ pub async fn raise_ranges(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
         if count > 0 {
             tracing::info!(ranges = count, version = to.0, "ranges raised to the cluster version");
         }
+    }
+}
+
+/// Older software neither proposes nor applies the entry that raises a range to this version. So it serves no read as
+/// a later leader, and earlier leaders were replaced while all voters respected the long lease.
+fn shorten_lease(replica: &Replica) {
+    if replica.version() >= ClusterVersion::SHORT_LEASES
+        && let Some(instance) = replica.instance()
+    {
+        instance.shorten_lease();
     }
 }
 

@@ -69,6 +69,7 @@ struct Node {
 pub struct Cluster {
     pub net: Arc<Net>,
     pub oracle: Arc<Oracle>,
+    timing: RaftTiming,
     tuning: StoreTuning,
     root: tempfile::TempDir,
     nodes: BTreeMap<u64, Node>,
@@ -102,6 +103,11 @@ async fn open_when_free<T>(open: impl Fn() -> isotherm_storage::Result<T>) -> T 
 impl Cluster {
     /// Starts stores 1 to `nodes`.
     pub async fn start(nodes: u64, tuning: StoreTuning) -> Self {
+        Self::with_timing(nodes, tuning, timing()).await
+    }
+
+    /// Like [`Cluster::start`], for a cluster that was founded with `timing`.
+    pub async fn with_timing(nodes: u64, tuning: StoreTuning, timing: RaftTiming) -> Self {
         let mut cluster = Self {
             net: Arc::default(),
             oracle: Arc::new(Oracle {
@@ -109,6 +115,7 @@ impl Cluster {
                 gate: Arc::default(),
                 is_down: AtomicBool::new(false),
             }),
+            timing,
             tuning,
             root: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
@@ -144,7 +151,7 @@ impl Cluster {
         let options = StoreOptions {
             node: NodeId(node),
             cluster: ClusterId(7),
-            timing: timing(),
+            timing: self.timing,
             tuning: self.tuning.clone(),
         };
         let engine: Arc<dyn LogEngine> = log.clone();

@@ -73,6 +73,8 @@ faults! {
     KillAtAbsorbStep = KILL_AT_ABSORB_STEP;
     /// Votes are granted at once after a restart.
     NoVoteWithholding = NO_VOTE_WITHHOLDING;
+    /// Leaders rely on the long lease, as those of older software do.
+    LongLeases = LONG_LEASES;
     /// A replica is destroyed on account of any map that lacks it, even an old one.
     TrustAnyMap = TRUST_ANY_MAP;
     /// A frozen replica is destroyed if the range that absorbs it does not exist on its node yet.

@@ -1,0 +1,216 @@
+//! The Raft clock of an instance: when a leader sends heartbeats, and when a follower campaigns.
+//!
+//! openraft's own ticks are off. They cost five turns of its core per heartbeat in every replica, and make a follower
+//! wait for an election timeout after the lease, although votes are granted as soon as the lease has ended.
+//!
+//! * Leaders on one node beat at the same instants, so that their heartbeats to another node share a message. A leader
+//!   whose followers have just acknowledged entries sends none.
+//! * Followers campaign at the end of the lease, one after the other: the first may lack entries that the second has.
+//!
+//! To ensure correctness: nothing here grants or extends a lease, and every campaign begins with a pre-vote.
+
+use super::adapter::Adapter;
+use super::state_machine::ReplicaStateMachine;
+use crate::network::LongLease;
+use crate::types::{MetricsReceiver, Raft, TypeConfig};
+use isotherm_types::RaftTiming;
+use openraft::RaftState;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::Fatal;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// A leader on a busy machine can be silent for nearly this time, so a shorter lease starts no earlier election.
+const SILENCE_MIN: Duration = Duration::from_millis(800);
+/// The last request of the leader may have reached another follower this much later.
+const LEASE_SKEW: Duration = Duration::from_millis(20);
+/// Groups with consecutive numbers that beat together …
+const GROUPS_PER_SLOT: u64 = 256;
+/// … in one of these parts of the heartbeat interval, so that thousands of heartbeats do not fill a link at once.
+const SLOTS: u32 = 16;
+
+/// What the owner of an instance allows.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Switches {
+    pub runs: bool,
+    pub campaigns: bool,
+}
+
+/// The times of one group.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Schedule {
+    /// The stored timing.
+    pub timing: RaftTiming,
+    /// Number of the group.
+    pub group: u64,
+    /// Heartbeat intervals count from here.
+    pub origin: Instant,
+}
+
+impl Schedule {
+    fn heartbeat(&self) -> Duration {
+        Duration::from_millis(self.timing.shortened().heartbeat_ms)
+    }
+
+    /// Time between the campaigns of two followers.
+    fn stagger(&self) -> Duration {
+        self.heartbeat() * 2 / 5
+    }
+
+    /// The first beat after `now`.
+    fn next_beat(&self, now: Instant) -> Instant {
+        let interval = self.heartbeat();
+        let slot = (self.group / GROUPS_PER_SLOT % u64::from(SLOTS)) as u32;
+        let running = now.saturating_duration_since(self.origin) + interval * slot / SLOTS;
+        now + interval - Duration::from_nanos((running.as_nanos() % interval.as_nanos()) as u64)
+    }
+
+    /// How long `me` lets the other `candidates` go first. The order differs between groups, so that the leaderships of
+    /// a lost node spread.
+    fn head_start(&self, me: u64, candidates: &[u64]) -> Duration {
+        let Some(position) = candidates.iter().position(|id| *id == me) else {
+            return Duration::ZERO;
+        };
+        let count = candidates.len() as u64;
+        self.stagger() * ((position as u64 + count - self.group % count) % count) as u32
+    }
+
+    fn election_timeout(&self) -> Duration {
+        Duration::from_millis(fastrand::u64(
+            self.timing.election_min_ms..=self.timing.election_max_ms,
+        ))
+    }
+
+    /// The turn of `me` by its `state`. An election that has begun gets `election_timeout` to end.
+    fn turn(&self, me: u64, state: &RaftState<TypeConfig>, election_timeout: Duration) -> Turn {
+        let vote = state.vote_ref();
+        let since = state.vote_last_modified().map_or(self.origin, |at| at.0);
+        let mut candidates: Vec<u64> = state.membership_state.effective().voter_ids().collect();
+        let wait = if candidates == [me] && !state.server_state.is_candidate() {
+            Duration::ZERO
+        } else if vote.committed {
+            candidates.retain(|id| *id != vote.leader_id.node_id);
+            Duration::from_millis(self.timing.shortened().election_max_ms).max(SILENCE_MIN)
+        } else {
+            election_timeout
+        };
+        Turn { leaderless_at: since + wait, head_start: self.head_start(me, &candidates) }
+    }
+}
+
+/// When a follower campaigns.
+struct Turn {
+    leaderless_at: Instant,
+    /// How long it then waits for others.
+    head_start: Duration,
+}
+
+/// The clock of one instance.
+pub(super) struct Timer<S: ReplicaStateMachine> {
+    pub me: u64,
+    pub raft: Raft<Adapter<S>>,
+    pub metrics: MetricsReceiver,
+    pub long_lease: Arc<LongLease>,
+    pub schedule: Schedule,
+}
+
+impl<S: ReplicaStateMachine> Timer<S> {
+    /// Runs until the instance fails or `switches` is closed.
+    pub async fn run(self, mut switches: watch::Receiver<Switches>) {
+        loop {
+            let Switches { runs, campaigns } = *switches.borrow_and_update();
+            tokio::select! {
+                biased;
+                changed = switches.changed() => if changed.is_err() { return },
+                _ = self.beat(), if runs => return,
+                _ = self.watch_leader(), if runs && campaigns => return,
+            }
+        }
+    }
+
+    async fn beat(&self) -> Result<(), Fatal<TypeConfig>> {
+        loop {
+            tokio::time::sleep_until(self.schedule.next_beat(Instant::now())).await;
+            if self.needs_heartbeat() {
+                self.raft.trigger().heartbeat().await?;
+            }
+        }
+    }
+
+    fn needs_heartbeat(&self) -> bool {
+        let metrics = self.metrics.borrow_watched();
+        // Only a leader has this.
+        let Some(acknowledged) = &metrics.heartbeat else { return false };
+        let recent = self.schedule.heartbeat() / 2;
+        let mut followers = acknowledged.iter().filter(|(id, _)| **id != self.me).peekable();
+        // The lease in the status of a leader without followers is as old as the last turn of its core.
+        followers.peek().is_none()
+            || followers.any(|(_, at)| at.is_none_or(|at| at.into_inner().0.elapsed() >= recent))
+    }
+
+    async fn watch_leader(&self) -> Result<(), Fatal<TypeConfig>> {
+        let (me, schedule) = (self.me, self.schedule);
+        let mut timeout = schedule.election_timeout();
+        let mut retry_pause = schedule.heartbeat();
+        // False after a start, a wake-up or a pause of this process: requests of the leader may be about to arrive.
+        // Only one such delay in a row counts, because on an overloaded node every timer is late.
+        let (mut is_on_time, mut has_delayed) = (false, false);
+        loop {
+            if self.metrics.borrow_watched().state.is_leader() {
+                tokio::time::sleep(SILENCE_MIN).await;
+                is_on_time = false;
+                continue;
+            }
+            let turn = self.raft.with_raft_state(move |state| schedule.turn(me, state, timeout));
+            let Turn { leaderless_at, head_start } = turn.await?;
+            let lease_end =
+                self.long_lease.end().map_or(leaderless_at, |end| end.max(leaderless_at));
+            let (now, due) = (Instant::now(), lease_end + LEASE_SKEW + head_start);
+            let until = if now < due {
+                (retry_pause, has_delayed) = (schedule.heartbeat(), false);
+                // A leader that is elected meanwhile has a lease that can end before an election timeout does.
+                due.min(now + SILENCE_MIN)
+            } else if !is_on_time && !has_delayed {
+                has_delayed = true;
+                now + schedule.stagger() + head_start
+            } else {
+                self.raft.trigger().elect(true).await?;
+                let pause = retry_pause;
+                timeout = schedule.election_timeout();
+                retry_pause = (pause * 2).min(timeout);
+                now + pause
+            };
+            tokio::time::sleep_until(until).await;
+            is_on_time = until.elapsed() < schedule.stagger();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    #[test]
+    fn neighbouring_groups_beat_together_whenever_they_started() {
+        let origin = Instant::now();
+        let beat = |group, after_ms| {
+            let schedule = Schedule { timing: RaftTiming::FAST, group, origin };
+            schedule.next_beat(origin + MS * after_ms) - origin
+        };
+        assert_eq!([beat(1, 250), beat(2, 333), beat(200, 499)], [MS * 500; 3]);
+        assert_ne!(beat(1 + GROUPS_PER_SLOT, 333), MS * 500);
+    }
+
+    #[test]
+    fn followers_campaign_one_after_the_other_in_an_order_that_depends_on_the_group() {
+        let waits = |group| {
+            let schedule = Schedule { timing: RaftTiming::FAST, group, origin: Instant::now() };
+            [4, 9].map(|me| schedule.head_start(me, &[4, 9]).as_millis())
+        };
+        assert_eq!([waits(2), waits(3)], [[0, 100], [100, 0]]);
+    }
+}
