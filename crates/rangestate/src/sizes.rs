@@ -39,7 +39,13 @@ pub const APPLIED: usize = BEFORE_MERGES + 1 + U64 + EPOCH + U64 + list_bytes(AB
 const OP: usize = 1 + U32 + 1 + 3 + 1 + 5 + 5;
 /// One request without its operations: identity and number of operations.
 const REQUEST: usize = 5 * U64 + 3;
-/// Client writes: one large request, or as many small ones as fit into one entry.
+/// Most operations of an entry with several requests.
+pub const SHARED_ENTRY_OPS_MAX: usize = 512;
+/// Most bytes of keys and values of an entry with several requests.
+pub const SHARED_ENTRY_BYTES_MAX: usize = 256 << 10;
+const _: () =
+    assert!(SHARED_ENTRY_BYTES_MAX + list_bytes(SHARED_ENTRY_OPS_MAX, REQUEST + OP) <= WRITES);
+/// Client writes: one large request, with room for the framing of some more. An entry of small ones is far smaller.
 const WRITES: usize = REQUEST_BYTES_MAX + BATCH_OPS_MAX * OP + list_bytes(64, REQUEST);
 const SPLIT: usize = EPOCH
     + list_bytes(SPLIT_KEYS_MAX, sized_bytes(KEY_BYTES_MAX))
@@ -54,7 +60,7 @@ pub const ENVELOPE: usize = VERSION + U16 + 3 * U64 + U32 + 1 + larger(WRITES, S
 /// One remembered write without its operations: session, number, timestamp, index.
 const REMEMBERED_WRITE: usize = 4 * U64 + U32;
 /// The remembered results of one entry: at most one request whose many operations are remembered one by one.
-/// Entries with several requests have at most 64 operations.
+/// Entries with several requests have at most [`SHARED_ENTRY_OPS_MAX`] operations.
 pub const DEDUP_ROW: usize =
     VERSION + list_bytes(BATCH_OPS_MAX, REMEMBERED_WRITE + 1 + REMEMBERED_OP_BYTES);
 

@@ -1,14 +1,14 @@
 //! Entries with client writes: which writes are evaluated, and which are answered from memory.
 
+use super::entry_results::EntryResults;
 use super::evaluate::evaluate_all;
-use super::{ApplyRules, DedupRow, ReplicaState, bounds, refused};
+use super::{ApplyRules, ReplicaState, bounds, refused};
 use crate::command::{
     NotApplied, OpResult, RangeReply, WriteEntry, WriteOp, WriteOutcome, WriteReply, WriteRequest,
 };
 use isotherm_codec as codec;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, StorageError};
 use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, numbered_seq};
-use std::collections::HashMap;
 
 impl ReplicaState {
     pub(super) fn apply_writes(
@@ -35,18 +35,21 @@ impl ReplicaState {
             return Ok(RangeReply::NotApplied(NotApplied::StaleVersion(current)));
         }
         let mut index = 0u32;
-        let (mut row, mut weight) = (DedupRow::new(), 0u32);
+        let (mut here, mut weight) = (EntryResults::new(entry.writes.len()), 0u32);
         let mut replies = Vec::with_capacity(entry.writes.len());
         for write in entry.writes {
+            here.begin_request();
             let first = index;
             index += write.ops.len() as u32;
             if write.is_numbered() {
-                let remembered = row.len();
-                replies.push(self.apply_numbered(write, ts, first, overlay, &mut row, rules)?);
-                weight = weight.saturating_add(bounds::weight_numbered(row.len() - remembered));
+                let remembered = here.row.len();
+                replies.push(self.apply_numbered(write, ts, first, overlay, &mut here, rules)?);
+                weight =
+                    weight.saturating_add(bounds::weight_numbered(here.row.len() - remembered));
                 continue;
             }
-            if let Some(reply) = self.deduplicate(&write, &row, rules).filter(|_| !rules.no_dedup) {
+            if let Some(reply) = self.deduplicate(&write, &here, rules).filter(|_| !rules.no_dedup)
+            {
                 replies.push(reply);
                 continue;
             }
@@ -60,9 +63,10 @@ impl ReplicaState {
             let outcome = WriteOutcome { ts, index: first, results };
             let known = if bounded { bounds::remembered(&outcome) } else { outcome.clone() };
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
-            row.push((write.id.session, write.id.seq, known));
+            here.row.push((write.id.session, write.id.seq, known));
             replies.push(WriteReply::Done(outcome));
         }
+        let row = here.row;
         if !row.is_empty() {
             let key = LocalKey::Dedup { origin: self.descriptor.id, ts };
             batch.put_local(&key, &codec::encode(&row));
@@ -76,12 +80,12 @@ impl ReplicaState {
         Ok(RangeReply::Writes(replies))
     }
 
-    /// The reply to a write that must not be evaluated (again): a retry, or one that is too old. `row` has
+    /// The reply to a write that must not be evaluated (again): a retry, or one that is too old. `here` has
     /// the results of this entry so far, because two attempts of one write can be in the same entry.
     fn deduplicate(
         &self,
         write: &WriteRequest,
-        row: &DedupRow,
+        here: &EntryResults,
         rules: ApplyRules,
     ) -> Option<WriteReply> {
         let id = &write.id;
@@ -91,8 +95,7 @@ impl ReplicaState {
         if self.is_expired(id, rules) {
             return Some(WriteReply::Expired);
         }
-        let here = row.iter().find(|(s, seq, _)| (*s, *seq) == (id.session, id.seq));
-        let known = here.map(|(_, _, outcome)| outcome);
+        let known = here.get(id.session, id.seq);
         let remembered = || self.remembered(id.session, id.seq, rules);
         known.or_else(remembered).cloned().map(WriteReply::Done)
     }
@@ -114,7 +117,7 @@ impl ReplicaState {
     }
 
     /// Applies a request whose operations are remembered one by one. Operations that took effect in an
-    /// earlier attempt return that result; the others are evaluated, all or none of them. `row` has the
+    /// earlier attempt return that result; the others are evaluated, all or none of them. `here` has the
     /// results of the entry so far, and gets the new ones.
     fn apply_numbered(
         &self,
@@ -122,7 +125,7 @@ impl ReplicaState {
         ts: Timestamp,
         first: u32,
         overlay: &mut Overlay,
-        row: &mut DedupRow,
+        here: &mut EntryResults,
         rules: ApplyRules,
     ) -> Result<WriteReply, StorageError> {
         if self.is_expired(&write.id, rules) {
@@ -131,12 +134,10 @@ impl ReplicaState {
         let session = write.id.session;
         let seq = |op: &WriteOp| op.number.map_or(write.id.seq, numbered_seq);
         let earlier = {
-            let of_session = row.iter().filter(|(s, _, _)| *s == session);
-            let here: HashMap<u64, &WriteOutcome> = of_session.map(|(_, n, o)| (*n, o)).collect();
             let known = |op: &WriteOp| {
                 let seq = seq(op);
                 let outcome =
-                    here.get(&seq).copied().or_else(|| self.remembered(session, seq, rules));
+                    here.get(session, seq).or_else(|| self.remembered(session, seq, rules));
                 let outcome = outcome.filter(|_| !rules.no_dedup)?;
                 let result = Box::new(outcome.results.first()?.clone());
                 Some(OpResult::Earlier { ts: outcome.ts, result })
@@ -153,7 +154,7 @@ impl ReplicaState {
         let done = evaluate_all(new, ts, first, overlay)?;
         for ((index, seq), result) in (first..).zip(seqs).zip(&done) {
             let outcome = WriteOutcome { ts, index, results: vec![result.clone()] };
-            row.push((session, seq, bounds::remembered(&outcome)));
+            here.row.push((session, seq, bounds::remembered(&outcome)));
         }
         let mut done = done.into_iter();
         let results = earlier.into_iter().filter_map(|earlier| earlier.or_else(|| done.next()));

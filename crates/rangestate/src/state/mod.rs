@@ -12,7 +12,7 @@
 //! | `sessions.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
-//! | `apply_writes.rs`, `evaluate.rs` | client writes |
+//! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
 //! | `bounds.rs` | limits on what one write request may return and replace |
 //! | `changes.rs` | the changed rows, for indexes and other consumers |
 //! | `apply_split.rs`, `apply_merge.rs` | entries that concern other ranges |
@@ -26,6 +26,7 @@ mod apply_split;
 mod apply_writes;
 mod bounds;
 mod changes;
+mod entry_results;
 mod evaluate;
 #[cfg(test)]
 mod index_tests;

@@ -1,5 +1,6 @@
 //! Options of a store.
 
+use isotherm_rangestate::sizes::{SHARED_ENTRY_BYTES_MAX, SHARED_ENTRY_OPS_MAX};
 use isotherm_types::{ClusterId, NodeId, RaftTiming};
 use std::time::Duration;
 
@@ -32,7 +33,8 @@ pub enum DiskRoom {
 /// common.
 #[derive(Debug, Clone)]
 pub struct StoreTuning {
-    /// Largest number of write operations in one log entry. A single larger client batch is not split.
+    /// Largest number of write operations in one log entry; removals and conditions count eightfold.
+    /// A single larger client batch is not split.
     pub entry_ops_max: usize,
     /// Largest size of a log entry in bytes, with the same exception.
     pub entry_bytes_max: usize,
@@ -93,8 +95,8 @@ pub struct StoreTuning {
 impl Default for StoreTuning {
     fn default() -> Self {
         Self {
-            entry_ops_max: 64,
-            entry_bytes_max: 256 << 10,
+            entry_ops_max: SHARED_ENTRY_OPS_MAX,
+            entry_bytes_max: SHARED_ENTRY_BYTES_MAX,
             entries_in_flight: 2,
             queue_writes_max: 4096,
             apply_bytes_max: 4 << 20,

@@ -2,8 +2,22 @@
 
 use crate::context::RangeError;
 use isotherm_codec::Record;
-use isotherm_rangestate::command::Envelope;
+use isotherm_rangestate::command::{Envelope, WriteOp, WriteRequest};
+use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::state::ORIGINS_MAX;
+
+/// Weight of an operation whose size says nothing about the value that it meets, such as a removal. All values that an
+/// entry meets are in memory together while it is applied.
+const UNKNOWN_VALUE_WEIGHT: usize = 8;
+
+/// What `request` takes of the operations that an entry may have.
+pub fn weight(request: &WriteRequest) -> usize {
+    let of = |op: &WriteOp| match op.write {
+        Op::Put(_) | Op::Incr(_) => 1,
+        _ => UNKNOWN_VALUE_WEIGHT,
+    };
+    request.ops.iter().map(of).sum()
+}
 
 /// Largest encoded size of a record, in bytes (`sizes.rs`).
 const fn bytes_max<T: Record<Of>, Of>() -> usize {

@@ -1,5 +1,6 @@
 //! Client writes: many of them in one entry.
 
+use super::limits::weight;
 use super::proposal::Response;
 use super::{Applied, Proposal, Proposer};
 use crate::context::RangeError;
@@ -75,7 +76,7 @@ impl Proposer {
                 break;
             };
             let size = request.size_bytes();
-            let fits = ops + request.ops.len() <= ops_max && bytes + size <= bytes_max;
+            let fits = ops + weight(&request) <= ops_max && bytes + size <= bytes_max;
             if !fits && !batch.writes.is_empty() {
                 self.buffered =
                     Some(Proposal::Write { version: routed, request, deadline, response, timer });
@@ -99,7 +100,7 @@ impl Proposer {
                 let late = RangeError::Busy { retry_after: Duration::from_millis(50) };
                 let _ = response.send(Err(late));
             } else {
-                ops += request.ops.len();
+                ops += weight(&request);
                 bytes += size;
                 batch.writes.push(request);
                 batch.waiters.push(response);
