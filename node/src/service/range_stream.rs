@@ -3,7 +3,8 @@
 //! Each inbound message carries all requests that were waiting, each outbound message all responses that
 //! are ready: a unary call would cost several times the CPU of an operation. One task per stream runs
 //! all of its operations; point reads of one range that came in one message share one leadership check
-//! (read index). Responses are produced only as fast as the client reads them: large sets of reads are
+//! (read index), and small writes one place in the queue of their range.
+//! Responses are produced only as fast as the client reads them: large sets of reads are
 //! answered in parts, each after the previous one was sent.
 //!
 //! Memory is bounded in bytes over all streams of the node (`RequestMemory`): a message counts
@@ -18,6 +19,7 @@ use super::convert::{
 };
 use super::ready::other_cluster;
 use super::request_times::add_times;
+use super::write_groups::{WriteGroup, WriteGroups};
 use crate::metrics as names;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -305,6 +307,7 @@ fn start(
     let context = Context { store, memory, _message: Arc::new(held) };
     let mut refused = Vec::new();
     let mut reads: Reads = HashMap::new();
+    let mut writes = WriteGroups::default();
     for request in message.requests {
         let id = request.id;
         if running.unanswered >= OPERATIONS_MAX {
@@ -313,7 +316,8 @@ fn start(
         }
         let request =
             Authorized::new(request, sender).map_err(|e| RangeError::Condition(e.to_string()));
-        match request.and_then(|request| operation(&context, request, &mut reads, &running.scans)) {
+        let scans = &running.scans;
+        match request.and_then(|r| operation(&context, r, &mut reads, &mut writes, scans)) {
             Ok(operation) => {
                 running.unanswered += 1;
                 running.operations.extend(operation);
@@ -321,6 +325,7 @@ fn start(
             Err(error) => refused.push(response(id, Err(error))),
         }
     }
+    running.operations.extend(writes.finish().map(|group| write_group(context.clone(), group)));
     for ((range, version), PointReads { reads, timeout }) in reads {
         let until = Instant::now() + timeout;
         running.operations.push(read_points(context.clone(), range, version, reads, until));
@@ -374,7 +379,21 @@ async fn spawned(
     })
 }
 
-/// The operation of a write.
+/// The operation of a group of small writes.
+fn write_group(context: Context, group: WriteGroup) -> Operation {
+    let WriteGroup { range, version, ids, writes, timeout } = group;
+    async move {
+        let results = context.store.write_group(range, version, writes, timeout, None).await;
+        let results = results.unwrap_or_else(|error| vec![Err(error); ids.len()]);
+        let responses = ids.into_iter().zip(results).map(|(id, result)| {
+            response(id, result.map(|o| range_response::Body::Write(write_result(o))))
+        });
+        context.account_all(responses.collect(), &RangeError::Indeterminate)
+    }
+    .boxed()
+}
+
+/// The operation of a write that is in no group.
 fn write_operation(
     context: Context,
     id: u64,
@@ -395,11 +414,13 @@ fn write_operation(
     if may_be_large { spawned(id, operation).boxed() } else { operation.boxed() }
 }
 
-/// The operation of one request. Point reads of the newest value are added to `reads` instead.
+/// The operation of one request. Point reads of the newest value are added to `reads` instead, and small
+/// writes to `writes`.
 fn operation(
     context: &Context,
     request: Authorized<RangeRequest>,
     reads: &mut Reads,
+    writes: &mut WriteGroups,
     scans: &Arc<Semaphore>,
 ) -> Result<Option<Operation>, RangeError> {
     let RangeRequest { id, range_id, version, timeout_ms, body, timed } = request.into_inner();
@@ -432,6 +453,10 @@ fn operation(
         }
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;
+            if timer.is_none() && WriteGroups::accepts(&write) {
+                writes.add(id, (range, version), write, timeout);
+                return Ok(None);
+            }
             Ok(Some(write_operation(context, id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::NumberedWrite(batch)) => {

@@ -3,6 +3,7 @@
 
 use super::Store;
 use crate::context::{DiskRoom, RangeError};
+use crate::metrics as names;
 use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
 use isotherm_rangestate::command::{WriteOutcome, WriteRequest};
@@ -33,10 +34,25 @@ impl Store {
         timeout: Duration,
         timer: Option<Arc<StageTimer>>,
     ) -> Result<WriteOutcome, RangeError> {
+        let mut results = self.write_group(range, version, vec![request], timeout, timer).await?;
+        results.pop().unwrap_or(Err(RangeError::Indeterminate))
+    }
+
+    /// Writes independent `requests` with one place in the queue, one timer and one wake-up. Returns one result for each,
+    /// or an error of all. They go into the same entry, so together they must be small. While the disk is nearly full,
+    /// they are accepted only if all of them free space.
+    pub async fn write_group(
+        &self,
+        range: RangeId,
+        version: u64,
+        requests: Vec<WriteRequest>,
+        timeout: Duration,
+        timer: Option<Arc<StageTimer>>,
+    ) -> Result<Vec<Result<WriteOutcome, RangeError>>, RangeError> {
         let replica = self.replicas.find(range)?;
         let is_accepted = match self.ctx.disk_room() {
             DiskRoom::Enough => true,
-            DiskRoom::Little => request.frees_disk_space(),
+            DiskRoom::Little => requests.iter().all(WriteRequest::frees_disk_space),
             DiskRoom::None => false,
         };
         if !is_accepted || self.ctx.oracle.is_down() {
@@ -45,11 +61,18 @@ impl Store {
         if !is_accepted {
             return Err(RangeError::DiskFull);
         }
-        self.ctx.oracle.check_available()?;
-        let outcome = replica.queue_write(version, request, Instant::now() + timeout, timer)?;
+        if self.ctx.oracle.is_down() {
+            metrics::counter!(names::WRITES_REFUSED, "reason" => "oracle")
+                .increment(requests.len() as u64);
+            return Err(RangeError::NoTimestamps);
+        }
+        let outcome = replica.queue_writes(version, requests, Instant::now() + timeout, timer)?;
         let outcome = tokio::time::timeout(timeout, outcome);
         match outcome.instrument(replica.request_span("write")).await {
-            Ok(Ok(result)) => result.map_err(|e| self.with_neighbours(e)),
+            Ok(Ok(Ok(results))) => {
+                Ok(results.into_iter().map(|r| r.map_err(|e| self.with_neighbours(e))).collect())
+            }
+            Ok(Ok(Err(error))) => Err(self.with_neighbours(error)),
             // The proposer stopped, or the timeout has passed: the batch may have been proposed.
             Ok(Err(_)) | Err(_) => Err(RangeError::Indeterminate),
         }
@@ -62,5 +85,62 @@ fn redirect_to_leader(replica: &Arc<Replica>) -> Result<(), RangeError> {
     match follower.map(|instance| replica.not_leader(&instance)) {
         Some(redirect @ RangeError::NotLeader { leader: Some(_) }) => Err(redirect),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::{Cluster, put};
+    use isotherm_types::request::Write;
+    use std::collections::BTreeSet;
+
+    const WAIT: Duration = Duration::from_secs(20);
+
+    #[tokio::test]
+    async fn each_request_of_a_group_gets_its_own_result() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "m"), ("m", "")]).await.remove(0);
+        cluster.write(vec![put("a", "0")]).await;
+        let request = |write: Write| WriteRequest::new(cluster.write_id(), [write]);
+        let twice = request(Write::incr("a", 1));
+        let group = vec![twice.clone(), request(put("z", "1")), request(put("b", "1")), twice];
+        let results = cluster
+            .store(1)
+            .write_group(range.id, range.epoch.version, group, WAIT, None)
+            .await
+            .unwrap();
+        assert!(matches!(results[1], Err(RangeError::EpochMismatch { .. })), "{results:?}");
+        assert_eq!(results[2].as_ref().unwrap().index, 1);
+        assert_eq!(results[0], results[3]);
+        assert_eq!(cluster.get("a").await.unwrap(), "1");
+        cluster.stop().await;
+    }
+
+    #[tokio::test]
+    async fn entry_takes_hundreds_of_puts_but_fewer_removals() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        cluster.write(vec![put("k", "0")]).await;
+        for (write, entries) in [(put("k", "1"), 1), (Write::delete("k"), 8)] {
+            // The runtime has one thread, so all groups are queued before the proposer runs.
+            let groups = (0..16).map(|_| {
+                let group = (0..32).map(|_| WriteRequest::new(cluster.write_id(), [write.clone()]));
+                cluster.store(1).write_group(
+                    range.id,
+                    range.epoch.version,
+                    group.collect(),
+                    WAIT,
+                    None,
+                )
+            });
+            let results = futures::future::join_all(groups).await;
+            let results = results.into_iter().flat_map(Result::unwrap);
+            let timestamps: BTreeSet<_> = results.map(|result| result.unwrap().ts).collect();
+            assert_eq!(timestamps.len(), entries);
+        }
+        cluster.stop().await;
     }
 }

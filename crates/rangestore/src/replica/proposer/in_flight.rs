@@ -22,6 +22,8 @@ struct State {
 #[derive(Debug)]
 pub struct InflightEntries {
     state: Mutex<State>,
+    /// Number of writes that wait for an entry.
+    queued: AtomicUsize,
     /// Number of queued writes that the proposer waits for. Queueing fewer does not wake it.
     wanted: AtomicUsize,
     changed: Notify,
@@ -29,8 +31,8 @@ pub struct InflightEntries {
 
 impl Default for InflightEntries {
     fn default() -> Self {
-        let (state, changed) = Default::default();
-        Self { state, wanted: AtomicUsize::new(usize::MAX), changed }
+        let (state, queued, changed) = Default::default();
+        Self { state, queued, wanted: AtomicUsize::new(usize::MAX), changed }
     }
 }
 
@@ -41,7 +43,32 @@ pub struct InflightGuard {
     writes: usize,
 }
 
+/// Counts writes as queued until it is dropped.
+#[derive(Debug)]
+pub struct QueuedGuard {
+    of: Arc<InflightEntries>,
+    writes: usize,
+}
+
+impl Drop for QueuedGuard {
+    fn drop(&mut self) {
+        self.of.queued.fetch_sub(self.writes, Ordering::Relaxed);
+    }
+}
+
 impl InflightEntries {
+    /// Counts `writes` more writes as queued; `None` if there are `max` already.
+    pub fn queue(self: &Arc<Self>, writes: usize, max: usize) -> Option<QueuedGuard> {
+        let before = self.queued.fetch_add(writes, Ordering::Relaxed);
+        let guard = QueuedGuard { of: self.clone(), writes };
+        (before < max).then_some(guard)
+    }
+
+    /// Number of writes that wait for an entry.
+    pub fn queued(&self) -> usize {
+        self.queued.load(Ordering::Relaxed)
+    }
+
     /// Number of writes that must wait before another entry may begin. `full` writes are always enough;
     /// `None`: there are `entries_max` entries in flight already.
     fn enough(&self, full: usize, entries_max: usize) -> Option<usize> {
@@ -144,6 +171,16 @@ mod tests {
         let _others = [entries.begin(10), entries.begin(4)];
         assert_eq!(entries.enough(64, 3), Some(7));
         assert_eq!(entries.enough(64, 2), None);
+    }
+
+    #[test]
+    fn queue_is_limited_in_writes_and_not_in_groups() {
+        let entries = Arc::new(InflightEntries::default());
+        let group = entries.queue(10, 10).unwrap();
+        assert!(entries.queue(1, 10).is_none());
+        assert_eq!(entries.queued(), 10);
+        drop(group);
+        assert!(entries.queue(1, 10).is_some());
     }
 
     /// Enough queued writes wake the waiting proposer, and so does the end of an entry.

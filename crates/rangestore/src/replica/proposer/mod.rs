@@ -74,7 +74,7 @@ impl Proposer {
         let replica = self.replica.clone();
         while let Some(Some(first)) = replica.until_end(self.next()).await {
             match first {
-                Proposal::Write { .. } => self.propose_writes(first).await,
+                Proposal::Write(_) => self.propose_writes(first).await,
                 abandoned if abandoned.is_abandoned() => {}
                 Proposal::Split { split, response } => {
                     let _ = response.send(self.propose_split(split).await);
@@ -91,8 +91,8 @@ impl Proposer {
         self.queue.close();
         while let Some(proposal) = self.take() {
             let error = RangeError::NotLeader { leader: None };
-            if let Proposal::Write { response, .. } = proposal {
-                let _ = response.send(Err(error));
+            if let Proposal::Write(group) = proposal {
+                let _ = group.response.send(Err(error));
             }
         }
     }
@@ -102,7 +102,9 @@ impl Proposer {
         let (replica, tuning) = (&self.replica, &self.replica.ctx.tuning);
         let (full, entries_max) = (tuning.entry_ops_max, tuning.entries_in_flight);
         loop {
-            let (buffered, queued) = (usize::from(self.buffered.is_some()), || self.queue.len());
+            // Buffered writes still count as queued.
+            let buffered = usize::from(!matches!(self.buffered, None | Some(Proposal::Write(_))));
+            let queued = || replica.queued_writes();
             let may_begin = replica.in_flight.may_begin(buffered, queued, full, entries_max);
             if tokio::time::timeout(LEADERSHIP_CHECK_INTERVAL, may_begin).await.is_ok() {
                 break;

@@ -1,5 +1,6 @@
 //! Requests to the proposer of a replica, and queueing them.
 
+use super::in_flight::QueuedGuard;
 use crate::context::RangeError;
 use crate::metrics as names;
 use crate::replica::Replica;
@@ -17,21 +18,26 @@ pub type ProposalQueue = mpsc::Receiver<Proposal>;
 /// Receives the result of a request.
 pub type Response<T> = oneshot::Sender<Result<T, RangeError>>;
 
+/// One result per request of a [`WriteGroup`], in order.
+pub type WriteResults = Vec<Result<WriteOutcome, RangeError>>;
+
+/// Independent requests that arrived together. They go into the same entry.
+pub struct WriteGroup {
+    /// Version half of the epoch that the requests were routed by.
+    pub(super) version: u64,
+    pub(super) requests: Vec<WriteRequest>,
+    /// The requests are not proposed after this time.
+    pub(super) deadline: Instant,
+    pub(super) response: Response<WriteResults>,
+    /// Notes the stages of the writes, if their client asks for them.
+    pub(super) timer: Option<Arc<StageTimer>>,
+    _queued: QueuedGuard,
+}
+
 /// A request to the proposer.
 pub enum Proposal {
-    /// A client's batch.
-    Write {
-        /// Version half of the epoch that the request was routed by.
-        version: u64,
-        /// The writes and their identity.
-        request: WriteRequest,
-        /// The batch is not proposed after this time.
-        deadline: Instant,
-        /// Receives the result.
-        response: Response<WriteOutcome>,
-        /// Notes the stages of the write, if its client asks for them.
-        timer: Option<Arc<StageTimer>>,
-    },
+    /// Writes of a client.
+    Write(WriteGroup),
     /// Splits the range.
     Split {
         /// Keys and children of the split.
@@ -64,7 +70,7 @@ impl Proposal {
     /// Whether the caller has given up. Nothing is proposed yet.
     pub fn is_abandoned(&self) -> bool {
         match self {
-            Self::Write { response, .. } => response.is_closed(),
+            Self::Write(group) => group.response.is_closed(),
             Self::Split { response, .. } => response.is_closed(),
             Self::Merge { response, .. } => response.is_closed(),
             Self::Raise { response, .. } => response.is_closed(),
@@ -74,30 +80,35 @@ impl Proposal {
 }
 
 impl Replica {
-    /// Queues a client's batch, which was routed by `version` of the range and is not proposed after
-    /// `deadline`. The receiver gets the result; if its sender is gone, the outcome is unknown. A `timer` notes
-    /// the stages of the write.
-    pub(crate) fn queue_write(
+    /// Queues `requests`, which were routed by `version` of the range and are not proposed after `deadline`.
+    /// The receiver gets the results; if its sender is gone, the outcome is unknown. A `timer` notes the stages.
+    pub(crate) fn queue_writes(
         &self,
         version: u64,
-        request: WriteRequest,
+        requests: Vec<WriteRequest>,
         deadline: Instant,
         timer: Option<Arc<StageTimer>>,
-    ) -> Result<oneshot::Receiver<Result<WriteOutcome, RangeError>>, RangeError> {
+    ) -> Result<oneshot::Receiver<Result<WriteResults, RangeError>>, RangeError> {
+        let count = requests.len();
+        let queued = self.in_flight.queue(count, self.ctx.tuning.queue_writes_max);
+        let queued = queued.ok_or_else(|| self.refuse_as_busy(count))?;
         let (response, outcome) = oneshot::channel();
-        let proposal = Proposal::Write { version, request, deadline, response, timer };
-        match self.proposals.try_send(proposal) {
+        let group = WriteGroup { version, requests, deadline, response, timer, _queued: queued };
+        match self.proposals.try_send(Proposal::Write(group)) {
             Ok(()) => {
                 self.in_flight.note_queued(self.queued_writes());
                 Ok(outcome)
             }
-            Err(TrySendError::Full(_)) => {
-                self.load.note_refused();
-                metrics::counter!(names::WRITES_REFUSED, "reason" => "busy").increment(1);
-                Err(RangeError::Busy { retry_after: Duration::from_millis(50) })
-            }
+            Err(TrySendError::Full(_)) => Err(self.refuse_as_busy(count)),
             Err(TrySendError::Closed(_)) => Err(RangeError::NotLeader { leader: None }),
         }
+    }
+
+    /// Counts `writes` that found the queue full, and returns their error.
+    fn refuse_as_busy(&self, writes: usize) -> RangeError {
+        (0..writes).for_each(|_| self.load.note_refused());
+        metrics::counter!(names::WRITES_REFUSED, "reason" => "busy").increment(writes as u64);
+        RangeError::Busy { retry_after: Duration::from_millis(50) }
     }
 
     /// Splits the range. Returns the new descriptors of parent and children.
@@ -131,8 +142,8 @@ impl Replica {
         done.await.map_err(|_| RangeError::Indeterminate)?
     }
 
-    /// Number of queued requests.
+    /// Number of queued writes, or of proposals if those are more.
     pub(crate) fn queued_writes(&self) -> usize {
-        self.proposals.max_capacity() - self.proposals.capacity()
+        self.in_flight.queued().max(self.proposals.max_capacity() - self.proposals.capacity())
     }
 }

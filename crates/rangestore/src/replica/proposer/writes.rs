@@ -1,7 +1,7 @@
 //! Client writes: many of them in one entry.
 
 use super::limits::weight;
-use super::proposal::Response;
+use super::proposal::{Response, WriteGroup, WriteResults};
 use super::{Applied, Proposal, Proposer};
 use crate::context::RangeError;
 use crate::replica::Replica;
@@ -9,6 +9,7 @@ use crate::stage_timer::{Stage, StageTimer};
 use isotherm_rangestate::command::{
     Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
 };
+use isotherm_types::RangeDescriptor;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -22,8 +23,30 @@ struct Batch {
     /// Version of the range that all writes were checked against.
     version: u64,
     writes: Vec<WriteRequest>,
-    waiters: Vec<Response<WriteOutcome>>,
+    waiters: Vec<Waiter>,
     timers: Vec<Arc<StageTimer>>,
+}
+
+/// Waits for the results of one group.
+struct Waiter {
+    response: Response<WriteResults>,
+    /// Number of its requests in the entry.
+    proposed: usize,
+    /// The others, by their positions in the group, ascending.
+    refused: Vec<(usize, RangeError)>,
+}
+
+impl Waiter {
+    /// Responds with its share of `results`, which are those of the entry.
+    fn respond(self, results: impl Iterator<Item = Result<WriteOutcome, RangeError>>) {
+        let mut all: WriteResults = results.take(self.proposed).collect();
+        all.resize(self.proposed, Err(RangeError::Indeterminate));
+        for (position, error) in self.refused {
+            all.insert(position, Err(error));
+        }
+        // The client may have given up.
+        let _ = self.response.send(Ok(all));
+    }
 }
 
 impl Proposer {
@@ -62,53 +85,80 @@ impl Proposer {
         let (ops_max, bytes_max) = (tuning.entry_ops_max, tuning.entry_bytes_max);
         let now = Instant::now();
         let descriptor = self.replica.descriptor();
-        let is_frozen = self.replica.is_frozen();
-        let rules = self.replica.version();
         let (mut ops, mut bytes) = (0, 0);
         let version = descriptor.epoch.version;
-        let mut batch =
-            Batch { version, writes: Vec::new(), waiters: Vec::new(), timers: Vec::new() };
+        let writes = Vec::with_capacity(self.replica.queued_writes().min(ops_max));
+        let mut batch = Batch { version, writes, waiters: Vec::new(), timers: Vec::new() };
         let mut next = Some(first);
         while let Some(proposal) = next.take() {
-            let Proposal::Write { version: routed, request, deadline, response, timer } = proposal
-            else {
+            let Proposal::Write(group) = proposal else {
                 self.buffered = Some(proposal);
                 break;
             };
-            let size = request.size_bytes();
-            let fits = ops + weight(&request) <= ops_max && bytes + size <= bytes_max;
+            let more_ops: usize = group.requests.iter().map(weight).sum();
+            let more_bytes: usize = group.requests.iter().map(WriteRequest::size_bytes).sum();
+            let fits = ops + more_ops <= ops_max && bytes + more_bytes <= bytes_max;
             if !fits && !batch.writes.is_empty() {
-                self.buffered =
-                    Some(Proposal::Write { version: routed, request, deadline, response, timer });
+                self.buffered = Some(Proposal::Write(group));
                 break;
             }
-            let inside = request.ops.iter().all(|op| descriptor.span.contains(op.key()));
-            if response.is_closed() {
-                // The client gave up; the write was never proposed.
-            } else if routed != version || !inside {
-                let _ = response.send(Err(self.replica.epoch_mismatch()));
-            } else if request.since() > rules {
-                let _ = response.send(Err(self.unsupported(request.since(), rules)));
-            } else if is_frozen {
+            if group.response.is_closed() {
+                // The client gave up; the writes were never proposed.
+            } else if group.version != version {
+                let _ = group.response.send(Err(self.replica.epoch_mismatch()));
+            } else if self.replica.is_frozen() {
                 // A merge takes a moment. The client retries and then learns its outcome.
-                let _ = response.send(Err(Replica::frozen_error()));
-            } else if request.is_numbered() && self.remembers_too_much() {
-                // The newest results are always kept, so writes that add many of them have to wait.
-                let later = RangeError::Busy { retry_after: Duration::from_secs(1) };
-                let _ = response.send(Err(later));
-            } else if deadline <= now {
+                let _ = group.response.send(Err(Replica::frozen_error()));
+            } else if group.deadline <= now {
                 let late = RangeError::Busy { retry_after: Duration::from_millis(50) };
-                let _ = response.send(Err(late));
-            } else {
-                ops += weight(&request);
-                bytes += size;
-                batch.writes.push(request);
-                batch.waiters.push(response);
-                batch.timers.extend(timer);
+                let _ = group.response.send(Err(late));
+            } else if self.add(group, &descriptor, &mut batch) {
+                ops += more_ops;
+                bytes += more_bytes;
             }
             next = self.take();
         }
         batch
+    }
+
+    /// Adds the requests of `group` that can be served to `batch`. Returns whether there were any.
+    fn add(&self, group: WriteGroup, descriptor: &RangeDescriptor, batch: &mut Batch) -> bool {
+        let mut waiter = Waiter { response: group.response, proposed: 0, refused: Vec::new() };
+        for (position, request) in group.requests.into_iter().enumerate() {
+            match self.check_write(&request, descriptor) {
+                Ok(()) => {
+                    waiter.proposed += 1;
+                    batch.writes.push(request);
+                }
+                Err(error) => waiter.refused.push((position, error)),
+            }
+        }
+        if waiter.proposed == 0 {
+            waiter.respond(std::iter::empty());
+            return false;
+        }
+        batch.waiters.push(waiter);
+        batch.timers.extend(group.timer);
+        true
+    }
+
+    /// Refuses a request for reasons that do not concern the rest of its group.
+    fn check_write(
+        &self,
+        request: &WriteRequest,
+        descriptor: &RangeDescriptor,
+    ) -> Result<(), RangeError> {
+        let rules = self.replica.version();
+        if !request.ops.iter().all(|op| descriptor.span.contains(op.key())) {
+            Err(self.replica.epoch_mismatch())
+        } else if request.since() > rules {
+            Err(self.unsupported(request.since(), rules))
+        } else if request.is_numbered() && self.remembers_too_much() {
+            // The newest results are always kept, so writes that add many of them have to wait.
+            Err(RangeError::Busy { retry_after: Duration::from_secs(1) })
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the remembered results take several times the memory that a range may use for them.
@@ -118,25 +168,25 @@ impl Proposer {
     }
 }
 
-fn refuse_all(error: &RangeError, waiters: Vec<Response<WriteOutcome>>) {
+fn refuse_all(error: &RangeError, waiters: Vec<Waiter>) {
     for waiter in waiters {
-        // The client may have given up.
-        let _ = waiter.send(Err(error.clone()));
+        waiter.respond(std::iter::repeat_with(|| Err(error.clone())));
     }
 }
 
-fn send_results(applied: Applied, waiters: Vec<Response<WriteOutcome>>) {
+fn send_results(applied: Applied, waiters: Vec<Waiter>) {
     let replies = match applied {
         Ok((_, RangeReply::Writes(replies))) => replies,
         Ok(_) => return refuse_all(&RangeError::Indeterminate, waiters),
         Err(error) => return refuse_all(&error, waiters),
     };
-    for (waiter, reply) in waiters.into_iter().zip(replies) {
-        let _ = waiter.send(match reply {
-            WriteReply::Done(outcome) => Ok(outcome),
-            WriteReply::Stale => Err(RangeError::Stale),
-            WriteReply::Expired => Err(RangeError::Expired),
-            WriteReply::TooLarge(why) => Err(RangeError::TooLarge(why)),
-        });
+    let mut results = replies.into_iter().map(|reply| match reply {
+        WriteReply::Done(outcome) => Ok(outcome),
+        WriteReply::Stale => Err(RangeError::Stale),
+        WriteReply::Expired => Err(RangeError::Expired),
+        WriteReply::TooLarge(why) => Err(RangeError::TooLarge(why)),
+    });
+    for waiter in waiters {
+        waiter.respond(&mut results);
     }
 }

@@ -1,0 +1,101 @@
+//! Groups the small writes of one message, so that a group needs one future, one timer and one channel.
+
+use isotherm_rangestore::WriteRequest;
+use isotherm_types::RangeId;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Most writes of a group. A group is never divided, so it must fit into a log entry.
+const WRITES_MAX: usize = 64;
+/// Largest write in a group, in bytes, for the same reason.
+const WRITE_BYTES_MAX: usize = 2 << 10;
+
+/// Writes to one version of a range.
+pub(super) struct WriteGroup {
+    pub range: RangeId,
+    pub version: u64,
+    /// The id of the request of each write.
+    pub ids: Vec<u64>,
+    pub writes: Vec<WriteRequest>,
+    /// The shortest timeout of the requests.
+    pub timeout: Duration,
+}
+
+/// What the writes of a group have in common: range, version, rounded timeout, and whether a nearly full disk accepts them.
+type Common = (RangeId, u64, u128, bool);
+
+/// The groups of one message.
+#[derive(Default)]
+pub(super) struct WriteGroups {
+    full: Vec<WriteGroup>,
+    open: BTreeMap<Common, WriteGroup>,
+}
+
+impl WriteGroups {
+    /// Whether `write` and its response are small enough for a group.
+    pub fn accepts(write: &WriteRequest) -> bool {
+        matches!(&write.ops[..], [op] if !op.write.may_return_value())
+            && write.size_bytes() <= WRITE_BYTES_MAX
+    }
+
+    /// Adds the write of the request `id`.
+    pub fn add(
+        &mut self,
+        id: u64,
+        (range, version): (RangeId, u64),
+        write: WriteRequest,
+        timeout: Duration,
+    ) {
+        let common = (range, version, rounded_ms(timeout), write.frees_disk_space());
+        let new = || WriteGroup { range, version, ids: Vec::new(), writes: Vec::new(), timeout };
+        let group = self.open.entry(common).or_insert_with(new);
+        group.ids.push(id);
+        group.writes.push(write);
+        group.timeout = timeout.min(group.timeout);
+        if group.writes.len() == WRITES_MAX {
+            self.full.extend(self.open.remove(&common));
+        }
+    }
+
+    /// All groups.
+    pub fn finish(self) -> impl Iterator<Item = WriteGroup> {
+        self.full.into_iter().chain(self.open.into_values())
+    }
+}
+
+/// Keeps the five highest bits, so that a write loses at most a sixteenth of its time to others in its group.
+fn rounded_ms(timeout: Duration) -> u128 {
+    let ms = timeout.as_millis().max(1);
+    let dropped = ms.ilog2().saturating_sub(4);
+    (ms >> dropped) << dropped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use isotherm_types::request::Write;
+    use isotherm_types::{SessionId, Timestamp, WriteId};
+
+    #[test]
+    fn groups_are_limited_and_have_only_similar_writes() {
+        let (session, issued_at) = (SessionId::default(), Timestamp::ZERO);
+        let id = WriteId { session, seq: 1, lowest_outstanding_seq: 0, issued_at };
+        let mut groups = WriteGroups::default();
+        let mut add = |range: u64, write: Write, ms: u64| {
+            groups.add(
+                0,
+                (RangeId(range), 1),
+                WriteRequest::new(id, [write]),
+                Duration::from_millis(ms),
+            );
+        };
+        (0..65).for_each(|_| add(1, Write::put("k", "v"), 3000));
+        add(1, Write::put("k", "v"), 2990);
+        add(1, Write::put("k", "v"), 5);
+        add(1, Write::delete("k"), 3000);
+        add(2, Write::put("k", "v"), 3000);
+        let found: Vec<_> =
+            groups.finish().map(|g| (g.writes.len(), g.timeout.as_millis())).collect();
+        assert_eq!(found, [(64, 3000), (1, 5), (2, 2990), (1, 3000), (1, 3000)]);
+    }
+}
