@@ -13,8 +13,10 @@
 //! | `changes.rs` | splits, steps of a merge, raises and checksums: one entry each |
 //! | `limits.rs` | checks before an entry is proposed |
 //! | `in_flight.rs` | when the next entry may begin |
+//! | `completions.rs` | waits for the entries in flight |
 
 mod changes;
+mod completions;
 mod in_flight;
 mod limits;
 mod proposal;
@@ -27,6 +29,7 @@ pub use proposal::{Proposal, ProposalQueue};
 use super::{BatchNumber, Instance, Replica};
 use crate::context::RangeError;
 use crate::stage_timer::{StageTimer, time_commit};
+use completions::Completions;
 use isotherm_raft::consensus::{ProposeError, ProposedEntry};
 use isotherm_raft::types::{Command, CommittedLeaderId};
 use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply};
@@ -70,11 +73,17 @@ impl Proposer {
     }
 
     /// Runs until the replica stops.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let (sender, arriving) = tokio::sync::mpsc::unbounded_channel();
+        // Completions first: the end of an entry lets the next one begin in the same poll.
+        futures::future::join(completions::run(arriving), self.propose_all(sender)).await;
+    }
+
+    async fn propose_all(mut self, completions: Completions) {
         let replica = self.replica.clone();
         while let Some(Some(first)) = replica.until_end(self.next()).await {
             match first {
-                Proposal::Write(_) => self.propose_writes(first).await,
+                Proposal::Write(_) => self.propose_writes(first, &completions).await,
                 abandoned if abandoned.is_abandoned() => {}
                 Proposal::Split { split, response } => {
                     let _ = response.send(self.propose_split(split).await);

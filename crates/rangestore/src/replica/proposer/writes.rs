@@ -1,5 +1,6 @@
 //! Client writes: many of them in one entry.
 
+use super::completions::Completions;
 use super::limits::weight;
 use super::proposal::{Response, WriteGroup, WriteResults};
 use super::{Applied, Proposal, Proposer};
@@ -51,7 +52,7 @@ impl Waiter {
 
 impl Proposer {
     /// Proposes the queued writes, of which `first` is the first. Returns when the entry is in flight.
-    pub(super) async fn propose_writes(&mut self, first: Proposal) {
+    pub(super) async fn propose_writes(&mut self, first: Proposal, completions: &Completions) {
         let Batch { version, writes, waiters, timers } = self.gather(first);
         if writes.is_empty() {
             return;
@@ -76,7 +77,8 @@ impl Proposer {
             drop(in_flight);
             send_results(applied, waiters);
         };
-        self.replica.ctx.tasks.spawn(finish.instrument(self.replica.request_span("entry")));
+        // The receiver outlives the proposer.
+        let _ = completions.send(Box::pin(finish.instrument(self.replica.request_span("entry"))));
     }
 
     /// Collects queued writes for one entry, and refuses those that cannot be served.
