@@ -31,7 +31,7 @@ impl Operation for Cas {
     }
 
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,
@@ -40,7 +40,7 @@ impl Operation for Cas {
         if current != self.expected {
             return Ok(OpResult::Cas { applied: false, current });
         }
-        overlay.set(&self.key, Some(self.value.clone()), ts, index)?;
+        overlay.set(&self.key, Some(self.value), ts, index)?;
         Ok(OpResult::Cas { applied: true, current: None })
     }
 

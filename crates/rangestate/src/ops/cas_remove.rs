@@ -32,7 +32,7 @@ impl Operation for CasRemove {
     }
 
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,

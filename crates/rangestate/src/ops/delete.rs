@@ -26,7 +26,7 @@ impl Operation for Delete {
     }
 
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,

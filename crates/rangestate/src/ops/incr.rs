@@ -30,7 +30,7 @@ impl Operation for Incr {
     }
 
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,

@@ -58,7 +58,7 @@ macro_rules! operations {
 
             #[inline]
             pub(crate) fn evaluate(
-                &self,
+                self,
                 overlay: &mut Overlay,
                 ts: Timestamp,
                 index: u32,

@@ -18,7 +18,7 @@ pub(super) trait Operation {
     /// overlay cannot roll back, so all conditions come before the first change. A tombstone counts as absence there,
     /// because replicas drop tombstones at different times.
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,

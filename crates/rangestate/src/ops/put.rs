@@ -29,12 +29,12 @@ impl Operation for Put {
     }
 
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError> {
-        overlay.set(&self.key, Some(self.value.clone()), ts, index)?;
+        overlay.set(&self.key, Some(self.value), ts, index)?;
         Ok(OpResult::Put)
     }
 

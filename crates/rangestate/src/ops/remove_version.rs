@@ -28,7 +28,7 @@ impl Operation for RemoveVersion {
     }
 
     fn evaluate(
-        &self,
+        self,
         overlay: &mut Overlay,
         ts: Timestamp,
         index: u32,

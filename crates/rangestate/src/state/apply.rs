@@ -133,7 +133,7 @@ impl ReplicaState {
         let reply = match body {
             Body::Checksum | Body::Rehearsal => RangeReply::ChecksumOrdered,
             Body::Writes(entry) => {
-                let replies = self.apply_writes(entry, ts, overlay, batch, rules)?;
+                let replies = self.apply_writes(entry, ts, overlay, batch, rules, is_awaited)?;
                 if is_awaited { replies } else { nothing }
             }
             Body::Raise(to) => {

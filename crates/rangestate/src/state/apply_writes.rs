@@ -11,6 +11,7 @@ use isotherm_storage::{DataBatch, LocalKey, Overlay, StorageError};
 use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, numbered_seq};
 
 impl ReplicaState {
+    /// Applies an entry. Its reply is complete only if it `is_awaited`.
     pub(super) fn apply_writes(
         &mut self,
         entry: WriteEntry,
@@ -18,6 +19,7 @@ impl ReplicaState {
         overlay: &mut Overlay,
         batch: &mut DataBatch,
         rules: ApplyRules,
+        is_awaited: bool,
     ) -> Result<RangeReply, StorageError> {
         if self.applied.frozen.is_some() {
             // The leader of a frozen range proposes no writes. If one did, it would be wrong to apply them.
@@ -36,7 +38,7 @@ impl ReplicaState {
         }
         let mut index = 0u32;
         let (mut here, mut weight) = (EntryResults::new(entry.writes.len()), 0u32);
-        let mut replies = Vec::with_capacity(entry.writes.len());
+        let mut replies = Vec::with_capacity(if is_awaited { entry.writes.len() } else { 0 });
         for write in entry.writes {
             here.begin_request();
             let first = index;
@@ -61,10 +63,12 @@ impl ReplicaState {
             let count = write.ops.len();
             let results = evaluate_all(write.ops, ts, first, overlay)?;
             let outcome = WriteOutcome { ts, index: first, results };
-            let known = if bounded { bounds::remembered(&outcome) } else { outcome.clone() };
+            if is_awaited {
+                replies.push(WriteReply::Done(outcome.clone()));
+            }
+            let known = if bounded { bounds::remembered(outcome) } else { outcome };
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
             here.row.push((write.id.session, write.id.seq, known));
-            replies.push(WriteReply::Done(outcome));
         }
         let row = here.row;
         if !row.is_empty() {
@@ -154,7 +158,7 @@ impl ReplicaState {
         let done = evaluate_all(new, ts, first, overlay)?;
         for ((index, seq), result) in (first..).zip(seqs).zip(&done) {
             let outcome = WriteOutcome { ts, index, results: vec![result.clone()] };
-            here.row.push((session, seq, bounds::remembered(&outcome)));
+            here.row.push((session, seq, bounds::remembered(outcome)));
         }
         let mut done = done.into_iter();
         let results = earlier.into_iter().filter_map(|earlier| earlier.or_else(|| done.next()));

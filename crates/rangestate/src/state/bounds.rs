@@ -73,22 +73,17 @@ pub fn check(
 /// The part of a result that is remembered. At most 64 bytes per operation: the current value that a failed
 /// condition returned is included only if it is small. A retry whose value is not remembered learns only that
 /// the condition failed.
-pub fn remembered(outcome: &WriteOutcome) -> WriteOutcome {
-    let short = |result: &OpResult| match result {
-        OpResult::Cas { applied: false, current: Some(current) }
-            if current.len() > REMEMBERED_VALUE_BYTES_MAX =>
-        {
-            OpResult::CasLost
+pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
+    for result in &mut outcome.results {
+        let OpResult::Cas { applied, current: Some(current) } = result else { continue };
+        if !*applied && current.len() > REMEMBERED_VALUE_BYTES_MAX {
+            *result = OpResult::CasLost;
+        } else {
+            // Copied, because the value shares memory with the block that it was read from.
+            *current = Bytes::copy_from_slice(current);
         }
-        // Copied, because the value shares memory with the block that it was read from.
-        OpResult::Cas { applied, current } => {
-            let current = current.as_ref().map(|value| Bytes::copy_from_slice(value));
-            OpResult::Cas { applied: *applied, current }
-        }
-        other => other.clone(),
-    };
-    let results = outcome.results.iter().map(short).collect();
-    WriteOutcome { ts: outcome.ts, index: outcome.index, results }
+    }
+    outcome
 }
 
 /// Weight of `ops` operations that are remembered one by one, in units of a remembered write.

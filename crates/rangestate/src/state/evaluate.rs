@@ -15,12 +15,16 @@ pub(super) fn evaluate_all(
     first: u32,
     overlay: &mut Overlay,
 ) -> Result<Vec<OpResult>, StorageError> {
-    let mut results = Vec::with_capacity(ops.len());
-    for (at, op) in ops.iter().enumerate() {
-        if ops.len() > KEYS_PER_READ && at % KEYS_PER_READ == 0 {
-            let next = &ops[at..ops.len().min(at + KEYS_PER_READ)];
-            overlay.prefetch(next.iter().map(|op| &op.key()[..]))?;
+    let count = ops.len();
+    let mut results = Vec::with_capacity(count);
+    // Values are moved into their rows: the first clone of one would allocate a reference count.
+    let mut ops = ops.into_iter();
+    for at in 0..count {
+        if count > KEYS_PER_READ && at % KEYS_PER_READ == 0 {
+            let next = ops.as_slice().iter().take(KEYS_PER_READ);
+            overlay.prefetch(next.map(|op| &op.key()[..]))?;
         }
+        let Some(op) = ops.next() else { break };
         let index = first + u32::try_from(at).expect("a request has few operations");
         results.push(op.write.evaluate(overlay, ts, index)?);
     }

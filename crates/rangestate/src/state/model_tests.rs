@@ -278,7 +278,7 @@ impl<'d> Model<'d> {
             return;
         }
         let outcome = WriteOutcome { ts, index: 0, results };
-        let remembered = bounds::remembered(&outcome).results;
+        let remembered = bounds::remembered(outcome.clone()).results;
         if is_numbered {
             let earlier = |result| OpResult::Earlier { ts, result: Box::new(result) };
             let results: Vec<_> = remembered.into_iter().map(earlier).collect();
