@@ -243,11 +243,11 @@ impl Connection {
                 Ok(body)
             }
             Err(lost) if lost.is_indeterminate => {
-                route.not_led_by(node, None);
+                route.no_response_from(node);
                 Err(Failed::Unknown(lost.into()))
             }
             Err(not_sent) => {
-                route.not_led_by(node, None);
+                route.no_response_from(node);
                 // The node may have a new address.
                 let old = self.router.address(node);
                 let limit = timeout.saturating_sub(started.elapsed()).min(REFRESH_TIMEOUT);
@@ -273,7 +273,10 @@ impl Connection {
         let is_redirected = match error.code() {
             Code::NotLeader => {
                 let leader = Some(NodeId(error.0.leader_node)).filter(|n| *n != NodeId(0));
-                route.not_led_by(node, leader)
+                if route.not_led_by(node, leader) {
+                    return Next::AtLeader;
+                }
+                false
             }
             Code::EpochMismatch => {
                 let mut has_changed = false;

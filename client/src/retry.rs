@@ -47,6 +47,9 @@ impl Budget {
 pub(crate) enum Next {
     /// Without a pause, because the error contained a new route.
     AtOnce,
+    /// The same, because a node named the leader. The first in a row needs no budget: a failover exhausts that just before
+    /// the new leader can serve everything.
+    AtLeader,
     /// After a pause of at least this length.
     AfterPause(Duration),
 }
@@ -126,11 +129,17 @@ impl<'a> Attempts<'a> {
     /// How long to wait before the next attempt; `None` if there is no time for one.
     pub fn delay(&mut self, next: Next) -> Option<Duration> {
         let at_least = match next {
-            Next::AtOnce if self.redirects < REDIRECTS_MAX && self.budget.take() => {
+            Next::AtLeader if self.redirects == 0 => {
+                self.redirects = 1;
+                return (!self.left().is_zero()).then_some(Duration::ZERO);
+            }
+            Next::AtOnce | Next::AtLeader
+                if self.redirects < REDIRECTS_MAX && self.budget.take() =>
+            {
                 self.redirects += 1;
                 return (!self.left().is_zero()).then_some(Duration::ZERO);
             }
-            Next::AtOnce => Duration::ZERO,
+            Next::AtOnce | Next::AtLeader => Duration::ZERO,
             Next::AfterPause(at_least) => at_least,
         };
         self.redirects = 0;
@@ -167,6 +176,15 @@ mod tests {
         }
         assert_eq!(attempts.again(Next::AtOnce).now_or_never(), None, "a pause");
         assert_eq!(attempts.again(Next::AtOnce).now_or_never(), Some(true), "after a pause");
+    }
+
+    #[test]
+    fn named_leader_is_tried_at_once_even_without_budget() {
+        let budget = Budget::new();
+        while budget.take() {}
+        let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
+        assert_eq!(attempts.delay(Next::AtLeader), Some(Duration::ZERO));
+        assert!(attempts.delay(Next::AtLeader) > Some(Duration::ZERO), "nodes name each other");
     }
 
     #[tokio::test]

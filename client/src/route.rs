@@ -16,6 +16,9 @@ pub(crate) struct Route {
     leader: AtomicU64,
     /// Index of the replica to try next while the leader is unknown.
     turn: AtomicUsize,
+    /// The node that last gave no response; 0: none. Its turn is skipped until another one has responded, which holds
+    /// requests during an election.
+    silent: AtomicU64,
     /// The node that refused last, and the time of its first refusal since the last success.
     refused_since: Mutex<Option<(NodeId, Instant)>>,
 }
@@ -24,7 +27,13 @@ impl Route {
     /// A route to `leader`; 0: unknown.
     pub fn new(descriptor: RangeDescriptor, leader: NodeId) -> Self {
         let (leader, turn) = (leader.get().into(), fastrand::usize(..64).into());
-        Self { descriptor, leader, turn, refused_since: Mutex::default() }
+        Self {
+            descriptor,
+            leader,
+            turn,
+            silent: AtomicU64::new(0),
+            refused_since: Mutex::default(),
+        }
     }
 
     /// The last known leader; 0: unknown.
@@ -35,18 +44,30 @@ impl Route {
     /// The node for the next request: the leader, or the replicas in turn while it is unknown.
     pub fn target(&self) -> NodeId {
         match self.leader.load(Ordering::Relaxed) {
-            0 => {
-                let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-                let replicas = &self.descriptor.replicas;
-                replicas.get(turn % replicas.len().max(1)).map_or(NodeId(0), |r| r.node)
-            }
+            0 => match self.next_in_turn() {
+                node if node.get() == self.silent.load(Ordering::Relaxed) => self.next_in_turn(),
+                node => node,
+            },
             leader => NodeId(leader),
         }
+    }
+
+    fn next_in_turn(&self) -> NodeId {
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let replicas = &self.descriptor.replicas;
+        replicas.get(turn % replicas.len().max(1)).map_or(NodeId(0), |r| r.node)
+    }
+
+    /// Records that `node` could not be reached, or did not respond.
+    pub fn no_response_from(&self, node: NodeId) {
+        self.silent.store(node.get(), Ordering::Relaxed);
+        self.forget_leader(node);
     }
 
     /// Records that `node` is not the leader, and the new leader if the node returned one. Returns whether a
     /// new leader is known, so that the request can be repeated at once.
     pub fn not_led_by(&self, node: NodeId, leader: Option<NodeId>) -> bool {
+        self.silent.store(0, Ordering::Relaxed);
         match leader.filter(|l| *l != node) {
             Some(leader) => {
                 self.leader.store(leader.get(), Ordering::Relaxed);
@@ -73,6 +94,7 @@ impl Route {
     /// Records that `node` failed a request without naming another leader. A leader that is cut off from its cluster does
     /// so for as long as the partition lasts, because it does not learn of its successor.
     pub fn refused_by(&self, node: NodeId, now: Instant) {
+        self.silent.store(0, Ordering::Relaxed);
         let mut since = self.refused_since.lock();
         let first = since.filter(|(last, _)| *last == node).map_or(now, |(_, first)| first);
         *since = Some((node, first));
@@ -101,6 +123,17 @@ impl Route {
 mod tests {
     use super::*;
     use isotherm_types::{KeyRange, RangeId};
+
+    #[test]
+    fn silent_node_is_skipped_until_another_one_responds() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let route =
+            Route::new(RangeDescriptor::first(RangeId(1), KeyRange::all(), &nodes), nodes[0]);
+        route.no_response_from(nodes[0]);
+        assert_eq!([(); 4].map(|()| route.target().get()), [2, 3, 2, 3]);
+        route.not_led_by(nodes[1], None);
+        assert_eq!(route.target(), nodes[0]);
+    }
 
     #[test]
     fn leader_is_forgotten_only_if_it_refuses_everything() {

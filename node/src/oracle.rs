@@ -6,7 +6,8 @@
 //! flight, which is safe: no write was proposed under a timestamp that never arrived.
 //!
 //! The oracle is marked as down when it cannot be reached or does not respond in time. Callers are then
-//! refused at once instead of queueing, until a probe request of this task succeeds.
+//! refused at once instead of queueing, until a probe request of this task succeeds. During the first seconds the
+//! store holds writes before they become callers (`Store::hold`).
 
 use crate::high_water::HighWaterRecord;
 use crate::metrics as names;
@@ -18,6 +19,7 @@ use isotherm_rangestore::{OracleError, TimestampSource};
 use isotherm_storage::Identity;
 use isotherm_transport::{Coalescer, MetaLink};
 use isotherm_types::Timestamp;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,6 +41,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const DOWN_AFTER: Duration = Duration::from_millis(500);
 /// The stream is closed when a response takes longer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// An outage that lasts longer is not taken for an election of the meta service.
+const ELECTION_MAX: Duration = Duration::from_secs(2);
 
 type Caller = oneshot::Sender<Result<Timestamp, OracleError>>;
 
@@ -47,6 +51,8 @@ type Caller = oneshot::Sender<Result<Timestamp, OracleError>>;
 pub struct Oracle {
     waiting: mpsc::Sender<Caller>,
     is_down: Arc<AtomicBool>,
+    /// When the last outage began.
+    down_since: Arc<Mutex<Instant>>,
 }
 
 impl Oracle {
@@ -61,11 +67,19 @@ impl Oracle {
     ) -> Self {
         let (waiting, callers) = mpsc::channel(WAITING_MAX);
         let is_down = Arc::new(AtomicBool::new(!is_up));
-        let task = Task { meta, identity, high_water, callers, is_down: is_down.clone() };
+        let down_since = Arc::new(Mutex::new(Instant::now()));
+        let task = Task {
+            meta,
+            identity,
+            high_water,
+            callers,
+            is_down: is_down.clone(),
+            down_since: down_since.clone(),
+        };
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
         tokio::spawn(isotherm_task::until("timestamps", stop, run));
-        Self { waiting, is_down }
+        Self { waiting, is_down, down_since }
     }
 }
 
@@ -85,6 +99,10 @@ impl TimestampSource for Oracle {
     fn is_down(&self) -> bool {
         self.is_down.load(Ordering::Acquire)
     }
+
+    fn may_be_electing(&self) -> bool {
+        self.is_down() && self.down_since.lock().elapsed() < ELECTION_MAX
+    }
 }
 
 struct Task {
@@ -93,6 +111,7 @@ struct Task {
     high_water: HighWaterRecord,
     callers: mpsc::Receiver<Caller>,
     is_down: Arc<AtomicBool>,
+    down_since: Arc<Mutex<Instant>>,
 }
 
 struct Request {
@@ -133,7 +152,9 @@ impl Task {
 
     /// Marks the oracle as down and refuses all waiting callers.
     fn mark_down(&mut self, why: &str) {
-        if !self.is_down.swap(true, Ordering::AcqRel) {
+        if !self.is_down.load(Ordering::Acquire) {
+            *self.down_since.lock() = Instant::now();
+            self.is_down.store(true, Ordering::Release);
             tracing::warn!(why, "timestamp oracle unavailable: writes are refused");
         }
         while let Ok(caller) = self.callers.try_recv() {

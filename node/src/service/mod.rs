@@ -1,6 +1,7 @@
 //! The internal RPCs of a node. `isotherm_gateway` has the public ones.
 //!
 //! * `range`, `range_stream`: requests of clients that route, sent to the leader of a range;
+//! * `write_groups`: the small writes of one message, by range;
 //! * `routes`: descriptors, leaders and addresses of the ranges that this node hosts;
 //! * `aggregate`: aggregates over the ranges that this node leads, which `isotherm_query` computes;
 //! * `replica`: membership changes, requested from the leader by the meta service;
@@ -24,6 +25,7 @@ mod request_times;
 mod routes;
 #[cfg(test)]
 mod size_tests;
+mod write_groups;
 
 pub use backup::PieceCopies;
 pub use merge::MergeRpc;

@@ -30,7 +30,9 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
-use isotherm_rangestore::{PointRead, RangeError, Stage, StageTimer, Store, WriteRequest};
+use isotherm_rangestore::{
+    HeldRequests, PointRead, RangeError, Stage, StageTimer, Store, WriteRequest,
+};
 use isotherm_transport::{ByteBudget, BytesHeld, Coalescer, Principal};
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
 use isotherm_types::{ClusterId, RangeId};
@@ -175,6 +177,15 @@ pub(super) fn response(id: u64, body: Result<range_response::Body, RangeError>) 
 
 fn busy() -> RangeError {
     RangeError::Busy { retry_after: BUSY_PAUSE }
+}
+
+fn held_reads(count: usize, bytes: usize) -> HeldRequests {
+    HeldRequests { count, bytes, are_writes: false }
+}
+
+fn held_writes(writes: &[WriteRequest]) -> HeldRequests {
+    let bytes = writes.iter().map(WriteRequest::size_bytes).sum();
+    HeldRequests { count: writes.len(), bytes, are_writes: true }
 }
 
 /// The timeout of a request; 0: the maximum.
@@ -344,6 +355,8 @@ fn read_points(
     async move {
         let reads = left.iter().take(RESPONSES_MAX).map(|(_, read)| read.clone()).collect();
         let timeout = until.saturating_duration_since(Instant::now());
+        let held = held_reads(left.len(), left.iter().map(|(_, read)| read.key.len()).sum());
+        let timeout = context.store.hold(range, held, timeout).await;
         let rows = match context.store.read_many(range, version, reads, timeout).await {
             Ok(rows) if !rows.is_empty() => rows,
             failed => {
@@ -383,6 +396,7 @@ async fn spawned(
 fn write_group(context: Context, group: WriteGroup) -> Operation {
     let WriteGroup { range, version, ids, writes, timeout } = group;
     async move {
+        let timeout = context.store.hold(range, held_writes(&writes), timeout).await;
         let results = context.store.write_group(range, version, writes, timeout, None).await;
         let results = results.unwrap_or_else(|error| vec![Err(error); ids.len()]);
         let responses = ids.into_iter().zip(results).map(|(id, result)| {
@@ -403,7 +417,9 @@ fn write_operation(
     timer: Option<Arc<StageTimer>>,
 ) -> Operation {
     let may_be_large = write.ops.iter().any(|op| op.write.may_return_value());
+    let held = held_writes(std::slice::from_ref(&write));
     let operation = async move {
+        let timeout = context.store.hold(range, held, timeout).await;
         let outcome =
             context.store.write_timed(range, version, write, timeout, timer.clone()).await;
         let body = outcome.map(|o| range_response::Body::Write(write_result(o)));
@@ -442,6 +458,8 @@ fn operation(
             Ok(Some(
                 async move {
                     let timer = timer.as_deref();
+                    let held = held_reads(1, read.key.len());
+                    let timeout = context.store.hold(range, held, timeout).await;
                     let row = context.store.read_timed(range, version, read, timeout, timer).await;
                     let body = row.map(|row| range_response::Body::Read(point_result(row)));
                     let mut done = context.account(id, body, busy());
@@ -468,6 +486,8 @@ fn operation(
             Ok(Some(
                 async move {
                     let until = Instant::now() + timeout;
+                    let bytes = read.span.start().len() + read.span.end().len();
+                    context.store.hold(range, held_reads(1, bytes), timeout).await;
                     // Released when the operation ends: bounds the pages that are read ahead.
                     let _permit = scans.acquire_owned().await;
                     let timeout = until.saturating_duration_since(Instant::now());

@@ -20,6 +20,11 @@ pub trait TimestampSource: Send + Sync + 'static {
     fn is_down(&self) -> bool {
         false
     }
+
+    /// Whether the oracle is down, but not for longer than an election of the meta service takes.
+    fn may_be_electing(&self) -> bool {
+        self.is_down()
+    }
 }
 
 /// The oracle returned no timestamp.
@@ -55,6 +60,11 @@ impl OracleClient {
     /// Whether the oracle is known to be unavailable.
     pub fn is_down(&self) -> bool {
         self.source.is_down()
+    }
+
+    /// Whether the oracle is down, but may be back in a moment.
+    pub fn may_be_electing(&self) -> bool {
+        self.source.may_be_electing()
     }
 
     /// Returns an error while the oracle is known to be unavailable. Writes are then refused at once: a batch

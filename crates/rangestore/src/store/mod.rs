@@ -9,6 +9,7 @@
 //! | `destroy.rs`, `stop.rs` | how they end |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
+//! | `hold.rs`, `leader_search.rs` | requests that wait for an election |
 //! | `host.rs` | what replicas need of the store |
 //! | `status.rs`, `load_meter.rs`, `settings.rs` | what the process reports and sets |
 //! | `distrust.rs` | what happens before a store with an incomplete log opens |
@@ -46,6 +47,7 @@ mod hibernate;
 mod hibernation_tests;
 #[cfg(test)]
 mod history_tests;
+mod hold;
 mod host;
 mod index_memory;
 #[cfg(test)]
@@ -54,6 +56,7 @@ mod index_verifier;
 mod indexer;
 #[cfg(test)]
 mod lease_tests;
+mod leader_search;
 mod liveness_watch;
 mod load_meter;
 #[cfg(test)]
@@ -101,6 +104,7 @@ mod write;
 pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
 pub use distrust::distrust_all;
+pub use hold::HeldRequests;
 pub use load_meter::{LoadMeter, RangeLoadRates};
 pub(crate) use sleep_orders::{Refused, SleepOrders};
 pub use status::StoreSnapshot;
@@ -126,6 +130,7 @@ pub struct Store {
     admin: RangeAdmin,
     campaigner: Arc<Campaigner>,
     hibernator: Arc<Hibernator>,
+    holds: hold::Holds,
     liveness_watch: Arc<LivenessWatch>,
     /// Splits whose children are still to be started.
     applied_splits: mpsc::UnboundedSender<AppliedSplit>,

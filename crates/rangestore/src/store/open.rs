@@ -100,6 +100,7 @@ impl Store {
             admin: RangeAdmin { ctx: ctx.clone(), replicas: replicas.clone() },
             campaigner: Arc::new(Campaigner::new(&ctx, &replicas)),
             hibernator: Arc::new(Hibernator::new(&ctx, &replicas)),
+            holds: Default::default(),
             liveness_watch: Arc::new(LivenessWatch::new(&ctx, &replicas)),
             applied_splits,
             indexes: watch::Sender::new(Arc::new([])),
