@@ -3,7 +3,8 @@
 //! Rules (ARCHITECTURE.md, "Apply"):
 //! * an entry is applied only after it is durable in the LOCAL log, so that the data is never ahead of the
 //!   log that explains it after a crash;
-//! * replies are sent after the write, in order.
+//! * replies are sent after the write, in order;
+//! * what may take long runs on a blocking thread. Small batches do not, because the hop would cost more than they do.
 
 use super::Replica;
 use super::apply::{apply_plain, apply_structural};
@@ -19,6 +20,13 @@ use isotherm_types::Fault;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// A batch of so many bytes …
+const LARGE_BYTES: usize = 64 << 10;
+/// … or operations would keep other tasks from their worker.
+const LARGE_OPS: usize = 512;
+/// The same for decoding an entry, which is much faster.
+const LARGE_DECODE_BYTES: usize = 512 << 10;
 
 /// The state machine of one consensus instance of a replica.
 pub struct RangeStateMachine {
@@ -47,7 +55,7 @@ impl RangeStateMachine {
         Ok(())
     }
 
-    async fn apply_steps(&mut self, steps: Vec<Step>) -> io::Result<()> {
+    async fn apply_steps(&mut self, steps: Vec<Step>, bytes: usize) -> io::Result<()> {
         let Some(last) = steps.last() else { return Ok(()) };
         let (index, structural) = (last.log_id.index, last.work.ends_batch());
         if !self.replica.ctx.faults.is_on(Fault::Suite) {
@@ -63,10 +71,19 @@ impl RangeStateMachine {
         }
         let replica = self.replica.clone();
         let generation = self.generation;
+        let ops: usize = work.iter().flat_map(|step| step.work.writes()).map(|w| w.ops.len()).sum();
+        let ctx = &self.replica.ctx;
+        let is_slow = bytes >= LARGE_BYTES || ops >= LARGE_OPS || ctx.write_stall.is_near();
         let replies = if structural {
             let run = move || apply_structural(&replica, generation, work);
             isotherm_task::blocking(run).await.map_err(io::Error::other)??
+        } else if is_slow || replica.state.is_locked() {
+            // A stall affects all ranges at once, which must not take every blocking thread.
+            let _thread = if is_slow { ctx.apply_threads.acquire().await.ok() } else { None };
+            let run = move || apply_plain(&replica, generation, work);
+            isotherm_task::blocking(run).await.map_err(io::Error::other)??
         } else {
+            replica.wait_for_rows().await;
             apply_plain(&replica, generation, work)?
         };
         for (responder, reply) in responders.into_iter().zip(replies) {
@@ -105,18 +122,27 @@ impl ReplicaStateMachine for RangeStateMachine {
         let (mut steps, mut bytes) = (Vec::new(), 0);
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            if let EntryPayload::Normal(command) = &entry.payload {
-                bytes += command.0.len();
-            }
-            let work = decode(&entry)?;
+            let size = match &entry.payload {
+                EntryPayload::Normal(command) => command.0.len(),
+                EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+            };
+            bytes += size;
+            let log_id = entry.log_id;
+            let work = if size >= LARGE_DECODE_BYTES {
+                isotherm_task::blocking(move || decode(&entry))
+                    .await
+                    .map_err(io::Error::other)??
+            } else {
+                decode(&entry)?
+            };
             let ends_batch = work.ends_batch();
-            steps.push(Step { log_id: entry.log_id, work, responder });
+            steps.push(Step { log_id, work, responder });
             if ends_batch || bytes > bytes_max {
-                self.apply_steps(std::mem::take(&mut steps)).await?;
+                self.apply_steps(std::mem::take(&mut steps), bytes).await?;
                 bytes = 0;
             }
         }
-        self.apply_steps(steps).await
+        self.apply_steps(steps, bytes).await
     }
 
     fn snapshot_builder(&self) -> RangeSnapshotBuilder {

@@ -1,0 +1,53 @@
+//! Whether RocksDB makes writers wait for its flushes and compactions.
+
+use super::DataEngine;
+use super::database::{HISTORY, LIVE, LOCAL};
+
+/// RocksDB delays writes from three full memtables of a column family on …
+const FULL_MEMTABLES: u64 = 2;
+/// … and from 20 files in its level 0.
+const LEVEL_0_FILES: u64 = 16;
+
+impl DataEngine {
+    /// Whether writes are stalled, or nearly: the margin lets a caller use the result for some milliseconds. Takes the
+    /// mutex of the database several times. Never true in a simulation, because it depends on RocksDB's threads.
+    pub fn is_near_write_stall(&self) -> bool {
+        if isotherm_task::is_simulated() {
+            return false;
+        }
+        let int = |family: &str, property: &str| {
+            self.db.property_int_value_cf(self.cf(family), property).ok().flatten().unwrap_or(0)
+        };
+        int(LIVE, "rocksdb.is-write-stopped") > 0
+            || int(LIVE, "rocksdb.actual-delayed-write-rate") > 0
+            || [LIVE, HISTORY, LOCAL].into_iter().any(|family| {
+                int(family, "rocksdb.num-immutable-mem-table") >= FULL_MEMTABLES
+                    || int(family, "rocksdb.num-files-at-level0") >= LEVEL_0_FILES
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::{DataBatch, DataOptions, LocalKey};
+    use isotherm_types::RangeId;
+
+    #[test]
+    fn files_that_pile_up_in_level_0_announce_a_write_stall() {
+        let tmp = tempfile::tempdir().unwrap();
+        let data = DataEngine::open(tmp.path(), &DataOptions::default()).unwrap();
+        data.db.set_options_cf(data.cf(LOCAL), &[("disable_auto_compactions", "true")]).unwrap();
+        for _ in 0..LEVEL_0_FILES {
+            assert!(!data.is_near_write_stall());
+            let mut batch = DataBatch::new();
+            batch.put_local(&LocalKey::Applied(RangeId(1)), b"1");
+            data.write(batch).unwrap();
+            data.flush().unwrap();
+        }
+        assert!(data.is_near_write_stall());
+        data.db.compact_range_cf(data.cf(LOCAL), None::<&[u8]>, None::<&[u8]>);
+        assert!(!data.is_near_write_stall());
+    }
+}
