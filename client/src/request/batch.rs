@@ -1,5 +1,6 @@
 //! Batches of writes, which are atomic on each range.
 
+use super::bulk::BulkPace;
 use super::types::{RequestId, WriteResult};
 use super::write::{Named, Sent, check};
 use crate::client::Client;
@@ -18,12 +19,14 @@ const REGROUPS_MAX: usize = 32;
 type Outcome = Result<WriteResult, ClientError>;
 
 /// The atomicity of a batch.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Atomic {
+#[derive(Clone, Copy)]
+enum Atomic<'a> {
     /// All writes to one range are applied together.
     PerRange,
     /// Each write is independent.
     No,
+    /// Each write is independent, and yields to other clients.
+    Bulk(&'a BulkPace),
 }
 
 impl Client {
@@ -40,10 +43,20 @@ impl Client {
         self.apply(writes, Atomic::No).await
     }
 
+    /// As [`Client::write_all`], for loading many rows: the writes yield to other clients. The time limit applies to each
+    /// request, of which there can be many. All calls of one load share `pace`.
+    pub async fn write_bulk(
+        &self,
+        writes: Vec<Write>,
+        pace: &BulkPace,
+    ) -> Result<Vec<WriteResult>, ClientError> {
+        self.apply(writes, Atomic::Bulk(pace)).await
+    }
+
     async fn apply(
         &self,
         writes: Vec<Write>,
-        atomic: Atomic,
+        atomic: Atomic<'_>,
     ) -> Result<Vec<WriteResult>, ClientError> {
         check(&writes)?;
         let mut results = vec![None; writes.len()];
@@ -97,7 +110,7 @@ impl Client {
         writes: &'a [Write],
         request: Option<RequestId>,
         results: &'a mut [Option<Outcome>],
-        atomic: Atomic,
+        atomic: Atomic<'a>,
     ) -> BoxFuture<'a, Result<(), ClientError>> {
         Box::pin(self.send_rounds(writes, request, results, atomic))
     }
@@ -107,7 +120,7 @@ impl Client {
         writes: &[Write],
         request: Option<RequestId>,
         results: &mut [Option<Outcome>],
-        atomic: Atomic,
+        atomic: Atomic<'_>,
     ) -> Result<(), ClientError> {
         let attempts = self.connection.attempts();
         let deadline = attempts.deadline;
@@ -125,7 +138,7 @@ impl Client {
             piece_max: writes.len().max(1),
         };
         for _ in 0..REGROUPS_MAX {
-            let attempts = self.connection.attempts_until(deadline);
+            let attempts = batch.attempts(self);
             let groups = self.group(writes, &batch.left, attempts).await?;
             let sent = groups.into_iter().map(|positions| batch.send(self, positions));
             let sent = join_all(sent).await;
@@ -181,7 +194,7 @@ impl Client {
 struct Batch<'a> {
     writes: &'a [Write],
     request: Option<RequestId>,
-    atomic: Atomic,
+    atomic: Atomic<'a>,
     /// The same in all rounds: a write that an earlier round may have applied must keep its identity.
     issued_at: Timestamp,
     deadline: Instant,
@@ -197,17 +210,31 @@ struct Batch<'a> {
 type Piece = (Vec<usize>, Result<Sent, ClientError>);
 
 impl Batch<'_> {
+    /// The attempts of one step. Bulk writes are slowed on purpose, so they fail only if they make no progress.
+    fn attempts<'c>(&self, client: &'c Client) -> Attempts<'c> {
+        match self.atomic {
+            Atomic::Bulk(_) => client.connection.attempts(),
+            Atomic::PerRange | Atomic::No => client.connection.attempts_until(self.deadline),
+        }
+    }
+
     /// Sends the writes at `positions`, which are in one range, in pieces and in order.
     async fn send(&self, client: &Client, positions: Vec<usize>) -> Vec<Piece> {
         let mut sent = Vec::new();
-        let mut pieces = positions.chunks(self.piece_max);
-        for piece in &mut pieces {
+        let mut rest = &positions[..];
+        while !rest.is_empty() {
+            let (len, by_client) = match self.atomic {
+                Atomic::Bulk(pace) => (pace.piece_len(self.writes, rest), Named::Bulk(pace)),
+                Atomic::PerRange | Atomic::No => (rest.len(), Named::ByClient),
+            };
+            let (piece, later) = rest.split_at(len.min(self.piece_max));
+            rest = later;
             let group: Vec<Write> = piece.iter().map(|at| self.writes[*at].clone()).collect();
             let issued_at = self.issued_at;
             let batch = |request| Named::Batch { request, positions: piece, issued_at };
-            let named = self.request.map_or(Named::ByClient, batch);
+            let named = self.request.map_or(by_client, batch);
             let unknown = piece.iter().any(|at| self.results[*at].is_some());
-            let attempts = client.connection.attempts_until(self.deadline);
+            let attempts = self.attempts(client);
             let done = client.send_group(&group, named, unknown, attempts).await;
             let goes_on = matches!(done, Ok(Sent::Done(_)));
             sent.push((piece.to_vec(), done));
@@ -216,8 +243,9 @@ impl Batch<'_> {
             }
         }
         // The pieces after one that was not applied go into the next round, to keep the order.
-        let postponed = || Ok(Sent::Regroup { unknown: false });
-        sent.extend(pieces.map(|piece| (piece.to_vec(), postponed())));
+        if !rest.is_empty() {
+            sent.push((rest.to_vec(), Ok(Sent::Regroup { unknown: false })));
+        }
         sent
     }
 
@@ -243,7 +271,7 @@ impl Batch<'_> {
                 self.left.extend(positions);
             }
             Err(error)
-                if self.atomic == Atomic::No
+                if !matches!(self.atomic, Atomic::PerRange)
                     && error.kind == ErrorKind::TooLarge
                     && positions.len() > 1 =>
             {

@@ -7,18 +7,19 @@
 
 use super::throttle::Throttle;
 use bytes::Bytes;
-use isotherm_client::{Client, ClientError, ErrorKind, Write};
+use isotherm_client::{BulkPace, Client, ClientError, ErrorKind, Write};
 use isotherm_types::Key;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
 use std::ops::Range;
+use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 /// How fast rows are written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Speed {
-    /// Several large batches at a time.
+    /// Several large batches at a time. The nodes slow them down while they have other clients.
     #[default]
     Fast,
     /// One small batch at a time, with pauses. This takes much longer, and delays other clients less.
@@ -41,6 +42,8 @@ struct Pace {
 const FAST: Pace = Pace { lanes: 8, batch_lines: 4000, batch_bytes: 1 << 20 };
 /// The write of another client waits for at most one small batch.
 const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
+/// Batches in flight while the nodes have other clients. More would only wait there.
+const CONTENDED_BATCHES: usize = 3;
 
 /// Rows of one request, in the order of their lines.
 #[derive(Default)]
@@ -94,6 +97,7 @@ struct Sent {
 pub struct Lanes {
     client: Client,
     pace: Pace,
+    admission: Arc<BulkPace>,
     throttle: Option<Throttle>,
     lanes: Vec<Lane>,
     in_flight: JoinSet<Sent>,
@@ -111,7 +115,16 @@ impl Lanes {
             }
         };
         let lanes = (0..pace.lanes).map(|_| Lane::default()).collect();
-        Self { client, pace, throttle, lanes, in_flight: JoinSet::new(), rows: 0, last_line: 0 }
+        Self {
+            client,
+            pace,
+            admission: Arc::default(),
+            throttle,
+            lanes,
+            in_flight: JoinSet::new(),
+            rows: 0,
+            last_line: 0,
+        }
     }
 
     /// Number of rows that were written.
@@ -162,16 +175,19 @@ impl Lanes {
     }
 
     /// Sends the next batch of a lane if it is full, or with `even_partial` if it is not empty, provided that
-    /// the lane has no batch in flight.
+    /// the lane has no batch in flight and the nodes have room for one.
     fn send(&mut self, at: usize, even_partial: bool) {
         let Some(lane) = self.lanes.get_mut(at) else { return };
         let is_due = lane.next.is_full(self.pace) || (even_partial && !lane.next.rows.is_empty());
         if !is_due || lane.sent.is_some() {
             return;
         }
+        if self.in_flight.len() >= CONTENDED_BATCHES && self.admission.is_contended() {
+            return;
+        }
         let batch = std::mem::take(&mut lane.next);
         lane.sent = Some(batch.first_line);
-        let client = self.client.clone();
+        let (client, admission) = (self.client.clone(), self.admission.clone());
         let start =
             self.throttle.as_mut().map(|throttle| throttle.reserve(batch.bytes, Instant::now()));
         self.in_flight.spawn(async move {
@@ -179,7 +195,7 @@ impl Lanes {
                 sleep_until(start).await;
             }
             let (lines, began) = (batch.rows.len(), Instant::now());
-            let outcome = client.write_all(batch.into_writes()).await.map(drop);
+            let outcome = client.write_bulk(batch.into_writes(), &admission).await.map(drop);
             Sent { lane: at, lines, time: began..Instant::now(), outcome }
         });
     }
@@ -196,7 +212,14 @@ impl Lanes {
 
     /// Sends the next batch of every lane, also if it is not full.
     pub(super) fn send_all(&mut self) {
-        (0..self.pace.lanes).for_each(|at| self.send(at, true));
+        self.send_oldest_first(true);
+    }
+
+    /// In this order no lane is left out for long while only some may send.
+    fn send_oldest_first(&mut self, even_partial: bool) {
+        let mut order: Vec<usize> = (0..self.lanes.len()).collect();
+        order.sort_by_key(|at| self.lanes[*at].next.first_line);
+        order.into_iter().for_each(|at| self.send(at, even_partial));
     }
 
     /// Waits for the result of one batch. A lane whose batch failed sends no further ones. Cancel-safe.
@@ -216,7 +239,7 @@ impl Lanes {
         if let Some(lane) = self.lanes.get_mut(at) {
             lane.sent = None;
         }
-        self.send(at, false);
+        self.send_oldest_first(false);
         Ok(())
     }
 }

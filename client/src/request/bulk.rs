@@ -1,0 +1,51 @@
+//! The pace of bulk writes: their requests are small while nodes have other clients.
+
+use isotherm_types::request::Write;
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
+
+/// A request is one log entry, and other writes to its range wait behind it. Much smaller ones cost more CPU time per byte.
+const PIECE_COST: usize = 160 << 10;
+/// A row takes the nodes about as much time as so many bytes of values.
+const ROW_COST: usize = 128;
+/// How long a report of other clients counts, whatever other nodes report.
+const CONTENDED_FOR: Duration = Duration::from_secs(1);
+
+/// What the nodes have told the calls of [`crate::Client::write_bulk`] that share it.
+#[derive(Debug, Default)]
+pub struct BulkPace {
+    /// `None` before the first response.
+    contended_until: Mutex<Option<Instant>>,
+}
+
+impl BulkPace {
+    /// Whether the nodes have other clients, or have not responded yet. Keep at most a few MiB in flight then: a node
+    /// holds a request back only for a third of its time limit.
+    pub fn is_contended(&self) -> bool {
+        self.contended_until.lock().is_none_or(|until| Instant::now() < until)
+    }
+
+    /// Notes the response of a node.
+    pub(super) fn note(&self, is_contended: bool) {
+        let lasts = if is_contended { CONTENDED_FOR } else { Duration::ZERO };
+        let mut until = self.contended_until.lock();
+        *until = (*until).max(Some(Instant::now() + lasts));
+    }
+
+    /// How many of the writes at `positions` go into the next request; at least one.
+    pub(super) fn piece_len(&self, writes: &[Write], positions: &[usize]) -> usize {
+        if !self.is_contended() {
+            return positions.len();
+        }
+        let costs = positions.iter().map(|at| ROW_COST + writes[*at].size_bytes());
+        let total: usize = costs.clone().sum();
+        // Equal pieces, so that no entry is spent on a small rest.
+        let share = total / total.div_ceil(PIECE_COST).max(1);
+        let mut sum = 0;
+        let fitting = costs.take_while(|cost| {
+            sum += cost;
+            sum <= share
+        });
+        fitting.count().max(1)
+    }
+}

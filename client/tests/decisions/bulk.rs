@@ -1,0 +1,28 @@
+//! Bulk writes: marked, and in small requests while a node reports other clients.
+
+use crate::scripted::{Reply, Scripted, done, range};
+use isotherm_client::{BulkPace, Write};
+use isotherm_proto::internal::range_response::Body;
+
+#[tokio::test]
+async fn bulk_requests_are_small_until_a_node_reports_no_other_clients() {
+    for (is_contended, expected) in [(true, vec![2, 2, 2, 2]), (false, vec![2, 6])] {
+        let cluster = Scripted::start(vec![range(1, "", "", 1)], move |_, received| {
+            let mut reply = done(received, 2000);
+            if let Reply::Body(Body::Write(result)) = &mut reply {
+                result.is_contended = is_contended;
+            }
+            reply
+        })
+        .await;
+        let writes = (0..8_u8).map(|n| Write::put(vec![n], vec![n; 75 << 10])).collect();
+        let results = cluster.client.write_bulk(writes, &BulkPace::default()).await.unwrap();
+        assert_eq!(results.len(), 8);
+        let received = cluster.state.received();
+        assert!(received.iter().all(|request| request.write().bulk));
+        let sizes: Vec<usize> = received.iter().map(|request| request.write().ops.len()).collect();
+        assert_eq!(sizes, expected);
+        let keys = received.iter().flat_map(|request| &request.write().ops).map(|op| op.key[0]);
+        assert!(keys.eq(0..8_u8));
+    }
+}
