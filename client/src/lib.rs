@@ -83,9 +83,9 @@ pub use isotherm_aggregate as aggregate;
 pub use isotherm_net::{CertificateError, Grant, Right, secure};
 pub use options::ClientOptions;
 pub use request::{
-    AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups, CasOutcome, Deleted,
-    Holding, Incremented, ProtectedTimestamp, RangeWork, RequestId, Row, Scan, ScanOptions,
-    ScanPage, WriteResult,
+    AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups, BulkPace, CasOutcome,
+    Deleted, Holding, Incremented, ProtectedTimestamp, RangeWork, RequestId, Row, Scan,
+    ScanOptions, ScanPage, WriteResult,
 };
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};

@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod batch;
+mod bulk;
 mod coordinator;
 mod identity;
 mod partials;
@@ -12,6 +13,7 @@ mod types;
 mod write;
 
 pub use aggregate::{AggregateOptions, Aggregated, AggregatedGroups};
+pub use bulk::BulkPace;
 pub use protected_timestamp::{Holding, ProtectedTimestamp};
 pub use scan::Scan;
 pub use types::{

@@ -4,6 +4,7 @@
 //! with an unknown outcome only the same identity may be sent again; the range then returns the result of the
 //! attempt that was applied. An outcome that stays unknown is reported as `Indeterminate`, never as failed.
 
+use super::bulk::BulkPace;
 use super::identity::Identity;
 use super::read::{not_applied, retry_routing, unexpected_response};
 use super::types::{CasOutcome, Deleted, Incremented, RequestId, WriteResult};
@@ -45,6 +46,8 @@ pub(super) enum Sent {
 pub(super) enum Named<'a> {
     /// The next sequence number in the session of this client.
     ByClient,
+    /// The same, for writes that yield to other clients.
+    Bulk(&'a BulkPace),
     /// One write with an id from the caller.
     Write(RequestId),
     /// Writes of a batch with an id from the caller. Each write is deduplicated by its position.
@@ -60,7 +63,7 @@ pub(super) enum Named<'a> {
 impl Named<'_> {
     fn request(self) -> Option<RequestId> {
         match self {
-            Self::ByClient => None,
+            Self::ByClient | Self::Bulk(_) => None,
             Self::Write(request) | Self::Batch { request, .. } => Some(request),
         }
     }
@@ -192,7 +195,7 @@ impl Client {
         };
         let issued_at = match named {
             Named::Batch { issued_at, .. } => issued_at,
-            Named::ByClient | Named::Write(_) => connection.newest_ts(),
+            Named::ByClient | Named::Bulk(_) | Named::Write(_) => connection.newest_ts(),
         };
         let mut sending = RangeWrites {
             connection,
@@ -281,13 +284,14 @@ impl RangeWrites<'_> {
             issued_at: id.issued_at.get(),
             ops: self.ops.clone(),
             txn: 0,
+            bulk: matches!(self.named, Named::Bulk(_)),
         };
         match self.named {
             Named::Batch { positions, .. } => {
                 let numbers = positions.iter().map(|at| *at as u32).collect();
                 range_request::Body::NumberedWrite(NumberedBatch { batch: Some(batch), numbers })
             }
-            Named::ByClient | Named::Write(_) => range_request::Body::Write(batch),
+            Named::ByClient | Named::Bulk(_) | Named::Write(_) => range_request::Body::Write(batch),
         }
     }
 
@@ -297,6 +301,9 @@ impl RangeWrites<'_> {
         let results = match response {
             range_response::Body::Write(done) => {
                 self.connection.observe_ts(Timestamp(done.ts));
+                if let Named::Bulk(pace) = self.named {
+                    pace.note(done.is_contended);
+                }
                 results(self.writes, done)
             }
             _ => Err(unexpected_response()),

@@ -6,6 +6,7 @@
 
 mod aggregates;
 mod batches;
+mod bulk;
 mod clusters;
 mod errors;
 mod holds;

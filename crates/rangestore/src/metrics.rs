@@ -17,6 +17,7 @@ pub const SCRUB_DAMAGED_REPLICAS: &str = "isotherm_scrub_damaged_replicas";
 pub const SCRUB_BYTES: &str = "isotherm_scrub_bytes_total";
 pub const REMEMBERED_RESULTS: &str = "isotherm_remembered_results";
 pub const WRITES_REFUSED: &str = "isotherm_writes_refused_total";
+pub const BULK_WRITES_PACED: &str = "isotherm_bulk_writes_paced_total";
 pub const INDEX_BYTES: &str = "isotherm_index_bytes";
 pub const INDEX_SAMPLES: &str = "isotherm_index_samples_total";
 pub const INDEX_MISMATCHES: &str = "isotherm_index_mismatches_total";

@@ -139,6 +139,7 @@ const REQUESTS: &[Metric] = &[
         "isotherm_writes_refused_total",
         "Writes refused before they were proposed, by reason",
     ),
+    (Counter, "isotherm_bulk_writes_paced_total", "Bulk writes admitted beside other clients"),
     (Counter, "isotherm_requests_refused_total", "Requests refused when they arrived, by reason"),
     (Counter, "isotherm_answers_refused_total", "Responses dropped for lack of memory"),
     (Gauge, "isotherm_request_bytes", "Memory used by requests and their responses"),

@@ -1,6 +1,7 @@
 //! Tests of the whole product: its commands, clusters of real processes, and its documents.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout)]
 
+mod admission;
 mod aggregates_exact;
 mod api_pages;
 mod backup;

@@ -380,6 +380,7 @@ async fn requests_for_another_cluster_are_refused() {
             issued_at: session.ts,
             ops: vec![WriteOp { key: "k".into(), kind }],
             txn: 0,
+            bulk: false,
         };
         let request = RangeRequest {
             id: 1,

@@ -110,6 +110,7 @@ pub(super) fn write_result(outcome: WriteOutcome) -> pb::WriteBatchResult {
     pb::WriteBatchResult {
         ts: outcome.ts.get(),
         index: outcome.index,
+        is_contended: false,
         results: outcome.results.into_iter().map(result).collect(),
     }
 }

@@ -23,6 +23,7 @@ fn batch() -> pb::WriteBatch {
         issued_at: 77,
         ops: writes.iter().map(pb::WriteOp::from).collect(),
         txn: 0,
+        bulk: false,
     }
 }
 

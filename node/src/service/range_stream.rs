@@ -301,6 +301,9 @@ fn start(
     message: RangeRequests,
     running: &mut Running,
 ) -> Vec<RangeResponse> {
+    if !message.requests.iter().all(is_bulk) {
+        store.note_foreground();
+    }
     let numbered = message.requests.iter().map(|request| match &request.body {
         Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len(),
         _ => 0,
@@ -376,6 +379,30 @@ fn read_points(
         Completed { rest, ..accounted }
     }
     .boxed()
+}
+
+fn is_bulk(request: &RangeRequest) -> bool {
+    matches!(&request.body, Some(range_request::Body::Write(batch)) if batch.bulk)
+}
+
+/// The operation of a bulk write. In its own task, because those of other streams wait behind it.
+fn bulk_operation(
+    context: Context,
+    id: u64,
+    (range, version): (RangeId, u64),
+    write: WriteRequest,
+    timeout: Duration,
+) -> Operation {
+    let operation = async move {
+        let outcome = context.store.write_bulk(range, version, write, timeout).await;
+        let body = outcome.map(|outcome| {
+            let mut result = write_result(outcome);
+            result.is_contended = context.store.is_contended();
+            range_response::Body::Write(result)
+        });
+        context.account(id, body, RangeError::Indeterminate)
+    };
+    spawned(id, operation).boxed()
 }
 
 /// Runs an operation in its own task. It makes progress while the stream waits for its client, so that its
@@ -468,6 +495,9 @@ fn operation(
                 }
                 .boxed(),
             ))
+        }
+        Some(range_request::Body::Write(batch)) if batch.bulk => {
+            Ok(Some(bulk_operation(context, id, (range, version), write_request(batch)?, timeout)))
         }
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;

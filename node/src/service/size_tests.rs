@@ -33,6 +33,7 @@ fn batch(ops: Vec<pb::WriteOp>) -> pb::WriteBatch {
         issued_at: most,
         ops,
         txn: 0,
+        bulk: false,
     }
 }
 

@@ -78,7 +78,12 @@ pub fn done(received: &Received, ts: u64) -> Reply {
         pb::OpResult { kind: Some(kind), ts: None }
     };
     let results = received.write().ops.iter().map(result).collect();
-    Reply::Body(range_response::Body::Write(pb::WriteBatchResult { ts, index: 0, results }))
+    Reply::Body(range_response::Body::Write(pb::WriteBatchResult {
+        ts,
+        index: 0,
+        results,
+        is_contended: false,
+    }))
 }
 
 pub fn found(value: &'static str, ts: u64) -> Reply {

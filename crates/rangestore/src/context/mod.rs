@@ -8,6 +8,7 @@
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
 //! | `data_flushes.rs` | flushes of the data engine, numbered to detect lost ones |
+//! | `write_stall.rs` | whether a write to the data engine may block |
 //! | `span_table.rs`, `claims.rs` | which range owns which keys; who may create or destroy a replica |
 //! | `scan_pool.rs` | threads for long reads |
 //! | `rate_limiter.rs` | rate limit of outgoing snapshots |
@@ -37,6 +38,7 @@ mod store_context;
 mod store_method;
 mod synced_records;
 mod vote_checks;
+mod write_stall;
 
 pub use claims::{Claim, Claims};
 pub use clock::Clock;
@@ -54,3 +56,4 @@ pub use span_table::{SpanOverlap, SpanTable};
 pub use store_context::StoreContext;
 pub use store_method::StoreMethod;
 pub use vote_checks::{VoteCheck, VoteChecks, answer_vote_checks};
+pub use write_stall::WriteStall;

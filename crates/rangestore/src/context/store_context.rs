@@ -3,6 +3,7 @@
 use super::{
     Claims, Clock, DataFlushes, DiskRoom, Events, Liveness, OracleClient, PayloadForm, RateLimiter,
     SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning, TimestampSource, VoteChecks,
+    WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
@@ -16,6 +17,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+/// Most blocking threads that apply large entries, or wait in a write stall.
+const APPLY_THREADS: usize = 32;
+
 /// The services that all replicas of a node share.
 pub struct StoreContext {
     /// Id of this node.
@@ -28,6 +32,10 @@ pub struct StoreContext {
     pub data: DataEngine,
     /// Flushes `data`.
     pub data_flushes: DataFlushes,
+    /// Whether a write to `data` may block.
+    pub write_stall: WriteStall,
+    /// One permit for each thread that may apply slow entries.
+    pub apply_threads: Semaphore,
     /// Logs and small synced records of all replicas.
     pub log: Arc<dyn LogEngine>,
     /// Directory of staged snapshots.
@@ -93,6 +101,8 @@ impl StoreContext {
             tuning,
             safe_point: SafePoint::new(log.clone(), data.clone()),
             data_flushes: DataFlushes::new(log.clone(), data.clone()),
+            write_stall: WriteStall::new(data.clone()),
+            apply_threads: Semaphore::new(APPLY_THREADS),
             data,
             log,
             staging,

@@ -49,10 +49,12 @@ pub enum StoreMethod {
     EnableVoting = 133,
     /// Whether the disk of the node responds.
     Probe = 141,
+    /// Whether the node has clients to which bulk writes yield. Sent from cluster version 9 on.
+    Contention = 161,
 }
 
 impl StoreMethod {
-    const ALL: [Self; 16] = [
+    const ALL: [Self; 17] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -69,6 +71,7 @@ impl StoreMethod {
         Self::ReportLogLoss,
         Self::EnableVoting,
         Self::Probe,
+        Self::Contention,
     ];
 
     /// The method with this number on the wire; `None` if it is not one of these.
@@ -102,7 +105,7 @@ mod tests {
         let numbers = StoreMethod::ALL.map(|method| method as u32);
         assert_eq!(
             numbers,
-            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141]
+            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141, 161]
         );
         let found = numbers.map(StoreMethod::from_number);
         assert_eq!(found, StoreMethod::ALL.map(Some));

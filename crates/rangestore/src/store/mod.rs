@@ -8,6 +8,7 @@
 //! | `open.rs`, `find_replicas.rs`, `seed.rs`, `create.rs`, `start.rs` | where replicas come from |
 //! | `destroy.rs`, `stop.rs` | how they end |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
+//! | `admission/` | makes bulk writes yield to other clients |
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
 //! | `hold.rs`, `leader_search.rs` | requests that wait for an election |
 //! | `host.rs` | what replicas need of the store |
@@ -24,6 +25,7 @@
 //! | `liveness_watch.rs` | wakes groups when a node fails or returns |
 
 mod admin;
+mod admission;
 mod campaign;
 #[cfg(test)]
 mod catch_up_tests;
@@ -54,9 +56,9 @@ mod index_memory;
 mod index_tests;
 mod index_verifier;
 mod indexer;
+mod leader_search;
 #[cfg(test)]
 mod lease_tests;
-mod leader_search;
 mod liveness_watch;
 mod load_meter;
 #[cfg(test)]
@@ -111,6 +113,7 @@ pub use status::StoreSnapshot;
 
 use crate::context::{RangeError, StoreContext, StoreEvent};
 use crate::replica::{AppliedSplit, Replica};
+use admission::Admission;
 use campaign::Campaigner;
 use hibernate::Hibernator;
 use indexer::Definitions;
@@ -128,6 +131,7 @@ pub struct Store {
     pub(crate) ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
     admin: RangeAdmin,
+    admission: Admission,
     campaigner: Arc<Campaigner>,
     hibernator: Arc<Hibernator>,
     holds: hold::Holds,

@@ -78,6 +78,7 @@ impl Store {
                 let replica = self.named(header)?;
                 enable_voting(&self.ctx, &replica, header.from_replica).await.map(done)
             }
+            StoreMethod::Contention => Ok(self.admission.report()),
             StoreMethod::Probe => match self.probe.is_responding().await {
                 true => Ok(Bytes::new()),
                 false => Err("the disk of this node does not respond".into()),

@@ -94,6 +94,7 @@ impl Node {
             issued_at: session.ts,
             ops: vec![WriteOp::from(&Write::put(key.clone(), value))],
             txn: 0,
+            bulk: false,
         };
         let response = self.send(range, range_request::Body::Write(batch)).await;
         matches!(response, Some(range_response::Body::Write(_)))

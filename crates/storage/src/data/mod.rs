@@ -39,6 +39,7 @@ mod tests;
 mod unflushed;
 mod versions;
 mod visit;
+mod write_stall;
 
 pub use batch::DataBatch;
 pub use engine::{DataEngine, DataOptions, VerifyPosition};
