@@ -6,15 +6,15 @@ use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
 use super::unflushed::Unflushed;
-use super::{DataBatch, DataSnapshot, Garbage};
+use super::{DataBatch, DataSnapshot, Garbage, tables};
 use crate::key::{LocalKey, bounds};
 use crate::metrics as names;
 use crate::{Result, StorageError};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    DBCompressionType, FlushOptions, IngestExternalFileOptions, IteratorMode, LruCacheOptions,
-    Options, ReadOptions, ReadTier, WriteOptions,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
+    FlushOptions, IngestExternalFileOptions, IteratorMode, Options, ReadOptions, ReadTier,
+    WriteOptions,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -69,28 +69,6 @@ pub struct VerifyPosition {
     key: Vec<u8>,
 }
 
-/// A cache with up to 64 shards of at least 2 MiB. RocksDB would give a small cache smaller shards, and a filter that
-/// is larger than a shard is read from disk for every key.
-fn block_cache(bytes: usize) -> Cache {
-    let mut options = LruCacheOptions::default();
-    options.set_capacity(bytes);
-    options.set_num_shard_bits((bytes >> 21).clamp(1, 64).ilog2() as i32);
-    Cache::new_lru_cache_opts(&options)
-}
-
-fn table_options(cache: &Cache, bloom: bool) -> BlockBasedOptions {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_block_size(16 << 10);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_format_version(5);
-    if bloom {
-        table.set_bloom_filter(10.0, false);
-    }
-    table
-}
-
 fn cf_options(
     name: &str,
     options: &DataOptions,
@@ -112,7 +90,7 @@ fn cf_options(
         DBCompressionType::Lz4,
         DBCompressionType::Lz4,
     ]);
-    cf.set_block_based_table_factory(&table_options(cache, name == LIVE));
+    cf.set_block_based_table_factory(&tables::cached(name, cache));
     if name == LIVE {
         // Each write reads the old row, which is hardly ever in a memtable if there are many keys.
         cf.set_memtable_whole_key_filtering(true);
@@ -151,7 +129,7 @@ impl DataEngine {
             [ColumnFamilyDescriptor; ALL.len()],
         ) -> std::result::Result<DB, rocksdb::Error>,
     ) -> Result<Self> {
-        let cache = block_cache(options.block_cache_bytes);
+        let cache = tables::block_cache(options.block_cache_bytes);
         let mut db = Options::default();
         db.create_if_missing(true);
         db.create_missing_column_families(true);

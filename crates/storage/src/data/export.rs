@@ -2,6 +2,7 @@
 
 use super::database::{HISTORY, LIVE};
 use super::raw_snapshot::RawSnapshot;
+use super::tables;
 use crate::Result;
 use crate::key::bounds;
 use isotherm_types::KeyRange;
@@ -78,6 +79,11 @@ impl<'a> SnapshotExport<'a> {
             self.number += 1;
             let mut options = Options::default();
             options.set_compression_type(DBCompressionType::Lz4);
+            let family = match cf {
+                SnapshotCf::Live => LIVE,
+                SnapshotCf::History => HISTORY,
+            };
+            options.set_block_based_table_factory(&tables::layout(family));
             let mut writer = SstFileWriter::create(&options);
             writer.open(&path)?;
             let mut bytes = 0;

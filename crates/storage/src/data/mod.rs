@@ -34,6 +34,9 @@ mod row_count;
 mod row_memory;
 mod scan;
 mod snapshot;
+mod tables;
+#[cfg(test)]
+mod tables_tests;
 #[cfg(test)]
 mod tests;
 mod unflushed;
