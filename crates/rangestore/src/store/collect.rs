@@ -4,13 +4,15 @@
 //! compacts. RocksDB's periodic compaction would rewrite all data again and again, current data included.
 //! This task therefore compacts only spans that contain enough garbage. New garbage is counted when it is
 //! written (`ReplicaState::garbage`); garbage from before the start of the process is found by one survey of
-//! each range.
+//! each range, which is repeated after a split or merge.
 //!
 //! ```text
 //! survey ─► garbage ──(safe point passes `until`)──► enough? ─► compact, garbage = 0
 //!              ▲                                        │ no
 //!              └─────── garbage written since ◄─────────┘
 //! ```
+//!
+//! Neighbours share files, so they are compacted together, and their garbage counts together.
 //!
 //! One span is compacted at a time, on a blocking thread. After each compaction the task pauses for as long
 //! as the compaction took, so that it uses at most half of the disk's time.
@@ -19,8 +21,8 @@ use super::replica_table::ReplicaTable;
 use crate::context::{DiskRoom, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
-use isotherm_storage::Garbage;
-use isotherm_types::{RangeId, Timestamp};
+use isotherm_storage::{DataEngine, Garbage};
+use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,6 +30,10 @@ use std::time::{Duration, Instant};
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Least share of garbage in the data that a compaction reads: one part in this many.
 const GARBAGE_PART: u64 = 8;
+/// A range is ignored if this many like it would not have enough garbage together.
+const NEIGHBOURS: u64 = 256;
+/// No further range is added to a compaction of this size.
+const COMPACTION_BYTES: u64 = 256 << 20;
 
 /// Least garbage that is compacted while the disk is nearly full.
 const MIN_BYTES_DISK_NEARLY_FULL: u64 = 64 << 10;
@@ -41,17 +47,20 @@ struct RangeGarbage {
     until: Timestamp,
     /// Value of the range's counter when `garbage` was last updated.
     counter: Garbage,
+    /// Version of the span that was surveyed.
+    version: u64,
 }
 
 impl RangeGarbage {
-    fn new(garbage: Garbage, counter: Garbage, until: Timestamp) -> Self {
-        Self { garbage, until, counter }
+    fn new(garbage: Garbage, counter: Garbage, until: Timestamp, version: u64) -> Self {
+        Self { garbage, until, counter, version }
     }
 
     /// Whether the counter was reset, because a snapshot replaced the state of the range.
     fn was_reset(&self, counter: Garbage) -> bool {
         counter.history_bytes < self.counter.history_bytes
             || counter.tombstone_bytes < self.counter.tombstone_bytes
+            || counter.hidden_bytes < self.counter.hidden_bytes
     }
 
     /// Adds the garbage that was written since the last update.
@@ -62,109 +71,207 @@ impl RangeGarbage {
     }
 }
 
-fn is_enough(garbage_bytes: u64, bytes_min: u64, size: impl FnOnce() -> u64) -> bool {
-    garbage_bytes >= bytes_min.max(1) && garbage_bytes >= size() / GARBAGE_PART
+/// The column families with garbage.
+#[derive(Debug, Clone, Copy)]
+enum Family {
+    History,
+    Live,
+}
+
+impl Family {
+    fn garbage_bytes(self, garbage: Garbage) -> u64 {
+        match self {
+            Self::History => garbage.history_bytes,
+            Self::Live => garbage.tombstone_bytes + garbage.hidden_bytes,
+        }
+    }
+
+    fn clear(self, garbage: &mut Garbage) {
+        match self {
+            Self::History => garbage.history_bytes = 0,
+            Self::Live => (garbage.tombstone_bytes, garbage.hidden_bytes) = (0, 0),
+        }
+    }
+
+    fn size(self, data: &DataEngine, span: &KeyRange) -> u64 {
+        match self {
+            Self::History => data.history_size(span),
+            Self::Live => data.live_size(span),
+        }
+    }
+
+    fn compact(self, data: &DataEngine, span: &KeyRange) {
+        match self {
+            Self::History => data.collect_history(span),
+            Self::Live => data.collect_tombstones(span),
+        }
+    }
+}
+
+/// Neighbours that are compacted together.
+struct Compaction {
+    /// Their positions among the ranges of the node, in the order of the keys.
+    positions: std::ops::Range<usize>,
+    garbage_bytes: u64,
+    size: u64,
+}
+
+/// The compactions that are worth their cost. `garbage` has the bytes that each range can drop now, in the order of the
+/// keys; `size` returns the size of the range at a position.
+fn plan(garbage: &[u64], bytes_min: u64, size: impl Fn(usize) -> u64) -> Vec<Compaction> {
+    let mut planned: Vec<Compaction> = Vec::new();
+    for (at, &garbage_bytes) in garbage.iter().enumerate() {
+        if garbage_bytes <= bytes_min / NEIGHBOURS {
+            continue;
+        }
+        let size = size(at);
+        if garbage_bytes < size / GARBAGE_PART {
+            continue;
+        }
+        match planned.last_mut() {
+            Some(last) if last.positions.end == at && last.size < COMPACTION_BYTES => {
+                last.positions.end += 1;
+                last.garbage_bytes += garbage_bytes;
+                last.size += size;
+            }
+            _ => planned.push(Compaction { positions: at..at + 1, garbage_bytes, size }),
+        }
+    }
+    planned.retain(|compaction| compaction.garbage_bytes >= bytes_min);
+    planned
+}
+
+/// One compaction for each range with some garbage, whatever its size.
+fn plan_singly(garbage: &[u64]) -> Vec<Compaction> {
+    let due = garbage.iter().enumerate().filter(|(_, bytes)| **bytes >= MIN_BYTES_DISK_NEARLY_FULL);
+    due.map(|(at, &garbage_bytes)| Compaction { positions: at..at + 1, garbage_bytes, size: 0 })
+        .collect()
 }
 
 /// Collects the garbage of all ranges on a node.
 pub struct Collector {
     ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
+    found: HashMap<RangeId, RangeGarbage>,
 }
 
 impl Collector {
     /// Collects the garbage of `replicas`.
     pub fn new(ctx: &Arc<StoreContext>, replicas: &Arc<ReplicaTable>) -> Self {
-        Self { ctx: ctx.clone(), replicas: replicas.clone() }
+        Self { ctx: ctx.clone(), replicas: replicas.clone(), found: HashMap::new() }
     }
 
     /// Runs until the store stops.
-    pub async fn run(self) {
+    pub async fn run(mut self) {
         let stop = self.ctx.stop.clone();
         let interval = self.ctx.tuning.collect_interval;
-        let mut found: HashMap<RangeId, RangeGarbage> = HashMap::new();
         while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
-            let replicas = self.replicas.all();
-            let hosted: HashSet<RangeId> = replicas.iter().map(|r| r.range).collect();
-            found.retain(|range, _| hosted.contains(range));
-            for replica in replicas {
-                let known = found.get(&replica.range).copied();
-                match stop.run_until_cancelled(self.collect_range(&replica, known)).await {
-                    None => return,
-                    Some(Some(known)) => drop(found.insert(replica.range, known)),
-                    Some(None) => {}
-                }
+            stop.run_until_cancelled(self.round()).await;
+        }
+    }
+
+    async fn round(&mut self) {
+        let mut replicas = self.replicas.all();
+        replicas.sort_by_cached_key(|replica| replica.descriptor().span.start().clone());
+        let hosted: HashSet<RangeId> = replicas.iter().map(|r| r.range).collect();
+        self.found.retain(|range, _| hosted.contains(range));
+        // One value for the round: a range whose garbage is passed later must get its turn before `until` moves on.
+        let safe_point = self.ctx.safe_point.get();
+        for family in [Family::History, Family::Live] {
+            self.collect(family, &replicas, safe_point).await;
+        }
+        for replica in &replicas {
+            if let Some(known) = self.updated(replica, safe_point).await {
+                self.found.insert(replica.range, known);
             }
         }
     }
 
-    /// Surveys a range that is not `known` yet; compacts another one if it contains enough garbage. Returns
-    /// `None` if the replica is busy: the next round tries again.
-    async fn collect_range(
-        &self,
-        replica: &Arc<Replica>,
-        known: Option<RangeGarbage>,
-    ) -> Option<RangeGarbage> {
+    /// Compacts the spans of `family` that contain enough garbage. `replicas` are in the order of their keys.
+    async fn collect(&mut self, family: Family, replicas: &[Arc<Replica>], safe_point: Timestamp) {
+        let (mut garbage, mut descriptors) = (Vec::new(), Vec::new());
+        for replica in replicas {
+            // A compaction that reads a damaged block stops the engine.
+            let known = self
+                .found
+                .get(&replica.range)
+                .filter(|known| known.until <= safe_point && !replica.is_damaged());
+            garbage.push(known.map_or(0, |known| family.garbage_bytes(known.garbage)));
+            descriptors.push(replica.descriptor());
+        }
+        let (ctx, all) = (self.ctx.clone(), descriptors.clone());
+        let planned = isotherm_task::blocking(move || match ctx.disk_room() {
+            DiskRoom::Enough => {
+                plan(&garbage, ctx.tuning.collect_bytes, |at| family.size(&ctx.data, &all[at].span))
+            }
+            // Disk space is scarce: the share of garbage does not matter, and each compaction must be small.
+            DiskRoom::Little | DiskRoom::None => plan_singly(&garbage),
+        });
+        for Compaction { positions, garbage_bytes, .. } in planned.await.unwrap_or_default() {
+            // A compaction needs free space before it frees any.
+            if self.ctx.disk_room() == DiskRoom::None {
+                return;
+            }
+            let (first, last) = (&descriptors[positions.start], &descriptors[positions.end - 1]);
+            let Ok(span) = KeyRange::new(first.span.start().clone(), last.span.end().clone())
+            else {
+                continue;
+            };
+            let (data, begun) = (self.ctx.data.clone(), Instant::now());
+            if isotherm_task::blocking(move || family.compact(&data, &span)).await.is_err() {
+                return;
+            }
+            let took = begun.elapsed();
+            metrics::counter!(names::COLLECTIONS).increment(positions.len() as u64);
+            metrics::histogram!(names::COLLECTION_SECONDS).record(took.as_secs_f64());
+            tracing::debug!(
+                range_id = %first.id,
+                ranges = positions.len(),
+                ?family,
+                garbage_bytes,
+                ms = took.as_millis() as u64,
+                "garbage collected"
+            );
+            for replica in &replicas[positions] {
+                if let Some(known) = self.found.get_mut(&replica.range) {
+                    family.clear(&mut known.garbage);
+                }
+            }
+            pause(took).await;
+        }
+    }
+
+    /// The garbage of a range, by a survey if its span is new. Returns `None` if the replica is busy: the next round
+    /// tries again.
+    async fn updated(&self, replica: &Arc<Replica>, safe_point: Timestamp) -> Option<RangeGarbage> {
+        let descriptor = replica.descriptor();
+        let version = descriptor.epoch.version;
         let (counter, last_ts) = {
             let replica = replica.clone();
             isotherm_task::blocking(move || replica.written_garbage()).await.ok()??
         };
-        let span = replica.descriptor().span.clone();
-        let data = self.ctx.data.clone();
-        let begun = Instant::now();
-        let Some(mut known) = known.filter(|known| !known.was_reset(counter)) else {
-            let survey = isotherm_task::blocking(move || data.survey(&span)).await.ok()?;
-            let found = survey
-                .inspect_err(|error| {
-                    replica.disk_failed(error);
-                    let range_id = replica.range;
-                    tracing::error!(%range_id, %error, "cannot survey the garbage of a range");
-                })
-                .ok()?;
-            pause(begun.elapsed()).await;
-            return Some(RangeGarbage::new(found, counter, last_ts));
-        };
-        if known.until > self.ctx.safe_point.get() {
+        let known =
+            self.found.get(&replica.range).copied().filter(|known| !known.was_reset(counter));
+        if let Some(mut known) = known.filter(|known| known.version == version) {
+            if known.until <= safe_point {
+                known.add(counter, last_ts);
+            }
             return Some(known);
         }
-        let Garbage { history_bytes, tombstone_bytes } = known.garbage;
-        let is_due = |garbage_bytes, size: &dyn Fn() -> u64| match self.ctx.disk_room() {
-            DiskRoom::Enough => is_enough(garbage_bytes, self.ctx.tuning.collect_bytes, size),
-            // Disk space is scarce: the size of the data does not matter.
-            DiskRoom::Little => is_enough(garbage_bytes, MIN_BYTES_DISK_NEARLY_FULL, || 0),
-            // A compaction needs free space before it frees any.
-            DiskRoom::None => false,
-        };
-        let history = is_due(history_bytes, &|| data.history_size(&span));
-        let tombstones = is_due(tombstone_bytes, &|| data.live_size(&span));
-        if history || tombstones {
-            let compact = move || {
-                if history {
-                    data.collect_history(&span);
-                }
-                if tombstones {
-                    data.collect_tombstones(&span);
-                }
-            };
-            isotherm_task::blocking(compact).await.ok()?;
-            let took = begun.elapsed();
-            metrics::counter!(names::COLLECTIONS).increment(1);
-            metrics::histogram!(names::COLLECTION_SECONDS).record(took.as_secs_f64());
-            let (history, tombstones) = (
-                history.then(|| std::mem::take(&mut known.garbage.history_bytes)),
-                tombstones.then(|| std::mem::take(&mut known.garbage.tombstone_bytes)),
-            );
-            tracing::debug!(
-                range_id = %replica.range,
-                history_bytes = history.unwrap_or(0),
-                tombstone_bytes = tombstones.unwrap_or(0),
-                ms = took.as_millis() as u64,
-                "garbage collected"
-            );
-            pause(took).await;
-        }
-        known.add(counter, last_ts);
-        Some(known)
+        let (data, begun) = (self.ctx.data.clone(), Instant::now());
+        let survey = isotherm_task::blocking(move || data.survey(&descriptor.span)).await.ok()?;
+        let mut found = survey
+            .inspect_err(|error| {
+                replica.disk_failed(error);
+                let range_id = replica.range;
+                tracing::error!(%range_id, %error, "cannot survey the garbage of a range");
+            })
+            .ok()?;
+        // The survey takes sizes from the files, which lack what was written since the last flush.
+        let recent = counter.since(known.map(|known| known.counter).unwrap_or_default());
+        found += Garbage { tombstone_bytes: 0, ..recent };
+        pause(begun.elapsed()).await;
+        Some(RangeGarbage::new(found, counter, last_ts, version))
     }
 }
 
@@ -177,12 +284,12 @@ mod tests {
     use super::*;
 
     fn garbage(history_bytes: u64, tombstone_bytes: u64) -> Garbage {
-        Garbage { history_bytes, tombstone_bytes }
+        Garbage { history_bytes, tombstone_bytes, hidden_bytes: 0 }
     }
 
     #[test]
     fn garbage_written_later_moves_until() {
-        let mut known = RangeGarbage::new(garbage(100, 7), garbage(5, 5), Timestamp(10));
+        let mut known = RangeGarbage::new(garbage(100, 7), garbage(5, 5), Timestamp(10), 1);
         assert!(!known.was_reset(garbage(5, 6)));
         known.add(garbage(25, 6), Timestamp(30));
         assert_eq!((known.garbage, known.until), (garbage(120, 8), Timestamp(30)));
@@ -191,9 +298,18 @@ mod tests {
 
     #[test]
     fn small_share_of_garbage_is_not_compacted() {
-        assert!(!is_enough(0, 0, || 0));
-        assert!(!is_enough(99, 100, || 0));
-        assert!(is_enough(100, 100, || 800));
-        assert!(!is_enough(100, 100, || 1000));
+        assert!(plan(&[0], 0, |_| 0).is_empty());
+        assert!(plan(&[99], 100, |_| 0).is_empty());
+        assert_eq!(plan(&[100], 100, |_| 800).len(), 1);
+        assert!(plan(&[100], 100, |_| 1000).is_empty());
+    }
+
+    #[test]
+    fn neighbours_are_compacted_together_up_to_a_size() {
+        let positions =
+            |planned: Vec<Compaction>| planned.into_iter().map(|c| c.positions).collect::<Vec<_>>();
+        assert_eq!(positions(plan(&[60, 60, 0, 60, 0, 100], 100, |_| 100)), [0..2, 5..6]);
+        let half = COMPACTION_BYTES / 2;
+        assert_eq!(positions(plan(&[half; 3], 100, |_| half)), [0..2, 2..3]);
     }
 }

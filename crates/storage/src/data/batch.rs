@@ -43,6 +43,11 @@ impl DataBatch {
         self.put(LIVE, key, row);
     }
 
+    /// Counts a row of `live` that this batch hides.
+    pub(super) fn note_hidden(&mut self, bytes: usize) {
+        self.garbage.hidden_bytes += bytes as u64;
+    }
+
     pub(super) fn put_history(&mut self, key: Vec<u8>, row: Vec<u8>) {
         self.garbage.history_bytes += (key.len() + row.len()) as u64;
         self.put(HISTORY, key, row);

@@ -22,6 +22,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 const MEMTABLES_PER_FAMILY: i32 = 4;
+/// What a file adds to a row: its sequence number, lengths, and a share of the filter and the index.
+const ROW_OVERHEAD_BYTES: u64 = 16;
 
 /// Settings of the data engine.
 #[derive(Debug, Clone)]
@@ -319,7 +321,7 @@ impl DataEngine {
         self.compact(HISTORY, span);
     }
 
-    /// Compacts the newest versions in a span, which drops tombstones. Blocks for a long time.
+    /// Compacts the newest versions in a span, which drops tombstones and hidden values. Blocks for a long time.
     pub fn collect_tombstones(&self, span: &KeyRange) {
         self.compact(LIVE, span);
     }
@@ -342,15 +344,23 @@ impl DataEngine {
         options.fill_cache(false);
         let mut rows = self.db.raw_iterator_cf_opt(self.cf(LIVE), options);
         rows.seek_to_first();
-        let mut tombstone_bytes = 0;
+        let (mut count, mut bytes, mut tombstones, mut tombstone_bytes) = (0_u64, 0, 0, 0);
         while let Some((key, value)) = rows.item() {
+            let row_bytes = (key.len() + value.len()) as u64;
+            count += 1;
+            bytes += row_bytes + ROW_OVERHEAD_BYTES;
             if RawRow::decode(value)?.kind == Kind::Tombstone {
-                tombstone_bytes += (key.len() + value.len()) as u64;
+                tombstones += 1;
+                tombstone_bytes += row_bytes;
             }
             rows.next();
         }
         rows.status()?;
-        Ok(Garbage { history_bytes: self.history_size(span), tombstone_bytes })
+        // No iterator shows hidden rows. They take the space that the visible ones do not explain. Compression can
+        // conceal that, so each tombstone is assumed to hide at least an average row.
+        let size = self.live_size(span);
+        let hidden_bytes = size.saturating_sub(bytes).max(size / count.max(1) * tombstones);
+        Ok(Garbage { history_bytes: self.history_size(span), tombstone_bytes, hidden_bytes })
     }
 
     /// Reads the rows of a span from `from` on (a position that an earlier call returned) and verifies

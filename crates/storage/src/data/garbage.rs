@@ -12,6 +12,9 @@ pub struct Garbage {
     pub history_bytes: u64,
     /// Bytes of tombstones in `live`.
     pub tombstone_bytes: u64,
+    /// Bytes of values that remain in the files of `live` under a tombstone or a much smaller value. Such writes are
+    /// too small to make RocksDB compact.
+    pub hidden_bytes: u64,
 }
 
 impl Garbage {
@@ -20,6 +23,7 @@ impl Garbage {
         Self {
             history_bytes: self.history_bytes.saturating_sub(before.history_bytes),
             tombstone_bytes: self.tombstone_bytes.saturating_sub(before.tombstone_bytes),
+            hidden_bytes: self.hidden_bytes.saturating_sub(before.hidden_bytes),
         }
     }
 }
@@ -36,5 +40,6 @@ impl AddAssign for Garbage {
     fn add_assign(&mut self, other: Self) {
         self.history_bytes += other.history_bytes;
         self.tombstone_bytes += other.tombstone_bytes;
+        self.hidden_bytes += other.hidden_bytes;
     }
 }

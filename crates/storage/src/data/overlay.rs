@@ -14,6 +14,8 @@ const ROW_BYTES: usize = 200;
 
 /// Length up to which the list of changed keys keeps its memory.
 const CHANGED_KEPT: usize = 1024;
+/// A value counts as garbage in `live` if it is more than this many times as large as what replaces it.
+const MUCH_SMALLER: usize = 8;
 
 /// Pending writes over the data engine.
 ///
@@ -278,11 +280,16 @@ impl Overlay {
         for user_key in self.changed.drain(..) {
             let key_state = self.rows.get_mut(&user_key).expect("a changed key is in use");
             let encoded = key::encode(&user_key);
+            let newest = key_state.current.as_ref().expect("a changed key has a version");
+            if let Some((old, _)) = key_state.history.first()
+                && newest.value.len() * MUCH_SMALLER < old.value.len()
+            {
+                batch.note_hidden(encoded.len() + old.value.len());
+            }
             for (old, end) in std::mem::take(&mut key_state.history) {
                 batch.put_history(key::history(&encoded, old.ts), old.encode(end));
             }
             key_state.changed = false;
-            let newest = key_state.current.as_ref().expect("a changed key has a version");
             let row = newest.encode(newest.ts);
             match newest.kind {
                 Kind::Value => batch.put_live(encoded, row),
