@@ -51,10 +51,12 @@ pub enum StoreMethod {
     Probe = 141,
     /// Whether the node has clients to which bulk writes yield. Sent from cluster version 9 on.
     Contention = 161,
+    /// Up to which entry all members of some ranges have the log (`store/purge.rs`). From cluster version 9 on.
+    Replicated = 151,
 }
 
 impl StoreMethod {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -72,6 +74,7 @@ impl StoreMethod {
         Self::EnableVoting,
         Self::Probe,
         Self::Contention,
+        Self::Replicated,
     ];
 
     /// The method with this number on the wire; `None` if it is not one of these.
@@ -105,7 +108,7 @@ mod tests {
         let numbers = StoreMethod::ALL.map(|method| method as u32);
         assert_eq!(
             numbers,
-            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141, 161]
+            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141, 161, 151]
         );
         let found = numbers.map(StoreMethod::from_number);
         assert_eq!(found, StoreMethod::ALL.map(Some));

@@ -4,7 +4,7 @@ use super::Replica;
 use crate::context::StoreContext;
 use isotherm_rangestate::state::AppliedState;
 use isotherm_storage::LocalKey;
-use isotherm_types::RangeId;
+use isotherm_types::{NodeId, RangeId, ReplicaId};
 use std::io;
 use std::sync::atomic::Ordering;
 
@@ -36,6 +36,37 @@ impl Replica {
                 tracing::error!(range_id = %self.range, error = %error, "cannot read the durable state");
             }
         }
+    }
+
+    /// On the leader: the index up to which all members have the log, learners included. `None` if one of them has
+    /// not acknowledged anything yet, as during its first snapshot.
+    pub(crate) fn replicated_index(&self) -> Option<u64> {
+        let (instance, mut index) = (self.instance()?, self.applied_index());
+        let status = instance.status();
+        for (id, _) in status.membership().nodes() {
+            if *id != self.id.get() {
+                index = index.min(status.matched_index(ReplicaId(*id))?);
+            }
+        }
+        status.is_leader().then_some(index)
+    }
+
+    /// The node of the leader, if this log has entries that only other members can need.
+    pub(crate) fn leader_to_ask_for_purge(&self) -> Option<NodeId> {
+        let instance = self.instance()?;
+        instance.log.purgeable(self.durable_index(), 0)?;
+        let leader = instance.leader()?;
+        self.descriptor().replica(leader).map(|host| host.node)
+    }
+
+    /// Purges the durable entries up to `replicated`. It can take a second call, after the snapshot that the first one
+    /// requests was built.
+    pub(crate) async fn purge_replicated(&self, replicated: u64) {
+        let Some(instance) = self.instance() else { return };
+        let Some(upto) = instance.log.purgeable(self.durable_index().min(replicated), 0) else {
+            return;
+        };
+        instance.purge_log(upto).await;
     }
 
     /// Purges the log up to the durable index, except for `keep_bytes` that are kept for slow followers.

@@ -2,7 +2,7 @@
 //!
 //! One flush covers all column families. After it, the *durable* log id of each range is read from disk with
 //! the persisted read tier: only this id says what survives a crash. Logs are purged up to it at most; some
-//! more entries are kept for slow followers.
+//! more entries are kept for slow followers, until all of them have these entries (`purge.rs`).
 
 use super::replica_table::ReplicaTable;
 use crate::context::{DiskRoom, StoreContext};

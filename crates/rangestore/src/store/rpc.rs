@@ -2,6 +2,7 @@
 
 use super::Store;
 use super::admin::{disable_voting, enable_voting, take_log_loss_report};
+use super::purge::answer_replicated;
 use crate::context::{DiskRoom, StoreMethod, answer_vote_checks};
 use crate::replica::{Instance, Replica};
 use bytes::Bytes;
@@ -79,6 +80,7 @@ impl Store {
                 enable_voting(&self.ctx, &replica, header.from_replica).await.map(done)
             }
             StoreMethod::Contention => Ok(self.admission.report()),
+            StoreMethod::Replicated => answer_replicated(&self.replicas, payload),
             StoreMethod::Probe => match self.probe.is_responding().await {
                 true => Ok(Bytes::new()),
                 false => Err("the disk of this node does not respond".into()),

@@ -288,6 +288,14 @@ pub trait LogEngine: Send + Sync + 'static {
     /// that the disk hangs.
     fn waiting(&self) -> Duration;
 
+    /// Approximate size of all logs in bytes, with removed entries whose space is not free yet.
+    fn stored_bytes(&self) -> u64;
+
+    /// Frees the space of removed entries if they take at least `bytes_min` and half of the files. To be called every
+    /// few seconds: it does nothing if the files have changed since the previous call, because then writes free the
+    /// space. Blocks for a long time.
+    fn shrink(&self, bytes_min: u64) -> Result<()>;
+
     /// Writes all queued operations and stops. Blocks until then, unless a callback calls it.
     fn close(&self);
 }

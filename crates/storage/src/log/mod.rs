@@ -22,6 +22,7 @@ mod pending;
 mod progress;
 mod read_only;
 mod rocks;
+mod shrink;
 mod simulated;
 #[cfg(test)]
 mod tests;

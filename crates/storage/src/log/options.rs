@@ -91,7 +91,8 @@ impl LogOptions {
         // records are before it. If the disk damages a synced record, recovery silently ends there too:
         // `groups.rs` detects that.
         o.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-        o.set_recycle_log_file_num(4);
+        // Files that wait for reuse keep their size, also after a burst of writes is over.
+        o.set_recycle_log_file_num(2);
         crate::files::limit_text_log(&mut o);
         o
     }

@@ -5,6 +5,7 @@ use super::groups::{self, Opened};
 use super::options::LogOptions;
 use super::pending::{Overlay, Pending};
 use super::progress::Progress;
+use super::shrink::{self, Shrinker};
 use super::simulated::SimulatedWriter;
 use super::writer::{Message, Numbers, Writer};
 use super::{files, keys};
@@ -29,6 +30,7 @@ pub struct RocksLog {
     sync_delay_us: Arc<AtomicU64>,
     progress: Arc<Progress>,
     synced_group: Arc<AtomicU64>,
+    shrinker: Shrinker,
     writer: Mutex<Option<JoinHandle<()>>>,
     /// Replaces the thread in a simulation.
     simulated: Option<Arc<SimulatedWriter>>,
@@ -74,7 +76,17 @@ impl RocksLog {
             (Some(start_thread(writer)?), None)
         };
         let writer = Mutex::new(writer);
-        Ok(Self { db, pending, queue, sync_delay_us, progress, synced_group, writer, simulated })
+        Ok(Self {
+            db,
+            pending,
+            queue,
+            sync_delay_us,
+            progress,
+            synced_group,
+            shrinker: Shrinker::default(),
+            writer,
+            simulated,
+        })
     }
 
     /// Waits until no flush or compaction runs: then the files do not change until the next write.
@@ -165,11 +177,15 @@ fn limit(records: impl Iterator<Item = LogRecord>, bytes_max: usize) -> Vec<LogR
 impl LogEngine for RocksLog {
     fn submit(&self, op: LogOp) {
         metrics::gauge!(names::LOG_QUEUE_BYTES).increment(op.size_bytes() as f64);
+        let removes = matches!(op, LogOp::Purge { .. } | LogOp::DeleteReplica { .. });
         // Numbered and queued under one lock, so that `pending` and the writer see the same order.
         let mut pending = self.pending.lock();
         let seq = pending.submit(&op);
         let sent = self.queue.send(Message::Op(seq, op));
         drop(pending);
+        if removes {
+            self.shrinker.note_removal();
+        }
         if let Some(simulated) = &self.simulated {
             simulated.wake();
         }
@@ -281,6 +297,18 @@ impl LogEngine for RocksLog {
 
     fn waiting(&self) -> Duration {
         self.progress.waiting()
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        shrink::stored_bytes(&self.db)
+    }
+
+    fn shrink(&self, bytes_min: u64) -> Result<()> {
+        match self.simulated {
+            // The sizes of the files depend on RocksDB's threads.
+            Some(_) => Ok(()),
+            None => self.shrinker.shrink(self, &self.db, bytes_min),
+        }
     }
 
     fn close(&self) {

@@ -505,3 +505,26 @@ proptest! {
         prop_assert_eq!(log.last(replica(1)).unwrap().map_or(0, |r| r.index) + 1, next);
     }
 }
+
+#[test]
+fn files_shrink_after_removals_without_further_writes() {
+    let tmp = tempfile::tempdir().unwrap();
+    let (log, text) = (open(tmp.path()), "x".repeat(10_000));
+    append(&log, replica(1), 1, &[text.as_str(); 300]);
+    append(&log, replica(2), 1, &[text.as_str(); 100]);
+    barrier(&log);
+    drop(log);
+    // Recovery moves the entries into tables.
+    let log = open(tmp.path());
+    let shrunk = || {
+        log.wait_for_background_work().unwrap();
+        (0..2).for_each(|_| log.shrink(100_000).unwrap());
+        log.stored_bytes()
+    };
+    assert!(shrunk() > 4_000_000);
+    log.submit(LogOp::Purge { replica: replica(1), upto: 299, purged: Vec::new() });
+    assert!(shrunk() < 1_200_000);
+    log.submit(LogOp::DeleteReplica { replica: replica(2), keep: &[], done: ignore() });
+    assert!(shrunk() < 100_000);
+    assert_eq!(texts(&log, replica(1), 0, u64::MAX), [text]);
+}

@@ -1,0 +1,89 @@
+//! Tests that logs and deleted rows give their space back without further writes.
+#![allow(clippy::unwrap_used)]
+
+use crate::context::StoreTuning;
+use crate::testing::Cluster;
+use isotherm_types::request::Write;
+use isotherm_types::{ClusterVersion, KeyRange, RangeId};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const R: RangeId = RangeId(1);
+const ROWS: usize = 20;
+
+async fn start(nodes: u64) -> Cluster {
+    let tuning = StoreTuning {
+        flush_interval: Duration::from_millis(100),
+        collect_interval: Duration::from_millis(50),
+        collect_bytes: 16 << 10,
+        hibernate_after: Duration::from_millis(100),
+        ..StoreTuning::default()
+    };
+    let cluster = Cluster::start(nodes, tuning).await;
+    cluster.seed(&[("", "")]).await;
+    cluster
+}
+
+/// Writes 200 kB that do not compress.
+async fn fill(cluster: &Cluster) {
+    let put = |n| {
+        let value: Vec<u8> = std::iter::repeat_with(|| fastrand::u8(..)).take(10_000).collect();
+        Write::Put { key: format!("k{n}").into(), value: value.into() }
+    };
+    cluster.write((0..ROWS).map(put).collect()).await;
+}
+
+/// Waits until the entry `index` is purged on all running nodes.
+async fn wait_for_purge(cluster: &Cluster, index: u64) {
+    let purged = || cluster.stores().all(|(_, store)| store.replicas()[0].first_log_index > index);
+    cluster.wait_for("the logs are purged", purged).await;
+}
+
+fn last_index(cluster: &Cluster) -> u64 {
+    cluster.stores().map(|(_, store)| store.replica(R).unwrap().applied_index()).max().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn logs_are_kept_until_every_follower_has_them() {
+    let mut cluster = start(3).await;
+    cluster.raise_version(ClusterVersion::CATALOG).await;
+    fill(&cluster).await;
+    wait_for_purge(&cluster, last_index(&cluster)).await;
+    let absent = cluster.leader(R).await % 3 + 1;
+    cluster.stop_node(absent).await;
+    let snapshots = cluster.net.snapshots.load(Ordering::Relaxed);
+    for _ in 0..3 {
+        fill(&cluster).await;
+        let last = last_index(&cluster);
+        let flushed =
+            || cluster.stores().all(|(_, store)| store.replicas()[0].durable_index >= last);
+        cluster.wait_for("the rows are flushed", flushed).await;
+    }
+    cluster.start_node(absent).await;
+    cluster.raise_version(ClusterVersion::CATALOG).await;
+    wait_for_purge(&cluster, last_index(&cluster)).await;
+    assert_eq!(cluster.net.snapshots.load(Ordering::Relaxed), snapshots);
+    cluster.assert_replicas_agree("k").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleted_values_free_their_space_also_after_a_restart() {
+    for restarts in [false, true] {
+        let mut cluster = start(1).await;
+        let size = |cluster: &Cluster| cluster.store(1).ctx.data.approximate_size(&KeyRange::all());
+        fill(&cluster).await;
+        cluster.wait_for("the rows are flushed", || size(&cluster) > 150_000).await;
+        let deletes = (0..ROWS).map(|n| Write::Delete { key: format!("k{n}").into() }).collect();
+        let deleted = cluster.write(deletes).await.ts;
+        if restarts {
+            cluster.stop_node(1).await;
+            cluster.start_node(1).await;
+            let is_short = || cluster.store(1).ctx.log.stored_bytes() < 100_000;
+            cluster.wait_for("the log has shrunk", is_short).await;
+        }
+        cluster.raise_safe_point(deleted).await;
+        cluster.wait_for("the space is free", || size(&cluster) < 10_000).await;
+        cluster.stop().await;
+    }
+}

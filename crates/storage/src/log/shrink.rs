@@ -1,0 +1,69 @@
+//! Frees the disk space of purged entries.
+//!
+//! A purge only writes a range tombstone into the memtable. With few writes it takes hours until RocksDB flushes and
+//! compacts that.
+
+use super::engine::{LogEngine, LogOp};
+use super::keys;
+use crate::{Result, StorageError};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Range, properties};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc;
+
+/// Compacts the database of a log when RocksDB does not.
+#[derive(Default)]
+pub(super) struct Shrinker {
+    /// Whether no entries were removed since the garbage was last measured.
+    is_measured: AtomicBool,
+    /// Size of the tables at the previous call.
+    table_bytes: AtomicU64,
+}
+
+fn table_bytes(db: &DB) -> u64 {
+    db.property_int_value(properties::LIVE_SST_FILES_SIZE).ok().flatten().unwrap_or(0)
+}
+
+/// See [`LogEngine::stored_bytes`].
+pub(super) fn stored_bytes(db: &DB) -> u64 {
+    let memtables = db.property_int_value(properties::CUR_SIZE_ALL_MEM_TABLES);
+    table_bytes(db) + memtables.ok().flatten().unwrap_or(0)
+}
+
+impl Shrinker {
+    /// Called after an operation that removes entries was queued.
+    pub fn note_removal(&self) {
+        self.is_measured.store(false, Ordering::SeqCst);
+    }
+
+    /// See [`LogEngine::shrink`]. `db` is the database of `log`.
+    pub fn shrink(&self, log: &dyn LogEngine, db: &DB, bytes_min: u64) -> Result<()> {
+        let bytes = table_bytes(db);
+        let is_busy = self.table_bytes.swap(bytes, Ordering::SeqCst) != bytes;
+        if is_busy || bytes < bytes_min || self.is_measured.swap(true, Ordering::SeqCst) {
+            return Ok(());
+        }
+        // The removals that were noted may still be queued.
+        let (sender, written) = mpsc::sync_channel(1);
+        log.submit(LogOp::Barrier { done: Box::new(move |result| drop(sender.send(result))) });
+        if !matches!(written.recv(), Ok(Ok(()))) {
+            return Err(StorageError::Closed);
+        }
+        let mut needed = 0;
+        for replica in log.replicas()? {
+            let Some(first) = log.first_index(replica)? else { continue };
+            let (start, end) = (keys::entry(replica, first), keys::entries_end(replica));
+            needed +=
+                db.get_approximate_sizes(&[Range::new(&start, &end)]).into_iter().sum::<u64>();
+        }
+        // What is still needed gets rewritten.
+        if bytes.saturating_sub(needed) >= bytes_min.max(needed) {
+            let mut options = CompactOptions::default();
+            options.set_exclusive_manual_compaction(false);
+            // Otherwise a file that is only moved to the last level keeps its garbage.
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+            // This flushes the memtable first.
+            db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
+        }
+        Ok(())
+    }
+}
