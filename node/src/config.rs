@@ -15,6 +15,9 @@ use std::time::Duration;
 const MEMORY_MIB: u64 = 2048;
 /// The defaults do not shrink further below this memory, in MiB.
 const MEMORY_MIB_MIN: u64 = 128;
+/// The block cache gets one part in this many of the memory above [`MEMORY_MIB`]. The rest is left to the page cache,
+/// which holds the same blocks compressed.
+const CACHE_PART: u64 = 4;
 /// Smaller memtables would make very many files.
 const WRITE_BUFFER_BYTES_MIN: usize = 1 << 20;
 
@@ -122,8 +125,9 @@ impl NodeTuning {
         let mib = (bytes >> 20).clamp(MEMORY_MIB_MIN, MEMORY_MIB);
         let share = |usual: usize| (usual as u64 * mib / MEMORY_MIB) as usize;
         let usual = Self::default();
+        let more_cache = (bytes.saturating_sub(MEMORY_MIB << 20) / CACHE_PART) as usize;
         Self {
-            block_cache_bytes: share(usual.block_cache_bytes),
+            block_cache_bytes: share(usual.block_cache_bytes) + more_cache,
             memtable_bytes: share(usual.memtable_bytes),
             row_memory_bytes: share(usual.row_memory_bytes),
             flush_bytes: usual.flush_bytes * mib / MEMORY_MIB,
@@ -255,8 +259,15 @@ mod tests {
                 (mib << 20) / 4 * 3
             );
         }
-        assert_eq!(NodeTuning::for_memory(u64::MAX), NodeTuning::default());
+        assert_eq!(NodeTuning::for_memory(2 << 30), NodeTuning::default());
         assert_eq!(NodeTuning::for_memory(0), NodeTuning::for_memory(128 << 20));
+    }
+
+    #[test]
+    fn only_the_cache_grows_with_more_memory() {
+        let expected =
+            NodeTuning { block_cache_bytes: (128 + 1024) << 20, ..NodeTuning::default() };
+        assert_eq!(NodeTuning::for_memory(6 << 30), expected);
     }
 
     #[test]

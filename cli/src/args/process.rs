@@ -84,7 +84,7 @@ pub struct Node {
     #[arg(long = "label", env = "ISOTHERM_LABEL", value_delimiter = ',')]
     pub label: Vec<String>,
     /// Memory that this node has, in bytes; below 2 GiB the defaults of its caches and buffers shrink in proportion
-    /// [default: the limit of its control group]
+    /// [default: that of the machine, or the limit of its control group]
     #[arg(long, env = "ISOTHERM_MEMORY_BYTES", help_heading = "Tuning")]
     pub memory_bytes: Option<u64>,
     /// Memory for data that wait for a flush, in bytes; less than 12 MiB counts as 12 MiB [default: 768 MiB]
@@ -93,7 +93,7 @@ pub struct Node {
     /// Memory for the newest versions of rows that are written often, in bytes [default: 128 MiB]
     #[arg(long, env = "ISOTHERM_ROW_MEMORY_BYTES", help_heading = "Tuning")]
     pub row_memory_bytes: Option<usize>,
-    /// Size of the cache for blocks read from disk, in bytes [default: 128 MiB]
+    /// Size of the cache for blocks read from disk, in bytes [default: 128 MiB and a quarter of the memory above 2 GiB]
     #[arg(long, env = "ISOTHERM_BLOCK_CACHE_BYTES", help_heading = "Tuning")]
     pub block_cache_bytes: Option<usize>,
     /// Flush the data when this many bytes are in memory only

@@ -7,7 +7,9 @@ use futures::FutureExt;
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_net::Role;
 use isotherm_node::{NodeConfig, NodeError, NodeTuning};
-use isotherm_telemetry::{LogFormat, init_logs, memory_limit, raise_file_limit, write_audit_log};
+use isotherm_telemetry::{
+    LogFormat, available_memory, init_logs, raise_file_limit, write_audit_log,
+};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
@@ -147,7 +149,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         ));
     };
     prepare(global, args.listen, args.http, args.security.insecure)?;
-    let limit = args.memory_bytes.or_else(memory_limit);
+    let limit = args.memory_bytes.or_else(available_memory);
     let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
     let tuning = NodeTuning {
         block_cache_bytes: args.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
