@@ -9,6 +9,7 @@ mod http;
 mod http_access;
 mod incoming;
 mod logs;
+mod memory;
 mod metrics;
 mod process;
 #[cfg(test)]
@@ -17,10 +18,10 @@ mod service_manager;
 
 pub use audit_log::write_audit_log;
 pub use build_info::{BuildInfo, build_info};
-pub use control_groups::memory_limit;
 pub use cpu::{CpuMeter, cpu_capacity};
 pub use http::{Health, serve_http};
 pub use logs::{LogFormat, init_logs, log_filter};
+pub use memory::available_memory;
 pub use metrics::MetricsHandle;
 pub use process::{FileLimit, raise_file_limit};
 pub use service_manager::notify_service_manager;

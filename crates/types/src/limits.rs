@@ -131,6 +131,8 @@ pub const SAMPLE_BYTES_MAX: usize = 32 * 1024;
 pub const SLEEP_ORDERS_MAX: usize = 1000;
 /// Most leaderships that one request between two nodes confirms.
 pub const VOTE_CHECKS_MAX: usize = 1000;
+/// Most ranges of which one request between two nodes asks how far their logs are replicated.
+pub const REPLICATED_RANGES_MAX: usize = 1000;
 /// Most spans in one column of the load history.
 pub const LOAD_SPANS_MAX: usize = 192;
 /// Most events in the load history.

@@ -14,6 +14,8 @@ use std::sync::{Mutex, PoisonError};
 
 /// Number of log lines in the error for a process that ended early.
 const TAIL_LINES: usize = 5;
+/// Not a flag: the command line is stored, and the memory can differ at the next start.
+const MEMORY_VARIABLE: &str = "ISOTHERM_MEMORY_BYTES";
 
 /// The processes that this command has started.
 static STARTED: Mutex<Vec<Process>> = Mutex::new(Vec::new());
@@ -72,11 +74,17 @@ impl Process {
         self.argv.get(at + 1).map(String::as_str)
     }
 
-    pub fn start(&mut self) -> Result<(), Failure> {
+    /// Starts the process. A node sizes its caches for `memory_bytes`, unless the environment names another size.
+    pub fn start(&mut self, memory_bytes: Option<u64>) -> Result<(), Failure> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let mut command = Command::new(&self.argv[0]);
         for name in PROCESS_VARIABLES {
             command.env_remove(name);
+        }
+        if let Some(bytes) = memory_bytes
+            && std::env::var_os(MEMORY_VARIABLE).is_none_or(|given| given.is_empty())
+        {
+            command.env(MEMORY_VARIABLE, bytes.to_string());
         }
         let child = command
             .args(&self.argv[1..])

@@ -6,6 +6,7 @@ use super::{POLL, ports};
 use crate::command::healthcheck::readiness;
 use crate::failure::{CONDITION, Failure, UNREACHABLE};
 use isotherm_client::{Client, ClientOptions, ClusterStatus, NodeState, NodeStatus};
+use isotherm_telemetry::available_memory;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -39,7 +40,7 @@ impl Start<'_> {
         // Saved before each start, so that after a crash the next command finds the processes.
         save(self.dir, cluster)?;
         for i in 0..cluster.meta.len() {
-            self.start(&mut cluster.meta[i])?;
+            self.start(&mut cluster.meta[i], None)?;
             save(self.dir, cluster)?;
         }
         for member in &cluster.meta {
@@ -59,7 +60,8 @@ impl Start<'_> {
             cluster.nodes.retain(|node| node.is_running() || !is_gone(node));
         }
         for i in 0..cluster.nodes.len() {
-            self.start(&mut cluster.nodes[i])?;
+            let share = available_memory().map(|bytes| bytes / cluster.nodes.len() as u64);
+            self.start(&mut cluster.nodes[i], share)?;
             save(self.dir, cluster)?;
             if cluster.is_unfinished {
                 let node = &cluster.nodes[i];
@@ -91,9 +93,9 @@ impl Start<'_> {
         save(self.dir, cluster)
     }
 
-    fn start(&mut self, process: &mut Process) -> Result<(), Failure> {
+    fn start(&mut self, process: &mut Process, memory_bytes: Option<u64>) -> Result<(), Failure> {
         if !process.is_running() {
-            process.start()?;
+            process.start(memory_bytes)?;
             self.started.push(process.address.clone());
         }
         Ok(())

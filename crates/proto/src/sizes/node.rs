@@ -7,9 +7,9 @@ use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, GATHERED_BYTES_MAX, INDEXES_MAX,
     KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX,
     PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
-    RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX,
-    SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX,
-    VOTE_CHECKS_MAX,
+    RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX,
+    ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX,
+    VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -172,6 +172,16 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.VoteCheckResults.confirmed",
         Items(VOTE_CHECKS_MAX),
         "crates/rangestore/src/context/vote_checks.rs",
+    ),
+    (
+        "isotherm.internal.v1.ReplicatedRanges.range_ids",
+        Items(REPLICATED_RANGES_MAX),
+        "crates/rangestore/src/store/purge.rs",
+    ),
+    (
+        "isotherm.internal.v1.ReplicatedIndexes.indexes",
+        Items(REPLICATED_RANGES_MAX),
+        "crates/rangestore/src/store/purge.rs",
     ),
 ];
 

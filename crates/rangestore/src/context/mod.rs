@@ -48,7 +48,7 @@ pub use events::{Events, StoreEvent};
 pub use liveness::{Liveness, LivenessChange, Ping};
 pub use options::{DiskRoom, StoreOptions, StoreTuning};
 pub use oracle_client::{OracleClient, OracleError, TimestampSource};
-pub use payload::{Payload, PayloadForm, decode_payload};
+pub use payload::{Payload, PayloadForm, decode_message, decode_payload};
 pub use rate_limiter::RateLimiter;
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};
 pub use scan_pool::ScanPool;

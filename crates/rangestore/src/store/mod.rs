@@ -19,7 +19,7 @@
 //! |---|---|
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
-//! | `flush.rs`, `collect.rs`, `scrub.rs`, `stall.rs` | data and disk |
+//! | `flush.rs`, `purge.rs`, `collect.rs`, `scrub.rs`, `stall.rs` | data and disk |
 //! | `indexer.rs`, `index_memory.rs`, `index_verifier.rs` | build indexes, limit their memory, compare them with the rows |
 //! | `hibernate.rs`, `sleep_orders.rs` | puts idle groups to sleep |
 //! | `liveness_watch.rs` | wakes groups when a node fails or returns |
@@ -72,6 +72,7 @@ mod numbered_tests;
 mod open;
 #[cfg(test)]
 mod payload_tests;
+mod purge;
 mod raise;
 mod read;
 #[cfg(test)]
@@ -90,6 +91,8 @@ mod sleep_orders;
 mod snapshot_slots;
 #[cfg(test)]
 mod snapshot_tests;
+#[cfg(test)]
+mod space_tests;
 mod stall;
 #[cfg(test)]
 mod stall_tests;

@@ -12,6 +12,7 @@ use super::hibernate::Hibernator;
 use super::index_verifier::verify_indexes;
 use super::indexer::Indexer;
 use super::liveness_watch::LivenessWatch;
+use super::purge::{purge_logs, shrink_log};
 use super::raise::raise_ranges;
 use super::reconcile::reconcile_ranges;
 use super::replica_table::ReplicaTable;
@@ -123,6 +124,8 @@ impl Store {
         });
         let (ctx, replicas) = (&self.ctx, &self.replicas);
         self.spawn_until_stop("flushes", Flusher::new(ctx, replicas).run());
+        self.spawn_until_stop("purges", purge_logs(ctx.clone(), replicas.clone()));
+        self.spawn_until_stop("compaction of the log", shrink_log(ctx.clone()));
         self.spawn_until_stop("reconciliation of ranges", reconcile_ranges(self.admin.clone()));
         self.spawn_until_stop("garbage collection", Collector::new(ctx, replicas).run());
         self.spawn_until_stop("removal of old results", Forgetter::new(self).run());
