@@ -1,6 +1,7 @@
 //! The client. Its operations are in `request` and `admin`.
 
 use crate::connection::Connection;
+use crate::local_node::LocalNode;
 use crate::retry::{Attempts, Next};
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ClientOptions, ErrorKind, Identity};
@@ -77,6 +78,12 @@ impl Client {
         let (id, address) = (node.get(), address.to_owned());
         let node = isotherm_proto::internal::NodeAddress { id, address, incarnation: 0 };
         self.connection.router.note_addresses(&[node], true);
+    }
+
+    /// Sends the reads and writes for `node` to it without a socket. Call it once, before the first operation.
+    #[doc(hidden)]
+    pub fn embed_in(&self, node: Arc<dyn LocalNode>) {
+        let _ = self.connection.local.set(node);
     }
 
     /// Time limit of each operation, including retries.

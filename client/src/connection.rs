@@ -4,7 +4,8 @@
 //! Operations are boxed as well: without it every crate that awaits one compiles all of it again.
 
 use crate::call_error::{CallError, NoResponse};
-use crate::node_link::{NodeLink, Reply};
+use crate::local_node::LocalNode;
+use crate::node_link::{NodeLink, Reply, Via};
 use crate::retry::{Attempts, Budget, Next};
 use crate::route::Route;
 use crate::router::Router;
@@ -26,8 +27,8 @@ use isotherm_transport::{Channel, MetaLink};
 use isotherm_types::{NodeId, SessionId, Timestamp, limits};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tonic::{Response, Status};
 
@@ -45,7 +46,9 @@ pub(crate) struct Connection {
     pub meta: Arc<MetaLink>,
     pub router: Router,
     pub budget: Budget,
-    links: Mutex<HashMap<NodeId, Arc<NodeLink>>>,
+    /// The node in whose process this client runs, if any.
+    pub local: OnceLock<Arc<dyn LocalNode>>,
+    links: Mutex<BTreeMap<NodeId, Arc<NodeLink>>>,
     /// Nodes that did not respond, and the time of the last failure.
     silent: Mutex<HashMap<NodeId, Instant>>,
     /// Nodes whose last request failed without a response, and the reason.
@@ -77,6 +80,7 @@ impl Connection {
             router: Router::new(meta.clone()),
             meta,
             budget: Budget::new(),
+            local: OnceLock::new(),
             links: Mutex::default(),
             silent: Mutex::default(),
             troubles: Mutex::default(),
@@ -164,7 +168,12 @@ impl Connection {
         let address = self.router.address(node);
         let address = address.ok_or_else(|| format!("the address of {node} is not known"))?;
         let credentials = self.meta.credentials().clone();
-        let link = Arc::new(NodeLink::start(address, self.router.cluster(), credentials));
+        let via = match self.local.get() {
+            Some(local) if local.id() == node => Via::Local(local.clone()),
+            Some(_) => Via::GatewaySocket(credentials),
+            None => Via::Socket(credentials),
+        };
+        let link = Arc::new(NodeLink::start(address, self.router.cluster(), via));
         // Drop the links of removed nodes.
         links.retain(|node, _| self.router.address(*node).is_some());
         links.insert(node, link.clone());

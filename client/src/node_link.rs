@@ -6,14 +6,16 @@
 //! and the stream always agree.
 
 use crate::call_error::NoResponse;
+use crate::local_node::LocalNode;
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use isotherm_net::Credentials;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
-    RangeRequest, RangeRequests, RequestTimes, range_request, range_response,
+    RangeRequest, RangeRequests, RangeResponses, RequestTimes, range_request, range_response,
 };
 use isotherm_transport::{
-    ByteBudget, QueueError, QueueReceiver, QueueSender, connect_as, gather, queue,
+    ByteBudget, QueueError, QueueReceiver, QueueSender, connect_as, gather_with_pauses, queue,
 };
 use isotherm_types::limits;
 use parking_lot::Mutex;
@@ -24,10 +26,26 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
+use tonic::Status;
 
 /// Most bytes of queued requests; callers beyond this limit wait before their request is queued.
 const QUEUE_BYTES_MAX: usize = 32 << 20;
 const SHARDS: usize = 8;
+/// Most pauses before a message of a gateway. Its calls begin over several turns of the runtime: the task of each
+/// connection reads them, and starts a task for each.
+const GATEWAY_PAUSES_MAX: u32 = 4;
+
+type Responses = BoxStream<'static, Result<RangeResponses, Status>>;
+
+/// How a link reaches its node.
+pub(crate) enum Via {
+    /// A connection of a program.
+    Socket(Credentials),
+    /// A connection of a gateway to another node.
+    GatewaySocket(Credentials),
+    /// The node is in this process.
+    Local(Arc<dyn LocalNode>),
+}
 
 /// The response to one request.
 #[derive(Debug)]
@@ -95,12 +113,12 @@ impl Drop for RemoveOnDrop<'_> {
 
 impl NodeLink {
     /// Starts to connect to the node of `cluster` at `address` (0: of any cluster).
-    pub fn start(address: String, cluster: u64, credentials: Credentials) -> Self {
+    pub fn start(address: String, cluster: u64, via: Via) -> Self {
         let (requests, queue) = queue(ByteBudget::new(QUEUE_BYTES_MAX));
         let (waiting, is_down) = (Arc::<Waiting>::default(), Arc::<AtomicBool>::default());
         let (to, table, down) = (address.clone(), waiting.clone(), is_down.clone());
         tokio::spawn(async move {
-            let why = run(&to, cluster, &credentials, queue, &table).await;
+            let why = run(&to, cluster, via, queue, &table).await;
             // In this order: a request that is entered after `fail_all` sees `is_down`.
             down.store(true, Ordering::SeqCst);
             table.fail_all(&why);
@@ -135,7 +153,8 @@ impl NodeLink {
         match self.requests.try_send(request, bytes) {
             Ok(()) => {}
             Err(QueueError::Full(request)) => {
-                match timeout_at(deadline, self.requests.send(request, bytes)).await {
+                // Boxed: this is rare, and would enlarge the future of every request.
+                match Box::pin(timeout_at(deadline, self.requests.send(request, bytes))).await {
                     Ok(queued) => queued.map_err(|_| down())?,
                     Err(_) => {
                         let why = NoResponse::new("too many operations wait for this node");
@@ -173,9 +192,10 @@ fn messages(
     queue: QueueReceiver<RangeRequest>,
     waiting: Arc<Waiting>,
     cluster_id: u64,
+    pauses_max: u32,
     opened: oneshot::Receiver<()>,
 ) -> impl Stream<Item = RangeRequests> {
-    let gathered = gather(queue).filter_map(move |mut requests| {
+    let gathered = gather_with_pauses(queue, pauses_max).filter_map(move |mut requests| {
         requests.retain(|request| waiting.mark_sent(request.id));
         std::future::ready((!requests.is_empty()).then_some(RangeRequests { requests, cluster_id }))
     });
@@ -183,30 +203,43 @@ fn messages(
     stream::once(gate).filter_map(std::future::ready).flatten()
 }
 
+/// Opens the stream of a link.
+async fn open_stream(
+    address: &str,
+    via: Via,
+    requests: impl Stream<Item = RangeRequests> + Send + 'static,
+) -> Result<Responses, NoResponse> {
+    let refused = |status: Status| NoResponse::from(status).of(address);
+    let credentials = match via {
+        Via::Local(node) => return node.stream(requests.boxed()).map_err(refused),
+        Via::Socket(credentials) | Via::GatewaySocket(credentials) => credentials,
+    };
+    let channel = connect_as(address, &credentials).await.map_err(NoResponse::from_source)?;
+    let mut client = RangeServiceClient::new(channel)
+        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
+    let responses = client.stream(requests).await.map_err(refused)?;
+    Ok(responses.into_inner().boxed())
+}
+
 /// Runs a link until it breaks; returns the reason.
 async fn run(
     address: &str,
     cluster: u64,
-    credentials: &Credentials,
+    via: Via,
     queue: QueueReceiver<RangeRequest>,
     waiting: &Arc<Waiting>,
 ) -> NoResponse {
-    let channel = match connect_as(address, credentials).await {
-        Ok(channel) => channel,
-        Err(error) => return NoResponse::from_source(error),
-    };
-    let mut client = RangeServiceClient::new(channel)
-        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
     let (open, opened) = oneshot::channel();
-    let requests = messages(queue, waiting.clone(), cluster, opened);
-    let mut responses = match client.stream(requests).await {
-        Ok(responses) => responses.into_inner(),
-        Err(status) => return NoResponse::from(status).of(address),
+    let pauses_max = if matches!(via, Via::Socket(_)) { 1 } else { GATEWAY_PAUSES_MAX };
+    let requests = messages(queue, waiting.clone(), cluster, pauses_max, opened);
+    let mut responses = match open_stream(address, via, requests).await {
+        Ok(responses) => responses,
+        Err(why) => return why,
     };
     let _ = open.send(());
     loop {
-        match responses.message().await {
+        match responses.next().await.transpose() {
             Ok(Some(message)) => {
                 for response in message.responses {
                     let entry = waiting.shard(response.id).lock().remove(&response.id);
@@ -228,6 +261,7 @@ mod tests {
     use futures::future::join_all;
     use isotherm_proto::internal::{WriteBatch, WriteOp, write_op};
     use isotherm_transport::TransportError;
+    use isotherm_types::NodeId;
     use isotherm_types::limits::VALUE_BYTES_MAX;
 
     fn large_write() -> range_request::Body {
@@ -242,19 +276,50 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let free = listener.local_addr().unwrap();
         drop(listener);
-        let link = NodeLink::start(free.to_string(), 0, Credentials::plain());
+        let link = NodeLink::start(free.to_string(), 0, Via::Socket(Credentials::plain()));
         let error =
             link.send(1, 1, Duration::from_secs(10), false, large_write()).await.unwrap_err();
         assert!(!error.is_indeterminate, "{error:?}");
         assert!(error.source.is_some_and(|source| source.is::<TransportError>()));
     }
 
+    /// A node that fails when it has read a message, or before.
+    struct Failing {
+        reads: bool,
+    }
+
+    impl LocalNode for Failing {
+        fn id(&self) -> NodeId {
+            NodeId(1)
+        }
+
+        fn stream(&self, requests: BoxStream<'static, RangeRequests>) -> Result<Responses, Status> {
+            if !self.reads {
+                return Err(Status::unavailable("starting"));
+            }
+            Ok(requests.map(|_| Err(Status::unavailable("stopping"))).boxed())
+        }
+    }
+
+    #[tokio::test]
+    async fn local_write_is_indeterminate_only_if_the_node_has_read_it() {
+        for reads in [false, true] {
+            let link =
+                NodeLink::start("own".to_owned(), 0, Via::Local(Arc::new(Failing { reads })));
+            let sent = link.send(1, 1, Duration::from_secs(10), false, large_write()).await;
+            assert_eq!(sent.unwrap_err().is_indeterminate, reads);
+        }
+    }
+
     /// The node reads nothing: requests fill the queue, and further callers wait.
     #[tokio::test]
     async fn queue_of_a_node_is_bounded_in_bytes() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let link =
-            NodeLink::start(listener.local_addr().unwrap().to_string(), 0, Credentials::plain());
+        let link = NodeLink::start(
+            listener.local_addr().unwrap().to_string(),
+            0,
+            Via::Socket(Credentials::plain()),
+        );
         // A request is queued as long as the queue is below its limit: the last one exceeds it.
         let fit = QUEUE_BYTES_MAX / (VALUE_BYTES_MAX + 256) + 1;
         let beyond = 5;

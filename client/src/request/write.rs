@@ -200,7 +200,6 @@ impl Client {
         let mut sending = RangeWrites {
             connection,
             writes,
-            ops: writes.iter().map(Into::into).collect(),
             named,
             identity,
             issued_at,
@@ -232,8 +231,6 @@ impl Client {
 struct RangeWrites<'a> {
     connection: &'a Connection,
     writes: &'a [Write],
-    /// `writes` as they are sent.
-    ops: Vec<pb::WriteOp>,
     named: Named<'a>,
     /// The same for all attempts.
     identity: Identity,
@@ -282,7 +279,7 @@ impl RangeWrites<'_> {
             seq: id.seq,
             lowest_outstanding_seq: id.lowest_outstanding_seq,
             issued_at: id.issued_at.get(),
-            ops: self.ops.clone(),
+            ops: self.writes.iter().map(Into::into).collect(),
             txn: 0,
             bulk: matches!(self.named, Named::Bulk(_)),
         };

@@ -1,6 +1,8 @@
 //! A gRPC server with the settings that all of our connections share.
 
 use crate::channel::{CONNECTION_WINDOW_BYTES, KEEPALIVE_INTERVAL, STREAM_WINDOW_BYTES};
+use crate::coalesced_writes::CoalescedWrites;
+use crate::dispatch::Dispatch;
 use crate::rights::Guarded;
 use futures::stream;
 use isotherm_net::{Connections, Listener, Protocol};
@@ -8,7 +10,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 use tonic::transport::Server;
 
 /// Time that running calls have to finish after `stop`. Short, because long-lived streams never end by
@@ -29,14 +30,15 @@ pub fn bind(address: SocketAddr) -> io::Result<Listener> {
 /// calls then have a short time to finish.
 pub async fn serve(
     listener: Listener,
-    routes: Routes,
+    routes: impl Into<Dispatch>,
     connections_max: usize,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
+    let service = Guarded::<Dispatch>::new(routes.into());
     let connections = Connections::new(listener, connections_max, Protocol::Grpc);
     let incoming = stream::unfold(connections, |mut connections| async move {
         let (connection, _) = connections.next().await;
-        Some((Ok::<_, io::Error>(connection), connections))
+        Some((Ok::<_, io::Error>(CoalescedWrites::new(connection)), connections))
     });
     // Without a grace period: after one, tonic would close the connection without announcing it first.
     let server = isotherm_net::connection_age()
@@ -47,9 +49,7 @@ pub async fn serve(
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .max_concurrent_streams(STREAMS_MAX)
-        .layer(tower::layer::layer_fn(Guarded::new))
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
+        .serve_with_incoming_shutdown(service, incoming, stop.clone().cancelled_owned());
     tokio::select! {
         served = server => served,
         () = grace_after(stop) => Ok(()),

@@ -15,6 +15,7 @@
 
 mod health;
 mod listening;
+mod loopback;
 mod opened;
 mod process;
 mod registered;

@@ -3,10 +3,9 @@
 use super::services::Services;
 use crate::NodeError;
 use isotherm_telemetry::FileLimit;
-use isotherm_transport::{Listener, serve};
+use isotherm_transport::{Dispatch, Listener, serve};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 
 /// The running gRPC server.
 pub struct Server {
@@ -21,7 +20,7 @@ impl Server {
     pub fn start(
         listener: Listener,
         services: Services,
-        routes: Routes,
+        routes: Dispatch,
         stop: CancellationToken,
     ) -> Self {
         let ended = CancellationToken::new();

@@ -1,5 +1,6 @@
 //! The services of the gRPC server, and the connections to the other nodes.
 
+use super::loopback::Loopback;
 use super::process::Process;
 use crate::NodeError;
 use crate::oracle::Oracle;
@@ -20,7 +21,7 @@ use isotherm_rangestore::Store;
 use isotherm_storage::Identity;
 use isotherm_telemetry::Health;
 use isotherm_transport::{
-    Incarnations, Peers, PeersOptions, health_service, process_service, raft_server,
+    Dispatch, Incarnations, Peers, PeersOptions, health_service, process_service, raft_server,
 };
 use isotherm_types::{Incarnation, limits};
 use std::sync::atomic::AtomicU64;
@@ -50,7 +51,7 @@ pub struct Services {
 
 impl Services {
     /// Creates the services, and returns them with their routes for the server.
-    pub fn new(process: &Process, start: &NodeStart) -> Result<(Self, Routes), NodeError> {
+    pub fn new(process: &Process, start: &NodeStart) -> Result<(Self, Dispatch), NodeError> {
         let Registration { identity, incarnation } = start.registration;
         let (tuning, stop) = (&process.config.tuning, &process.servers);
         let cluster = Arc::new(AtomicU64::new(identity.cluster.get()));
@@ -66,6 +67,7 @@ impl Services {
         }
         let (inbox, range_rpc) = (Inbox::default(), RangeRpc::default());
         let client = connect_client(process, start)?;
+        client.embed_in(Arc::new(Loopback::new(identity.node, &range_rpc, stop.clone())));
         let raft = raft_server(
             Arc::new(inbox.clone()),
             cluster,
@@ -78,11 +80,14 @@ impl Services {
         let health = process.health.clone();
         let health = health_service(SERVICES, move || health.ready().is_ok(), stop.clone());
         let memory = RequestMemory::new(tuning.request_memory_bytes);
-        let kv = KvGateway(gateway.clone());
-        let routes = routes(Routes::new(raft), &range_rpc, kv, &memory)?.add_service(health);
+        let kv = KvServer::new(KvGateway(gateway.clone()))
+            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
+        let routes = routes(Routes::new(raft), &range_rpc)?.add_service(health);
         let indexes = IndexesServer::new(IndexGateway(gateway));
         let routes =
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
+        let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
         Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
     }
 
@@ -127,20 +132,12 @@ fn connect_client(process: &Process, start: &NodeStart) -> Result<Client, NodeEr
     Ok(client)
 }
 
-fn routes(
-    raft: Routes,
-    range_rpc: &RangeRpc,
-    gateway: KvGateway,
-    memory: &RequestMemory,
-) -> Result<Routes, NodeError> {
+fn routes(raft: Routes, range_rpc: &RangeRpc) -> Result<Routes, NodeError> {
     let range = RangeServiceServer::new(range_rpc.clone())
         .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
     let replica = ReplicaServiceServer::new(ReplicaRpc(range_rpc.clone()));
     let merge = MergeServiceServer::new(MergeRpc(range_rpc.clone()));
-    let kv = KvServer::new(gateway)
-        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -151,6 +148,5 @@ fn routes(
         .add_service(replica)
         .add_service(merge)
         .add_service(process_service())
-        .add_service(Admitted::new(kv, memory))
         .add_service(reflection))
 }

@@ -1,0 +1,105 @@
+//! Lets the responses that are ready at the same time share one write to their connection.
+//!
+//! Each unary call has its own task. When a log entry completes many calls, each of them wakes the task of the
+//! connection, which tokio runs next, so every response would take a system call on both sides. A write that is
+//! pending for one turn lets the other calls run first, and HTTP/2 adds their frames to its buffer.
+
+use crate::coalescer::Coalescer;
+use futures::FutureExt;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tonic::transport::server::Connected;
+
+/// A connection that yields to other tasks before a write, as long as that makes its writes larger.
+pub(crate) struct CoalescedWrites<S> {
+    stream: S,
+    coalescer: Coalescer,
+    /// The size of the write that is paused.
+    paused_bytes: Option<usize>,
+}
+
+impl<S> CoalescedWrites<S> {
+    pub fn new(stream: S) -> Self {
+        Self { stream, coalescer: Coalescer::default(), paused_bytes: None }
+    }
+
+    /// Ready when `bytes` may be written. Never pending twice in a row.
+    fn poll_pause(&mut self, cx: &Context<'_>, bytes: usize) -> Poll<()> {
+        if let Some(before) = self.paused_bytes.take() {
+            self.coalescer.note(bytes > before);
+        } else if self.coalescer.pause().now_or_never().is_none() {
+            self.paused_bytes = Some(bytes);
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Poll::Ready(())
+    }
+}
+
+impl<S: Connected> Connected for CoalescedWrites<S> {
+    type ConnectInfo = S::ConnectInfo;
+
+    fn connect_info(&self) -> S::ConnectInfo {
+        self.stream.connect_info()
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for CoalescedWrites<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_pause(cx, bytes.len()));
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_pause(cx, slices.iter().map(|slice| slice.len()).sum()));
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncWriteExt;
+
+    #[tokio::test]
+    async fn writes_pause_only_while_that_makes_them_larger() {
+        let mut connection = CoalescedWrites::new(Vec::<u8>::new());
+        let written = ["a", "ab", "c", "c", "d"]
+            .map(|text| connection.write_all(text.as_bytes()).now_or_never().is_some());
+        assert_eq!(written, [false, true, false, true, true]);
+        connection.write_all(b"e").await.expect("a paused write wakes its task");
+        assert_eq!(connection.stream, b"abcde");
+    }
+}

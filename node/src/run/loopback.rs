@@ -1,0 +1,64 @@
+//! Connects the client inside of this node to its ranges, without a socket.
+//!
+//! The stream is served like that of any other client, so it has the same limits and errors.
+
+use crate::service::{RangeRpc, Ready};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use isotherm_client::LocalNode;
+use isotherm_proto::internal::{RangeRequests, RangeResponses};
+use isotherm_transport::Principal;
+use isotherm_types::NodeId;
+use std::sync::{Arc, OnceLock, Weak};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+/// This node as its own client sees it.
+pub struct Loopback {
+    id: NodeId,
+    /// Weak, because it contains the client: a cycle would keep the store open.
+    ready: Weak<OnceLock<Ready>>,
+    stop: CancellationToken,
+}
+
+impl Loopback {
+    /// Passes requests to `range_rpc` until `stop`. Those in progress then still get their responses.
+    pub fn new(id: NodeId, range_rpc: &RangeRpc, stop: CancellationToken) -> Self {
+        Self { id, ready: Arc::downgrade(&range_rpc.0), stop }
+    }
+}
+
+impl LocalNode for Loopback {
+    fn id(&self) -> NodeId {
+        self.id
+    }
+
+    fn stream(
+        &self,
+        requests: BoxStream<'static, RangeRequests>,
+    ) -> Result<BoxStream<'static, Result<RangeResponses, Status>>, Status> {
+        let ready = self.ready.upgrade().filter(|_| !self.stop.is_cancelled());
+        let ready = ready.ok_or_else(|| Status::unavailable("this node is stopping"))?;
+        let requests = requests.take_until(self.stop.clone().cancelled_owned()).map(Ok).boxed();
+        // Unrestricted, like the certificate of a node: the gateway has checked and audited its callers.
+        Ok(RangeRpc(ready).open_stream(Principal::default(), requests)?.boxed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn streams_are_refused_while_the_node_starts_or_stops() {
+        let (range_rpc, stop) = (RangeRpc::default(), CancellationToken::new());
+        let node = Loopback::new(NodeId(1), &range_rpc, stop.clone());
+        let refusal = || {
+            let opened = node.stream(futures::stream::empty().boxed());
+            opened.err().map(|status| status.message().to_owned())
+        };
+        assert_eq!(refusal().as_deref(), Some("this node is starting"));
+        stop.cancel();
+        assert_eq!(refusal().as_deref(), Some("this node is stopping"));
+    }
+}
