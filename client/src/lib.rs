@@ -31,6 +31,7 @@
 //! | `router` | cache of range descriptors, leaders and node addresses |
 //! | `call_error` | errors of single requests |
 //! | `node_link` | one long-lived stream per node |
+//! | `local_node` | the node in whose process a client runs |
 //! | `session` | identities of writes, for deduplication |
 //! | `shared_lookup` | lookups shared by concurrent callers |
 //! | `retry` | pauses between attempts, and the retry budget |
@@ -45,6 +46,7 @@ mod error;
 mod fuzz_tests;
 mod identity;
 mod limits;
+mod local_node;
 mod node_link;
 mod node_routes;
 mod options;
@@ -81,6 +83,8 @@ pub use error::{ClientError, ErrorKind};
 pub use identity::Identity;
 pub use isotherm_aggregate as aggregate;
 pub use isotherm_net::{CertificateError, Grant, Right, secure};
+#[doc(hidden)]
+pub use local_node::LocalNode;
 pub use options::ClientOptions;
 pub use request::{
     AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups, BulkPace, CasOutcome,

@@ -26,5 +26,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // Rarely present, and large compared with the rest of a response.
         .boxed(".isotherm.internal.v1.RangeResponse.times")
         .compile_fds(descriptors)?;
+    // Replaces the code of the public API: a codec can only be chosen for all services of a run.
+    let public = protox::compile(["isotherm/v1/kv.proto"], ["proto"])?;
+    tonic_prost_build::configure().bytes(".").codec_path("crate::CallCodec").compile_fds(public)?;
     Ok(())
 }

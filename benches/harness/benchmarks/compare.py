@@ -42,6 +42,7 @@ def measure(run: Run) -> None:
         raise Skipped("none of PEERS is installed")
     flags = ["--isotherm", run.binaries[CURRENT], "--peers", ",".join(found), "--port", run.count("BENCH_PORT", 27_000)]
     flags += ["--rounds", run.count("BENCH_ROUNDS", 3 if run.text("QUICK", "") else 5), "--seconds", run.seconds()]
+    flags += ["--warm-up", run.count("BENCH_WARM_UP", 20)]
     flags += ["--out", out, "--chart", run.env.get("CHART") or "compare.svg"]
     if BASELINE in run.binaries:
         flags += ["--baseline", run.binaries[BASELINE]]
@@ -52,6 +53,7 @@ def measure(run: Run) -> None:
     with background("env", *unset, f"PATH={os.environ['PATH']}:/usr/sbin", tool, *flags, quiet=False) as generator:
         require(generator.wait(COMMAND_MAX_S) == 0, "the load generator failed")
     report = json.loads(out.read_text(encoding="utf-8"))
-    require("systems" in report, f"{tool} is out of date: `make compare` builds it")
+    require("warm_up" in report, f"{tool} is out of date: `make compare` builds it")
     run.notes += [f"{name}: {promise}" for name, promise in report["systems"] if not name.startswith("baseline")]
+    run.notes.append(report["warm_up"])
     run.series += map(series, report["rows"])

@@ -4,12 +4,14 @@
 //! cluster (`isotherm.internal.v1`). `convert` has the conversions to and from `isotherm-types`, `error`
 //! the errors that are sent in messages.
 
+mod call_codec;
 mod convert;
 mod error;
 #[cfg(test)]
 mod fuzz_tests;
 pub mod sizes;
 
+pub use call_codec::CallCodec;
 pub use convert::ConvertError;
 pub use error::{Retry, WireError};
 

@@ -42,6 +42,7 @@ mod numbers;
 mod observe;
 mod older_copy;
 mod other_software;
+mod own_ranges;
 mod presplit;
 mod public_api;
 mod readme_tour;

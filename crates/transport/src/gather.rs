@@ -13,10 +13,18 @@ const ITEMS_MAX: usize = 256;
 /// Batches all waiting items of `queue` into one message, or into several if they are too large. Ends when
 /// the queue is closed and empty.
 pub fn gather<T>(queue: QueueReceiver<T>) -> impl Stream<Item = Vec<T>> {
+    gather_with_pauses(queue, 1)
+}
+
+/// As [`gather()`], but yields to other tasks up to `pauses_max` times per message, as long as they add items.
+pub fn gather_with_pauses<T>(
+    queue: QueueReceiver<T>,
+    pauses_max: u32,
+) -> impl Stream<Item = Vec<T>> {
     let begun = (queue, VecDeque::new(), Coalescer::default());
     stream::unfold(begun, move |(mut queue, mut waiting, mut coalescer)| async move {
         if waiting.is_empty() {
-            waiting = VecDeque::from(take(&mut queue, &mut coalescer).await);
+            waiting = VecDeque::from(take(&mut queue, &mut coalescer, pauses_max).await);
         }
         let message = fill(&mut waiting);
         (!message.is_empty()).then_some((message, (queue, waiting, coalescer)))
@@ -24,14 +32,25 @@ pub fn gather<T>(queue: QueueReceiver<T>) -> impl Stream<Item = Vec<T>> {
 }
 
 /// Waits for items, and for those that other tasks are about to add.
-async fn take<T>(queue: &mut QueueReceiver<T>, coalescer: &mut Coalescer) -> Vec<(T, BytesHeld)> {
+async fn take<T>(
+    queue: &mut QueueReceiver<T>,
+    coalescer: &mut Coalescer,
+    pauses_max: u32,
+) -> Vec<(T, BytesHeld)> {
     let mut taken = Vec::new();
     queue.recv_many(&mut taken, ITEMS_MAX).await;
     let first = taken.len();
-    if (1..ITEMS_MAX).contains(&first) && coalescer.pause().await {
+    for _ in 0..pauses_max {
+        let before = taken.len();
+        if !(1..ITEMS_MAX).contains(&before) || !coalescer.pause().await {
+            break;
+        }
         // Takes what is there. Without an item it would wait.
-        queue.recv_many(&mut taken, ITEMS_MAX - first).now_or_never();
+        queue.recv_many(&mut taken, ITEMS_MAX - before).now_or_never();
         coalescer.note(taken.len() > first);
+        if taken.len() == before {
+            break;
+        }
     }
     taken
 }
@@ -71,6 +90,17 @@ mod tests {
         assert_eq!(messages(&[half, half]), [2], "exactly the maximum");
         assert_eq!(messages(&[half, half + 1]), [1, 1]);
         assert_eq!(messages(&[GATHERED_BYTES_MAX + 1, 1]), [1, 1]);
+    }
+
+    #[test]
+    fn message_waits_for_a_limited_number_of_turns_that_add_items() {
+        let (items, queued) = queue(ByteBudget::new(1 << 20));
+        let mut gathered = Box::pin(gather_with_pauses(queued, 3));
+        let message = (0..10).find_map(|turn: u32| {
+            items.push(turn, 1).expect("the queue is open");
+            gathered.next().now_or_never()
+        });
+        assert_eq!(message.flatten(), Some(vec![0, 1, 2, 3]));
     }
 
     /// The first of these tasks wakes the receiver, which tokio would run before the others.

@@ -10,6 +10,8 @@
 //! * [`ByteBudget`], [`queue()`]: limits in bytes for memory in use, and for queues;
 //! * [`gather()`]: batches the items of a queue into messages of limited size;
 //! * [`Coalescer`]: waits for the items of other tasks before a message is sent;
+//! * `coalesced_writes.rs`: the same before a server writes to a connection;
+//! * [`Dispatch`]: passes each request of a server to its service;
 //! * `rights.rs`: which certificates may call which methods;
 //! * [`health_service`]: `grpc.health.v1`, which reports the readiness of the process;
 //! * [`process_service`]: the administration of one process.
@@ -19,7 +21,9 @@
 mod accept;
 mod budget;
 mod channel;
+mod coalesced_writes;
 mod coalescer;
+mod dispatch;
 mod error;
 mod faults;
 mod frame;
@@ -46,8 +50,9 @@ pub use accept::{FrameHandler, raft_server};
 pub use budget::{ByteBudget, BytesHeld, Waiter};
 pub use channel::{Channel, ShowToken, channel, channel_as, check_reachable, connect, connect_as};
 pub use coalescer::Coalescer;
+pub use dispatch::Dispatch;
 pub use error::{TransportError, status_text};
-pub use gather::gather;
+pub use gather::{gather, gather_with_pauses};
 pub use health::health_service;
 pub use incarnations::Incarnations;
 pub use isotherm_net::Listener;

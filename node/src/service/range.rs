@@ -5,6 +5,7 @@ use super::convert::{check_key, invalid, status};
 use super::range_stream;
 use super::ready::Ready;
 use crate::message_budget::MessageBudget;
+use futures::stream::BoxStream;
 use isotherm_gateway::grpc::ResponseStream;
 use isotherm_gateway::{Authorized, response_channel};
 use isotherm_index::IndexStatus;
@@ -36,6 +37,20 @@ pub struct RangeRpc(pub Arc<OnceLock<Ready>>);
 impl RangeRpc {
     pub(super) fn ready(&self) -> Result<&Ready, Status> {
         self.0.get().ok_or_else(|| Status::unavailable("this node is starting"))
+    }
+
+    /// Starts to serve the request stream of a client, which may be the one inside of this node.
+    pub fn open_stream(
+        &self,
+        sender: Principal,
+        requests: BoxStream<'static, Result<pb::RangeRequests, Status>>,
+    ) -> Result<ResponseStream<pb::RangeResponses>, Status> {
+        let ready = self.ready()?;
+        let (store, memory) = (ready.store.clone(), ready.memory.stream());
+        let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
+        let (outbound, responses) = response_channel(limits);
+        tokio::spawn(range_stream::serve(store, memory, sender, ready.cluster, requests, outbound));
+        Ok(responses)
     }
 }
 
@@ -73,13 +88,8 @@ impl RangeService for RangeRpc {
         &self,
         request: Request<Streaming<pb::RangeRequests>>,
     ) -> Result<Response<Self::StreamStream>, Status> {
-        let (ready, sender) = (self.ready()?, Principal::of(&request));
-        let (store, memory) = (ready.store.clone(), ready.memory.stream());
-        let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
-        let (outbound, responses) = response_channel(limits);
-        let (cluster, requests) = (ready.cluster, request.into_inner());
-        tokio::spawn(range_stream::serve(store, memory, sender, cluster, requests, outbound));
-        Ok(Response::new(responses))
+        let sender = Principal::of(&request);
+        self.open_stream(sender, Box::pin(request.into_inner())).map(Response::new)
     }
 
     async fn aggregate(

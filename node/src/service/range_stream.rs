@@ -22,7 +22,7 @@ use super::request_times::add_times;
 use super::write_groups::{WriteGroup, WriteGroups};
 use crate::metrics as names;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
+use futures::stream::{BoxStream, FuturesUnordered};
 use futures::{FutureExt, StreamExt};
 use isotherm_gateway::grpc::ResponseSender;
 use isotherm_gateway::{Authorized, BUSY_PAUSE};
@@ -42,7 +42,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::Streaming;
+use tonic::Status;
 
 /// Most operations of one stream in progress; more are refused as busy.
 const OPERATIONS_MAX: usize = 8192;
@@ -209,7 +209,7 @@ pub async fn serve(
     memory: ByteBudget,
     sender: Principal,
     cluster: ClusterId,
-    mut inbound: Streaming<RangeRequests>,
+    mut inbound: BoxStream<'static, Result<RangeRequests, Status>>,
     outbound: ResponseSender<RangeResponses>,
 ) {
     let mut running = Running {
@@ -220,7 +220,7 @@ pub async fn serve(
     let (mut is_open, mut coalescer) = (true, Coalescer::default());
     while is_open || !running.operations.is_empty() {
         tokio::select! {
-            message = inbound.message(), if is_open => match message {
+            message = inbound.next(), if is_open => match message.transpose() {
                 Ok(Some(message)) => {
                     let refused = match message.cluster_id {
                         other if other != 0 && other != cluster.get() => {

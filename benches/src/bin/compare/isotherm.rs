@@ -29,7 +29,7 @@ impl Isotherm {
         let servers = Arc::new(Servers::new(dir));
         let members = MEMBERS.to_string();
         let mut up = Command::new(binary);
-        up.args(["up", "--nodes", &members, "--meta-nodes", &members, "--ranges", "8"]);
+        up.args(["up", "--nodes", &members, "--meta-nodes", &members]);
         up.args(["--base-port", &port.to_string(), "--dir"]);
         servers.start(up.arg(dir.join("cluster")))?;
         let meta = (0..MEMBERS).map(|member| format!("127.0.0.1:{}", port + member)).collect();
@@ -48,7 +48,7 @@ impl Isotherm {
 impl System for Isotherm {
     type Client = Client;
     const NAME: &'static str = "Isotherm";
-    const PROMISE: &'static str = "three nodes, three meta members, 8 ranges at first, scheduler on; a write is synced by a \
+    const PROMISE: &'static str = "three nodes, three meta members, default settings; a write is synced by a \
          majority; reads are linearizable by the leader's lease, without a quorum; the Rust client sends batches to the leaders";
 
     fn label(&self) -> &'static str {

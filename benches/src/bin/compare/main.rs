@@ -30,7 +30,7 @@ mod unary;
 
 use crate::load::{Load, Workload};
 use crate::report::{Report, Row};
-use crate::system::{AnySystem, start};
+use crate::system::{AnySystem, WARM_UP, start};
 use anyhow::{Context, bail};
 use clap::{Parser, ValueEnum};
 use std::os::unix::fs::PermissionsExt;
@@ -46,6 +46,8 @@ const LOADS: [(Workload, &[usize]); 5] = [
     (Workload::Mixed50, &[256]),
     (Workload::Mixed95, &[256]),
 ];
+/// Clients of the warm-up.
+const WARM_UP_CLIENTS: usize = 64;
 /// Ports between two systems.
 const PORTS_EACH: u16 = 100;
 
@@ -70,6 +72,9 @@ struct Args {
     /// Duration of each run
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
+    /// Seconds of unmeasured puts on each system, before the first load other than the sum
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    warm_up: u64,
     /// First port of the servers
     #[arg(long, default_value_t = 27_000)]
     port: u16,
@@ -127,6 +132,15 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
     Ok(systems)
 }
 
+/// Gives the servers of every system the same time to adapt to writes. Isotherm merges its first ranges meanwhile.
+async fn warm_up(systems: &[Box<dyn AnySystem>], duration: Duration) -> anyhow::Result<()> {
+    let load = Load { workload: Workload::Put, clients: WARM_UP_CLIENTS, duration };
+    for system in systems.iter().filter(|system| system.has_own_servers()) {
+        system.measure(load, 0).await.with_context(|| format!("warm up {}", system.name()))?;
+    }
+    Ok(())
+}
+
 /// Runs a load on all systems in turns, and returns the median of each system.
 async fn compare(
     systems: &[Box<dyn AnySystem>],
@@ -159,14 +173,27 @@ async fn main() -> anyhow::Result<()> {
     let run = async {
         let systems = start_all(&args, dir.path()).await?;
         println!("Medians of {} rounds of {} s.\n", args.rounds, args.seconds);
+        let method = format!(
+            "Warm-up of every system: {} s of puts by {WARM_UP_CLIENTS} clients after the sums, then {} ms of \
+             each load before each of its turns.",
+            args.warm_up,
+            WARM_UP.as_millis()
+        );
+        println!("{method}\n");
         for system in &systems {
             println!("* {}: {}", system.name(), system.promise());
         }
         let mut report =
             Report::new(systems.iter().map(|system| (system.name(), system.promise())).collect());
+        let mut is_warm = false;
         for (workload, clients) in LOADS {
             if !args.workloads.is_empty() && !args.workloads.contains(&workload) {
                 continue;
+            }
+            // Not before the sums: puts replace the numbers.
+            if !is_warm && workload != Workload::Sum {
+                warm_up(&systems, Duration::from_secs(args.warm_up)).await?;
+                is_warm = true;
             }
             for &clients in clients {
                 let duration = Duration::from_secs(args.seconds);
@@ -174,7 +201,7 @@ async fn main() -> anyhow::Result<()> {
                 report.add(compare(&systems, load, args.rounds).await?);
             }
         }
-        report.write(&args.out, &args.chart)
+        report.write(&method, &args.out, &args.chart)
     };
     let mut terminate = signal(SignalKind::terminate())?;
     // The servers end when `run` is dropped.

@@ -83,8 +83,8 @@ impl Report {
         self.loads.push(rows);
     }
 
-    /// Writes the results to `json`, and a chart of the throughput to `chart`.
-    pub fn write(&self, json: &Path, chart: &Path) -> anyhow::Result<()> {
+    /// Writes the results and the description of the `warm_up` to `json`, and a chart of the throughput to `chart`.
+    pub fn write(&self, warm_up: &str, json: &Path, chart: &Path) -> anyhow::Result<()> {
         let round = |measured: &Measured| {
             json!({
                 "ops_per_s": measured.ops_per_s,
@@ -107,7 +107,8 @@ impl Report {
             })
         };
         let rows: Vec<_> = self.loads.iter().flatten().map(row).collect();
-        std::fs::write(json, format!("{}\n", json!({ "rows": rows, "systems": self.systems })))?;
+        let all = json!({ "rows": rows, "systems": self.systems, "warm_up": warm_up });
+        std::fs::write(json, format!("{all}\n"))?;
         std::fs::write(chart, self.draw().map_err(|error| anyhow::anyhow!("{error}"))?)?;
         println!("\nwritten: {} and {}", json.display(), chart.display());
         Ok(())

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// How long a system may take until it serves its first write.
 const START_MAX: Duration = Duration::from_secs(60);
 /// Load before a run, which is not measured: ranges hibernate while other systems have their turn.
-const WARM_UP: Duration = Duration::from_millis(300);
+pub const WARM_UP: Duration = Duration::from_millis(300);
 
 /// A running system.
 pub trait System: Send + Sync + 'static {
@@ -18,6 +18,8 @@ pub trait System: Send + Sync + 'static {
     const NAME: &'static str;
     /// Where an acknowledged write is, and what else a reader of the table must know.
     const PROMISE: &'static str;
+    /// `false` for a second way into the servers of another system.
+    const HAS_OWN_SERVERS: bool = true;
 
     /// The name in the table, where a system can appear twice.
     fn label(&self) -> &'static str {
@@ -52,6 +54,7 @@ pub trait System: Send + Sync + 'static {
 pub trait AnySystem {
     fn name(&self) -> &'static str;
     fn promise(&self) -> &'static str;
+    fn has_own_servers(&self) -> bool;
     fn supports(&self, workload: Workload) -> bool;
     fn measure(&self, load: Load, round: usize) -> BoxFuture<'_, anyhow::Result<Measured>>;
 }
@@ -63,6 +66,10 @@ impl<S: System> AnySystem for S {
 
     fn promise(&self) -> &'static str {
         System::promise(self)
+    }
+
+    fn has_own_servers(&self) -> bool {
+        S::HAS_OWN_SERVERS
     }
 
     fn supports(&self, workload: Workload) -> bool {

@@ -19,7 +19,8 @@ impl System for Unary {
     type Client = KvClient<Channel>;
     const NAME: &'static str = "Isotherm, unary";
     const PROMISE: &'static str = "the same cluster through unary calls of isotherm.v1, spread over all nodes with the same \
-         connections as for etcd; a node forwards each call to the leader";
+         connections as for etcd; a node serves the ranges that it leads, and forwards other calls in batches";
+    const HAS_OWN_SERVERS: bool = false;
 
     fn label(&self) -> &'static str {
         self.name

@@ -108,7 +108,10 @@ mod tests {
         let numbers = StoreMethod::ALL.map(|method| method as u32);
         assert_eq!(
             numbers,
-            [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141, 161, 151]
+            [
+                101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141,
+                161, 151
+            ]
         );
         let found = numbers.map(StoreMethod::from_number);
         assert_eq!(found, StoreMethod::ALL.map(Some));

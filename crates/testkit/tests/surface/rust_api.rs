@@ -1,7 +1,7 @@
 //! What the Rust client exports, and every type of this workspace that can be reached from there.
 
 use super::root;
-use super::rust_items::{Items, Name, is_for_tests, is_public, segments};
+use super::rust_items::{Items, Name, is_for_tests, is_hidden, is_public, segments};
 use isotherm_compat::{Lines, Snapshot};
 use quote::ToTokens;
 use std::collections::BTreeSet;
@@ -152,7 +152,9 @@ impl<'a> Describer<'a> {
         }
         for item in &block.items {
             match item {
-                ImplItem::Fn(f) if is_public(&f.vis) && !is_for_tests(&f.attrs) => {
+                ImplItem::Fn(f)
+                    if is_public(&f.vis) && !is_for_tests(&f.attrs) && !is_hidden(&f.attrs) =>
+                {
                     self.function(&f.sig)
                 }
                 ImplItem::Const(c) if is_public(&c.vis) => {
@@ -335,6 +337,8 @@ fn changes_that_break_rust_programs_are_told_from_additions() {
         ("pub enum Closed", "#[non_exhaustive] pub enum Closed", false),
         ("#[derive(Clone)]", "", false),
         ("pub fn", "pub(crate) fn", false),
+        ("pub fn", "#[doc(hidden)] pub fn", false),
+        ("pub use", "#[doc(hidden)] pub use", false),
         ("&self", "&mut self", false),
         ("key: u8", "key: u16", false),
     ] {

@@ -30,6 +30,13 @@ pub fn is_for_tests(attributes: &[Attribute]) -> bool {
     attributes.iter().any(|a| a.meta.to_token_stream().to_string().replace(' ', "") == "cfg(test)")
 }
 
+/// Whether an item is only for other crates of the workspace. Hiding a released item counts as removing it.
+pub fn is_hidden(attributes: &[Attribute]) -> bool {
+    attributes
+        .iter()
+        .any(|a| a.meta.to_token_stream().to_string().replace(' ', "") == "doc(hidden)")
+}
+
 pub fn segments(path: &syn::Path) -> Vec<String> {
     path.segments.iter().map(|segment| segment.ident.to_string()).collect()
 }
@@ -119,6 +126,7 @@ impl Items {
                     };
                     self.add(&name, &dir, items);
                 }
+                Item::Use(import) if is_hidden(&import.attrs) => {}
                 Item::Use(import) => self.import(module, &[], &import.tree, &import.vis),
                 Item::Impl(block) if !is_for_tests(&block.attrs) => {
                     self.impls.push((module.to_vec(), block))
