@@ -162,6 +162,7 @@ async fn refused_aggregate_ends_within_the_timeout() {
     let cluster =
         start(vec![range(1, "", "", 1)], |_, _, _| vec![refusal(1, Code::Busy, 0, Vec::new())])
             .await;
+    cluster.shorten_timeout();
     let begun = std::time::Instant::now();
     let error = count(&cluster).await.unwrap_err();
     assert_eq!(error.kind, ErrorKind::Unavailable);
@@ -172,6 +173,7 @@ async fn refused_aggregate_ends_within_the_timeout() {
 async fn aggregate_that_waits_on_a_node_is_reported_as_busy() {
     let waiting = pb::AggregateResponse { is_waiting: true, ..Default::default() };
     let cluster = start(vec![range(1, "", "", 1)], move |_, _, _| vec![waiting.clone()]).await;
+    cluster.shorten_timeout();
     cluster.state.keep_aggregates_open.store(true, std::sync::atomic::Ordering::SeqCst);
     assert_eq!(count(&cluster).await.unwrap_err().kind, ErrorKind::Busy);
 }

@@ -75,6 +75,7 @@ async fn partly_applied_batch_is_indeterminate() {
         _ => error(Code::DiskFull),
     })
     .await;
+    cluster.shorten_timeout();
     assert!(!cluster.client.batch(writes()).await.unwrap_err().is_definite());
 
     let cluster = Scripted::start(ranges(), |_, _| error(Code::DiskFull)).await;

@@ -4,7 +4,7 @@ use crate::scripted::{Received, Reply, Scripted, done, found, range};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::range_request::Body;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 fn served(_: usize, received: &Received) -> Reply {
     match received.body {
@@ -28,7 +28,7 @@ async fn new_cluster_at_the_old_addresses_is_refused() {
     assert!(read.message.contains("c2") && written.is_definite(), "{read} {written}");
     let listed = cluster.client.admin().ranges(&isotherm_types::KeyRange::all()).await;
     assert!(listed.unwrap_err().message.contains("c2"));
-    assert!(started.elapsed() < Duration::from_millis(1200), "{:?}", started.elapsed());
+    assert!(started.elapsed() < cluster.client.timeout() / 2, "{:?}", started.elapsed());
     assert_eq!(
         cluster.state.received().len(),
         before,

@@ -73,6 +73,7 @@ async fn too_large_value_is_refused_with_the_limit() {
 #[tokio::test]
 async fn meta_service_that_does_not_answer_is_unreachable() {
     let cluster = Scripted::start(vec![range(1, "", "", 1)], |_, _| found("v", 5)).await;
+    cluster.shorten_timeout();
     // The scripted meta service does not implement this request.
     let unreachable = cluster.client.admin().status().await.unwrap_err();
     assert_eq!(unreachable.kind, ErrorKind::Unreachable);

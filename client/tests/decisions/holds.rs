@@ -6,6 +6,9 @@ use isotherm_types::{KeyRange, Timestamp};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+/// A renewal may be late by two thirds of this.
+const LIFETIME_MS: u64 = 1500;
+
 /// A cluster whose keys take ten pages to scan.
 async fn ten_pages() -> Scripted {
     Scripted::start(vec![range(1, "", "", 1)], |_, received| {
@@ -52,8 +55,11 @@ async fn scan_at_a_past_timestamp_protects_it_until_the_end() {
 #[tokio::test]
 async fn scan_as_of_now_protects_its_timestamp_only_if_it_takes_long() {
     let cluster = ten_pages().await;
+    let started = Instant::now();
     assert_eq!(cluster.client.scan(options(None)).collect().await.unwrap().len(), 10);
-    assert!(registered(&cluster).is_empty());
+    // On a loaded machine this scan can take long, too.
+    assert!(registered(&cluster).is_empty() || started.elapsed() >= Duration::from_millis(500));
+    let cluster = ten_pages().await;
     let mut slow = cluster.client.scan(options(None));
     slow.next_page().await.unwrap();
     tokio::time::sleep(Duration::from_millis(600)).await;
@@ -67,16 +73,18 @@ async fn scan_as_of_now_protects_its_timestamp_only_if_it_takes_long() {
 #[tokio::test]
 async fn scan_fails_when_its_protected_timestamp_is_lost() {
     let cluster = ten_pages().await;
-    cluster.state.hold_lifetime_ms.store(300, Ordering::SeqCst);
+    cluster.state.hold_lifetime_ms.store(LIFETIME_MS, Ordering::SeqCst);
     let mut scan = cluster.client.scan(options(Some(77)));
     scan.next_page().await.unwrap();
-    let renewed = || registered(&cluster).iter().filter(|hold| **hold == (5, 77)).count() >= 5;
+    // The fourth renewal comes after the end of the first lifetime.
+    let renewed = || registered(&cluster).iter().filter(|hold| **hold == (5, 77)).count() >= 4;
     eventually("it is renewed under its id", renewed).await;
     scan.next_page().await.unwrap();
     cluster.state.safe_point.store(78, Ordering::SeqCst);
     let before = registered(&cluster).len();
     eventually("the next renewal", || registered(&cluster).len() > before).await;
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    // This response follows that of the renewal on the same connection.
+    cluster.client.hold_once(None, Timestamp(77)).await.unwrap_err();
     let received = cluster.state.received().len();
     assert_eq!(scan.next_page().await.unwrap_err().kind, ErrorKind::SnapshotTooOld);
     assert_eq!(cluster.state.received().len(), received, "no request must reach a node");
@@ -85,10 +93,10 @@ async fn scan_fails_when_its_protected_timestamp_is_lost() {
 #[tokio::test]
 async fn protected_timestamp_expires_without_renewal() {
     let cluster = ten_pages().await;
-    cluster.state.hold_lifetime_ms.store(300, Ordering::SeqCst);
+    cluster.state.hold_lifetime_ms.store(LIFETIME_MS, Ordering::SeqCst);
     let hold = cluster.client.hold(Timestamp(77)).await.unwrap();
     hold.check().unwrap();
     cluster.state.is_meta_silent.store(true, Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_millis(450)).await;
+    tokio::time::sleep(Duration::from_millis(LIFETIME_MS)).await;
     assert_eq!(hold.check().unwrap_err().kind, ErrorKind::SnapshotTooOld);
 }

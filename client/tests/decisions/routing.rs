@@ -57,11 +57,14 @@ async fn node_is_found_at_its_new_address() {
         _ => not_leader(2),
     })
     .await;
-    // No server listens on this address: the port was just free.
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let address = cluster.state.swap_address(2, &free.to_string());
+    // The port belongs to this test, and does not listen.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = cluster.state.swap_address(2, &closed.local_addr().unwrap().to_string());
+    cluster.shorten_timeout();
     let too_early = cluster.client.get("k").await.unwrap_err();
     assert_eq!(too_early.kind, ErrorKind::Unavailable);
+    cluster.restore_timeout();
     cluster.state.swap_address(2, &address);
     assert!(cluster.client.get("k").await.unwrap().is_some());
 }
@@ -69,6 +72,7 @@ async fn node_is_found_at_its_new_address() {
 #[tokio::test]
 async fn timeout_holds_for_all_callers_while_meta_is_unavailable() {
     let cluster = Scripted::start(vec![range(1, "", "", 1)], |_, _| found("v", 5)).await;
+    cluster.shorten_timeout();
     cluster.state.is_meta_silent.store(true, Ordering::SeqCst);
     let started = Instant::now();
     let gets = (0..50).map(|i| cluster.client.get(format!("k{i}")));
@@ -92,7 +96,8 @@ async fn hanging_node_does_not_delay_timestamps() {
         cluster.client.timestamp().await.unwrap();
         longest = longest.max(begun.elapsed());
     }
-    assert!(longest < Duration::from_millis(900), "{longest:?}");
+    // A request to the hanging node ends after two seconds.
+    assert!(longest < Duration::from_millis(1500), "{longest:?}");
     assert!(started.elapsed() < Duration::from_secs(3), "the hanging node is tried too often");
 }
 

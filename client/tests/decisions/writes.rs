@@ -1,6 +1,6 @@
 //! Identities of repeated writes, and errors of writes with an unknown outcome.
 
-use crate::scripted::{Received, Reply, Scripted, done, error, not_leader, range};
+use crate::scripted::{Received, Reply, Scripted, done, error, range, retry_after};
 use isotherm_client::ErrorKind;
 use isotherm_proto::internal::error::Code;
 use std::sync::atomic::Ordering;
@@ -32,14 +32,14 @@ async fn write_with_an_unknown_outcome_is_repeated_with_its_identity() {
 
 #[tokio::test]
 async fn write_that_was_only_refused_is_definite() {
-    let cluster = one_range(|_, _| not_leader(0)).await;
-    let refused = cluster.client.put("k", "v").await.unwrap_err();
-    assert!(refused.is_definite());
-    assert_eq!(refused.kind, ErrorKind::Unavailable);
-    assert!(cluster.state.received().len() > 3);
-
-    let cluster = one_range(|_, _| error(Code::Busy)).await;
-    assert_eq!(cluster.client.put("k", "v").await.unwrap_err().kind, ErrorKind::Busy);
+    for (code, kind) in [(Code::NotLeader, ErrorKind::Unavailable), (Code::Busy, ErrorKind::Busy)] {
+        // The fifth pause would end after the time limit.
+        let cluster =
+            one_range(move |n, _| retry_after(code, if n < 4 { 0 } else { 60_000 })).await;
+        let refused = cluster.client.put("k", "v").await.unwrap_err();
+        assert!(refused.is_definite());
+        assert_eq!((refused.kind, cluster.state.received().len()), (kind, 5));
+    }
 }
 
 #[tokio::test]
@@ -59,6 +59,7 @@ async fn refusal_after_an_unknown_outcome_is_indeterminate() {
             _ => error(refusal),
         })
         .await;
+        cluster.shorten_timeout();
         let open = cluster.client.put("k", "v").await.unwrap_err();
         assert_eq!(open.kind, ErrorKind::Indeterminate, "after {refusal:?}");
         assert!(identities(&cluster).iter().all(|identity| *identity == (1, 1)));
@@ -81,10 +82,12 @@ async fn expired_first_attempt_is_repeated_with_a_newer_issued_at() {
 #[tokio::test]
 async fn write_to_a_starting_node_is_definite() {
     let cluster = one_range(|_, received| done(received, 2000)).await;
+    cluster.shorten_timeout();
     cluster.state.is_starting.store(true, Ordering::SeqCst);
     let refused = cluster.client.put("k", "v").await.unwrap_err();
     assert_eq!(refused.kind, ErrorKind::Unavailable);
     assert!(cluster.state.received().is_empty());
+    cluster.restore_timeout();
     cluster.state.is_starting.store(false, Ordering::SeqCst);
     cluster.client.put("k", "v").await.unwrap();
 }
@@ -98,6 +101,7 @@ async fn lowest_outstanding_seq_waits_for_the_oldest_open_write() {
     .await;
     let client = &cluster.client;
     client.put("first", "v").await.unwrap();
+    cluster.shorten_timeout();
     let others = async {
         while !cluster.state.received().iter().any(|a| a.write().seq == 2) {
             tokio::task::yield_now().await;

@@ -15,6 +15,10 @@ use std::time::Duration;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::service::Routes;
 
+const TIMEOUT: Duration = Duration::from_secs(6);
+/// For limits that tests wait for. Still longer than the pauses of a loaded machine.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(1500);
+
 /// The running cluster. Stops when it is dropped.
 pub struct Scripted {
     pub state: Arc<State>,
@@ -42,11 +46,17 @@ impl Scripted {
         }
         let meta = start(Routes::new(MetaServiceServer::new(Meta(state.clone()))));
         *state.meta_address.lock().unwrap() = meta.clone();
-        let options = ClientOptions {
-            meta: vec![meta],
-            timeout: Duration::from_millis(1500),
-            attempt_timeout: Duration::from_millis(300),
-        };
+        let options =
+            ClientOptions { meta: vec![meta], timeout: TIMEOUT, attempt_timeout: SHORT_TIMEOUT };
         Self { state, client: Client::connect(options).unwrap(), _stop: stop.drop_guard() }
+    }
+
+    /// For operations that only their time limit ends.
+    pub fn shorten_timeout(&self) {
+        self.client.spend(TIMEOUT - SHORT_TIMEOUT);
+    }
+
+    pub fn restore_timeout(&self) {
+        self.client.spend(Duration::ZERO);
     }
 }

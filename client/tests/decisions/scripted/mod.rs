@@ -7,4 +7,6 @@ mod reply;
 mod state;
 
 pub use cluster::Scripted;
-pub use reply::{Received, Reply, done, epoch_mismatch, error, found, not_leader, page, range};
+pub use reply::{
+    Received, Reply, done, epoch_mismatch, error, found, not_leader, page, range, retry_after,
+};

@@ -59,6 +59,11 @@ pub fn error(code: Code) -> Reply {
     Reply::Error(pb::Error { code: code.into(), message: "scripted".into(), ..Default::default() })
 }
 
+/// A refusal that asks for a pause before the next attempt.
+pub fn retry_after(code: Code, retry_after_ms: u64) -> Reply {
+    Reply::Error(pb::Error { code: code.into(), retry_after_ms, ..Default::default() })
+}
+
 pub fn not_leader(leader_node: u64) -> Reply {
     Reply::Error(pb::Error { code: Code::NotLeader.into(), leader_node, ..Default::default() })
 }
