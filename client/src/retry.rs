@@ -200,6 +200,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn no_attempt_follows_a_pause_that_ended_late() {
+        let budget = Budget::new();
+        let start = || Attempts::new(&budget, Duration::from_millis(300));
+        let (mut write, mut admin, mut redirected) = (start(), start(), start());
+        let stall = async { std::thread::sleep(Duration::from_millis(275)) };
+        let due =
+            futures::future::join3(write.again(Next::PAUSE), admin.pause(Duration::ZERO), stall);
+        assert_eq!(due.await, (false, false, ()));
+        assert_eq!(redirected.delay(Next::AtOnce), None);
+    }
+
+    #[tokio::test]
     async fn no_attempt_is_made_after_the_deadline() {
         let budget = Budget::new();
         let mut attempts = Attempts::new(&budget, Duration::from_millis(100));

@@ -8,6 +8,7 @@ mod aggregates;
 mod batches;
 mod bulk;
 mod clusters;
+mod deadlines;
 mod errors;
 mod holds;
 mod reads;

@@ -15,7 +15,8 @@ use std::time::Duration;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::service::Routes;
 
-const TIMEOUT: Duration = Duration::from_secs(6);
+/// Time limit of an operation.
+pub const TIMEOUT: Duration = Duration::from_secs(6);
 /// For limits that tests wait for. Still longer than the pauses of a loaded machine.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(1500);
 

@@ -6,7 +6,7 @@ mod node;
 mod reply;
 mod state;
 
-pub use cluster::Scripted;
+pub use cluster::{Scripted, TIMEOUT};
 pub use reply::{
     Received, Reply, done, epoch_mismatch, error, found, not_leader, page, range, retry_after,
 };
