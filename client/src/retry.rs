@@ -10,6 +10,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 /// Most consecutive attempts without a pause, so that nodes that redirect to each other are not flooded.
 const REDIRECTS_MAX: u32 = 3;
+/// The reserve of an operation is its time limit divided by this, and at most `RESERVE_MAX`.
+const RESERVE_PART: u32 = 10;
+const RESERVE_MAX: Duration = Duration::from_millis(500);
 
 /// Limits the retries of all operations together, so that an overloaded cluster does not get more requests
 /// than a healthy one. Each success adds a fraction of a retry.
@@ -71,6 +74,9 @@ impl Next {
 pub(crate) struct Attempts<'a> {
     budget: &'a Budget,
     pub deadline: Instant,
+    /// No retry begins this close to the deadline. Its timeout would hide the cause of the earlier errors, and leave
+    /// the outcome of a write unknown that was only refused.
+    reserve: Duration,
     pause: Duration,
     redirects: u32,
     /// Records where the time goes, if the caller asked for it.
@@ -79,12 +85,17 @@ pub(crate) struct Attempts<'a> {
 
 impl<'a> Attempts<'a> {
     pub fn new(budget: &'a Budget, timeout: Duration) -> Self {
-        Self::until(budget, Instant::now() + timeout)
+        Self::with_limit(budget, Instant::now() + timeout, timeout)
     }
 
     /// Attempts until `deadline`, which other parts of the operation may share.
     pub fn until(budget: &'a Budget, deadline: Instant) -> Self {
-        Self { budget, deadline, pause: PAUSE_MIN, redirects: 0, tracer: None }
+        Self::with_limit(budget, deadline, deadline.saturating_duration_since(Instant::now()))
+    }
+
+    fn with_limit(budget: &'a Budget, deadline: Instant, limit: Duration) -> Self {
+        let reserve = (limit / RESERVE_PART).min(RESERVE_MAX);
+        Self { budget, deadline, reserve, pause: PAUSE_MIN, redirects: 0, tracer: None }
     }
 
     /// The same attempts, recorded by `tracer`.
@@ -95,6 +106,11 @@ impl<'a> Attempts<'a> {
     /// Time until the deadline.
     pub fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// Whether a retry may begin after `pause`. Asked again after the pause, which can last longer than planned.
+    fn has_time_after(&self, pause: Duration) -> bool {
+        pause < self.left().saturating_sub(self.reserve)
     }
 
     /// Runs `work` until the deadline. For work without side effects: a timeout is reported as `Unavailable`.
@@ -116,7 +132,7 @@ impl<'a> Attempts<'a> {
             tokio::time::sleep(delay).await;
         }
         self.mark(TracePart::Retries);
-        delay.is_some()
+        delay.is_some() && self.has_time_after(Duration::ZERO)
     }
 
     /// Adds the time since the last mark to `part`, if the operation is traced.
@@ -137,7 +153,7 @@ impl<'a> Attempts<'a> {
                 if self.redirects < REDIRECTS_MAX && self.budget.take() =>
             {
                 self.redirects += 1;
-                return (!self.left().is_zero()).then_some(Duration::ZERO);
+                return self.has_time_after(Duration::ZERO).then_some(Duration::ZERO);
             }
             Next::AtOnce | Next::AtLeader => Duration::ZERO,
             Next::AfterPause(at_least) => at_least,
@@ -150,7 +166,7 @@ impl<'a> Attempts<'a> {
     pub async fn pause(&mut self, at_least: Duration) -> bool {
         let Some(pause) = self.pause_length(at_least) else { return false };
         tokio::time::sleep(pause).await;
-        true
+        self.has_time_after(Duration::ZERO)
     }
 
     fn pause_length(&mut self, at_least: Duration) -> Option<Duration> {
@@ -158,7 +174,7 @@ impl<'a> Attempts<'a> {
         let jittered = pause.mul_f64(0.5 + fastrand::f64());
         self.pause = (self.pause * 2).min(PAUSE_MAX);
         let pause = jittered.max(at_least);
-        (pause < self.left()).then_some(pause)
+        self.has_time_after(pause).then_some(pause)
     }
 }
 
