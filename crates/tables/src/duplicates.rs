@@ -1,28 +1,74 @@
 //! Notices keys that occur again, in bounded memory.
+//!
+//! A hash table of this size misses the processor's cache for every key, which costs as much as parsing the row. So
+//! hashes are only appended to lists, and a list is searched for the few keys that a small Bloom filter may have seen.
 
-use std::collections::HashSet;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, RandomState};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Number of keys that are remembered, in 9 MiB.
 const KEYS_MAX: usize = 900_000;
+const LISTS: usize = 1 << 10;
+/// 1 MiB. With `KEYS_MAX` keys in the filter, about one new key in forty causes a search.
+const FILTER_WORDS: usize = 1 << 17;
 
 /// Hashes of the first keys of a file, and of the previous key.
-#[derive(Default)]
 pub struct SeenKeys {
-    first: HashSet<u64>,
+    /// Random, so that no file can direct its keys to one list.
+    seed: u64,
+    /// Each hash in `lists` has set up to four bits of one word.
+    filter: Vec<u64>,
+    lists: Vec<Vec<u64>>,
+    count: usize,
     previous: Option<u64>,
+}
+
+impl Default for SeenKeys {
+    fn default() -> Self {
+        Self {
+            seed: RandomState::new().hash_one(0_u8),
+            filter: vec![0; FILTER_WORDS],
+            lists: vec![Vec::new(); LISTS],
+            count: 0,
+            previous: None,
+        }
+    }
 }
 
 impl SeenKeys {
     /// Adds a key. Returns whether it is known to have occurred before.
     pub fn repeats(&mut self, key: &[u8]) -> bool {
-        let hash = self.first.hasher().hash_one(key);
+        let hash = xxh3_64_with_seed(key, self.seed);
         if self.previous.replace(hash) == Some(hash) {
-            true
-        } else if self.first.len() < KEYS_MAX {
-            !self.first.insert(hash)
-        } else {
-            self.first.contains(&hash)
+            return true;
         }
+        let bit = |shift: u32| 1_u64 << ((hash >> shift) & 63);
+        let bits = bit(40) | bit(46) | bit(52) | bit(58);
+        let word = &mut self.filter[hash as usize % FILTER_WORDS];
+        let list = &mut self.lists[hash as usize % LISTS];
+        if (*word & bits) == bits && list.contains(&hash) {
+            return true;
+        }
+        if self.count < KEYS_MAX {
+            self.count += 1;
+            *word |= bits;
+            list.push(hash);
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{KEYS_MAX, SeenKeys};
+
+    #[test]
+    fn exactly_the_first_keys_and_the_previous_one_are_remembered() {
+        let mut seen = SeenKeys { seed: 1, ..SeenKeys::default() };
+        let mut repeats = |n: usize| seen.repeats(&n.to_le_bytes());
+        assert!(!(0..=KEYS_MAX).any(&mut repeats));
+        assert!(repeats(KEYS_MAX), "the previous key");
+        assert!((0..KEYS_MAX).rev().step_by(101).all(&mut repeats));
+        assert!(!repeats(KEYS_MAX), "beyond the limit");
     }
 }
