@@ -117,7 +117,7 @@ impl Fields {
         while self.count() < COLUMNS_MAX {
             if !is_open {
                 rest = dialect.skip_padding(rest);
-                is_open = dialect.quotes && rest.starts_with(b"\"");
+                is_open = dialect.quotes && matches!(rest, [b'"', ..]);
                 rest = &rest[usize::from(is_open)..];
             }
             if is_open {

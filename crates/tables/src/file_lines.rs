@@ -84,9 +84,9 @@ impl<'a> FileLines<'a> {
         self.position.bytes += length;
         self.position.lines += 1;
         let line = &self.buffer[start..start + length];
-        let text = line.strip_suffix(b"\n").unwrap_or(line);
+        let text = without_last(line, b'\n');
         let is_cut = text.len() > LINE_BYTES_MAX;
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let text = without_last(text, b'\r');
         Ok(Some(FileLine { number: self.position.lines, text, end: &line[text.len()..], is_cut }))
     }
 
@@ -147,6 +147,14 @@ impl<'a> FileLines<'a> {
             }
         }
         Ok(())
+    }
+}
+
+/// Unlike `strip_suffix`, this never calls `memcmp`.
+fn without_last(text: &[u8], byte: u8) -> &[u8] {
+    match text {
+        [rest @ .., last] if *last == byte => rest,
+        _ => text,
     }
 }
 

@@ -27,16 +27,32 @@ fn starts_as_number(text: &str) -> bool {
 
 /// Whether the text is a number of JSON. `007` and `+41` are not.
 pub fn is_number(text: &str) -> bool {
-    if !starts_as_number(text) {
-        return false;
+    after_number(text.as_bytes()).is_some_and(<[u8]>::is_empty)
+}
+
+/// What follows the number of JSON at the start of the text, if there is one.
+fn after_number(mut rest: &[u8]) -> Option<&[u8]> {
+    if let [b'-', unsigned @ ..] = rest {
+        rest = unsigned;
     }
-    let text = text.strip_prefix('-').unwrap_or(text);
-    let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
-    is_digits(whole)
-        && (whole == "0" || !whole.starts_with('0'))
-        && is_digits(fraction)
-        && is_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent))
+    rest = match rest {
+        [b'0', more @ ..] => more,
+        _ => after_digits(rest)?,
+    };
+    if let [b'.', fraction @ ..] = rest {
+        rest = after_digits(fraction)?;
+    }
+    match rest {
+        [b'e' | b'E', b'+' | b'-', exponent @ ..] | [b'e' | b'E', exponent @ ..] => {
+            after_digits(exponent)
+        }
+        _ => Some(rest),
+    }
+}
+
+fn after_digits(text: &[u8]) -> Option<&[u8]> {
+    let count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    (count > 0).then_some(&text[count..])
 }
 
 /// The ASCII form of a typographic mark.
@@ -123,6 +139,9 @@ impl Numbers {
 
     /// The warning for a cell that other flags would read as a number, or as another one.
     pub fn doubt(&self, text: &str) -> Option<String> {
+        if self.decimal == '.' && !self.doubts_points && is_number(text) {
+            return None;
+        }
         let is_part = |c: char| matches!(simple(c), '0'..='9' | '.' | ',' | ' ' | '\'');
         let may_be = self.warns
             && text.len() <= DOUBTED_BYTES_MAX

@@ -88,8 +88,11 @@ fn is_footnote(fields: &Fields, layout: &Layout) -> bool {
 fn total_name(fields: &Fields, layout: &Layout) -> Option<&'static str> {
     let first = fields.iter().find(|field| !field.is_empty())?;
     [first, fields.get(layout.columns.key[0])].into_iter().find_map(|cell| {
-        let cell = cell.trim_ascii();
-        let cell = cell.strip_suffix(b":").unwrap_or(cell);
+        let cell = match cell.trim_ascii() {
+            [name @ .., b':'] => name,
+            name @ [.., b'a'..=b'z' | b'A'..=b'Z'] => name,
+            _ => return None,
+        };
         TOTALS.into_iter().find(|name| cell.eq_ignore_ascii_case(name.as_bytes()))
     })
 }
