@@ -52,7 +52,7 @@ async fn survives(member: Member, fault: DiskFault, flush_interval: &str) {
     let writer = client(&cluster);
     // Writes for the node and for the meta service. Their outcomes are unknown.
     let writes = tokio::spawn(async move {
-        for value in ["10m", "11m", "12m"] {
+        for value in ["10m", "11m", "12m"].into_iter().cycle() {
             let _ = writer.put("other", value).await;
             let _ = writer.admin().set_setting("replica.dead_after", value).await;
         }

@@ -9,7 +9,7 @@ use isotherm_testkit::Member::{Meta, Node};
 #[tokio::test(flavor = "multi_thread")]
 async fn member_that_founds_a_stray_cluster_is_ignored() {
     let mut operator = Operated::start(with_members(3)).await;
-    let before = operator.ok("status").json();
+    let before = operator.eventually_ok("status").json();
     // The leader, because nodes and clients remember its address.
     let index = before["meta"]["leader"].as_u64().unwrap() as usize - 1;
     let (stray, others) = (Meta(index), [1, 2].map(|n| Meta((index + n) % 3)));

@@ -67,7 +67,7 @@ async fn no_node_may_stop_while_a_replica_needs_a_snapshot() {
     operator.ok(&format!("node can-stop {}", operator.id(Node(2))));
 
     operator.ok(&format!("node can-stop {} --wait --timeout 90s", operator.id(Node(1))));
-    assert_eq!(operator.ok("status").json()["tolerated_failures"]["nodes"], 1);
+    operator.status_when(|s| s["healthy"] == true && s["tolerated_failures"]["nodes"] == 1);
     operator.stop(Node(1)).await;
     operator.assert_serves();
 }

@@ -97,6 +97,8 @@ async fn one_of_two_members_returns() {
     let connected = client(&operator.cluster);
     connected.get("a").await.unwrap();
     operator.kill(&[Meta(0), Meta(1)]);
+    // If the last member is the leader, it serves until its lease ends.
+    operator.until("put A early --timeout 1s", |put| put.code != 0);
     assert_ne!(operator.run("put a refused --timeout 2s").code, 0);
     assert_eq!(connected.get("a").await.unwrap().unwrap().value, "a");
     operator.launch(&[Meta(0)]);
@@ -129,7 +131,9 @@ async fn lost_ranges_are_restored_into_a_new_cluster() {
     let (restore, lost) = (back_up(&operator), operator.id(Node(0)));
     operator.lose_disks(&[Node(0), Node(1)]);
     operator.launch(&[Node(0), Node(1)]);
-    operator.status_when(|status| status["ranges"]["unavailable"] == 2);
+    operator.status_when(|status| {
+        status["ranges"]["unavailable"] == 2 && status["nodes"][4].is_object()
+    });
     for line in
         [format!("node decommission {lost}"), format!("{restore} --overwrite --yes --timeout 3s")]
     {

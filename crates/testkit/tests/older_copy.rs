@@ -23,6 +23,7 @@ async fn range_ids_are_not_issued_again_by_an_older_copy() {
     for key in ["x", "v", "t"] {
         operator.ok(&format!("range split {key}"));
     }
+    operator.status_when(|status| status["ranges"]["total"] == 5);
     let used = range_ids(&operator);
     let is_found = |operator: &Operated| (0..3).any(|n| operator.log(Meta(n)).contains(FOUND));
     assert!(!is_found(&operator), "a restart is no older copy");
@@ -113,6 +114,7 @@ async fn merge_and_move_that_the_state_lacks_are_undone() {
     for line in ["config set scheduler.enabled false", "range split h", "range split p"] {
         operator.ok(line);
     }
+    operator.status_when(|status| status["ranges"]["total"] == 3 && status["healthy"] == true);
     operator.assert_serves();
     let client = client(&operator.cluster);
     let [left, right, other] =

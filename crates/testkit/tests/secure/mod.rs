@@ -89,15 +89,19 @@ impl Secured {
 
     /// Runs a command with the certificates in the directory `certs`.
     fn run(&self, certs: &Path, line: &str) -> CommandOutput {
+        self.run_within("5s", certs, line)
+    }
+
+    fn run_within(&self, timeout: &str, certs: &Path, line: &str) -> CommandOutput {
         let mut args: Vec<&str> = line.split(' ').collect();
-        args.extend(["--timeout", "5s", "--certs", certs.to_str().unwrap()]);
+        args.extend(["--timeout", timeout, "--certs", certs.to_str().unwrap()]);
         self.script.run(&args)
     }
 
     /// Runs a command as the administrator, and returns its output.
     #[track_caller]
     fn admin(&self, line: &str) -> String {
-        let output = self.run(&self.path("cluster/certs/admin"), line);
+        let output = self.run_within("30s", &self.path("cluster/certs/admin"), line);
         assert_eq!(output.code, 0, "{line}: {output:?}");
         output.out
     }
