@@ -14,7 +14,7 @@ pub enum Rule {
     Placement,
     /// Splits hot or large ranges.
     Split,
-    /// Merges cold neighbours.
+    /// Merges cold neighbours, and warm ones that are cheaper as one range.
     Merge,
     /// Spreads the leaders of hot ranges over nodes.
     LeaderLoad,

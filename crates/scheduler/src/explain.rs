@@ -43,6 +43,12 @@ pub(crate) fn add_missing(
             decisions.push(Decision { range, rule, action: None, reason });
         }
     }
+    if let Some(trial) = round.memory.trials.newest(&round.range(i).descriptor.span) {
+        let reason = trial.describe(view.now_ms);
+        if decisions.iter().all(|decision| !decision.reason.contains(&reason)) {
+            decisions.push(Decision { range, rule: Rule::Split, action: None, reason });
+        }
+    }
     decisions.sort_by_key(|decision| decision.rule);
 }
 

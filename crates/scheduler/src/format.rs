@@ -36,3 +36,12 @@ impl fmt::Display for Percent {
         write!(f, "{:.0} %", self.0 * 100.0)
     }
 }
+
+/// A relative change (0.5 is one half more) as a percentage with its sign.
+pub(crate) struct Gain(pub f64);
+
+impl fmt::Display for Gain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:+} %", (self.0 * 100.0).round() as i64)
+    }
+}

@@ -4,6 +4,7 @@
 //! each with its reason, also when the decision is to do nothing. The leader of the meta service builds the
 //! views, carries out the decisions and keeps the latest one of each range for explanations.
 
+mod cost_model;
 mod decision;
 mod destination;
 mod expected_change;
@@ -17,10 +18,11 @@ mod rules;
 mod scheduler;
 mod settings;
 pub mod simulator;
+mod trials;
 mod view;
 
 pub use decision::{Action, Decision, Rule};
-pub use isotherm_types::load::{KeySample, RangeLoad, Rates};
+pub use isotherm_types::load::{CpuPool, KeySample, RangeCost, RangeLoad, Rates};
 pub use scheduler::Scheduler;
 pub use settings::Settings;
 pub use view::{ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView};

@@ -4,6 +4,7 @@
 use crate::format::Seconds;
 use crate::history::SMOOTHING_MS;
 pub(crate) use crate::history::{RangeHistory, threshold};
+use crate::trials::Trials;
 use crate::{Action, ClusterView, PendingMove, RangeView, Rule, Settings};
 use isotherm_types::{Key, NodeId, RangeId};
 use std::collections::{BTreeMap, HashMap};
@@ -40,7 +41,7 @@ pub(crate) struct Order {
 }
 
 /// All state between two views. Losing it costs only time: cold ranges start their merge delay again, and
-/// failed actions are retried at once.
+/// failed actions are retried at once. The pieces of a running trial are left to the rules for merges.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Memory {
     ranges: HashMap<RangeId, RangeHistory>,
@@ -51,6 +52,11 @@ pub(crate) struct Memory {
     overloaded_since: HashMap<NodeId, u64>,
     /// Index of the range at which the next search for badly placed replicas starts.
     pub cursor: usize,
+    pub trials: Trials,
+    /// Since when the bottleneck of each hot range is saturated.
+    pub saturated_since: HashMap<RangeId, u64>,
+    /// Since when a gain is predicted for the merge of two warm ranges, each with its version.
+    pub thin_since: HashMap<[(RangeId, u64); 2], u64>,
 }
 
 impl Memory {

@@ -375,6 +375,11 @@ impl<'a> SchedulingRound<'a> {
                 "the last order failed {age} ago ({why}), {times} in a row; the next one in {wait}"
             );
         }
+        if let Some(trial) = self.memory.trials.newest(&range.descriptor.span)
+            && range.descriptor.is_stable()
+        {
+            return trial.describe(now);
+        }
         "a change of its members is under way".to_owned()
     }
 

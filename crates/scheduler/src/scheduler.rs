@@ -3,7 +3,8 @@
 use crate::memory::Memory;
 use crate::round::SchedulingRound;
 use crate::rules::{
-    count, disk, evacuate, leader_load, merge, placement, repair, replica_load, split,
+    count, disk, evacuate, leader_load, merge, placement, repair, replica_load, split, trial,
+    warm_merge,
 };
 use crate::{Action, ClusterView, Decision, Settings};
 use isotherm_types::RangeId;
@@ -66,10 +67,19 @@ impl Scheduler {
     fn round(&mut self, view: &ClusterView, focus: Option<RangeId>) -> Vec<Decision> {
         self.memory.observe(view, &self.settings);
         if !self.settings.enabled {
+            self.memory.trials.discard_running(view.now_ms);
             return Vec::new();
         }
         let mut round = SchedulingRound::new(view, &self.settings, &mut self.memory, focus);
-        for rule in [repair::run, evacuate::run, placement::run, split::run, merge::run] {
+        for rule in [
+            repair::run,
+            evacuate::run,
+            placement::run,
+            split::run,
+            trial::run,
+            merge::run,
+            warm_merge::run,
+        ] {
             rule(&mut round);
         }
         if round.memory.warm_up_left_ms(view.now_ms, &self.settings) == 0 {

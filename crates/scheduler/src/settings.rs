@@ -8,6 +8,9 @@ pub struct Settings {
     /// Load in cores on the leader above which a range is hot. If the node's capacity is less than one
     /// core, this share of the capacity. Applies to the one-second and the ten-second average.
     pub hot_cores: f64,
+    /// Whether hot ranges are split whatever the predicted gain is. Then there are no trials, and only cold
+    /// ranges merge.
+    pub splits_by_threshold: bool,
     /// A larger range is split.
     pub split_bytes: u64,
     /// Load in cores below which a range is cold.
@@ -16,7 +19,7 @@ pub struct Settings {
     pub merge_after_ms: u64,
     /// Neighbours that together reach this size are not merged.
     pub merge_bytes: u64,
-    /// Merges leave at least this many ranges: as many as the cluster started with.
+    /// Merges of cold ranges leave at least this many ranges: as many as the cluster started with.
     pub ranges_min: usize,
     /// A node that has been down for this long is dead: its replicas are rebuilt on other nodes.
     pub dead_after_ms: u64,
@@ -47,11 +50,19 @@ pub struct Settings {
     pub disk_full: f64,
 }
 
+impl Settings {
+    /// Operators switch all merges off with a `cold_cores` of 0.
+    pub(crate) fn allows_merges(&self) -> bool {
+        self.cold_cores > 0.0
+    }
+}
+
 impl Default for Settings {
     fn default() -> Self {
         Self {
             enabled: true,
             hot_cores: 0.25,
+            splits_by_threshold: false,
             split_bytes: 256 << 20,
             cold_cores: 0.01,
             merge_after_ms: 5 * 60 * 1000,

@@ -1,6 +1,6 @@
 //! Known state of the cluster at one instant.
 
-use crate::RangeLoad;
+use crate::{CpuPool, RangeCost, RangeLoad};
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, ReplicaId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,6 +49,10 @@ pub struct NodeView {
     pub capacity_cores: f64,
     /// CPU usage in cores, averaged over about a second.
     pub load_cores: f64,
+    /// The cores that it runs on; `None` if it does not report them.
+    pub machine: Option<CpuPool>,
+    /// The quota of its control group, if that is less than the machine has.
+    pub quota: Option<CpuPool>,
     /// Size of the disk.
     pub disk_total_bytes: u64,
     /// Free space on the disk.
@@ -70,6 +74,10 @@ pub struct RangeView {
     pub live: Vec<ReplicaId>,
     /// Load on the leader.
     pub load: RangeLoad,
+    /// What the leader spends its CPU on.
+    pub cost: RangeCost,
+    /// Whether the cluster chose the first key of the range, and not an operator.
+    pub is_automatic: bool,
     /// Approximate size on disk.
     pub size_bytes: u64,
     /// Whether the range may split again: all live replicas have applied the last split of its lineage.

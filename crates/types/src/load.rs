@@ -60,3 +60,56 @@ pub struct RangeLoad {
     /// if the range has too little load to be sampled.
     pub sample: Vec<KeySample>,
 }
+
+/// What the leader of a range spends its CPU on, averaged over about a second. Only served requests count.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct RangeCost {
+    /// Log entries with writes per second.
+    pub entries: f64,
+    /// Cores for the entries themselves, however many writes they contain.
+    pub entry_cores: f64,
+    /// Cores for the writes in the entries.
+    pub write_cores: f64,
+    /// Cores for gets, scans and aggregates.
+    pub read_cores: f64,
+}
+
+impl RangeCost {
+    /// Cores in total.
+    pub fn cores(&self) -> f64 {
+        self.replicated_cores() + self.read_cores
+    }
+
+    /// Cores for the work in which followers take part.
+    pub fn replicated_cores(&self) -> f64 {
+        self.entry_cores + self.write_cores
+    }
+
+    /// Applies `change` to each figure.
+    #[must_use]
+    pub fn map(self, change: impl Fn(f64) -> f64) -> Self {
+        self.zip(Self::default(), |figure, _| change(figure))
+    }
+
+    /// Combines each figure with the same one of `other`.
+    #[must_use]
+    pub fn zip(self, other: Self, combine: impl Fn(f64, f64) -> f64) -> Self {
+        Self {
+            entries: combine(self.entries, other.entries),
+            entry_cores: combine(self.entry_cores, other.entry_cores),
+            write_cores: combine(self.write_cores, other.write_cores),
+            read_cores: combine(self.read_cores, other.read_cores),
+        }
+    }
+}
+
+/// CPU that processes share: the cores of a machine, or the quota of a control group.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CpuPool {
+    /// The same for all processes that share it.
+    pub id: u64,
+    /// Its size.
+    pub cores: f64,
+    /// What all processes use of it, averaged over about a second; 0 if that is not known.
+    pub busy_cores: f64,
+}

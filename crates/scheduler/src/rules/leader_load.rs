@@ -90,8 +90,9 @@ fn relieve(
             break;
         }
         let Some(offer) = offer(round, i, from) else { continue };
-        let is_short = round.nodes[offer.to as usize].load() < mean - band;
-        let helps = is_short || load > mean + band;
+        let other = round.nodes[offer.to as usize].load();
+        let differs = load - other > round.settings.noise;
+        let helps = differs && (other < mean - band || load > mean + band);
         let fits = offer.target <= mean + band / 2.0 && offer.source >= mean - band / 2.0;
         if helps && fits && offer.target < load {
             transfer_leader(round, &offer, from, mean);
@@ -110,6 +111,7 @@ fn relieve(
     let gap = |offer: &PossibleTransfer| load - round.nodes[offer.to as usize].load();
     let helps = |offer: &PossibleTransfer| (offer.source - offer.target).abs() <= 0.75 * gap(offer);
     let worst = |offer: &PossibleTransfer| offer.source.max(offer.target);
+    let offers = offers.filter(|offer| load - worst(offer) > round.settings.noise / 2.0);
     let best = offers.filter(helps).min_by(|a, b| worst(a).total_cmp(&worst(b)));
     best.inspect(|offer| transfer_leader(round, offer, from, mean)).is_some()
 }

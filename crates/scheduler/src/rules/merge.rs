@@ -10,11 +10,7 @@ use crate::{Action, Liveness, Rule};
 
 /// Merges cold neighbours, up to the limits.
 pub(crate) fn run(round: &mut SchedulingRound<'_>) {
-    let merges = round
-        .memory
-        .orders()
-        .filter(|(id, order)| matches!(order.action, Action::Merge { left, .. } if left == *id));
-    let merging = merges.count();
+    let merging = merges_under_way(round);
     let most = round.settings.merges_at_once;
     let mut places = most.saturating_sub(merging + round.memory.aligning() / 2);
     let mut aligning_places = most.saturating_sub(merging);
@@ -55,13 +51,46 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             });
             continue;
         }
-        if merge(round, left, right) {
+        let summary = describe_cold(round, left, right);
+        if merge(round, left, right, summary) {
             spare = spare.saturating_sub(1);
             aligning_places = aligning_places.saturating_sub(1);
             places = places.saturating_sub(usize::from(!was_aligning));
             i += 1;
         }
     }
+}
+
+fn merges_under_way(round: &SchedulingRound<'_>) -> usize {
+    let merges = round
+        .memory
+        .orders()
+        .filter(|(id, order)| matches!(order.action, Action::Merge { left, .. } if left == *id));
+    merges.count()
+}
+
+fn describe_cold(round: &SchedulingRound<'_>, left: usize, right: usize) -> String {
+    let after = Seconds(round.settings.merge_after_ms);
+    let sizes = (round.range(left).size_bytes, round.range(right).size_bytes);
+    format!(
+        "both below {} cores for {after}; {} and {} are below {} together",
+        round.settings.cold_cores,
+        Bytes(sizes.0),
+        Bytes(sizes.1),
+        Bytes(round.settings.merge_bytes)
+    )
+}
+
+/// Orders the next step of a merge that another rule wants, unless it has to wait. Returns whether it did.
+pub(super) fn merge_if_free(
+    round: &mut SchedulingRound<'_>,
+    left: usize,
+    right: usize,
+    reason: String,
+) -> bool {
+    merges_under_way(round) < round.settings.merges_at_once
+        && [left, right].iter().all(|&i| obstacle(round, i).is_none())
+        && merge(round, left, right, reason)
 }
 
 fn decline(
@@ -106,21 +135,13 @@ fn obstacle(round: &SchedulingRound<'_>, i: usize) -> Option<String> {
 
 /// Merges both ranges, or moves a replica towards the nodes of the other range. Returns whether an action
 /// was ordered.
-fn merge(round: &mut SchedulingRound<'_>, left: usize, right: usize) -> bool {
+fn merge(round: &mut SchedulingRound<'_>, left: usize, right: usize, summary: String) -> bool {
     let (a, b) = (round.members(left).to_vec(), round.members(right).to_vec());
     let extra = |of: &[u32], other: &[u32]| {
         of.iter().copied().filter(|n| !other.contains(n)).collect::<Vec<_>>()
     };
     let (left_id, right_id) = (round.id(left), round.id(right));
-    let after = Seconds(round.settings.merge_after_ms);
     let sizes = (round.range(left).size_bytes, round.range(right).size_bytes);
-    let summary = format!(
-        "both below {} cores for {after}; {} and {} are below {} together",
-        round.settings.cold_cores,
-        Bytes(sizes.0),
-        Bytes(sizes.1),
-        Bytes(round.settings.merge_bytes)
-    );
     if a.len() == b.len() && extra(&a, &b).is_empty() {
         let action = Action::Merge { left: left_id, right: right_id };
         round.order(left, Rule::Merge, action, summary);

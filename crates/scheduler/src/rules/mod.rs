@@ -2,7 +2,7 @@
 //!
 //! A rule acts only on free ranges ([`crate::round::SchedulingRound::is_free`]), so for the same range an
 //! earlier rule takes precedence. The documentation of each rule says what it does, what it must not do,
-//! and why. `possible_transfer`, `split_keys` and `swap` are parts of rules.
+//! and why. `possible_transfer`, `split_keys`, `split_targets` and `swap` are parts of rules.
 
 pub(crate) mod count;
 pub(crate) mod disk;
@@ -15,4 +15,7 @@ pub(crate) mod repair;
 pub(crate) mod replica_load;
 pub(crate) mod split;
 pub(crate) mod split_keys;
+mod split_targets;
 pub(crate) mod swap;
+pub(crate) mod trial;
+pub(crate) mod warm_merge;

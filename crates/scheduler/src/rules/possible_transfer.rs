@@ -32,6 +32,11 @@ pub(super) fn min_cores(
     let of_all = source.cores / source.leaders.max(1) as f64;
     let fitting = ranges.iter().map(|&i| round.cores[i as usize]).filter(|&cores| cores <= gap);
     let (count, sum) = fitting.fold((0, 0.0), |(count, sum), cores| (count + 1, sum + cores));
+    let noise = round.settings.noise * source.capacity();
+    if sum < noise {
+        // Even all small ranges together would change nothing that can be measured.
+        return noise;
+    }
     let is_enough = too_much > 0.0 && sum >= too_much;
     let usual = if is_enough { sum / f64::from(count) } else { of_all };
     (gap / 8.0).min(usual / 4.0)

@@ -5,6 +5,9 @@
 //! `hot_after_ms` without a break. The latter two detect load that has just begun, for which the ten-second
 //! average needs seven seconds.
 //!
+//! *Worth it*: a hot range is split only if its bottleneck is saturated and the cost model predicts a gain. The
+//! split is then a trial ([`super::trial`]). Where there is no model, being hot is enough.
+//!
 //! *Bounded*: a range is split only if its load exceeds the average load of a node divided by
 //! `hot_pieces_per_node` (at most four thresholds): smaller pieces do not balance nodes any better. So at
 //! any time at most that many ranges per node can be split, and load creates a bounded number of ranges.
@@ -12,10 +15,13 @@
 //! *Appends* load the end of a range wherever it is split: the growing end is split off once, which
 //! relieves the rest, and is then left alone. *One hot key* gets its own range, which is then left alone.
 
-use crate::format::{Bytes, Percent, Seconds};
+use crate::cost_model::{CostModel, Placed, SATURATED};
+use crate::format::{Bytes, Gain, Percent, Seconds};
 use crate::memory::{Piece, threshold};
 use crate::round::{SchedulingRound, describe_move};
 use crate::rules::split_keys::{self, Cut};
+use crate::rules::{split_targets, trial};
+use crate::trials::{Phase, Target, Trial};
 use crate::{Action, Intent, RangeView, Rule};
 use isotherm_types::Key;
 
@@ -23,6 +29,14 @@ use isotherm_types::Key;
 const WRITE_IN_READS: f64 = 8.0;
 /// A range with more than this many times the threshold is always worth a split.
 const MIN_LOAD_MAX: f64 = 4.0;
+/// Least predicted gain of a split for load.
+const GAIN_MIN: f64 = 0.15;
+/// Factor by which a split into more pieces must be better.
+const MORE_PIECES: f64 = 1.03;
+/// Most pieces of one trial.
+const PIECES_MAX: usize = 12;
+/// How long a bottleneck must be saturated, so that the throughput before the trial is known.
+const SATURATED_MS: u64 = 1000;
 /// Maximum length of a key in a reason, in bytes.
 const KEY_SHOWN: usize = 48;
 
@@ -46,8 +60,18 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         let load = |i: usize| round.range(i).load.fast.cores;
         load(b).total_cmp(&load(a)).then(a.cmp(&b))
     });
+    let model = if due.is_empty() { None } else { CostModel::of(round) };
+    let saturated = std::mem::take(&mut round.memory.saturated_since);
     for i in due {
-        let plan = match plan_for_load(round, i, nodes, mean) {
+        if model
+            .as_ref()
+            .is_some_and(|model| model.bottleneck(&[model.placed(round, i)]) >= SATURATED)
+        {
+            let id = round.id(i);
+            let since = saturated.get(&id).copied().unwrap_or(round.view.now_ms);
+            round.memory.saturated_since.insert(id, since);
+        }
+        let plan = match plan_for_load(round, model.as_ref(), i, nodes, mean) {
             Err(Some(why)) if round.range(i).size_bytes <= round.settings.split_bytes => Err(why),
             Err(_) => plan_for_size(round, i),
             Ok(plan) => Ok(plan),
@@ -64,6 +88,7 @@ struct Plan {
     keys: Vec<Key>,
     pieces: Vec<Piece>,
     is_for_load: bool,
+    trial: Option<Trial>,
     why: String,
 }
 
@@ -120,6 +145,7 @@ fn carry_out(
         });
         return false;
     }
+    round.memory.trials.0.extend(plan.trial);
     let (range, keys) = (round.id(i), plan.keys);
     round.order_with(i, Rule::Split, Action::Split { range, keys }, plan.why, |order| {
         order.pieces = plan.pieces;
@@ -131,6 +157,7 @@ fn carry_out(
 /// all.
 fn plan_for_load(
     round: &SchedulingRound<'_>,
+    model: Option<&CostModel>,
     i: usize,
     nodes: usize,
     mean: f64,
@@ -150,12 +177,80 @@ fn plan_for_load(
     }
     let appends = if fast.writes > 0.0 { fast.appends / fast.writes } else { 0.0 };
     if appends > 0.5 && fast.writes * WRITE_IN_READS > fast.reads {
-        return growing_end(round, i, &summary, appends);
+        let plan = growing_end(round, i, &summary, appends)?;
+        let Some(model) = model else { return Ok(plan) };
+        return best_trial(round, model, i, &summary, std::iter::once(Ok(plan))).map_err(Some);
+    }
+    if let Some(model) = model {
+        let plans = (2..=nodes.clamp(2, PIECES_MAX)).map(|n| plan_by_sample(range, n, &summary));
+        return best_trial(round, model, i, &summary, plans).map_err(Some);
     }
     // As many pieces as give each of them the load that a node should have.
     let fair = mean.clamp(hot, MIN_LOAD_MAX * hot);
     let pieces = ((fast.cores / fair).round() as usize).clamp(2, nodes.max(2));
     plan_by_sample(range, pieces, &summary).map_err(Some)
+}
+
+/// The one of `plans` with the highest predicted gain, as a trial. The error explains why none is tried.
+fn best_trial(
+    round: &SchedulingRound<'_>,
+    model: &CostModel,
+    i: usize,
+    summary: &str,
+    plans: impl Iterator<Item = Result<Plan, String>>,
+) -> Result<Plan, String> {
+    let (span, trials, now) =
+        (&round.range(i).descriptor.span, &round.memory.trials, round.view.now_ms);
+    if let Some(trial) = trials.blocking(span, now) {
+        return Err(format!("{summary}; {}", trial.describe(now)));
+    }
+    let before = trial::measure(round, model, i..i + 1);
+    let busy = format!("its bottleneck is {} busy", Percent(before.utilization));
+    let since = round.memory.saturated_since.get(&round.id(i));
+    if since.is_none_or(|&since| now.saturating_sub(since) < SATURATED_MS) {
+        let (limit, time) = (Percent(SATURATED), Seconds(SATURATED_MS));
+        return Err(format!(
+            "{summary}; {busy}: no predicted gain until it is above {limit} for {time}"
+        ));
+    }
+    let whole = [model.placed(round, i)];
+    let mut best: Option<(f64, Plan, Vec<Placed>)> = None;
+    for plan in plans {
+        let plan = plan?;
+        let placed = split_targets::place(round, model, i, &plan.pieces);
+        let gain = model.gain(&whole, &placed);
+        if best.as_ref().is_none_or(|(most, ..)| 1.0 + gain > (1.0 + most) * MORE_PIECES) {
+            best = Some((gain, plan, placed));
+        }
+    }
+    let (predicted, plan, placed) = best.ok_or(summary)?;
+    let why = format!("{}; {busy}; predicted gain {}", plan.why, Gain(predicted));
+    if predicted < GAIN_MIN {
+        return Err(format!(
+            "{why}, and a split needs {}: too little CPU is spare for what it costs",
+            Gain(GAIN_MIN)
+        ));
+    }
+    let target = |(piece, placed): (&Piece, Placed)| Target {
+        start: piece.start.clone(),
+        leader: round.node_id(placed.leader),
+        members: placed.members.iter().map(|&n| round.node_id(n)).collect(),
+    };
+    let targets: Vec<_> = plan.pieces.iter().zip(placed).map(target).collect();
+    if let Some(target) = targets.iter().find(|target| trials.is_reserved(target.leader)) {
+        return Err(format!("{why}, but {} gets a piece of another split first", target.leader));
+    }
+    let trial = Trial {
+        span: span.clone(),
+        targets,
+        before,
+        predicted,
+        measured: None,
+        phase: Phase::Placing,
+        since_ms: now,
+        failures: trials.newest(span).map_or(0, |trial| trial.failures),
+    };
+    Ok(Plan { why, trial: Some(trial), ..plan })
 }
 
 /// Explains why the hot range `i` should not be split now: its load may not last, is too low to matter, or
@@ -227,7 +322,7 @@ fn plan(start: &Key, keys: Vec<Key>, shares: &[f64], why: String) -> Plan {
     let starts = Some(start).into_iter().chain(&keys).cloned();
     let piece = |(start, &share): (Key, &f64)| Piece { start, share, is_growing: false };
     let pieces = starts.zip(shares).map(piece).collect();
-    Plan { keys, pieces, is_for_load: true, why }
+    Plan { keys, pieces, is_for_load: true, trial: None, why }
 }
 
 fn growing_end(

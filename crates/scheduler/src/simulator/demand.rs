@@ -26,6 +26,19 @@ impl Spot {
     }
 }
 
+/// The clients and the machine. The demand of the simulation only says how requests are spread over the keys.
+#[derive(Debug, Clone, Copy)]
+pub struct ClosedLoop {
+    /// Number of clients.
+    pub clients: u32,
+    /// Share of the requests that are writes.
+    pub writes: f64,
+    /// Cores of the machine. A node with less capacity has a quota of its own.
+    pub machine_cores: f64,
+    /// Factor on all costs while there are several ranges, which the scheduler cannot foresee.
+    pub split_penalty: f64,
+}
+
 /// A constant base load, and spots that come and go.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Demand {

@@ -1,7 +1,7 @@
 //! Effects of ordered actions on the simulated cluster, and failures, restarts and joins of nodes.
 
 use super::simulation::{ActualLoad, Event, Simulation};
-use crate::{Action, Liveness, RangeLoad, RangeView};
+use crate::{Action, Liveness, RangeCost, RangeLoad, RangeView};
 use isotherm_types::{Key, KeyRange, NodeId, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole};
 use std::sync::Arc;
 
@@ -82,17 +82,24 @@ impl Simulation {
             let mut descriptor = (*parent.descriptor).clone();
             descriptor.span = span;
             descriptor.epoch.version += 1;
-            let mut load = parent.load.clone();
+            let (mut load, mut cost) = (parent.load.clone(), parent.cost);
             if n > 0 {
                 descriptor.id = RangeId(self.next_range);
                 self.next_range += 1;
-                load = RangeLoad::default();
+                (load, cost) = (RangeLoad::default(), RangeCost::default());
             }
             self.schedule(500, Event::MaySplit(descriptor.id));
             let size_bytes = parent.size_bytes / (keys.len() as u64 + 1);
             let descriptor = Arc::new(descriptor);
-            let piece =
-                RangeView { descriptor, load, size_bytes, may_split: false, ..parent.clone() };
+            let piece = RangeView {
+                descriptor,
+                load,
+                cost,
+                is_automatic: n > 0 || parent.is_automatic,
+                size_bytes,
+                may_split: false,
+                ..parent.clone()
+            };
             pieces.push(piece);
         }
         let mut actuals = vec![ActualLoad::default(); pieces.len()];

@@ -9,10 +9,12 @@
 //! * an overloaded node serves only a share of the demand, so that its ranges look cooler than they are,
 //!   and get hotter when they are moved;
 //! * keys are sampled from the demand;
+//! * with a [`ClosedLoop`], entries and followers cost CPU, and nodes share a machine;
 //! * nodes fail, restart and join.
 //!
 //! [`Demand`] describes the load, [`Simulation`] runs, and [`Metrics`] counts what the scheduler did.
 
+mod closed_loop;
 mod demand;
 mod effects;
 mod metrics;
@@ -20,7 +22,7 @@ mod plan;
 mod simulation;
 mod world;
 
-pub use demand::{Demand, Spot};
+pub use demand::{ClosedLoop, Demand, Spot};
 pub use metrics::Metrics;
 pub use simulation::Simulation;
 pub use world::{Setup, key};

@@ -1,6 +1,6 @@
 //! Runs the simulation: the actual load, the reported load, and the effects of actions.
 
-use super::demand::Demand;
+use super::demand::{ClosedLoop, Demand};
 use super::metrics::Metrics;
 use super::plan::{Balancing, Plan};
 use super::world::{Setup, key, numbers};
@@ -11,9 +11,9 @@ use isotherm_types::{NodeId, RangeId};
 use std::collections::{BTreeMap, HashMap};
 
 /// Interval at which loads are measured.
-const TICK_MS: u64 = 100;
+pub(super) const TICK_MS: u64 = 100;
 /// Interval at which each node reports its loads.
-const REPORT_MS: u64 = 500;
+pub(super) const REPORT_MS: u64 = 500;
 /// Interval between scheduling rounds.
 const ROUND_MS: u64 = 300;
 /// Number of keys in a sample.
@@ -55,6 +55,10 @@ pub struct Simulation {
     pub log: Vec<(u64, Decision)>,
     /// Load of the simulated clients.
     pub demand: Demand,
+    /// `None`: the demand is fixed, and nodes report neither their machine nor costs.
+    pub closed_loop: Option<ClosedLoop>,
+    /// Requests per second of the closed loop.
+    pub throughput: f64,
     pub(super) scheduler: Scheduler,
     pub(super) setup: Setup,
     pub(super) random: fastrand::Rng,
@@ -87,6 +91,8 @@ impl Simulation {
             log: Vec::new(),
             events: BTreeMap::new(),
             serial: 0,
+            closed_loop: None,
+            throughput: 0.0,
             view,
             demand,
             scheduler,
@@ -115,6 +121,11 @@ impl Simulation {
     /// Milliseconds since the start of the run.
     pub fn now_ms(&self) -> u64 {
         self.view.now_ms - self.start_ms
+    }
+
+    /// What every rule decides about `range` now.
+    pub fn explain(&self, range: RangeId) -> Vec<Decision> {
+        self.scheduler.explain(&self.view, range)
     }
 
     /// Continues for `ms` milliseconds.
@@ -148,7 +159,10 @@ impl Simulation {
         if self.demand.changed(before, now) {
             self.reindex();
         }
-        self.measure();
+        match self.closed_loop {
+            Some(load) => self.serve(load),
+            None => self.measure(),
+        }
         if now.is_multiple_of(ROUND_MS) {
             self.decide();
         }

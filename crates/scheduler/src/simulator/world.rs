@@ -1,6 +1,6 @@
 //! Initial state of a simulated cluster.
 
-use crate::{Intent, Liveness, NodeView, RangeLoad, RangeView};
+use crate::{Intent, Liveness, NodeView, RangeCost, RangeLoad, RangeView};
 use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -53,6 +53,8 @@ impl Setup {
             labels: Arc::new(BTreeMap::new()),
             capacity_cores: self.capacity,
             load_cores: 0.0,
+            machine: None,
+            quota: None,
             disk_total_bytes: 1 << 40,
             disk_free_bytes: 1 << 40,
             is_read_only: false,
@@ -87,6 +89,8 @@ impl Setup {
                 live: descriptor.replicas.iter().map(|replica| replica.id).collect(),
                 descriptor: Arc::new(descriptor),
                 load: RangeLoad::default(),
+                cost: RangeCost::default(),
+                is_automatic: true,
                 size_bytes: self.bytes,
                 may_split: true,
                 middle: None,

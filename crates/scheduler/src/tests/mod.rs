@@ -2,6 +2,7 @@
 
 mod balance;
 mod damage;
+mod gains;
 mod memory;
 mod merges;
 mod runs;

@@ -1,8 +1,8 @@
 //! Random views, also inconsistent ones: decisions must be valid and made without a panic.
 
 use crate::{
-    Action, ClusterView, Decision, Intent, KeySample, Liveness, NodeView, PendingMerge,
-    PendingMove, RangeLoad, RangeView, Rates, Scheduler, Settings,
+    Action, ClusterView, CpuPool, Decision, Intent, KeySample, Liveness, NodeView, PendingMerge,
+    PendingMove, RangeCost, RangeLoad, RangeView, Rates, Scheduler, Settings,
 };
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole,
@@ -49,6 +49,12 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
             labels: Arc::new(labels),
             capacity_cores,
             load_cores,
+            machine: Some(CpuPool { id: id / 2, cores: 4.0, busy_cores: load_cores }),
+            quota: disk.0.is_multiple_of(2).then_some(CpuPool {
+                id: 100 + id,
+                cores: capacity_cores,
+                busy_cores: 0.0,
+            }),
             disk_total_bytes: disk.0,
             disk_free_bytes: disk.1,
             is_read_only: disk.2,
@@ -116,6 +122,13 @@ fn range() -> impl Strategy<Value = Part> {
                 leader,
                 live,
                 load: RangeLoad { fast, slow, sample },
+                cost: RangeCost {
+                    entries: fast.bytes * 100.0,
+                    entry_cores: slow.bytes,
+                    write_cores: slow.appends,
+                    read_cores: fast.cores,
+                },
+                is_automatic: weight.is_multiple_of(2),
                 size_bytes,
                 may_split,
                 middle: middle.map(Key::from),
@@ -212,6 +225,7 @@ fn settings() -> impl Strategy<Value = Settings> {
             splits_per_node: counts.3,
             merge_bytes,
             hot_cores,
+            splits_by_threshold: counts.2.is_multiple_of(2),
             ..Settings::default()
         }
     })

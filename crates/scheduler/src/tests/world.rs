@@ -1,8 +1,8 @@
 //! A scripted cluster with its own clock, for tests.
 
 use crate::{
-    Action, ClusterView, Decision, Intent, KeySample, Liveness, NodeView, PendingMove, RangeLoad,
-    RangeView, Rates, Rule, Scheduler, Settings,
+    Action, ClusterView, Decision, Intent, KeySample, Liveness, NodeView, PendingMove, RangeCost,
+    RangeLoad, RangeView, Rates, Rule, Scheduler, Settings,
 };
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole,
@@ -48,6 +48,8 @@ impl World {
             labels: Arc::default(),
             capacity_cores: 1.0,
             load_cores: 0.0,
+            machine: None,
+            quota: None,
             disk_total_bytes: 100 << 30,
             disk_free_bytes: 90 << 30,
             is_read_only: false,
@@ -88,6 +90,8 @@ impl World {
             live: descriptor.replicas.iter().map(|replica| replica.id).collect(),
             descriptor: Arc::new(descriptor),
             load: RangeLoad::default(),
+            cost: RangeCost::default(),
+            is_automatic: true,
             size_bytes: 1 << 20,
             may_split: true,
             middle: None,

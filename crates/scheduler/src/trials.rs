@@ -1,0 +1,153 @@
+//! Splits for load as trials: what was predicted, what was measured, and when the keys may be split again.
+
+use crate::format::{Gain, Seconds};
+use isotherm_types::{Key, KeyRange, NodeId};
+
+/// Pause after the first trial that failed. It doubles with each further one, up to about an hour.
+const BACKOFF_MS: u64 = 60_000;
+const DOUBLINGS_MAX: u32 = 6;
+/// A trial is remembered for twice the longest pause.
+const REMEMBERED_MS: u64 = BACKOFF_MS << (DOUBLINGS_MAX + 1);
+const TRIALS_MAX: usize = 256;
+
+/// Where a piece of a split belongs.
+#[derive(Debug, Clone)]
+pub(crate) struct Target {
+    pub start: Key,
+    pub leader: NodeId,
+    pub members: Vec<NodeId>,
+}
+
+/// How the keys of a trial are served.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(crate) struct Measurement {
+    /// Keys read and written per second.
+    pub throughput: f64,
+    /// Utilization of the bottleneck.
+    pub utilization: f64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Phase {
+    /// The range is split, and its pieces go to their targets.
+    Placing,
+    /// The averages still contain the time before.
+    Settling,
+    Measuring {
+        sum: Measurement,
+        views: u32,
+    },
+    Undoing,
+    Kept,
+    Failed,
+    /// The demand or the ranges changed, so that the measurement says nothing about the split.
+    Discarded,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Trial {
+    pub span: KeyRange,
+    pub targets: Vec<Target>,
+    pub before: Measurement,
+    pub predicted: f64,
+    pub measured: Option<f64>,
+    pub phase: Phase,
+    /// Start of the phase.
+    pub since_ms: u64,
+    /// Trials of these keys that failed in a row.
+    pub failures: u32,
+}
+
+impl Trial {
+    pub fn enter(&mut self, phase: Phase, now_ms: u64) {
+        (self.phase, self.since_ms) = (phase, now_ms);
+    }
+
+    pub fn age_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.since_ms)
+    }
+
+    pub fn is_running(&self) -> bool {
+        !matches!(self.phase, Phase::Kept | Phase::Failed | Phase::Discarded)
+    }
+
+    /// Whether the split created the boundary at `key`.
+    pub fn has_boundary(&self, key: &Key) -> bool {
+        self.targets.iter().skip(1).any(|target| target.start == *key)
+    }
+
+    fn backoff_left_ms(&self, now_ms: u64) -> u64 {
+        let pause = BACKOFF_MS << self.failures.saturating_sub(1).min(DOUBLINGS_MAX);
+        if self.phase == Phase::Failed { pause.saturating_sub(self.age_ms(now_ms)) } else { 0 }
+    }
+
+    /// Both gains and the state, for reasons.
+    pub fn describe(&self, now_ms: u64) -> String {
+        let measured = self.measured.map(|gain| format!(", measured gain {}", Gain(gain)));
+        let state = match self.phase {
+            Phase::Placing => "the pieces go to their nodes",
+            Phase::Settling | Phase::Measuring { .. } => "being measured",
+            Phase::Undoing => "being undone",
+            Phase::Kept => "kept",
+            Phase::Failed => "it did not pay",
+            Phase::Discarded => "no result, because the load or the ranges changed",
+        };
+        let left = self.backoff_left_ms(now_ms);
+        let pause = (left > 0).then(|| format!(", no further trial for {}", Seconds(left)));
+        format!(
+            "trial of {} pieces, predicted gain {}{}: {state}{}",
+            self.targets.len(),
+            Gain(self.predicted),
+            measured.unwrap_or_default(),
+            pause.unwrap_or_default()
+        )
+    }
+}
+
+/// The running and the recent trials, the oldest first.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Trials(pub Vec<Trial>);
+
+impl Trials {
+    /// The newest trial with keys of `span`.
+    pub fn newest(&self, span: &KeyRange) -> Option<&Trial> {
+        self.0.iter().rfind(|trial| trial.span.overlaps(span))
+    }
+
+    /// The trial because of which `span` must not be split for load now.
+    pub fn blocking(&self, span: &KeyRange, now_ms: u64) -> Option<&Trial> {
+        let blocks = |trial: &Trial| trial.is_running() || trial.backoff_left_ms(now_ms) > 0;
+        self.0.iter().rfind(|trial| blocks(trial) && trial.span.overlaps(span))
+    }
+
+    /// Whether `node` is about to lead a piece whose load its reports do not show yet.
+    pub fn is_reserved(&self, node: NodeId) -> bool {
+        let early = self.0.iter().filter(|t| matches!(t.phase, Phase::Placing | Phase::Settling));
+        early.flat_map(|trial| &trial.targets).any(|target| target.leader == node)
+    }
+
+    /// Whether the boundary at `key` is on trial, or was found to pay within the last `within_ms`.
+    pub fn protects(&self, key: &Key, now_ms: u64, within_ms: u64) -> bool {
+        let has_paid =
+            |trial: &Trial| trial.phase == Phase::Kept && trial.age_ms(now_ms) < within_ms;
+        self.0
+            .iter()
+            .any(|trial| (trial.is_running() || has_paid(trial)) && trial.has_boundary(key))
+    }
+
+    pub fn forget_old(&mut self, now_ms: u64) {
+        let mut excess = self.0.len().saturating_sub(TRIALS_MAX);
+        self.0.retain(|trial| {
+            let stays = trial.is_running() || (excess == 0 && trial.age_ms(now_ms) < REMEMBERED_MS);
+            excess = excess.saturating_sub(usize::from(!stays));
+            stays
+        });
+    }
+
+    /// Ends the running trials and leaves their pieces as they are.
+    pub fn discard_running(&mut self, now_ms: u64) {
+        for trial in self.0.iter_mut().filter(|trial| trial.is_running()) {
+            trial.enter(Phase::Discarded, now_ms);
+        }
+    }
+}
