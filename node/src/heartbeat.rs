@@ -161,6 +161,8 @@ impl Heartbeat {
             load: measured.cores,
             loads: measured.loads.clone(),
             capacity_cores: measured.capacity_cores,
+            machine: measured.machine.map(Into::into),
+            quota: measured.quota.map(Into::into),
             gone: changes.gone.iter().map(|range| range.get()).collect(),
             supports_version: ClusterVersion::newest().to_wire(),
             replicas_behind: self.store.replicas_behind(),

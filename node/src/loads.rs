@@ -4,10 +4,10 @@
 use crate::message_budget::MessageBudget;
 use isotherm_proto::internal as pb;
 use isotherm_rangestore::{LoadMeter, RangeLoadRates, Store};
-use isotherm_telemetry::{CpuMeter, cpu_capacity};
+use isotherm_telemetry::{CpuMeter, PoolMeter, cpu_capacity};
 use isotherm_types::RangeId;
 use isotherm_types::limits::{LOADS_BYTES_MAX, SAMPLE_BYTES_MAX};
-use isotherm_types::load::{KeySample, RangeLoad};
+use isotherm_types::load::{CpuPool, KeySample, RangeLoad};
 use prost::Message;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -40,6 +40,10 @@ pub struct Measured {
     pub cores: f64,
     /// CPU that the process may use, in cores.
     pub capacity_cores: f64,
+    /// The cores that the process runs on.
+    pub machine: Option<CpuPool>,
+    /// The quota of its control group.
+    pub quota: Option<CpuPool>,
     /// The ranges whose load changed, and all warm ones.
     pub loads: Vec<pb::RangeLoad>,
     /// Whether a range on this node is hot.
@@ -50,6 +54,7 @@ pub struct Measured {
 #[derive(Debug)]
 pub struct Loads {
     cpu: CpuMeter,
+    pools: PoolMeter,
     meter: LoadMeter,
     capacity: (Instant, f64),
     reported: HashMap<RangeId, Reported>,
@@ -73,6 +78,7 @@ impl Default for Loads {
         let now = Instant::now();
         Self {
             cpu: CpuMeter::default(),
+            pools: PoolMeter::default(),
             meter: LoadMeter::default(),
             capacity: (now, cpu_capacity()),
             reported: HashMap::new(),
@@ -105,7 +111,9 @@ impl Loads {
         let capacity_cores = self.capacity.1;
         let hot = HOT_CORES * capacity_cores.min(1.0);
         let loads = self.meter.measure(store, cores);
-        let mut measured = Measured { cores: self.cores, capacity_cores, ..Measured::default() };
+        let [machine, quota] = self.pools.measure();
+        let mut measured =
+            Measured { cores: self.cores, capacity_cores, machine, quota, ..Measured::default() };
         let mut due = Vec::new();
         for load in loads {
             measured.is_hot |= load.fast.cores > hot;
@@ -213,7 +221,13 @@ fn report(
     let sample = if is_warm { store.sampled_keys(load.range) } else { Vec::new() };
     let sample = within_bytes(sample, SAMPLE_BYTES_MAX);
     let measured = RangeLoad { fast: load.fast, slow: load.slow, sample };
-    pb::RangeLoad { range_id: load.range.get(), term: load.term, middle, ..measured.into() }
+    pb::RangeLoad {
+        range_id: load.range.get(),
+        term: load.term,
+        middle,
+        cost: Some(load.cost.into()),
+        ..measured.into()
+    }
 }
 
 #[cfg(test)]

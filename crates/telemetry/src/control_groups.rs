@@ -13,7 +13,13 @@ pub fn memory_limit() -> Option<u64> {
 
 /// The lowest CPU quota of the control groups of this process, in cores.
 pub(crate) fn cpu_quota() -> Option<f64> {
-    own_groups("cpu").iter().filter_map(|group| quota_of(group)).reduce(f64::min)
+    cpu_quota_group().map(|(quota, _)| quota)
+}
+
+/// The same with its group. Among equal quotas it is the outermost group, which most processes share.
+pub(crate) fn cpu_quota_group() -> Option<(f64, PathBuf)> {
+    let groups = own_groups("cpu").into_iter().rev();
+    groups.filter_map(|group| Some((quota_of(&group)?, group))).min_by(|a, b| a.0.total_cmp(&b.0))
 }
 
 fn own_groups(controller: &str) -> Vec<PathBuf> {
@@ -22,7 +28,7 @@ fn own_groups(controller: &str) -> Vec<PathBuf> {
 }
 
 /// Empty if the file cannot be read: a group has only the files of its version and its controllers.
-fn read(dir: &Path, name: &str) -> String {
+pub(crate) fn read(dir: &Path, name: &str) -> String {
     String::from_utf8_lossy(&fs::read(dir.join(name)).unwrap_or_default()).into_owned()
 }
 

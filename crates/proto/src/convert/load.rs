@@ -1,7 +1,7 @@
 //! Loads of ranges.
 
 use crate::internal as pb;
-use isotherm_types::load::{KeySample, RangeLoad, Rates};
+use isotherm_types::load::{CpuPool, KeySample, RangeCost, RangeLoad, Rates};
 
 impl From<Rates> for pb::Rates {
     fn from(Rates { reads, writes, bytes, appends, cores }: Rates) -> Self {
@@ -12,6 +12,32 @@ impl From<Rates> for pb::Rates {
 impl From<pb::Rates> for Rates {
     fn from(pb::Rates { reads, writes, bytes, appends, cores }: pb::Rates) -> Self {
         Self { reads, writes, bytes, appends, cores }
+    }
+}
+
+impl From<RangeCost> for pb::RangeCost {
+    fn from(RangeCost { entries, entry_cores, write_cores, read_cores }: RangeCost) -> Self {
+        Self { entries, entry_cores, write_cores, read_cores }
+    }
+}
+
+impl From<pb::RangeCost> for RangeCost {
+    fn from(
+        pb::RangeCost { entries, entry_cores, write_cores, read_cores }: pb::RangeCost,
+    ) -> Self {
+        Self { entries, entry_cores, write_cores, read_cores }
+    }
+}
+
+impl From<CpuPool> for pb::CpuPool {
+    fn from(CpuPool { id, cores, busy_cores }: CpuPool) -> Self {
+        Self { id, cores, busy_cores }
+    }
+}
+
+impl From<pb::CpuPool> for CpuPool {
+    fn from(pb::CpuPool { id, cores, busy_cores }: pb::CpuPool) -> Self {
+        Self { id, cores, busy_cores }
     }
 }
 

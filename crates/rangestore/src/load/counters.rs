@@ -2,6 +2,7 @@
 
 use super::{Sampler, ScannedRows};
 use isotherm_types::Key;
+use isotherm_types::load::RangeCost;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -14,6 +15,9 @@ mod cost {
     pub const WRITE: f64 = 3.0;
     /// A write at a follower.
     pub const FOLLOWED_WRITE: f64 = 1.5;
+    /// A log entry without its writes: its messages, syncs and tasks cost as much as about 20 writes.
+    pub const ENTRY: f64 = 20.0 * WRITE;
+    pub const FOLLOWED_ENTRY: f64 = 20.0 * FOLLOWED_WRITE;
     pub const SCANNED_ROW: f64 = 0.02;
     /// Moving 8 KiB costs about as much as a read.
     pub const BYTE: f64 = 1.0 / 8192.0;
@@ -29,6 +33,8 @@ pub struct LoadCounters {
     /// Rows of scans that were offered to the sampler.
     offered: AtomicU64,
     writes: AtomicU64,
+    entries: AtomicU64,
+    applies: AtomicU64,
     appends: AtomicU64,
     refused: AtomicU64,
     bytes: AtomicU64,
@@ -46,6 +52,8 @@ impl Default for LoadCounters {
             scanned: AtomicU64::default(),
             offered: AtomicU64::default(),
             writes: AtomicU64::default(),
+            entries: AtomicU64::default(),
+            applies: AtomicU64::default(),
             appends: AtomicU64::default(),
             refused: AtomicU64::default(),
             bytes: AtomicU64::default(),
@@ -66,6 +74,10 @@ pub struct Counted {
     pub offered: u64,
     /// Applied write operations.
     pub writes: u64,
+    /// Proposed entries with writes.
+    pub entries: u64,
+    /// Times that writes were applied. At a follower, that stands for its entries.
+    pub applies: u64,
     /// Writes of keys above all that were written before.
     pub appends: u64,
     /// Operations that were refused because of overload.
@@ -94,7 +106,7 @@ impl LoadCounters {
         self.sampler.offer_scanned(keys.iter(), cost / keys.len().max(1) as f64);
     }
 
-    /// Counts writes of `keys` that the leader is about to propose.
+    /// Counts one entry with writes of `keys` that the leader is about to propose.
     pub fn note_proposed<'a>(&self, keys: impl ExactSizeIterator<Item = &'a Key> + Clone) {
         let mut appends = 0;
         {
@@ -107,12 +119,14 @@ impl LoadCounters {
                 }
             }
         }
+        self.entries.fetch_add(1, Ordering::Relaxed);
         self.appends.fetch_add(appends, Ordering::Relaxed);
         self.sampler.offer(keys, cost::WRITE);
     }
 
     /// Counts applied operations, on the leader and on followers.
     pub fn note_applied(&self, ops: u64, bytes: u64) {
+        self.applies.fetch_add(u64::from(ops > 0), Ordering::Relaxed);
         self.writes.fetch_add(ops, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -129,6 +143,8 @@ impl LoadCounters {
             scanned: self.scanned.load(Ordering::Relaxed),
             offered: self.offered.load(Ordering::Relaxed),
             writes: self.writes.load(Ordering::Relaxed),
+            entries: self.entries.load(Ordering::Relaxed),
+            applies: self.applies.load(Ordering::Relaxed),
             appends: self.appends.load(Ordering::Relaxed),
             refused: self.refused.load(Ordering::Relaxed),
             bytes: self.bytes.load(Ordering::Relaxed),
@@ -144,6 +160,8 @@ impl Counted {
             scanned: self.scanned.saturating_sub(earlier.scanned),
             offered: self.offered.saturating_sub(earlier.offered),
             writes: self.writes.saturating_sub(earlier.writes),
+            entries: self.entries.saturating_sub(earlier.entries),
+            applies: self.applies.saturating_sub(earlier.applies),
             appends: self.appends.saturating_sub(earlier.appends),
             refused: self.refused.saturating_sub(earlier.refused),
             bytes: self.bytes.saturating_sub(earlier.bytes),
@@ -153,10 +171,29 @@ impl Counted {
     /// Cost of the served operations, in units of a point read.
     pub fn units(&self, is_leader: bool) -> f64 {
         let write = if is_leader { cost::WRITE } else { cost::FOLLOWED_WRITE };
-        self.reads as f64 * cost::READ
-            + self.scanned as f64 * cost::SCANNED_ROW
-            + self.writes as f64 * write
-            + self.bytes as f64 * cost::BYTE
+        let entries = if is_leader {
+            self.entries as f64 * cost::ENTRY
+        } else {
+            self.applies as f64 * cost::FOLLOWED_ENTRY
+        };
+        self.read_units() + entries + self.writes as f64 * write + self.bytes as f64 * cost::BYTE
+    }
+
+    fn read_units(&self) -> f64 {
+        self.reads as f64 * cost::READ + self.scanned as f64 * cost::SCANNED_ROW
+    }
+
+    /// What a leader spent its CPU on, if these are the operations of the last `seconds`.
+    pub fn leader_cost(&self, cores_per_unit: f64, seconds: f64) -> RangeCost {
+        let (reads, writes) = (self.read_units(), self.writes as f64 * cost::WRITE);
+        // Bytes are not counted by direction, so reads and writes share them.
+        let with_bytes = 1.0 + self.bytes as f64 * cost::BYTE / (reads + writes).max(1.0);
+        RangeCost {
+            entries: self.entries as f64 / seconds,
+            entry_cores: self.entries as f64 * cost::ENTRY * cores_per_unit,
+            write_cores: writes * with_bytes * cores_per_unit,
+            read_cores: reads * with_bytes * cores_per_unit,
+        }
     }
 
     /// Cost that refused and queued operations would have had. All of them are priced as writes, since only
@@ -184,6 +221,24 @@ mod tests {
         let load = LoadCounters::default();
         load.note_scan(0, 0, &ScannedRows::default());
         assert!(load.sampler.sample().is_empty());
+    }
+
+    #[test]
+    fn same_writes_cost_more_in_thin_entries() {
+        let [thin, wide] = [2_usize, 200].map(|width| {
+            let (load, keys) = (LoadCounters::default(), vec![Key::from("k"); 200]);
+            for entry in keys.chunks(width) {
+                load.note_proposed(entry.iter());
+                load.note_applied(width as u64, 100 * width as u64);
+            }
+            load.counted()
+        });
+        for is_leader in [true, false] {
+            assert!(thin.units(is_leader) > 5.0 * wide.units(is_leader));
+        }
+        let cost = thin.leader_cost(1.0, 2.0);
+        assert_eq!(cost.entries, 50.0);
+        assert!((cost.cores() - thin.units(true)).abs() < 1e-6, "{cost:?}");
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use super::Store;
 use crate::load::Counted;
 use isotherm_types::RangeId;
-use isotherm_types::load::Rates;
+use isotherm_types::load::{RangeCost, Rates};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
@@ -17,16 +17,21 @@ const SLOW: Duration = Duration::from_secs(10);
 /// A range with less CPU than this is idle.
 const IDLE_CORES: f64 = 1e-5;
 
+/// The weight of the last `elapsed` in a moving average.
+fn weight(elapsed: Duration, constant: Duration) -> f64 {
+    1.0 - (-elapsed.as_secs_f64() / constant.as_secs_f64()).exp()
+}
+
 /// Moves `average` towards `now`, the rates of the last `elapsed`.
 fn approach(average: &mut Rates, now: Rates, elapsed: Duration, constant: Duration) {
-    let share = 1.0 - (-elapsed.as_secs_f64() / constant.as_secs_f64()).exp();
+    let share = weight(elapsed, constant);
     *average = average.zip(now, |average, now| average + (now - average) * share);
 }
 
 /// Corrects an average that started from zero `age` ago. Without this, a range that was just split would look
 /// cold for ten seconds.
 fn since_start(average: Rates, age: Duration, constant: Duration) -> Rates {
-    let share = 1.0 - (-age.as_secs_f64() / constant.as_secs_f64()).exp();
+    let share = weight(age, constant);
     average.map(|average| average / share.max(0.02))
 }
 
@@ -41,6 +46,8 @@ pub struct RangeLoadRates {
     pub fast: Rates,
     /// Average over about ten seconds.
     pub slow: Rates,
+    /// What its CPU is spent on.
+    pub cost: RangeCost,
 }
 
 #[derive(Debug, Clone)]
@@ -52,12 +59,13 @@ struct RangeAverages {
     since: Instant,
     fast: Rates,
     slow: Rates,
+    cost: RangeCost,
 }
 
 impl RangeAverages {
     fn new(was_leader: bool, version: u64, since: Instant) -> Self {
         let (counted, fast, slow) = <(Counted, Rates, Rates)>::default();
-        Self { counted, was_leader, version, since, fast, slow }
+        Self { counted, was_leader, version, since, fast, slow, cost: RangeCost::default() }
     }
 }
 
@@ -133,7 +141,11 @@ impl LoadMeter {
             let age = now.saturating_duration_since(averages.since);
             let fast = since_start(averages.fast, age, FAST);
             let slow = since_start(averages.slow, age, SLOW);
-            loads.push(RangeLoadRates { range: replica.range, term, fast, slow });
+            let cost = delta.leader_cost(cores_per_unit, elapsed.as_secs_f64());
+            averages.cost =
+                averages.cost.zip(cost, |old, new| old + (new - old) * weight(elapsed, FAST));
+            let cost = averages.cost.map(|average| average / weight(age, FAST).max(0.02));
+            loads.push(RangeLoadRates { range: replica.range, term, fast, slow, cost });
         }
         loads
     }
