@@ -51,13 +51,15 @@ pub struct BootstrapConfig {
     pub nodes: usize,
     /// Number of initial ranges.
     pub ranges: usize,
+    /// Whether no operator asked for that number, so that the ranges may merge under load.
+    pub is_automatic: bool,
     /// Replicas of each range, at most one per node.
     pub replicas: usize,
 }
 
 impl Default for BootstrapConfig {
     fn default() -> Self {
-        Self { nodes: 3, ranges: 3, replicas: 3 }
+        Self { nodes: 3, ranges: 3, is_automatic: false, replicas: 3 }
     }
 }
 
@@ -94,7 +96,7 @@ impl MetaConfig {
         if self.members().iter().any(|(_, address)| address.len() > ADDRESS_BYTES_MAX) {
             faults.push(format!("peers: an address has more than {ADDRESS_BYTES_MAX} bytes"));
         }
-        let BootstrapConfig { nodes, ranges, replicas } = self.bootstrap;
+        let BootstrapConfig { nodes, ranges, replicas, .. } = self.bootstrap;
         if nodes == 0 {
             faults.push("bootstrap.nodes: at least 1 node is needed".to_owned());
         }
@@ -162,7 +164,7 @@ mod tests {
         assert!(config().check().is_ok());
         let mut bad = config();
         bad.id = 9;
-        bad.bootstrap = BootstrapConfig { nodes: 0, ranges: 0, replicas: 99 };
+        bad.bootstrap = BootstrapConfig { nodes: 0, ranges: 0, replicas: 99, is_automatic: false };
         let MetaError::Config { faults } = bad.check().unwrap_err() else { panic!() };
         assert_eq!(faults.len(), 4);
     }

@@ -116,8 +116,16 @@ const DEFINITIONS: &[Definition] = &[
         name: "split.hot_cores",
         default: "0.25",
         help: "A range that costs its leader more than this many cores is hot (more than that share \
-               of what the node may use, if that is less than one core); from 0.001 to 64.",
-        apply: |s, value| number(value, 0.001..=64.0).map(|v| s.scheduler.hot_cores = v),
+               of what the node may use, if that is less than one core); from 0.001 to 64. By default \
+               a hot range is split only for a predicted gain. Once this is set, being hot is enough, \
+               and warm ranges do not merge; an empty value restores the default.",
+        apply: |s, value| {
+            if !value.is_empty() {
+                s.scheduler.hot_cores = number(value, 0.001..=64.0)?;
+                s.scheduler.splits_by_threshold = true;
+            }
+            Ok(())
+        },
     },
     Definition {
         name: "split.size",
@@ -476,6 +484,7 @@ mod tests {
             ("split.size", "1GiB", "1GB"),
             ("split.size", "300 MiB", "512KiB"),
             ("split.hot_cores", "0.5", "0"),
+            ("split.hot_cores", "", "auto"),
             ("merge.after", "30s", "soon"),
             ("scheduler.enabled", "false", "no"),
         ] {
@@ -493,7 +502,9 @@ mod tests {
         let written = Settings::parse(&all.collect(), Some(&FOUNDING));
         let unchanged = Settings::parse(&BTreeMap::new(), Some(&FOUNDING));
         let scheduler = isotherm_scheduler::Settings { ranges_min: 4, ..Default::default() };
-        assert_eq!((written.retention, &written.scheduler), (RETENTION_DEFAULT, &scheduler));
+        let explicit =
+            isotherm_scheduler::Settings { splits_by_threshold: true, ..scheduler.clone() };
+        assert_eq!((written.retention, &written.scheduler), (RETENTION_DEFAULT, &explicit));
         assert_eq!((unchanged.retention, &unchanged.scheduler), (RETENTION_DEFAULT, &scheduler));
     }
 

@@ -24,6 +24,8 @@ pub(crate) struct Founder {
     upgrader: Arc<Upgrader>,
     /// Configured initial layout; used only if this member founds the cluster.
     configured: Founding,
+    /// Whether no operator asked for the configured number of ranges.
+    is_automatic: bool,
     /// Since when a new cluster has had enough nodes for its initial ranges.
     nodes_complete_since: Mutex<Option<Instant>>,
 }
@@ -34,8 +36,16 @@ impl Founder {
         registry: Arc<Registry>,
         upgrader: Arc<Upgrader>,
         configured: Founding,
+        is_automatic: bool,
     ) -> Self {
-        Self { meta, registry, upgrader, configured, nodes_complete_since: Mutex::default() }
+        Self {
+            meta,
+            registry,
+            upgrader,
+            configured,
+            is_automatic,
+            nodes_complete_since: Mutex::default(),
+        }
     }
 
     /// Founds the cluster if it is new.
@@ -118,9 +128,22 @@ impl Founder {
         let count = ranges.len();
         match self.meta.propose(Command::Bootstrap { ranges }, Some(term)).await? {
             Reply::Refused(why) => tracing::warn!(why, "the bootstrap was refused"),
-            _ => tracing::info!(ranges = count, "the cluster was bootstrapped"),
+            _ => {
+                tracing::info!(ranges = count, "the cluster was bootstrapped");
+                if self.is_automatic && count == self.configured.ranges {
+                    self.mark_automatic(term).await;
+                }
+            }
         }
         Ok(())
+    }
+
+    /// Lets the scheduler merge the initial ranges under load.
+    async fn mark_automatic(&self, term: u64) {
+        let ranges: Vec<_> = self.meta.state().seeds().iter().map(|d| d.id).collect();
+        if let Err(error) = self.meta.propose(Command::MarkAutomatic { ranges }, Some(term)).await {
+            tracing::info!(%error, "the initial boundaries count as an operator's");
+        }
     }
 
     /// Whether all nodes have created their initial replicas, and the seeds are still there. If a node dies

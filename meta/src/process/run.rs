@@ -141,7 +141,8 @@ impl Member {
             ranges: config.bootstrap.ranges,
             replicas: config.bootstrap.replicas,
         };
-        let lead = Leader::new(self.parts.clone(), founding).run(work.clone());
+        let lead = Leader::new(self.parts.clone(), founding, config.bootstrap.is_automatic)
+            .run(work.clone());
         tasks.spawn(until("meta leader", work.clone(), lead));
         let following = follow_rights(self.parts.meta.clone(), self.group.clone(), work.clone());
         tasks.spawn(until("rights of users", work.clone(), following));

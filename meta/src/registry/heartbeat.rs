@@ -2,6 +2,7 @@
 
 use super::leaders::LeaderReport;
 use super::loads::Load;
+use isotherm_types::load::CpuPool;
 use isotherm_types::{
     ClusterVersion, Incarnation, Key, NodeId, RangeDescriptor, RangeId, ReplicaId,
 };
@@ -41,6 +42,10 @@ pub struct Heartbeat {
     pub load: f64,
     /// CPU that the node may use, in cores.
     pub capacity_cores: f64,
+    /// The cores that the node runs on; `None`: not reported.
+    pub machine: Option<CpuPool>,
+    /// The quota of its control group.
+    pub quota: Option<CpuPool>,
     /// The newest cluster version that the node supports.
     pub supports: ClusterVersion,
     /// The cluster version that the node knows.

@@ -1,6 +1,6 @@
 //! The load of ranges, as reported by their leaders.
 
-use isotherm_types::load::{KeySample, RangeLoad, Rates};
+use isotherm_types::load::{KeySample, RangeCost, RangeLoad, Rates};
 use isotherm_types::{Key, RangeId, limits};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -18,6 +18,7 @@ const KEY_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Load {
     pub load: RangeLoad,
+    pub cost: RangeCost,
     /// A key in the middle of the rows, if the range is large.
     pub middle: Option<Key>,
 }
@@ -41,7 +42,11 @@ impl Load {
         let sample = sample.take(limits::SAMPLE_KEYS_MAX).take_while(within);
         let sample = sample.map(|s| KeySample { key: Key::copy_from_slice(&s.key), ..s }).collect();
         let load = RangeLoad { fast: finite(load.fast), slow: finite(load.slow), sample };
-        Self { load, middle: Some(middle).filter(fits).map(|key| Key::copy_from_slice(&key)) }
+        Self {
+            load,
+            cost: RangeCost::default(),
+            middle: Some(middle).filter(fits).map(|key| Key::copy_from_slice(&key)),
+        }
     }
 
     fn keys_bytes(&self) -> usize {
@@ -134,7 +139,7 @@ mod tests {
 
     fn warm(cores: f64) -> Load {
         let fast = Rates { cores, ..Rates::default() };
-        Load { load: RangeLoad { fast, ..RangeLoad::default() }, middle: None }
+        Load { load: RangeLoad { fast, ..RangeLoad::default() }, ..Load::default() }
     }
 
     fn sampled(keys: impl IntoIterator<Item = Key>) -> RangeLoad {

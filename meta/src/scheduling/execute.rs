@@ -2,9 +2,10 @@
 
 use crate::member::Meta;
 use crate::operations::{Driver, NewOperation};
-use crate::steps::{NodeError, RangeLeaders, Step};
+use crate::state::Command;
+use crate::steps::{NodeError, RangeLeaders, Step, StepResult};
 use isotherm_scheduler::Action;
-use isotherm_types::RangeId;
+use isotherm_types::{Key, RangeId};
 use std::sync::Arc;
 
 /// Outcome of an action that was executed at once.
@@ -24,10 +25,11 @@ impl Executor {
         self.meta.check_term(term).await.map_err(|error| error.message)?;
         let new = match action {
             Action::Split { range, keys } => {
-                return self.step(*range, Step::Split { keys: keys.clone() }).await;
+                return self.split(term, *range, keys).await;
             }
             Action::Transfer { range, to } => {
-                return self.step(*range, Step::TransferLeader { to: *to }).await;
+                self.step(*range, Step::TransferLeader { to: *to }).await?;
+                return Ok(DONE.to_owned());
             }
             Action::CancelMove { range } => return self.cancel_move(*range, term).await,
             Action::Merge { left, right } => NewOperation::Merge { left: *left, right: *right },
@@ -40,11 +42,21 @@ impl Executor {
         started.map(|id| format!("operation {id}")).map_err(|error| error.message)
     }
 
-    async fn step(&self, range: RangeId, step: Step) -> Result<String, String> {
+    async fn split(&self, term: u64, range: RangeId, keys: &[Key]) -> Result<String, String> {
+        let pieces = self.step(range, Step::Split { keys: keys.to_vec() }).await?.descriptors;
+        let ranges: Vec<_> =
+            pieces.iter().filter(|d| keys.contains(d.span.start())).map(|d| d.id).collect();
+        if let Err(error) = self.meta.propose(Command::MarkAutomatic { ranges }, Some(term)).await {
+            tracing::debug!(range_id = %range, %error, "the new boundaries count as an operator's");
+        }
+        Ok(DONE.to_owned())
+    }
+
+    async fn step(&self, range: RangeId, step: Step) -> Result<StepResult, String> {
         let descriptor = self.meta.state().ranges().get(range).cloned();
         let descriptor = descriptor.ok_or_else(|| format!("there is no range {range}"))?;
         let executed = self.leaders.execute(&descriptor, &step).await;
-        executed.map(|_| DONE.to_owned()).map_err(|error: NodeError| error.message)
+        executed.map_err(|error: NodeError| error.message)
     }
 
     async fn cancel_move(&self, range: RangeId, term: u64) -> Result<String, String> {

@@ -65,6 +65,8 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         seeded: request.seeded,
         load: request.load,
         capacity_cores: request.capacity_cores,
+        machine: request.machine.and_then(loads::received_pool),
+        quota: request.quota.and_then(loads::received_pool),
         supports: ClusterVersion::from_wire(request.supports_version),
         replicas_behind: request.replicas_behind,
         knows: ClusterVersion::from_wire(request.knows_version),

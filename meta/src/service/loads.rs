@@ -3,13 +3,21 @@
 use crate::registry::Load;
 use isotherm_proto::internal as pb;
 use isotherm_types::RangeId;
-use isotherm_types::load::RangeLoad;
+use isotherm_types::load::{CpuPool, RangeCost, RangeLoad};
 
 /// The range, the term of its leader, and the load that the leader reported.
 pub(super) fn received(mut message: pb::RangeLoad) -> (RangeId, u64, Load) {
     let (range, term) = (RangeId(message.range_id), message.term);
     let middle = std::mem::take(&mut message.middle);
-    (range, term, Load::received(message.into(), middle))
+    let cost = RangeCost::from(message.cost.take().unwrap_or_default());
+    let cost = cost.map(|figure| if figure.is_finite() { figure.max(0.0) } else { 0.0 });
+    (range, term, Load { cost, ..Load::received(message.into(), middle) })
+}
+
+/// The pool that a node reported, unless its figures are impossible.
+pub(super) fn received_pool(pool: pb::CpuPool) -> Option<CpuPool> {
+    let is_possible = pool.cores.is_normal() && (0.0..=pool.cores).contains(&pool.busy_cores);
+    is_possible.then(|| pool.into())
 }
 
 /// The load as a message, with the sampled keys only if `with_sample`.

@@ -7,6 +7,7 @@ use super::reply::{Reply, refused};
 use super::window::LeaderId;
 use isotherm_codec as codec;
 use isotherm_raft::StateMachine;
+use isotherm_types::limits::RANGES_MAX;
 use isotherm_types::{
     ClusterVersion, HighWater, KeyRange, NodeId, RangeDescriptor, RangeId, Timestamp,
 };
@@ -82,7 +83,7 @@ impl MetaState {
             }
             Command::SetSetting { name, value } => {
                 if value.is_empty() {
-                    // A dropped index: no other setting can be empty.
+                    // A dropped index, or a setting that returns to its default.
                     self.settings.remove(&name);
                 } else {
                     self.settings.insert(name, value);
@@ -107,6 +108,7 @@ impl MetaState {
             Command::NoteLogPositions { positions } => self.nodes.note_log_positions(positions),
             Command::SkipTo(marks) => self.skip_to(marks),
             Command::AdoptNode { node, record } => self.nodes.adopt(node, record),
+            Command::MarkAutomatic { ranges } => self.mark_automatic(ranges),
         }
     }
 
@@ -137,6 +139,17 @@ impl MetaState {
             Ok(()) => Reply::Done,
             Err(why) => refused(why),
         }
+    }
+
+    fn mark_automatic(&mut self, ranges: Vec<RangeId>) -> Reply {
+        // Marks of merged ranges do no harm, because ids are not used twice. They are removed rarely, since that
+        // also takes those of new ranges that the map lacks.
+        if self.automatic.len() >= RANGES_MAX.min(2 * self.ranges.len() + 1000) {
+            self.automatic.retain(|range| self.ranges.get(*range).is_some());
+        }
+        let room = RANGES_MAX.saturating_sub(self.automatic.len());
+        self.automatic.extend(ranges.into_iter().take(room));
+        Reply::Done
     }
 
     fn skip_to(&mut self, marks: HighWater) -> Reply {

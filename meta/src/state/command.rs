@@ -7,7 +7,7 @@ use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 use isotherm_codec as codec;
 use isotherm_types::{
     ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
-    RangeDescriptor, Timestamp,
+    RangeDescriptor, RangeId, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -96,6 +96,9 @@ pub enum Command {
     SkipTo(HighWater),
     /// Registers a start of a node that an older copy of the state lacks. No change if a later one is known.
     AdoptNode { node: NodeId, record: NodeRecord },
+    /// Notes that the cluster chose the first keys of these ranges, and not an operator. The map may not have
+    /// them yet.
+    MarkAutomatic { ranges: Vec<RangeId> },
 }
 
 impl Command {
@@ -106,7 +109,7 @@ impl Command {
         match self {
             Self::RaiseVersion { to, .. } => ClusterVersion::BOUNDED_WRITES.max(*to),
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
-            Self::Catalog(_) => ClusterVersion::CATALOG,
+            Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,
             // An older member can apply it, but would not observe it as the leader.
             Self::SetSetting { name, .. } if name.starts_with(HistoryProtection::SETTING) => {

@@ -18,6 +18,7 @@ fn damaged_command_is_refused_or_applied() {
     let commands = [
         Command::SeedingDone,
         Command::RegisterNode { node: Some(NodeId(1)), details },
+        Command::MarkAutomatic { ranges: vec![range.id] },
         Command::TakeDescriptors { changes: vec![vec![range]] },
         Command::AllocateIds { count: 3 },
         Command::ExtendTimestamps { member: NodeId(1), to: Timestamp(1 << 40), by: 7 },

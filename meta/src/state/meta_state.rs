@@ -13,7 +13,7 @@ use isotherm_types::{
     ClusterId, ClusterVersion, HighWater, HistoryProtection, Incarnation, NodeId, RaftTiming,
     RangeDescriptor, RangeId, RangeMap, Timestamp,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of the only order to create initial ranges: the bootstrap.
 pub const SEED_NUMBER: u64 = 1;
@@ -30,6 +30,8 @@ pub struct MetaState {
     pub(super) timing: Option<RaftTiming>,
     pub(super) founding: Option<Founding>,
     pub(super) ranges: RangeMap,
+    /// Ranges whose first key the cluster chose.
+    pub(super) automatic: BTreeSet<RangeId>,
     /// The initial ranges as of the bootstrap, until all nodes have created them.
     pub(super) seeds: Vec<RangeDescriptor>,
     pub(super) nodes: Nodes,
@@ -51,6 +53,7 @@ impl Default for MetaState {
             timing: None,
             founding: None,
             ranges: RangeMap::default(),
+            automatic: BTreeSet::new(),
             seeds: Vec::new(),
             nodes: Nodes::default(),
             last_range_id: 0,
@@ -93,6 +96,11 @@ impl MetaState {
     /// The partition map; empty before the bootstrap.
     pub fn ranges(&self) -> &RangeMap {
         &self.ranges
+    }
+
+    /// Whether the cluster is known to have chosen the first key of `range`, and not an operator.
+    pub fn is_automatic(&self, range: RangeId) -> bool {
+        self.automatic.contains(&range)
     }
 
     /// Whether the initial ranges exist.

@@ -61,7 +61,7 @@ const fn fourth(ranges: usize, nodes: usize) -> usize {
 
 const FIFTH: usize = VERSION + fourth(RANGES_MAX, NODES_MAX) + 3;
 const SIXTH: usize = FIFTH + list_bytes(NODES_MAX, 3 * U64);
-const WHOLE: usize = SIXTH + CATALOG_BYTES_MAX;
+const WHOLE: usize = SIXTH + CATALOG_BYTES_MAX + list_bytes(RANGES_MAX, U64);
 const _: () = assert!(WHOLE < STATE_BYTES_MAX, "it is one record, and travels in chunks");
 
 isotherm_codec::records! {
@@ -83,7 +83,7 @@ isotherm_codec::records! {
     V6 = SIXTH => usize::MAX,
         "`V5` and a position per node";
     V7 = WHOLE => usize::MAX,
-        "`V6` and the catalog (`state/catalog/change.rs`): the whole state, inside of `Saved`";
+        "`V6`, an id per range and the catalog (`state/catalog/change.rs`): the whole state, inside of `Saved`";
     LoadHistory = VERSION + LoadHistory::BYTES_MAX,
         "1,116 columns of 192 spans and 1,000 events (`load_history/`)";
 }

@@ -13,10 +13,10 @@ use super::operations::Operations;
 use super::window::Window;
 use isotherm_codec as codec;
 use isotherm_types::{
-    ClusterId, ClusterVersion, NodeId, RaftTiming, RangeDescriptor, RangeMap, Timestamp,
+    ClusterId, ClusterVersion, NodeId, RaftTiming, RangeDescriptor, RangeId, RangeMap, Timestamp,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The newest layout.
 const FORMAT: u8 = 7;
@@ -73,11 +73,12 @@ pub(super) struct V6 {
     log_positions: BTreeMap<NodeId, LogPosition>,
 }
 
-/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog.
+/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog and the automatic boundaries.
 #[derive(Serialize, Deserialize)]
 pub(super) struct V7 {
     base: V6,
     catalog: BTreeMap<String, Entry>,
+    automatic: BTreeSet<RangeId>,
 }
 
 impl From<V5> for V6 {
@@ -138,7 +139,9 @@ impl MetaState {
                 let log_positions = self.nodes.log_positions.clone();
                 let base = V6 { base, log_positions };
                 if self.has_catalog() {
-                    (FORMAT, codec::encode(&V7 { base, catalog: self.catalog.entries().clone() }))
+                    let (catalog, automatic) =
+                        (self.catalog.entries().clone(), self.automatic.clone());
+                    (FORMAT, codec::encode(&V7 { base, catalog, automatic }))
                 } else {
                     (6, codec::encode(&base))
                 }
@@ -150,6 +153,7 @@ impl MetaState {
     pub(super) fn from_snapshot(bytes: &[u8]) -> Result<Self, String> {
         let (format, rest) = bytes.split_first().ok_or("the snapshot is empty")?;
         let mut catalog = Catalog::default();
+        let mut automatic = BTreeSet::new();
         let state: V6 = match *format {
             1 => {
                 let first = codec::decode::<V1, _>(rest).map_err(|e| e.to_string())?;
@@ -172,6 +176,7 @@ impl MetaState {
                     return Err("the snapshot is newer than its cluster version".to_owned());
                 }
                 catalog = Catalog::new(seventh.catalog);
+                automatic = seventh.automatic;
                 seventh.base
             }
             newer => {
@@ -196,6 +201,7 @@ impl MetaState {
             timing: state.timing,
             founding: state.founding,
             ranges,
+            automatic,
             seeds: state.seeds,
             nodes: Nodes {
                 by_id: state.nodes,

@@ -39,6 +39,16 @@ pub(super) fn bootstrapped() -> MetaState {
 }
 
 #[test]
+fn automatic_boundaries_are_stored_and_those_of_merged_ranges_are_dropped() {
+    let mut state = super::catalog_tests::migrated();
+    state.apply_command(1, Command::MarkAutomatic { ranges: (3..2000).map(RangeId).collect() });
+    state.apply_command(1, Command::MarkAutomatic { ranges: vec![RangeId(2000)] });
+    let stored = MetaState::from_snapshot(&state.to_snapshot()).unwrap();
+    let marked: Vec<u64> = (1..=2000).filter(|&id| stored.is_automatic(RangeId(id))).collect();
+    assert_eq!(marked, [3, 4, 2000]);
+}
+
+#[test]
 fn commands_are_refused_before_the_cluster_is_founded() {
     let mut meta_state = MetaState::default();
     let reply = register(&mut meta_state, None, "n1");

@@ -71,7 +71,7 @@ impl TestMember {
         let (members, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes));
         let connections = Connections { peers, members, history: Arc::new(GrpcMembers), nodes };
         let parts = Parts::new(meta, oracle, disk, connections);
-        let lead = Leader::new(parts.clone(), configured).run(stop.clone());
+        let lead = Leader::new(parts.clone(), configured, false).run(stop.clone());
         tasks.spawn(isotherm_task::until("meta leader", stop.clone(), lead));
         let service = Service::new(parts.clone(), stop.clone());
         Self { parts, service, group, log, tasks, stop }
