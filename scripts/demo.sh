@@ -14,26 +14,67 @@ export ISOTHERM_META=127.0.0.1:$PORT
 export ISOTHERM_OUTPUT=table # readable output, also through a pipe
 WORK=$(mktemp -d)
 LOAD=
+QUOTAS=
+CGROUPS=/sys/fs/cgroup
+if [ -d $CGROUPS/cpu ]; then CGROUPS=$CGROUPS/cpu; fi
+READS=(bench get --prefix product/ --digit-keys --keys 2000 --clients 512 --no-load)
 UP=(up --detach --dir "$DIR" --base-port "$PORT" --nodes 3 ${DEMO_SECURE:+--secure})
 
 step() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
 run() { printf '$ isotherm %s\n' "$*"; "$BIN" "$@"; }
 fail() { echo "demo: $*" >&2; exit 1; }
 
-# Waits up to 30 seconds until a function succeeds, and otherwise fails with the given message.
+# Waits up to 30 seconds, or as many as given, until a function succeeds, and otherwise fails with the given message.
 wait_for() {
-    for _ in $(seq 150); do
+    for _ in $(seq $((${3:-30} * 5))); do
         if "$2"; then return; fi
         sleep 0.2
     done
     fail "$1"
 }
 index_is_ready() { "$BIN" index list | grep -q ' ready '; }
-hot_range_is_split() { "$BIN" heatmap | grep -q ' split .* hot is '; }
+hot_range_is_split() { "$BIN" heatmap | grep ' split .* at product/.* hot is ' >/dev/null; }
+pieces_are_spread() {
+    [ "$("$BIN" range list | grep ' product/' | grep -oE ' n[0-9]+ ' | sort -u | wc -l)" -ge 2 ]
+}
+nodes_know_quotas() { [ "$("$BIN" node list | grep -c ' of 0\.2')" = 3 ]; }
+node_pids() { tr -d ' \n' <"$DIR/cluster.json" | grep -o '"nodes":.*' | grep -o '"pid":[0-9]*' | cut -d: -f2; }
+read_rate() { "$BIN" "${READS[@]}" --warm-up 1 --seconds 2 2>/dev/null | awk '$1 == "get:" { print $2 }'; }
+split_by_threshold() {
+    echo "$1: the demo sets split.hot_cores instead, which splits whatever the gain is"
+    run config set split.hot_cores 0.05
+}
+
+# Puts each node into a control group of its own, of version 1 or 2.
+limit_nodes() {
+    [ -w $CGROUPS/cgroup.procs ] || return 1
+    # Below the group of this script, whose limits continue to apply.
+    parent=$CGROUPS$(awk -F: '$2 ~ /(^|,)cpu(,|$)/ || $2 == "" { print $3; exit }' /proc/self/cgroup)
+    for pid in $(node_pids); do
+        group=$parent/isotherm-demo-$pid
+        mkdir "$group" || return 1
+        QUOTAS="$QUOTAS $group"
+        if [ -e "$group/cpu.max" ]; then
+            echo "4000 20000" >"$group/cpu.max" || return 1
+        else
+            echo 20000 >"$group/cpu.cfs_period_us" || return 1
+            echo 4000 >"$group/cpu.cfs_quota_us" || return 1
+        fi
+        echo "$pid" >"$group/cgroup.procs" || return 1
+    done
+}
+free_nodes() {
+    for group in $QUOTAS; do
+        echo "${group##*-}" 2>/dev/null >"${group%/*}/cgroup.procs" || true
+        rmdir "$group" || true
+    done
+    QUOTAS=
+}
 
 finish() {
     status=$?
     [ -n "$LOAD" ] && kill "$LOAD" 2>/dev/null || true
+    free_nodes
     if [ "${DEMO_KEEP:-0}" = 1 ] && [ $status = 0 ]; then
         echo "the cluster keeps running: it shows its $console; stop it with: isotherm down --dir $DIR"
     else
@@ -93,12 +134,31 @@ wait_for "the index is not ready" index_is_ready
 run aggregate --prefix pkg/ --fn count,sum,min,max --explain | tee "$WORK/explained"
 grep -qE '^ r[0-9]+ +n[0-9]+ +index ' "$WORK/explained" || fail "no index has answered"
 
-step "write new keys in ascending order, which makes one range hot, until the cluster splits it"
-"$BIN" bench append --clients 64 --seconds 30 >/dev/null 2>&1 &
+step "read the keys of one range as fast as possible, until the cluster splits it and moves the pieces"
+"$BIN" config set scheduler.enabled false >/dev/null
+"$BIN" bench get --prefix product/ --digit-keys --keys 2000 --seconds 1 >/dev/null 2>&1
+if limit_nodes 2>/dev/null; then
+    echo "each node has a quota of 0.2 cores, as if it had a small machine of its own"
+    wait_for "the nodes do not report their quotas" nodes_know_quotas
+else
+    free_nodes
+    split_by_threshold "cannot set CPU quotas (that needs root), and on shared cores a split gains nothing"
+fi
+before=$(read_rate)
+"$BIN" "${READS[@]}" --seconds 120 >/dev/null 2>&1 &
 LOAD=$!
+"$BIN" config set scheduler.enabled true >/dev/null
+if [ -n "$QUOTAS" ] && ! (wait_for "" hot_range_is_split 10) 2>/dev/null; then
+    split_by_threshold "this machine is too busy for a split to gain anything"
+fi
 wait_for "the hot range was not split" hot_range_is_split
+wait_for "no piece of the hot range got another leader" pieces_are_spread
 kill "$LOAD" && wait "$LOAD" || true
 LOAD=
+after=$(read_rate)
+echo "gets per second: $before before the split, $after after it"
+free_nodes
+"$BIN" config set split.hot_cores "" >/dev/null
 run heatmap
 
 step "show the status and the ranges"
@@ -110,7 +170,7 @@ step "kill a node (kill -9) while 64 clients write"
     >"$WORK/bench.json" 2>/dev/null &
 LOAD=$!
 sleep 4
-victim=$(tr -d ' \n' <"$DIR/cluster.json" | grep -o '"nodes":.*' | grep -o '"pid":[0-9]*' | tail -1 | cut -d: -f2)
+victim=$(node_pids | tail -1)
 kill -9 "$victim"
 echo "killed the node with pid $victim after 4 s"
 sleep 4

@@ -78,6 +78,11 @@ fn run_command_line() -> Result<(), failure::Failure> {
         // Also for help and version, which clap prints to stdout with exit code 0.
         Err(error) => error.exit(),
     };
-    let args = args::Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let mut args = args::Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if let (args::Command::Meta(meta), Some((_, given))) = (&mut args.command, matches.subcommand())
+    {
+        meta.has_default_ranges =
+            given.value_source("bootstrap_ranges") == Some(clap::parser::ValueSource::DefaultValue);
+    }
     command::run(args)
 }

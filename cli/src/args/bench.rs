@@ -141,6 +141,9 @@ pub struct LoadOptions {
     /// Prefix of all keys
     #[arg(long, default_value = "")]
     pub prefix: String,
+    /// Use keys of 16 digits, which are easier to read than the default of 16 printable characters
+    #[arg(long)]
+    pub digit_keys: bool,
     /// Seed of the random choices; the same seed chooses the same keys
     #[arg(long, default_value_t = 1)]
     pub seed: u64,

@@ -39,6 +39,9 @@ pub struct Meta {
     /// Number of ranges of a new cluster, from 1 to 10000
     #[arg(long, env = "ISOTHERM_BOOTSTRAP_RANGES", default_value_t = 8, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]
     pub bootstrap_ranges: usize,
+    /// Whether `--bootstrap-ranges` was omitted.
+    #[arg(skip)]
+    pub has_default_ranges: bool,
     /// Replicas of each range, from 1 to 15; at most one per node
     #[arg(long, env = "ISOTHERM_REPLICAS", default_value_t = 3, value_parser = number(1..=15_usize))]
     pub replicas: usize,

@@ -113,6 +113,7 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         bootstrap: BootstrapConfig {
             nodes: args.bootstrap_nodes,
             ranges: args.bootstrap_ranges,
+            is_automatic: args.has_default_ranges,
             replicas: args.replicas,
         },
         disk_reserve_bytes: args.disk_reserve_bytes,

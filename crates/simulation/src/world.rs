@@ -172,6 +172,7 @@ impl World {
                 bootstrap: BootstrapConfig {
                     nodes: size.nodes.into(),
                     ranges: size.ranges,
+                    is_automatic: false,
                     replicas: 3,
                 },
                 disk_reserve_bytes: Some(0),
@@ -359,7 +360,8 @@ impl World {
     fn add_stray_node(&mut self, member: HostId) -> anyhow::Result<()> {
         // The cluster that the member founds at its next start must not wait for more nodes.
         if let Program::Meta(config) = self.program(member)? {
-            config.bootstrap = BootstrapConfig { nodes: 1, ranges: 1, replicas: 1 };
+            config.bootstrap =
+                BootstrapConfig { nodes: 1, ranges: 1, is_automatic: false, replicas: 1 };
         }
         let Some((_, Program::Node(usual))) = self.hosts.values().next_back() else {
             bail!("there is no node")

@@ -391,6 +391,31 @@ fn any_order_of_up_and_down_gives_consistent_results() {
     }
 }
 
+/// Whether they do merge depends on how busy the machine is, so this checks what the scheduler considers.
+#[test]
+fn initial_ranges_may_merge_under_load_unless_their_number_was_given() {
+    for (flag, is_kept) in [("", false), (" --ranges 8", true)] {
+        let sandbox = Sandbox::new();
+        let call = |line: &str| sandbox.call("a", &line.split(' ').collect::<Vec<_>>());
+        let port = sandbox.base_port;
+        let up =
+            call(&format!("up --detach --nodes 1 --replicas 1 --base-port {port}{flag}")).wait();
+        assert_eq!(up.code, Some(0), "{up:?}");
+        let mut load = call("bench put --clients 256 --seconds 60");
+        let explained = loop {
+            let text = call("range explain r1 -o json").wait().out;
+            if text.contains("writes per entry") || load.started_at.elapsed().as_secs() > 60 {
+                break text;
+            }
+            std::thread::sleep(Duration::from_millis(200));
+        };
+        load.child.kill().unwrap();
+        load.wait();
+        assert!(explained.contains("writes per entry"), "{explained}");
+        assert_eq!(explained.contains("counts as an operator's"), is_kept, "{explained}");
+    }
+}
+
 #[test]
 fn node_that_replaced_a_lost_disk_is_started_again() {
     let sandbox = Sandbox::new();

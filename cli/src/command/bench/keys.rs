@@ -25,6 +25,7 @@ const SEARCHED_MAX: u64 = 4_000_000;
 pub struct Keys {
     count: u64,
     prefix: String,
+    has_digits: bool,
     /// Separates the keys of counters from those of other values.
     suffix: &'static str,
     choice: Choice,
@@ -125,6 +126,7 @@ impl Keys {
         Self {
             count: options.keys,
             prefix: options.prefix.clone(),
+            has_digits: options.digit_keys,
             suffix,
             choice,
             appended: AtomicU64::new(0),
@@ -138,7 +140,13 @@ impl Keys {
     /// The `n`-th key. Consecutive numbers are far apart in key order.
     pub fn key(&self, n: u64) -> Key {
         let mut text = self.prefix.clone().into_bytes();
-        text.extend(letters(n));
+        if self.has_digits {
+            // Two digits per letter keep the order of the keys, so hot ones stay adjacent.
+            let numbers = letters(n).into_iter().take(KEY_BYTES / 2).map(|letter| letter - FIRST);
+            text.extend(numbers.flat_map(|number| [b'0' + number / 10, b'0' + number % 10]));
+        } else {
+            text.extend(letters(n));
+        }
         text.extend_from_slice(self.suffix.as_bytes());
         text.into()
     }
@@ -196,6 +204,15 @@ mod tests {
         let cli = Args::try_parse_from([&["isotherm", "bench"][..], args].concat()).unwrap();
         let Command::Bench(bench) = cli.command else { panic!("{args:?}") };
         Keys::new(bench.workload.unwrap(), &bench.options)
+    }
+
+    #[test]
+    fn keys_of_digits_have_the_same_order() {
+        let (usual, digits) = (keys(&["get"]), keys(&["get", "--digit-keys"]));
+        for n in 0..1000 {
+            assert!(digits.key(n).iter().all(u8::is_ascii_digit));
+            assert_eq!(digits.key(n) < digits.key(n + 1), usual.key(n) < usual.key(n + 1));
+        }
     }
 
     #[test]

@@ -14,6 +14,8 @@ pub const NODE_CERTS: &str = "certs/node";
 
 /// Distance of the first node's port from `--base-port`.
 const NODES_FROM: u16 = 10;
+/// The default of `meta --bootstrap-ranges`.
+const RANGES_DEFAULT: usize = 8;
 
 /// Upper bounds for the processes in `cluster.json`.
 const NODES_MAX: usize = 90;
@@ -41,7 +43,6 @@ struct Shape {
     nodes: usize,
     meta_nodes: usize,
     base_port: u16,
-    ranges: usize,
     replicas: usize,
 }
 
@@ -52,7 +53,6 @@ impl Shape {
             nodes: args.nodes.unwrap_or(3),
             meta_nodes: args.meta_nodes.unwrap_or(1),
             base_port: args.base_port.unwrap_or(7400),
-            ranges: args.ranges.unwrap_or(8),
             replicas: args.replicas.unwrap_or(3),
         }
     }
@@ -100,10 +100,12 @@ impl Cluster {
                 ("--id", id.to_string()),
                 ("--join", joined.join(",")),
                 ("--bootstrap-nodes", shape.nodes.to_string()),
-                ("--bootstrap-ranges", shape.ranges.to_string()),
                 ("--replicas", shape.replicas.to_string()),
             ];
-            process("meta", id, *p, rest.into_iter().flat_map(|(k, v)| [k.to_owned(), v]).collect())
+            // Only if it was given: the scheduler keeps boundaries that were asked for.
+            let ranges = args.ranges.map(|ranges| ("--bootstrap-ranges", ranges.to_string()));
+            let rest = rest.into_iter().chain(ranges);
+            process("meta", id, *p, rest.flat_map(|(k, v)| [k.to_owned(), v]).collect())
         });
         let meta = meta.collect();
         let node = |i: u16| {
@@ -163,7 +165,7 @@ impl Cluster {
 
     /// The initial number of ranges.
     pub fn ranges(&self) -> usize {
-        self.initial_value("--bootstrap-ranges").unwrap_or(0)
+        self.initial_value("--bootstrap-ranges").unwrap_or(RANGES_DEFAULT)
     }
 
     /// A parameter that the cluster was created with, from the command line of the first meta member.
@@ -199,7 +201,7 @@ impl Cluster {
             ("--nodes", args.nodes, nodes.or_else(|| initial("--bootstrap-nodes"))),
             ("--meta-nodes", args.meta_nodes, Some(self.meta.len())),
             ("--base-port", args.base_port.map(usize::from), port),
-            ("--ranges", args.ranges, initial("--bootstrap-ranges")),
+            ("--ranges", args.ranges, Some(self.ranges())),
             ("--replicas", args.replicas, initial("--replicas")),
         ];
         let mut differences = Vec::new();
