@@ -27,7 +27,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-const CALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// Followers that stay awake get no heartbeat meanwhile: with two heartbeat intervals, this must be less than the lease.
+const CALL_TIMEOUT: Duration = Duration::from_millis(300);
 const INTERVAL_MIN: Duration = Duration::from_millis(20);
 const INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// Shortest pause of a leader after a follower refused to sleep.
@@ -91,7 +92,7 @@ impl Hibernator {
         if idle_replicas.is_empty() {
             return;
         }
-        let in_flight = Duration::from_millis(self.ctx.timing.heartbeat_ms);
+        let in_flight = Duration::from_millis(self.ctx.timing.shortened().heartbeat_ms);
         tokio::time::sleep(in_flight).await;
         self.send_sleep_orders(idle_replicas, idle).await;
     }

@@ -55,7 +55,7 @@ impl LivenessWatch {
         let (stop, liveness) = (self.ctx.stop.clone(), &self.ctx.liveness);
         let mut checked = Instant::now();
         while stop.run_until_cancelled(tokio::time::sleep(liveness.interval())).await.is_some() {
-            if checked.elapsed() > liveness.interval() + liveness.silence() / 2 {
+            if checked.elapsed() > liveness.interval() + liveness.silence() / 4 {
                 liveness.restart_timeouts(Instant::now());
             }
             checked = Instant::now();

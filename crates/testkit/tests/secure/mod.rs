@@ -119,7 +119,8 @@ impl Secured {
     fn wait_for_policy(&self, text: &str) {
         let has = |node: &Value| read(node, "policy.json").contains(text);
         wait_for(text, || self.processes("nodes").iter().all(has));
-        std::thread::sleep(Duration::from_secs(1));
+        // The time that the manual allows for a change of rights.
+        std::thread::sleep(Duration::from_secs(2));
     }
 
     /// The `nodes` or the members of `meta`, as `up` has noted them.
