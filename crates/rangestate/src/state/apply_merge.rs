@@ -113,6 +113,7 @@ impl ReplicaState {
         };
         self.applied.memory.absorb(&right.applied.memory, named.id, frozen_ts);
         self.sessions.absorb(std::mem::take(&mut right.sessions));
+        self.value_sizes.include(&right.value_sizes);
         self.applied.note_absorbed(named.id);
         let span = KeyRange::new(self.descriptor.span.start().clone(), named.span.end().clone())
             .expect("a neighbour's end lies behind its start");

@@ -41,6 +41,9 @@ impl ReplicaState {
             epoch: parent.epoch.next_version(),
             ..parent.clone()
         };
+        // A survey finds out which parts have the large values. Writes in flight have no effect after the split.
+        let are_small = self.value_sizes.are_small();
+        self.value_sizes.reset(are_small);
         let mut children = Vec::with_capacity(split.children.len());
         for (child, span) in split.children.iter().zip(spans) {
             let place =
@@ -58,6 +61,7 @@ impl ReplicaState {
             let mut state = ReplicaState::seed(descriptor.clone(), ts, memory);
             state.applied.apply_version = self.applied.apply_version;
             state.sessions = self.sessions.fork();
+            state.value_sizes.reset(are_small);
             state.persist_into(batch);
             children.push((descriptor, state));
         }

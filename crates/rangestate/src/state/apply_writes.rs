@@ -36,6 +36,7 @@ impl ReplicaState {
             let current = Box::new((*self.descriptor).clone());
             return Ok(RangeReply::NotApplied(NotApplied::StaleVersion(current)));
         }
+        self.value_sizes.note_writes(&entry.writes);
         let mut index = 0u32;
         let (mut here, mut weight) = (EntryResults::new(entry.writes.len()), 0u32);
         let mut replies = Vec::with_capacity(if is_awaited { entry.writes.len() } else { 0 });

@@ -14,6 +14,7 @@
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
 //! | `bounds.rs` | limits on what one write request may return and replace |
+//! | `value_sizes.rs` | whether the replica may hold a large value |
 //! | `changes.rs` | the changed rows, for indexes and other consumers |
 //! | `apply_split.rs`, `apply_merge.rs` | entries that concern other ranges |
 //! | `members.rs` | how the descriptor follows the membership |
@@ -38,6 +39,7 @@ mod row_count;
 mod session_memory;
 mod sessions;
 mod step;
+mod value_sizes;
 
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
@@ -50,6 +52,7 @@ pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
 pub use sessions::{DedupRow, Sessions};
 pub use step::{ApplyRules, Step, Structural, Work};
+pub use value_sizes::ValueSizes;
 
 use crate::command::{NotApplied, RangeReply};
 

@@ -1,7 +1,7 @@
 //! The applied state of one replica, in memory and on disk.
 
 use super::members::membership_of;
-use super::{AppliedState, DedupRow, SessionMemory, Sessions};
+use super::{AppliedState, DedupRow, SessionMemory, Sessions, ValueSizes};
 use isotherm_codec as codec;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::{StoredMembership, seed_log_id};
@@ -24,6 +24,8 @@ pub struct ReplicaState {
     /// The indexes of the replica, which learn of every change of a row. Their definitions change only between two
     /// applies.
     pub indexes: Arc<Mutex<RangeIndexes>>,
+    /// Whether the rows may have a large value.
+    pub value_sizes: Arc<ValueSizes>,
 }
 
 impl ReplicaState {
@@ -31,7 +33,9 @@ impl ReplicaState {
     /// whatever software they run; an entry of its log raises the version.
     pub fn seed(descriptor: RangeDescriptor, last_ts: Timestamp, memory: SessionMemory) -> Self {
         let membership = StoredMembership::new(Some(seed_log_id()), membership_of(&descriptor));
-        Self::first(descriptor, membership, last_ts, memory)
+        let state = Self::first(descriptor, membership, last_ts, memory);
+        state.value_sizes.reset(true);
+        state
     }
 
     /// The state of an empty replica, which will receive a snapshot.
@@ -61,12 +65,21 @@ impl ReplicaState {
 
     fn new(descriptor: RangeDescriptor, applied: AppliedState, sessions: Sessions) -> Self {
         let indexes = Arc::new(Mutex::new(RangeIndexes::new(descriptor.span.clone())));
-        Self { generation: 0, descriptor: Arc::new(descriptor), applied, sessions, indexes }
+        Self {
+            generation: 0,
+            descriptor: Arc::new(descriptor),
+            applied,
+            sessions,
+            indexes,
+            value_sizes: Arc::default(),
+        }
     }
 
     /// Replaces the state by one with other rows. The indexes keep their definitions, and are to be rebuilt.
     pub fn replace(&mut self, other: Self) {
-        *self = Self { indexes: self.indexes.clone(), ..other };
+        self.value_sizes.include(&other.value_sizes);
+        *self =
+            Self { indexes: self.indexes.clone(), value_sizes: self.value_sizes.clone(), ..other };
         self.indexes.lock().reset(&self.descriptor.span);
     }
 

@@ -32,6 +32,12 @@ impl Replica {
         Some((self.rows.garbage(), last_ts))
     }
 
+    /// Begins a survey of the sizes of values, if they are unknown and the range is still at `version`. Blocking.
+    pub(crate) fn begin_value_survey(&self, version: u64) -> Option<u64> {
+        let state = self.state_in_turn()?;
+        state.value_sizes.begin_survey().filter(|_| state.descriptor.epoch.version == version)
+    }
+
     /// The remembered results that the range still needs on disk. `None` if the replica is busy. Blocking.
     pub(crate) fn needed_results(&self) -> Option<NeededResults> {
         let state = self.state_in_turn()?;

@@ -88,7 +88,8 @@ use crate::context::{RangeError, StoreContext};
 use crate::load::LoadCounters;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use isotherm_index::RangeIndexes;
-use isotherm_rangestate::state::{Frozen, ReplicaState};
+use isotherm_raft::types::CommittedLeaderId;
+use isotherm_rangestate::state::{Frozen, ReplicaState, ValueSizes};
 use isotherm_storage::{Checksum, ReplicaKey};
 use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, ReplicaId};
 use parking_lot::Mutex;
@@ -124,6 +125,10 @@ pub struct Replica {
     rows: Rows,
     /// The indexes of `state`. Locked after `state`, and only for moments, because reads wait for it.
     indexes: Arc<Mutex<RangeIndexes>>,
+    /// Those of `state`, readable without its lock.
+    value_sizes: Arc<ValueSizes>,
+    /// The last leadership under which a proposal of this replica was applied, and so all entries that it inherited.
+    applied_leadership: Mutex<Option<CommittedLeaderId>>,
     /// Increased before a new consensus instance is built; the work of older ones is refused.
     generation: Arc<AtomicU64>,
     instance: ArcSwapOption<Instance>,
@@ -200,6 +205,8 @@ impl Replica {
             durable: AtomicU64::new(state.applied.index()),
             remembered: AtomicUsize::new(state.sessions.count()),
             indexes: state.indexes.clone(),
+            value_sizes: state.value_sizes.clone(),
+            applied_leadership: Mutex::new(None),
             state: Mutex::new(state),
             applied,
             pending: Pending::default(),
@@ -251,6 +258,11 @@ impl Replica {
     /// What the replica costs this node.
     pub(crate) fn load(&self) -> &LoadCounters {
         &self.load
+    }
+
+    /// Whether the replica may hold a large value.
+    pub(crate) fn value_sizes(&self) -> &ValueSizes {
+        &self.value_sizes
     }
 
     /// Whether and how the replica sleeps.

@@ -241,18 +241,22 @@ impl Collector {
         }
     }
 
-    /// The garbage of a range, by a survey if its span is new. Returns `None` if the replica is busy: the next round
-    /// tries again.
+    /// The garbage of a range, by a survey if its span is new or the sizes of its values are unknown. Returns `None` if
+    /// the replica is busy: the next round tries again.
     async fn updated(&self, replica: &Arc<Replica>, safe_point: Timestamp) -> Option<RangeGarbage> {
         let descriptor = replica.descriptor();
         let version = descriptor.epoch.version;
-        let (counter, last_ts) = {
+        let ((counter, last_ts), value_survey) = {
             let replica = replica.clone();
-            isotherm_task::blocking(move || replica.written_garbage()).await.ok()??
+            let read =
+                move || Some((replica.written_garbage()?, replica.begin_value_survey(version)));
+            isotherm_task::blocking(read).await.ok()??
         };
         let known =
             self.found.get(&replica.range).copied().filter(|known| !known.was_reset(counter));
-        if let Some(mut known) = known.filter(|known| known.version == version) {
+        if let Some(mut known) =
+            known.filter(|known| known.version == version && value_survey.is_none())
+        {
             if known.until <= safe_point {
                 known.add(counter, last_ts);
             }
@@ -260,13 +264,16 @@ impl Collector {
         }
         let (data, begun) = (self.ctx.data.clone(), Instant::now());
         let survey = isotherm_task::blocking(move || data.survey(&descriptor.span)).await.ok()?;
-        let mut found = survey
+        let (mut found, largest) = survey
             .inspect_err(|error| {
                 replica.disk_failed(error);
                 let range_id = replica.range;
                 tracing::error!(%range_id, %error, "cannot survey the garbage of a range");
             })
             .ok()?;
+        if let Some(generation) = value_survey {
+            replica.value_sizes().end_survey(generation, largest);
+        }
         // The survey takes sizes from the files, which lack what was written since the last flush.
         let recent = counter.since(known.map(|known| known.counter).unwrap_or_default());
         found += Garbage { tombstone_bytes: 0, ..recent };

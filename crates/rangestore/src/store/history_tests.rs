@@ -72,7 +72,7 @@ async fn collect(store: &Arc<Store>) {
 async fn survey(store: &Arc<Store>) -> Garbage {
     store.write_rows();
     let data = store.ctx.data.clone();
-    tokio::task::spawn_blocking(move || data.survey(&KeyRange::all()).unwrap()).await.unwrap()
+    tokio::task::spawn_blocking(move || data.survey(&KeyRange::all()).unwrap().0).await.unwrap()
 }
 
 async fn wait_until(store: &Arc<Store>, what: &str, condition: impl Fn(Garbage) -> bool) {

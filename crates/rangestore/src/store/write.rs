@@ -120,11 +120,36 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn splits_and_merges_pass_on_whether_values_are_small() {
+        let collect_interval = Duration::from_secs(3600);
+        let cluster =
+            Cluster::start(1, StoreTuning { collect_interval, ..StoreTuning::default() }).await;
+        cluster.seed(&[("", "")]).await;
+        let are_small = |key: &[u8]| {
+            let replica = cluster.store(1).replica(cluster.locate(key).id).unwrap();
+            replica.value_sizes().are_small()
+        };
+        for (child, bytes, expected) in
+            [(100, 1, [true; 3]), (200, 1 << 18, [true, false, false]), (300, 1, [false; 3])]
+        {
+            cluster.split("m", child).await;
+            cluster.write(vec![put("z", &"0".repeat(bytes))]).await;
+            let (left, right) = (are_small(b"a"), are_small(b"z"));
+            cluster.merge("a").await;
+            assert_eq!([left, right, are_small(b"a")], expected);
+        }
+        cluster.stop().await;
+    }
+
+    #[tokio::test]
     async fn entry_takes_hundreds_of_puts_but_fewer_removals() {
         let cluster = Cluster::start(1, StoreTuning::default()).await;
         let range = cluster.seed(&[("", "")]).await.remove(0);
-        cluster.write(vec![put("k", "0")]).await;
-        for (write, entries) in [(put("k", "1"), 1), (Write::delete("k"), 8)] {
+        let small = 128 << 10;
+        let cases =
+            [(small, put("k", "1"), 1), (1, Write::delete("k"), 8), (small + 1, put("k", "1"), 8)];
+        for (old_bytes, write, entries) in cases {
+            cluster.write(vec![put("k", &"0".repeat(old_bytes))]).await;
             // The runtime has one thread, so all groups are queued before the proposer runs.
             let groups = (0..16).map(|_| {
                 let group = (0..32).map(|_| WriteRequest::new(cluster.write_id(), [write.clone()]));

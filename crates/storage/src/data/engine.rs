@@ -335,8 +335,8 @@ impl DataEngine {
     }
 
     /// Measures the garbage in a span by reading all of its rows, whether it may be dropped yet or not.
-    /// Blocking; does not fill the block cache.
-    pub fn survey(&self, span: &KeyRange) -> Result<Garbage> {
+    /// Also returns the size of the largest current value. Blocking; does not fill the block cache.
+    pub fn survey(&self, span: &KeyRange) -> Result<(Garbage, usize)> {
         let std::ops::Range { start, end } = bounds(span);
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(start);
@@ -345,11 +345,14 @@ impl DataEngine {
         let mut rows = self.db.raw_iterator_cf_opt(self.cf(LIVE), options);
         rows.seek_to_first();
         let (mut count, mut bytes, mut tombstones, mut tombstone_bytes) = (0_u64, 0, 0, 0);
+        let mut largest = 0_usize;
         while let Some((key, value)) = rows.item() {
             let row_bytes = (key.len() + value.len()) as u64;
             count += 1;
             bytes += row_bytes + ROW_OVERHEAD_BYTES;
-            if RawRow::decode(value)?.kind == Kind::Tombstone {
+            let row = RawRow::decode(value)?;
+            largest = largest.max(row.value.len());
+            if row.kind == Kind::Tombstone {
                 tombstones += 1;
                 tombstone_bytes += row_bytes;
             }
@@ -360,7 +363,8 @@ impl DataEngine {
         // conceal that, so each tombstone is assumed to hide at least an average row.
         let size = self.live_size(span);
         let hidden_bytes = size.saturating_sub(bytes).max(size / count.max(1) * tombstones);
-        Ok(Garbage { history_bytes: self.history_size(span), tombstone_bytes, hidden_bytes })
+        let history_bytes = self.history_size(span);
+        Ok((Garbage { history_bytes, tombstone_bytes, hidden_bytes }, largest))
     }
 
     /// Reads the rows of a span from `from` on (a position that an earlier call returned) and verifies

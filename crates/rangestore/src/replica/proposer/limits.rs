@@ -6,14 +6,14 @@ use isotherm_rangestate::command::{Envelope, WriteOp, WriteRequest};
 use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::state::ORIGINS_MAX;
 
-/// Weight of an operation whose size says nothing about the value that it meets, such as a removal. All values that an
-/// entry meets are in memory together while it is applied.
+/// Weight of an operation that may meet a value of any size. All values that an entry meets are in memory together
+/// while it is applied: 64 of 1 MiB take as much as 512 small ones.
 const UNKNOWN_VALUE_WEIGHT: usize = 8;
 
 /// What `request` takes of the operations that an entry may have.
-pub fn weight(request: &WriteRequest) -> usize {
+pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
     let of = |op: &WriteOp| match op.write {
-        Op::Put(_) | Op::Incr(_) => 1,
+        Op::Put(_) | Op::Incr(_) if has_small_values => 1,
         _ => UNKNOWN_VALUE_WEIGHT,
     };
     request.ops.iter().map(of).sum()

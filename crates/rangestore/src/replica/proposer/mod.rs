@@ -204,6 +204,9 @@ impl Proposer {
                 times.await;
             }
             let applied = entry.applied().await;
+            if applied.is_ok() {
+                *replica.applied_leadership.lock() = Some(context.leadership);
+            }
             if matches!(applied, Err(ProposeError::Indeterminate)) {
                 // Before the end of `pending`: reads that waited must not miss the entry if it is committed.
                 replica.break_lease();

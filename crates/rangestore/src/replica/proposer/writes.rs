@@ -87,6 +87,8 @@ impl Proposer {
         let (ops_max, bytes_max) = (tuning.entry_ops_max, tuning.entry_bytes_max);
         let now = Instant::now();
         let descriptor = self.replica.descriptor();
+        // After the descriptor, so that it covers the rows of a merge that led to this version.
+        let has_small_values = self.has_small_values();
         let (mut ops, mut bytes) = (0, 0);
         let version = descriptor.epoch.version;
         let writes = Vec::with_capacity(self.replica.queued_writes().min(ops_max));
@@ -97,7 +99,8 @@ impl Proposer {
                 self.buffered = Some(proposal);
                 break;
             };
-            let more_ops: usize = group.requests.iter().map(weight).sum();
+            let more_ops: usize =
+                group.requests.iter().map(|request| weight(request, has_small_values)).sum();
             let more_bytes: usize = group.requests.iter().map(WriteRequest::size_bytes).sum();
             let fits = ops + more_ops <= ops_max && bytes + more_bytes <= bytes_max;
             if !fits && !batch.writes.is_empty() {
@@ -120,7 +123,17 @@ impl Proposer {
             }
             next = self.take();
         }
+        // The next entry can be gathered before this one is applied.
+        self.replica.value_sizes.note_writes(&batch.writes);
         batch
+    }
+
+    /// Whether the next entry is known to meet only small values. Entries of an earlier leader may write large ones.
+    fn has_small_values(&self) -> bool {
+        let applied = *self.replica.applied_leadership.lock();
+        applied.is_some()
+            && applied == self.replica.leadership()
+            && self.replica.value_sizes.are_small()
     }
 
     /// Adds the requests of `group` that can be served to `batch`. Returns whether there were any.

@@ -1,0 +1,95 @@
+//! Whether a replica may hold a large value. Only in memory: replicas can differ in it, so it may decide how entries are
+//! formed and scheduled, but never their effect.
+
+use crate::command::WriteRequest;
+use parking_lot::Mutex;
+
+/// Largest value that counts as small, in bytes.
+const SMALL_VALUE_BYTES_MAX: usize = 128 << 10;
+
+/// Ordered so that the maximum describes two ranges together.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Largest {
+    Small,
+    #[default]
+    Unknown,
+    /// No survey lowers this, because the value may still be in flight.
+    Large,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    largest: Largest,
+    /// Increased when the replica gets other rows, which voids a running survey.
+    generation: u64,
+}
+
+/// What is known about the largest value of a replica. By default nothing.
+#[derive(Debug, Default)]
+pub struct ValueSizes(Mutex<Known>);
+
+impl ValueSizes {
+    /// Whether the replica is known to hold no value above 128 KiB.
+    pub fn are_small(&self) -> bool {
+        self.0.lock().largest == Largest::Small
+    }
+
+    /// Notes writes that are about to be proposed or applied.
+    pub fn note_writes(&self, writes: &[WriteRequest]) {
+        let mut ops = writes.iter().flat_map(|write| &write.ops);
+        if ops.any(|op| op.write.bounds().written_bytes > SMALL_VALUE_BYTES_MAX) {
+            self.0.lock().largest = Largest::Large;
+        }
+    }
+
+    /// The generation for [`Self::end_survey`], if a survey is needed. Call it under the lock of the state.
+    pub fn begin_survey(&self) -> Option<u64> {
+        let known = self.0.lock();
+        (known.largest == Largest::Unknown).then_some(known.generation)
+    }
+
+    /// Notes the size of the largest value that a survey found, unless that is out of date.
+    pub fn end_survey(&self, generation: u64, bytes: usize) {
+        let mut known = self.0.lock();
+        if known.generation == generation && known.largest == Largest::Unknown {
+            known.largest =
+                if bytes > SMALL_VALUE_BYTES_MAX { Largest::Large } else { Largest::Small };
+        }
+    }
+
+    /// Starts anew, for a new span.
+    pub(super) fn reset(&self, are_small: bool) {
+        self.change(|_| if are_small { Largest::Small } else { Largest::Unknown });
+    }
+
+    /// Adds what is known about `other` rows.
+    pub(super) fn include(&self, other: &Self) {
+        let other = other.0.lock().largest;
+        self.change(|own| own.max(other));
+    }
+
+    fn change(&self, to: impl FnOnce(Largest) -> Largest) {
+        let mut known = self.0.lock();
+        known.largest = to(known.largest);
+        known.generation += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_survey_of_the_current_rows_shows_that_values_are_small() {
+        let sizes = ValueSizes::default();
+        let begin = || sizes.begin_survey().expect("the sizes are unknown");
+        let outdated = begin();
+        sizes.include(&ValueSizes::default());
+        sizes.end_survey(outdated, 0);
+        sizes.end_survey(begin(), SMALL_VALUE_BYTES_MAX);
+        assert!(sizes.are_small());
+        sizes.include(&ValueSizes::default());
+        sizes.end_survey(begin(), SMALL_VALUE_BYTES_MAX + 1);
+        assert!(!sizes.are_small() && sizes.begin_survey().is_none());
+    }
+}
