@@ -19,6 +19,15 @@ use tokio_util::task::TaskTracker;
 
 /// Most blocking threads that apply large entries, or wait in a write stall.
 const APPLY_THREADS: usize = 32;
+/// So many of them may load many values even with fewer cores, because they also wait for the disk.
+const WIDE_APPLIES_MIN: usize = 4;
+
+fn wide_applies_max() -> usize {
+    if isotherm_task::is_simulated() {
+        return WIDE_APPLIES_MIN;
+    }
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get).max(WIDE_APPLIES_MIN)
+}
 
 /// The services that all replicas of a node share.
 pub struct StoreContext {
@@ -36,6 +45,8 @@ pub struct StoreContext {
     pub write_stall: WriteStall,
     /// One permit for each thread that may apply slow entries.
     pub apply_threads: Semaphore,
+    /// One permit for each of those that may load many values. Taken first.
+    pub wide_applies: Semaphore,
     /// Logs and small synced records of all replicas.
     pub log: Arc<dyn LogEngine>,
     /// Directory of staged snapshots.
@@ -103,6 +114,7 @@ impl StoreContext {
             data_flushes: DataFlushes::new(log.clone(), data.clone()),
             write_stall: WriteStall::new(data.clone()),
             apply_threads: Semaphore::new(APPLY_THREADS),
+            wide_applies: Semaphore::new(wide_applies_max()),
             data,
             log,
             staging,

@@ -19,7 +19,7 @@ use isotherm_rangestate::state::{self, Work};
 use isotherm_types::Fault;
 use std::io;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{SemaphorePermit, watch};
 
 /// A batch of so many bytes …
 const LARGE_BYTES: usize = 64 << 10;
@@ -27,6 +27,10 @@ const LARGE_BYTES: usize = 64 << 10;
 const LARGE_OPS: usize = 512;
 /// The same for decoding an entry, which is much faster.
 const LARGE_DECODE_BYTES: usize = 512 << 10;
+/// So many operations load at most 8 MiB of old values …
+const NARROW_OPS_MAX: usize = 8;
+/// … and so many if the values of the range are small.
+const NARROW_SMALL_OPS_MAX: usize = 64;
 
 /// The state machine of one consensus instance of a replica.
 pub struct RangeStateMachine {
@@ -78,6 +82,7 @@ impl RangeStateMachine {
             let run = move || apply_structural(&replica, generation, work);
             isotherm_task::blocking(run).await.map_err(io::Error::other)??
         } else if is_slow || replica.state.is_locked() {
+            let _memory = if is_slow { wide_permit(&self.replica, ops).await } else { None };
             // A stall affects all ranges at once, which must not take every blocking thread.
             let _thread = if is_slow { ctx.apply_threads.acquire().await.ok() } else { None };
             let run = move || apply_plain(&replica, generation, work);
@@ -93,6 +98,23 @@ impl RangeStateMachine {
         }
         Ok(())
     }
+}
+
+/// Waits until a batch of `ops` operations may load its old values. A narrow one needs no permit, so that it does not
+/// wait for wide ones that are stalled.
+async fn wide_permit(replica: &Arc<Replica>, ops: usize) -> Option<SemaphorePermit<'_>> {
+    let narrow =
+        if replica.value_sizes.are_small() { NARROW_SMALL_OPS_MAX } else { NARROW_OPS_MAX };
+    if ops <= narrow {
+        return None;
+    }
+    if replica.state.is_locked() {
+        // This wait concerns one range, and must not take one of the few permits.
+        let _thread = replica.ctx.apply_threads.acquire().await.ok();
+        let locked = replica.clone();
+        let _ = isotherm_task::blocking(move || drop(locked.state.lock())).await;
+    }
+    replica.ctx.wide_applies.acquire().await.ok()
 }
 
 fn decode(entry: &Entry) -> io::Result<Work> {
