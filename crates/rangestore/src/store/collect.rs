@@ -212,6 +212,10 @@ impl Collector {
             if self.ctx.disk_room() == DiskRoom::None {
                 return;
             }
+            // Damage may have been found during the earlier compactions and pauses.
+            if replicas[positions.clone()].iter().any(|replica| replica.is_damaged()) {
+                continue;
+            }
             let (first, last) = (&descriptors[positions.start], &descriptors[positions.end - 1]);
             let Ok(span) = KeyRange::new(first.span.start().clone(), last.span.end().clone())
             else {
