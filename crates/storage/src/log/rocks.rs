@@ -325,6 +325,7 @@ impl LogEngine for RocksLog {
         if writer.join().is_err() {
             tracing::error!("the log writer panicked");
         }
+        self.shrinker.stop(&self.db);
     }
 }
 

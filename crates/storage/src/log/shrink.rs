@@ -6,6 +6,7 @@
 use super::engine::{LogEngine, LogOp};
 use super::keys;
 use crate::{Result, StorageError};
+use parking_lot::Mutex;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Range, properties};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -17,6 +18,8 @@ pub(super) struct Shrinker {
     is_measured: AtomicBool,
     /// Size of the tables at the previous call.
     table_bytes: AtomicU64,
+    /// Held during a call.
+    running: Mutex<()>,
 }
 
 fn table_bytes(db: &DB) -> u64 {
@@ -35,8 +38,18 @@ impl Shrinker {
         self.is_measured.store(false, Ordering::SeqCst);
     }
 
+    /// Cancels a running call and waits for its end. The writer must have stopped: then later calls compact nothing,
+    /// because their barrier fails.
+    pub fn stop(&self, db: &DB) {
+        if self.running.is_locked() {
+            db.cancel_all_background_work(false);
+            drop(self.running.lock());
+        }
+    }
+
     /// See [`LogEngine::shrink`]. `db` is the database of `log`.
     pub fn shrink(&self, log: &dyn LogEngine, db: &DB, bytes_min: u64) -> Result<()> {
+        let _running = self.running.lock();
         let bytes = table_bytes(db);
         let is_busy = self.table_bytes.swap(bytes, Ordering::SeqCst) != bytes;
         if is_busy || bytes < bytes_min || self.is_measured.swap(true, Ordering::SeqCst) {
