@@ -147,7 +147,7 @@ impl<'a> Attempts<'a> {
         let at_least = match next {
             Next::AtLeader if self.redirects == 0 => {
                 self.redirects = 1;
-                return (!self.left().is_zero()).then_some(Duration::ZERO);
+                return self.has_time_after(Duration::ZERO).then_some(Duration::ZERO);
             }
             Next::AtOnce | Next::AtLeader
                 if self.redirects < REDIRECTS_MAX && self.budget.take() =>
@@ -225,6 +225,7 @@ mod tests {
             futures::future::join3(write.again(Next::PAUSE), admin.pause(Duration::ZERO), stall);
         assert_eq!(due.await, (false, false, ()));
         assert_eq!(redirected.delay(Next::AtOnce), None);
+        assert_eq!(write.delay(Next::AtLeader), None);
     }
 
     #[tokio::test]
