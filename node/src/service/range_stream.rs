@@ -393,7 +393,9 @@ fn bulk_operation(
     write: WriteRequest,
     timeout: Duration,
 ) -> Operation {
+    let held = held_writes(std::slice::from_ref(&write));
     let operation = async move {
+        let timeout = context.store.hold(range, held, timeout).await;
         let outcome = context.store.write_bulk(range, version, write, timeout).await;
         let body = outcome.map(|outcome| {
             let mut result = write_result(outcome);
