@@ -142,7 +142,7 @@ if limit_nodes 2>/dev/null; then
     wait_for "the nodes do not report their quotas" nodes_know_quotas
 else
     free_nodes
-    split_by_threshold "cannot set CPU quotas (that needs root), and on shared cores a split gains nothing"
+    split_by_threshold "cannot set CPU quotas (that needs a writable control group with the CPU controller), and on shared cores a split gains nothing"
 fi
 before=$(read_rate)
 "$BIN" "${READS[@]}" --seconds 120 >/dev/null 2>&1 &

@@ -144,12 +144,16 @@ impl CostModel {
 
     /// The highest utilization among the resources that `ranges` need.
     pub fn bottleneck(&self, ranges: &[Placed]) -> f64 {
+        self.bottleneck_with(ranges, LOG_CORES)
+    }
+
+    fn bottleneck_with(&self, ranges: &[Placed], log_cores: f64) -> f64 {
         let of_range = |range: &Placed| {
             let writes = range.cost.replicated_cores();
             let is_needed =
                 |n: &&u32| **n == range.leader || writes > WRITES_MIN * range.cost.cores();
             let nodes = range.members.iter().filter(is_needed).map(|&n| self.utilization(n, 0.0));
-            nodes.fold(writes / LOG_CORES, f64::max)
+            nodes.fold(writes / log_cores, f64::max)
         };
         ranges.iter().map(of_range).fold(0.0, f64::max)
     }
@@ -158,7 +162,10 @@ impl CostModel {
     pub fn gain(&self, old: &[Placed], new: &[Placed]) -> f64 {
         let mut then = self.clone();
         then.replace(old, new);
-        let gain = self.bottleneck(old).min(1.0) / then.bottleneck(new) - 1.0;
+        // What a log was seen to use, it can use: its cost includes work beside it, such as compactions.
+        let log_cores =
+            old.iter().map(|range| range.cost.replicated_cores()).fold(LOG_CORES, f64::max);
+        let gain = self.bottleneck(old).min(1.0) / then.bottleneck_with(new, log_cores) - 1.0;
         if gain.is_finite() { gain } else { 0.0 }
     }
 }

@@ -66,6 +66,28 @@ fn saturated_log_on_two_shared_cores_is_not_split_while_the_reports_of_nodes_lag
 }
 
 #[test]
+fn saturated_log_on_large_machines_is_split_however_many_cores_it_costs() {
+    let mut run = start(shared(1, 1), writers(1024));
+    run.run(10_000);
+    for write_cores in [1.2, 4.0] {
+        let mut world = World::new(3);
+        world.view = run.view.clone();
+        let cost = &mut world.get(1).cost;
+        (cost.entry_cores, cost.write_cores) = (0.8, write_cores);
+        for id in 1..=3 {
+            let node = world.node(id);
+            (node.capacity_cores, node.quota) = (16.0, None);
+            node.machine = Some(CpuPool { id, cores: 16.0, busy_cores: 0.0 });
+        }
+        let actions = world.run(5_000);
+        assert!(
+            actions.iter().any(|action| matches!(action, Action::Split { .. })),
+            "{write_cores}"
+        );
+    }
+}
+
+#[test]
 fn nodes_in_one_control_group_share_its_quota() {
     let mut run =
         start_with(quotas(3, 1), readers(), Settings { enabled: false, ..Settings::default() });
