@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import median
 
 from harness import loads
-from harness.cluster import Cluster, Command, result
+from harness.cluster import Cluster, Command, metric, result
 from harness.process import resident_mib
 from harness.results import Figures
 from harness.run import Run, Variant
@@ -32,11 +32,17 @@ def probe(cluster: Cluster, load: Command) -> list[tuple[float, float, float]]:
     return samples
 
 
+def vote_requests(cluster: Cluster) -> float:
+    return sum(metric(process, "isotherm_vote_requests_total") for process in cluster.nodes() + cluster.nodes("meta"))
+
+
 def steady(run: Run, binary: Path) -> Figures:
     with ThreadPoolExecutor() as pool, run.new_cluster(binary) as cluster:
+        at_start = vote_requests(cluster)
         load = loads.start(cluster, *loads.PUTS, "--seconds", run.count("BENCH_STEADY_SECONDS", 600))
         probing = pool.submit(probe, cluster, load)
         puts, samples = loads.checked(result(load)), probing.result()
+        votes = vote_requests(cluster) - at_start
     timeline, typical = puts["timeline"], median(puts["timeline"])
     slow = {second for second, rate in enumerate(timeline) if rate < typical / 2}
     stalls = {second for at, took, _ in samples if took > 0.25 for second in range(int(at), int(at + took) + 1)}
@@ -48,6 +54,8 @@ def steady(run: Run, binary: Path) -> Figures:
         "median of the last minute": median(timeline[-60:]),
         "slow seconds": len(slow),
         "of these during a stall": len(slow & stalls),
+        "votes requested at the start": at_start,
+        "under load": votes,
         "longest put, ms": loads.ms(puts, "max"),
         "largest node in the first minute, MiB": max(mib for at, _, mib in samples if at < 60),
         "largest node, MiB": max(mib for _, _, mib in samples),

@@ -98,6 +98,7 @@ const REPLICAS: &[Metric] = &[
     (Gauge, "isotherm_leaders", "Replicas on this node that lead their range"),
     (Gauge, "isotherm_replicas_asleep", "Replicas that hibernate because their range is not used"),
     (Counter, "isotherm_replica_wakes_total", "Replicas that were woken, by reason"),
+    (Counter, "isotherm_vote_requests_total", "Votes requested in elections, without transfers"),
     (Counter, "isotherm_replica_rebuilds_total", "Failed consensus instances that were replaced"),
     (Counter, "isotherm_replicas_damaged_total", "Replicas found to be damaged on disk"),
     (

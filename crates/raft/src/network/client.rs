@@ -7,6 +7,7 @@ use super::long_lease::LongLease;
 use super::method::Method;
 use super::snapshot::SnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
+use crate::metrics as names;
 use crate::sender::{FrameHeader, PeerSender, SendError};
 use crate::types::{
     AppendEntriesRequest, AppendEntriesResponse, Command, RpcError, Snapshot, SnapshotResponse,
@@ -157,6 +158,7 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
         request: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
+        metrics::counter!(names::VOTE_REQUESTS).increment(u64::from(!request.leadership_transfer));
         self.request_vote(Method::Vote, &request, &option).await
     }
 
