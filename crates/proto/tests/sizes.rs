@@ -223,7 +223,7 @@ fn largest(message: &MessageDescriptor, sizes: &Sizes) -> Option<Vec<u8>> {
             match field.kind() {
                 Kind::Bool | Kind::Enum(_) => value.push(1),
                 Kind::Uint32 => put_varint(u64::from(u32::MAX), &mut value),
-                Kind::Double => value.extend([0x3f; 8]),
+                Kind::Double | Kind::Fixed64 => value.extend([0x3f; 8]),
                 Kind::Float => value.extend([0x3f; 4]),
                 Kind::Message(nested) => {
                     let nested = largest(&nested, sizes)?;
@@ -243,7 +243,7 @@ fn largest(message: &MessageDescriptor, sizes: &Sizes) -> Option<Vec<u8>> {
             Some(value)
         };
         let wire_type = match field.kind() {
-            Kind::Double => 1,
+            Kind::Double | Kind::Fixed64 => 1,
             Kind::Float => 5,
             Kind::Message(_) | Kind::String | Kind::Bytes => 2,
             _ => 0,
