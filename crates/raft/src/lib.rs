@@ -9,7 +9,7 @@
 //! | `entry_codec` | versioned encoding of log entries and messages |
 //! | `group` | a Raft group whose state machine is kept in memory; used by the meta service |
 //! | `inspect` | the log of a replica in the files of a process that has ended |
-//! | `clock`, `runtime` | the clock that openraft reads, and its tasks |
+//! | `clock`, `watch`, `runtime` | the clock that openraft reads, its watch channels and its tasks |
 //! | `disk_probe` | detection of a disk that hangs while those of other processes respond |
 //! | `sizes` | the maximum encoded size of every record of this crate |
 //! | `metrics` | names of the metrics |
@@ -29,6 +29,7 @@ mod runtime;
 mod sender;
 pub mod sizes;
 pub mod types;
+mod watch;
 
 pub use consensus::Instance;
 pub use group::{

@@ -1,4 +1,4 @@
-//! openraft's runtime: tokio, with the clock of this crate.
+//! openraft's runtime: tokio, with the clock and the watch channels of this crate.
 
 use crate::clock::RaftInstant;
 use openraft::impls::TokioRuntime;
@@ -19,7 +19,7 @@ impl AsyncRuntime for RaftRuntime {
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Watch = crate::watch::SmallWatch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
@@ -70,5 +70,27 @@ impl AsyncRuntime for RaftRuntime {
         F: Future<Output = T>,
     {
         self.0.block_on(future)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    type Suite = openraft::testing::runtime::Suite<super::RaftRuntime>;
+
+    #[tokio::test]
+    async fn watch_channels_pass_the_tests_of_openraft() {
+        Suite::test_watch_init_value().await;
+        Suite::test_watch_overwrite_init_value().await;
+        Suite::test_watch_send_error_no_receiver().await;
+        Suite::test_watch_send_if_modified().await;
+        Suite::test_watch_wait_until_ge().await;
+        Suite::test_watch_wait_until().await;
+        Suite::test_watch_changed_marks_as_seen().await;
+        Suite::test_watch_borrow_and_update_marks_seen().await;
+        Suite::test_watch_changed_returns_immediately_when_unseen().await;
+        Suite::test_watch_multiple_borrow_then_changed().await;
+        Suite::test_watch_wait_loop_pattern().await;
+        Suite::test_watch_multiple_receivers().await;
+        Suite::test_watch_subscribe().await;
     }
 }
