@@ -29,10 +29,12 @@ trap clean EXIT
 CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
     cargo build --profile dist --workspace --bin isotherm --target "$HOST" --target-dir "$TARGET"
 export LLVM_PROFILE_FILE=$SCRATCH/counts/%m.profraw
-"$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --ranges 8 >/dev/null
+"$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --meta-nodes 3 --ranges 8 >/dev/null
 load() { "$BIN" bench "$@" >/dev/null; }
 for clients in 1 64 256 1024; do load put --clients "$clients" --seconds 8; done
 load get --clients 256 --seconds 4
+for clients in 1 64 1024; do load put --unary --clients "$clients" --seconds 6; done
+load get --unary --no-load --clients 256 --seconds 4
 load mixed --clients 64 --seconds 4
 load incr --prefix counter/ --keys 1 --clients 256 --seconds 2
 # Code that does not run here is optimized for size.
@@ -46,6 +48,7 @@ load aggregate "${totals[@]}" --no-load --clients 2 --seconds 8
 load aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1 --seconds 3
 "$BIN" backup create "$SCRATCH/backup" --prefix row/ >/dev/null
 "$BIN" restore "$SCRATCH/backup" --into restored/ >/dev/null
+load put --prefix wide/ --presplit 64 --clients 256 --seconds 6
 # Processes write their counts when they end.
 "$BIN" down --dir "$SCRATCH/cluster" >/dev/null
 mkdir -p "$(dirname "$OUT")"

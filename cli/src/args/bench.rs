@@ -108,6 +108,9 @@ pub struct LoadOptions {
     /// Number of concurrent operations, from 1 to 10000
     #[arg(long, default_value_t = 64, value_parser = number(1..=10_000_usize))]
     pub clients: usize,
+    /// Send each put and get as one call of the gRPC API, spread over all nodes, as programs without the Rust client do
+    #[arg(long)]
+    pub unary: bool,
     /// Duration of the measurement in seconds, from 1 to 1000000
     #[arg(long, default_value_t = 10, value_parser = number(1..=1_000_000_u64))]
     pub seconds: u64,

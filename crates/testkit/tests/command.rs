@@ -126,6 +126,13 @@ fn refusals(script: &Script) {
     unreachable.fails(&load, 3, "Unreachable");
     let empty = ["bench", "get", "--no-load", "--prefix", "nothing/", "--seconds", "1"];
     script.fails(&empty, 4, "none of the keys");
+    let unary = |load| {
+        ["bench", load, "--unary", "--no-load", "--prefix", "u/", "--keys", "3", "--seconds", "1"]
+    };
+    script.fails(&unary("scan"), 2, "only puts and gets");
+    script.fails(&unary("get"), 4, "none of the keys");
+    assert_eq!(script.run(&unary("put")).code, 0);
+    assert_eq!(script.run(&["delete", "--prefix", "u/", "--yes"]).out, "3 keys removed\n");
     script.expect(&["get", "n"], 0, "10\n");
     let removed = script.run(&["delete", "--prefix", "fruit/", "--yes"]);
     assert_eq!((removed.code, removed.out.as_str()), (0, "1 keys removed\n"), "{removed:?}");

@@ -100,7 +100,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "types",
         ],
     ),
-    // `debug dump` reads the data directories of processes that have ended.
+    // `debug dump` reads the data directories of processes that have ended. `bench --unary` calls the public API.
     (
         "isotherm",
         &[
@@ -111,10 +111,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "node",
             "meta",
+            "proto",
             "rangestore",
             "storage",
             "tables",
             "telemetry",
+            "transport",
             "types",
         ],
     ),

@@ -4,6 +4,7 @@ use super::keys::Keys;
 use super::load;
 use super::progress::progress;
 use super::recorder::{Recorder, Recorders, Timing};
+use super::unary::Unary;
 use crate::args::{Global, LoadOptions, Workload};
 use crate::command::client;
 use crate::command::signals::stop_signal;
@@ -46,6 +47,7 @@ impl Measurement {
 /// Runs loads on a cluster.
 pub struct Generator {
     pub client: Client,
+    unary: Option<Arc<Unary>>,
     keys: Arc<Keys>,
     stop: CancellationToken,
 }
@@ -55,6 +57,10 @@ impl Generator {
     pub async fn new(global: &Global, load: &Load) -> Result<Self, Failure> {
         let Load { workload, options, .. } = load;
         let (client, stop) = (client(global)?, stop_signal()?);
+        let unary = match options.unary {
+            true => Some(Arc::new(Unary::connect(&client, *workload).await?)),
+            false => None,
+        };
         let keys = Arc::new(Keys::new(*workload, options));
         if let Some(pieces) = options.presplit {
             load::presplit(&client, &keys, pieces).await?;
@@ -64,7 +70,7 @@ impl Generator {
         if needs_rows && !options.no_load {
             load::fill(&client, &keys, *workload, options.value_size, &stop).await?;
         }
-        Ok(Self { client, keys, stop })
+        Ok(Self { client, unary, keys, stop })
     }
 
     /// Runs a load to its end, or until the command is interrupted.
@@ -76,6 +82,7 @@ impl Generator {
         let shared = Arc::new(Shared {
             load,
             client: self.client.clone(),
+            unary: self.unary.clone(),
             keys: self.keys.clone(),
             recorders: Recorders::new(),
             done: AtomicU64::new(0),
@@ -105,6 +112,7 @@ impl Generator {
 struct Shared {
     load: Load,
     client: Client,
+    unary: Option<Arc<Unary>>,
     keys: Arc<Keys>,
     recorders: Recorders,
     /// Number of measured operations that have ended.
@@ -148,7 +156,10 @@ impl Shared {
                 true => load::value(options, &mut rng),
                 false => bytes::Bytes::new(),
             };
-            let outcome = load::execute(&self.client, kind, key, value, options).await;
+            let outcome = match &self.unary {
+                Some(unary) => Box::pin(unary.execute(number, kind, key, value)).await,
+                None => load::execute(&self.client, kind, key, value, options).await,
+            };
             if scheduled >= self.started {
                 let timing = Timing { response: scheduled.elapsed(), service: now.elapsed() };
                 self.recorders.with(number, |recorder| {

@@ -14,6 +14,7 @@ mod progress;
 mod recorder;
 mod result;
 mod sweep;
+mod unary;
 
 use crate::args::{Bench, BenchTool, Global};
 use crate::failure::Failure;

@@ -1,0 +1,76 @@
+//! Loads by one call of `isotherm.v1` per operation, as programs without the Rust client send them.
+
+use super::load::{Kind, Lookup};
+use crate::args::Workload;
+use crate::failure::{Failure, UNREACHABLE};
+use bytes::Bytes;
+use isotherm_client::{Client, ClientError, ErrorKind, NodeState};
+use isotherm_proto::v1::kv_client::KvClient;
+use isotherm_proto::v1::{GetRequest, PutRequest};
+use isotherm_transport::{Channel, channel, status_text};
+use isotherm_types::Key;
+use std::time::Duration;
+use tonic::{Code, Status};
+
+/// One connection to each node that was up at the start.
+pub struct Unary {
+    nodes: Vec<KvClient<Channel>>,
+    timeout: Duration,
+}
+
+impl Unary {
+    /// Fails unless `workload` consists of puts and gets.
+    pub async fn connect(client: &Client, workload: Workload) -> Result<Self, Failure> {
+        use Workload::{Aggregate, Cas, Incr, Scan, YcsbE, YcsbF};
+        if matches!(workload, Aggregate | Cas | Incr | Scan | YcsbE | YcsbF) {
+            let why =
+                "--unary sends only puts and gets: choose a workload such as put, get or mixed";
+            return Err(Failure::usage(why));
+        }
+        let mut nodes = Vec::new();
+        for node in client.admin().nodes().await?.iter().filter(|node| node.state == NodeState::Up)
+        {
+            let channel =
+                channel(&node.address).map_err(|e| Failure::new(UNREACHABLE, e.to_string()))?;
+            nodes.push(KvClient::new(channel));
+        }
+        if nodes.is_empty() {
+            return Err(Failure::new(UNREACHABLE, "no node is up; see `isotherm status`"));
+        }
+        Ok(Self { nodes, timeout: client.timeout() })
+    }
+
+    /// Sends a get or a put of the client with this `number`, which always uses the same node. Nothing is retried.
+    pub async fn execute(
+        &self,
+        number: usize,
+        kind: Kind,
+        key: Key,
+        value: Bytes,
+    ) -> Result<Lookup, ClientError> {
+        let mut node = self.nodes[number % self.nodes.len()].clone();
+        let call = async {
+            if kind.needs_value() {
+                node.put(PutRequest { key, value, ..PutRequest::default() }).await?;
+                return Ok(Lookup::Hit);
+            }
+            let row = node.get(GetRequest { key, ..GetRequest::default() }).await?;
+            Ok(if row.get_ref().found { Lookup::Hit } else { Lookup::Miss })
+        };
+        let outcome = tokio::time::timeout(self.timeout, call).await;
+        outcome
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")))
+            .map_err(|s| error(&s))
+    }
+}
+
+fn error(status: &Status) -> ClientError {
+    let kind = match status.code() {
+        Code::InvalidArgument => ErrorKind::Invalid,
+        Code::FailedPrecondition | Code::PermissionDenied => ErrorKind::Condition,
+        Code::ResourceExhausted => ErrorKind::Busy,
+        Code::Unavailable => ErrorKind::Unavailable,
+        _ => ErrorKind::Indeterminate,
+    };
+    ClientError::new(kind, status_text(status))
+}
