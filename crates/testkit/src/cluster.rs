@@ -91,7 +91,12 @@ pub struct ProcessCluster {
     disks: BTreeMap<Member, PowerLossDisk>,
     network: Option<CutNetwork>,
     clocks: BTreeMap<Member, FakeClock>,
-    _ports: PortBlock,
+    ports: PortBlock,
+    /// What further processes are started with.
+    options: ClusterOptions,
+    binary: PathBuf,
+    /// Former members, whose names are not used again.
+    forgotten: Vec<Member>,
     dir: TempDir,
 }
 
@@ -127,7 +132,10 @@ impl ProcessCluster {
             disks: BTreeMap::new(),
             network,
             clocks: BTreeMap::new(),
-            _ports: ports,
+            ports,
+            options: options.clone(),
+            binary: binary.clone(),
+            forgotten: Vec::new(),
             dir,
         };
         if options.fake_clocks {
@@ -140,6 +148,63 @@ impl ProcessCluster {
         }
         cluster.start_all()?;
         Ok(cluster)
+    }
+
+    /// Prepares a further member of the meta service, whose `--join` names the present ones and itself.
+    pub fn plan_meta(&mut self) -> anyhow::Result<Member> {
+        self.plan(Member::Meta)
+    }
+
+    /// Starts a further member of the meta service. It waits for `isotherm meta add`.
+    pub fn add_meta(&mut self) -> anyhow::Result<Member> {
+        let member = self.plan_meta()?;
+        self.start_member(member)?;
+        Ok(member)
+    }
+
+    /// Starts a further node, with these additional arguments.
+    pub fn add_node(&mut self, args: &[&str]) -> anyhow::Result<Member> {
+        let node = self.plan(Member::Node)?;
+        self.process_mut(node).spec_mut().args.extend(args.iter().map(OsString::from));
+        self.start_member(node)?;
+        Ok(node)
+    }
+
+    fn plan(&mut self, kind: fn(usize) -> Member) -> anyhow::Result<Member> {
+        anyhow::ensure!(self.network.is_none(), "a cluster with a network of its own cannot grow");
+        let is_free = |m: &Member| !self.processes.contains_key(m) && !self.forgotten.contains(m);
+        let member = (0..usize::MAX).map(kind).find(is_free).context("no free name")?;
+        let mut addresses: BTreeMap<_, _> =
+            self.processes.iter().map(|(m, p)| (*m, p.spec().listen)).collect();
+        addresses.insert(member, self.ports.next_address()?);
+        let options = self.options.clone();
+        let parent = self.data_parent(member, &options)?;
+        let spec = self.spec(member, &options, &self.binary, &addresses, &parent);
+        self.processes.insert(member, Process::new(spec));
+        Ok(member)
+    }
+
+    /// `ID=HOST:PORT` of a member of the meta service, for `--join` and `meta add`.
+    pub fn join_entry(&self, member: Member) -> String {
+        let (Member::Meta(index) | Member::Node(index)) = member;
+        format!("{}={}", index + 1, self.process(member).spec().listen)
+    }
+
+    /// Kills `members` and deletes their data directories.
+    pub fn lose(&mut self, members: &[Member]) -> anyhow::Result<()> {
+        self.kill(members)?;
+        for member in members {
+            std::fs::remove_dir_all(&self.process(*member).spec().data_dir)?;
+        }
+        Ok(())
+    }
+
+    /// Kills `member`, which is then no longer listed, started or waited for.
+    pub fn forget(&mut self, member: Member) -> anyhow::Result<()> {
+        self.kill(&[member])?;
+        self.processes.remove(&member);
+        self.forgotten.push(member);
+        Ok(())
     }
 
     /// All members, those of the meta service first.
