@@ -139,7 +139,20 @@ impl<M: StateMachine> Group<M> {
         }
     }
 
-    pub(super) fn votes(&self) -> bool {
+    /// Whether this member leads a quorum, or has heard of a leader `within` the last moments.
+    pub async fn is_led(&self, within: Duration) -> bool {
+        let Some(instance) = self.instance.load_full() else { return false };
+        if self.is_acknowledged() {
+            return true;
+        }
+        let heard = instance.raft.with_raft_state(|state| {
+            state.vote_last_modified().filter(|_| state.vote_ref().committed).map(|at| at.0)
+        });
+        heard.await.ok().flatten().is_some_and(|at| at.elapsed() < within)
+    }
+
+    /// Whether its role is [`MemberRole::Votes`].
+    pub fn votes(&self) -> bool {
         *self.role.borrow() == MemberRole::Votes
     }
 

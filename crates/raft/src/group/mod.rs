@@ -29,6 +29,7 @@ mod stall;
 mod state_machine;
 mod supervise;
 
+pub use admin::Configuration;
 pub use applied::Saved;
 pub use applied::StateMachine;
 pub use error::{GroupError, GroupOpenError};

@@ -1,6 +1,9 @@
 //! Requests to a member, one file each.
 
+mod configure;
 mod ensure_leadership;
 mod initialize;
 mod propose;
 mod transfer_away;
+
+pub use configure::Configuration;
