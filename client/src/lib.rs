@@ -73,10 +73,10 @@ pub use {bytes::Bytes, futures::future::BoxFuture, num_bigint::BigInt, tokio::sy
 
 pub use admin::{
     Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotRange, Index,
-    IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member, NodeIntent, NodeState,
-    NodeStatus, Operation, OperationKind, OperationState, ProcessKind, ProcessVersion, RangeIndex,
-    RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum, Rule, Setting,
-    SpanLoad, UpgradeStatus, User, UserToken,
+    IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member, MetaMember, NodeIntent,
+    NodeState, NodeStatus, Operation, OperationKind, OperationState, ProcessKind, ProcessVersion,
+    RangeIndex, RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum, Rule,
+    Setting, SpanLoad, UpgradeStatus, User, UserToken,
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};

@@ -28,7 +28,8 @@ pub struct MetaConfig {
     pub advertise: Option<String>,
     /// Data directory.
     pub data_dir: PathBuf,
-    /// Id and address of all members, including this one. Must be the same on all members.
+    /// Id and address of all members, including this one. Must be the same on all members of a new cluster. Once
+    /// the members have changed, it only serves to find them.
     pub peers: Vec<(u64, String)>,
     /// Initial layout of the cluster. Used only by the first leader of a new cluster.
     #[serde(default)]

@@ -70,9 +70,9 @@ pub enum MetaError {
     },
     /// The member was started with other members than the service has.
     #[error(
-        "the members of this meta service are {actual}, but --id and --join name {}. The members cannot be changed: \
-         start this one with a --join of {actual}. A member that replaces a lost one takes its id. If this member \
-         founded a cluster of its own by mistake, move its data directory away first",
+        "the members of this meta service are {actual}, but --id and --join name {}. --join does not change \
+         them: run `isotherm meta add` or `isotherm meta replace` first, or start this one with a --join of {actual}. If \
+         this member founded a cluster of its own by mistake, move its data directory away first",
         ids(configured),
         actual = ids(actual)
     )]
@@ -81,6 +81,16 @@ pub enum MetaError {
         actual: Vec<NodeId>,
         /// The members that this one was started with.
         configured: Vec<NodeId>,
+    },
+    /// The member does not belong to the service any more.
+    #[error(
+        "member {} was removed from the meta service, and its data directory is no longer needed. To use this machine \
+         again, start a member with an empty directory and a new id, and run `isotherm meta add`",
+        member.get()
+    )]
+    Removed {
+        /// Its id.
+        member: NodeId,
     },
     /// The Raft group of the member does not start.
     #[error("the meta group does not start")]

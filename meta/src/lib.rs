@@ -11,6 +11,7 @@
 //! | `member` | one member of the group: the agreed state, the leader, proposals |
 //! | `oracle` | the timestamp oracle: windows, physical clock, quorum rounds |
 //! | `registry` | what nodes report to the leader; in memory only |
+//! | `membership` | changes of the members |
 //! | `history` | the safe point, and timestamps that are protected for long reads and backups |
 //! | `node_logs` | how far the logs of nodes are synced |
 //! | `nodes` | registration and intent of nodes |
@@ -36,6 +37,7 @@ mod history;
 pub mod inspect;
 mod load_history;
 mod member;
+mod membership;
 mod metrics;
 mod node_logs;
 mod nodes;
@@ -59,4 +61,4 @@ mod upgrade;
 
 pub use config::{BootstrapConfig, MetaConfig};
 pub use error::MetaError;
-pub use process::run;
+pub use process::{run, successors_of_removed};

@@ -8,6 +8,7 @@
 //! | `oracle` | timestamps: requests are batched, never prefetched |
 //! | `heartbeat` | reports to the meta service, and what it returns |
 //! | `catalog` | the copy of the users, tokens and indexes of the cluster |
+//! | `meta_members` | the stored members of the meta service |
 //! | `reports` | the ranges in a heartbeat: those that changed |
 //! | `loads` | CPU load of the node and of its ranges |
 //! | `disk` | the free-space watermarks |
@@ -24,6 +25,7 @@ mod high_water;
 mod loads;
 mod log_check;
 mod message_budget;
+mod meta_members;
 mod metrics;
 mod oracle;
 mod policy;

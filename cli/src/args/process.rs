@@ -1,17 +1,62 @@
 //! `meta` and `node`: the processes of a cluster.
 
 use super::{MS, NodeAdmin, S};
-use crate::numbers::{DAY, duration, number};
-use clap::Args as ClapArgs;
+use crate::numbers::{DAY, address, duration, number};
+use clap::{Args as ClapArgs, Subcommand};
 use isotherm_types::limits;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// `meta`
+/// The subcommands of `meta`.
+#[derive(Debug, Subcommand)]
+pub enum MetaAdmin {
+    /// List the members, and a change that is under way
+    List,
+    /// Add a member; it votes once it runs and has caught up
+    Add(NewMember),
+    /// Remove a member, or cancel its addition
+    Remove {
+        /// Id of the member
+        #[arg(value_parser = number(1..=65_535_u64))]
+        id: u64,
+    },
+    /// Give the vote of a member, lost or not, to a new one
+    Replace {
+        /// Id of the member that leaves
+        #[arg(value_parser = number(1..=65_535_u64))]
+        old: u64,
+        #[command(flatten)]
+        new: NewMember,
+    },
+}
+
+/// The member that `meta add` and `meta replace` add.
 #[derive(Debug, ClapArgs)]
-#[command(args_override_self = true)]
+pub struct NewMember {
+    /// The new member: ID=HOST:PORT, with an id that no member has had
+    #[arg(value_parser = member)]
+    pub member: (u64, String),
+    /// Wait until it votes, even if it does not run yet
+    #[arg(long)]
+    pub wait: bool,
+}
+
+fn member(typed: &str) -> Result<(u64, String), String> {
+    let (id, at) = typed.split_once('=').ok_or("expected ID=HOST:PORT")?;
+    Ok((number(1..=65_535_u64)(id)?, address(at)?))
+}
+
+/// `meta`: runs a member, or has a subcommand that manages the members.
+#[derive(Debug, ClapArgs)]
+#[command(
+    args_override_self = true,
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true
+)]
 pub struct Meta {
+    #[command(subcommand)]
+    pub command: Option<MetaAdmin>,
     /// Id of this member, from 1 to 65535
     #[arg(long, env = "ISOTHERM_ID", default_value_t = 1, value_parser = number(1..=65_535_u64))]
     pub id: u64,
@@ -28,9 +73,10 @@ pub struct Meta {
     #[command(flatten)]
     pub security: Security,
     /// Data directory
-    #[arg(long, env = "ISOTHERM_DATA_DIR")]
-    pub data_dir: PathBuf,
-    /// All members of the meta service, including this one: ID=HOST:PORT,… [default: only this one]
+    #[arg(long, env = "ISOTHERM_DATA_DIR", required = true)]
+    pub data_dir: Option<PathBuf>,
+    /// All members of the meta service, including this one: ID=HOST:PORT,… [default: only this one,
+    /// which founds a new cluster if its directory is empty]
     #[arg(long, env = "ISOTHERM_JOIN", value_delimiter = ',')]
     pub join: Vec<String>,
     /// Number of nodes that must join before a new cluster creates its ranges, from 1 to 1000

@@ -97,6 +97,7 @@ async fn serve<F: Future>(
 }
 
 pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
+    let data_dir = args.data_dir.ok_or_else(|| Failure::usage("--data-dir is missing"))?;
     prepare(global, args.listen, args.http, args.security.insecure)?;
     let own = args.advertise.clone().unwrap_or_else(|| args.listen.to_string());
     let peers =
@@ -108,7 +109,7 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         listen: args.listen,
         http: args.http,
         advertise: args.advertise,
-        data_dir: args.data_dir.clone(),
+        data_dir: data_dir.clone(),
         peers,
         bootstrap: BootstrapConfig {
             nodes: args.bootstrap_nodes,
@@ -120,11 +121,12 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         disk_stall_limit_ms: args.disk_stall_limit.map(|d| d.as_millis() as u64),
     };
     let ended =
-        serve(args.security, &own, &args.data_dir, |stop| isotherm_meta::run(config, stop)).await?;
+        serve(args.security, &own, &data_dir, |stop| isotherm_meta::run(config, stop)).await?;
     ended.map_err(|error| {
         let code = match &error {
             isotherm_meta::MetaError::Config { .. }
             | isotherm_meta::MetaError::OtherMembers { .. } => USAGE,
+            isotherm_meta::MetaError::Removed { .. } => REFUSED,
             _ => UNEXPECTED,
         };
         Failure::new(code, chain(&error))

@@ -8,6 +8,10 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("up", &["up --detach", "up --nodes 5 --meta-nodes 3 --secure --dir cluster"]),
     ("down", &["down", "down --dir cluster"]),
     ("meta", &["meta --data-dir meta-1 --listen 127.0.0.1:7400"]),
+    ("meta list", &["meta list"]),
+    ("meta add", &["meta add 2=10.0.0.2:7400"]),
+    ("meta remove", &["meta remove 2"]),
+    ("meta replace", &["meta replace 3 4=10.0.0.4:7400 --wait"]),
     (
         "node",
         &["node --data-dir node-1 --listen 127.0.0.1:7410 --meta 127.0.0.1:7400 --label zone=a"],

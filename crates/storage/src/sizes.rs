@@ -67,6 +67,9 @@ pub const LAYOUTS: &[(&str, usize, &str)] = &[
     ("record group-secret in raft", 16, "a secret (`log/groups.rs`)"),
     ("record start in raft", 8, "the number of a start (`node/src/log_check.rs`)"),
     ("record unchecked in raft", 16, "the position of a log (`node/src/log_check.rs`)"),
+    ("record join in raft", 72, "nine ids (`meta/src/member/voter_readmission.rs`)"),
+    ("meta-members", 64 << 10, "a `MemberTable` (`node/src/meta_members.rs`)"),
+    ("REMOVED", 4 << 10, "nine addresses (`meta/src/process/removal.rs`)"),
     ("record part in raft", 1, "a mark (`meta/src/member/voter_readmission.rs`)"),
     ("part of a log file", 1 << 20, "zeros that are written ahead (`log/files.rs`)"),
 ];

@@ -5,6 +5,7 @@
 //! every request names its cluster (`named_cluster.rs`).
 
 mod can_stop;
+mod members;
 mod named_cluster;
 mod search;
 
@@ -18,15 +19,17 @@ use futures::stream::FuturesUnordered;
 use isotherm_net::Credentials;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
+use isotherm_proto::internal::membership_service_client::MembershipServiceClient;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_proto::internal::{self as pb, MembersRequest};
-use isotherm_types::limits;
+use isotherm_types::{NodeId, limits};
 use parking_lot::Mutex;
 use search::{Found, Search};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Response, Status};
@@ -43,12 +46,16 @@ const UNANSWERED_AFTER: Duration = Duration::from_millis(300);
 /// A client of one member.
 pub type MetaClient = MetaServiceClient<InterceptedService<Channel, NameCluster>>;
 
+/// A client of one member, for changes of the members.
+type MembershipClient = MembershipServiceClient<InterceptedService<Channel, NameCluster>>;
+
 /// Finds the leader, and remembers it until a member names another one.
 pub struct MetaLink {
     seeds: Vec<String>,
     credentials: Credentials,
     /// 0: not known yet.
     cluster: Arc<AtomicU64>,
+    members: watch::Sender<pb::MemberTable>,
     state: Mutex<State>,
 }
 
@@ -56,7 +63,14 @@ pub struct MetaLink {
 struct State {
     channels: BTreeMap<String, Channel>,
     leader: Option<String>,
-    members: Vec<(u64, String)>,
+    /// Nodes that can be asked for the members, when that was last done, and whose turn it is.
+    nodes: BTreeMap<NodeId, String>,
+    nodes_asked: Option<Instant>,
+    next_node: usize,
+    /// Whether a member has ever responded.
+    has_found: bool,
+    /// Whether a search has begun since the leader was last found.
+    is_searching: bool,
     /// Why the last request got no response. `None` if it got one.
     trouble: Option<String>,
 }
@@ -69,7 +83,13 @@ impl MetaLink {
 
     /// As [`Self::new`], with these `credentials`.
     pub fn with_credentials(seeds: Vec<String>, credentials: Credentials) -> Self {
-        Self { seeds, credentials, cluster: Arc::default(), state: Mutex::default() }
+        Self {
+            seeds,
+            credentials,
+            cluster: Arc::default(),
+            members: watch::Sender::default(),
+            state: Mutex::default(),
+        }
     }
 
     /// What connections to this cluster show and trust.
@@ -94,6 +114,22 @@ impl MetaLink {
     }
 
     fn client_naming(&self, address: &str, name: NameCluster) -> Result<MetaClient, WireError> {
+        Ok(MetaServiceClient::new(InterceptedService::new(self.channel(address)?, name))
+            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
+    }
+
+    /// A client of the remembered leader for changes of the members. For the `call` of [`Self::ask`].
+    pub fn membership(&self) -> Option<MembershipClient> {
+        let leader = self.state.lock().leader.clone()?;
+        let name = NameCluster(self.cluster.clone());
+        Some(MembershipServiceClient::new(InterceptedService::new(
+            self.channel(&leader).ok()?,
+            name,
+        )))
+    }
+
+    fn channel(&self, address: &str) -> Result<Channel, WireError> {
         let mut state = self.state.lock();
         let found = match state.channels.get(address) {
             Some(found) => found.clone(),
@@ -104,9 +140,7 @@ impl MetaLink {
                 made
             }
         };
-        Ok(MetaServiceClient::new(InterceptedService::new(found, name))
-            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
+        Ok(found)
     }
 
     /// Forgets the leader. Called when that member turns out not to lead.
@@ -125,9 +159,8 @@ impl MetaLink {
     pub fn check(&self, error: Option<pb::Error>) -> Result<(), WireError> {
         let Some(error) = error else { return Ok(()) };
         if error.code() == Code::NotLeader {
-            let mut state = self.state.lock();
-            let leader = state.members.iter().find(|(id, _)| *id == error.leader_node);
-            state.leader = leader.map(|(_, address)| address.clone());
+            let leader = self.members().members.into_iter().find(|m| m.id == error.leader_node);
+            self.state.lock().leader = leader.map(|member| member.address);
         }
         Err(error.into())
     }
@@ -148,10 +181,12 @@ impl MetaLink {
         if let Some(address) = known.filter(|_| self.cluster() != 0) {
             return self.client(&address);
         }
+        self.ask_nodes();
         let addresses = self.addresses();
         let mut asked: FuturesUnordered<_> =
             addresses.iter().map(|address| self.ask_member(address)).collect();
         let mut search = Search::new(self.cluster(), addresses.len());
+        search.generation = self.members.borrow().generation;
         let mut deadline = Instant::now() + MEMBERS_TIMEOUT;
         while let Ok(Some(response)) = tokio::time::timeout_at(deadline, asked.next()).await {
             search.note(response);
@@ -159,15 +194,16 @@ impl MetaLink {
                 deadline = deadline.min(Instant::now() + OTHERS_TIMEOUT);
             }
         }
-        let Found { cluster, members, leader } =
+        let Found { cluster, table, leader } =
             search.result().map_err(|error| self.with_advice(error))?;
         if !self.pin(cluster) {
             return Err(WireError::new(Code::Unavailable, "another cluster responded meanwhile"));
         }
-        self.set_members(members);
+        self.set_members(table);
         let leader = leader?;
         let client = self.client(&leader)?;
-        self.state.lock().leader = Some(leader);
+        let mut state = self.state.lock();
+        (state.leader, state.is_searching) = (Some(leader), false);
         Ok(client)
     }
 
@@ -175,9 +211,7 @@ impl MetaLink {
     /// responded.
     fn with_advice(&self, error: WireError) -> WireError {
         match self.credentials.advice() {
-            Some(advice)
-                if error.code() == Code::Unavailable && self.state.lock().members.is_empty() =>
-            {
+            Some(advice) if error.code() == Code::Unavailable && !self.state.lock().has_found => {
                 WireError::new(Code::Unavailable, format!("{}. {advice}", error.0.message))
             }
             _ => error,
@@ -219,24 +253,26 @@ impl MetaLink {
     /// The seeds, and the members that other members have named.
     fn addresses(&self) -> Vec<String> {
         let mut addresses = self.seeds.clone();
-        for (_, address) in &self.state.lock().members {
-            if !addresses.contains(address) {
-                addresses.push(address.clone());
+        for member in self.members().members {
+            if !addresses.contains(&member.address) {
+                addresses.push(member.address);
             }
         }
         addresses
     }
 
     /// Records the current members, and closes the connections to former ones.
-    fn set_members(&self, members: Vec<(u64, String)>) {
+    fn set_members(&self, table: pb::MemberTable) {
+        self.learn_members(table);
+        let members = self.members().members;
         let mut state = self.state.lock();
         let State { channels, leader, .. } = &mut *state;
         channels.retain(|address, _| {
             self.seeds.contains(address)
                 || leader.as_ref() == Some(address)
-                || members.iter().any(|(_, of)| of == address)
+                || members.iter().any(|member| member.address == *address)
         });
-        state.members = members;
+        state.has_found = true;
     }
 
     /// Asks one member, of whichever cluster, for the members and their leader.

@@ -40,6 +40,8 @@ impl ClusterVersion {
     /// Users, tokens, revoked certificates, indexes and protected timestamps are typed state of the meta service, and
     /// nodes get them when they change; see `meta/src/state/catalog`.
     pub const CATALOG: Self = Self(9);
+    /// The members of the meta service can change; see `meta/src/membership`.
+    pub const MEMBER_CHANGES: Self = Self::CATALOG;
     /// The meta service can continue from an older copy of its state; see `meta/src/nodes/witnesses.rs`.
     pub const OLDER_COPIES: Self = Self::CATALOG;
     /// No leader relies on a lease longer than that of [`RaftTiming::shortened`](crate::RaftTiming::shortened).

@@ -43,6 +43,8 @@ pub const RANGES_MAX: usize = 100_000;
 pub const NODES_MAX: usize = 2_000;
 /// Most members of the meta service.
 pub const MEMBERS_MAX: usize = 9;
+/// Members that can be removed from the meta service in the life of a cluster.
+pub const REMOVED_MEMBERS_MAX: usize = 1000;
 /// Most replicas of a range, those included that are being added or removed.
 pub const REPLICAS_MAX: usize = 16;
 /// Longest address of a process (`host:port`), in bytes.

@@ -3,7 +3,7 @@ image: isotherm
 imagePullPolicy: IfNotPresent
 
 meta:
-  # 1 or 3
+  # 1, 3 or 5. README.md says how to change it later.
   members: 3
   storage: 4Gi
   resources:

@@ -1,7 +1,11 @@
 //! What the members of the meta service ask each other, besides the messages of their group.
 
+use crate::state::MemberTable;
 use futures::future::BoxFuture;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId};
+use std::time::Duration;
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// State and software of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -9,8 +13,14 @@ pub(crate) struct MemberReport {
     pub member: NodeId,
     /// `None`: the member knows no cluster.
     pub cluster: Option<ClusterId>,
-    /// The members that it was started with, ascending.
+    /// The members that it knows, ascending.
     pub members: Vec<NodeId>,
+    /// Empty from older software.
+    pub table: MemberTable,
+    /// The voters according to its log.
+    pub voters: Vec<NodeId>,
+    /// It began with an empty directory, and grants no votes yet.
+    pub is_learning: bool,
     /// The leader that the member knows.
     pub leader: Option<NodeId>,
     pub term: u64,
@@ -20,6 +30,21 @@ pub(crate) struct MemberReport {
     pub supports: ClusterVersion,
     /// Version of its software.
     pub software: String,
+}
+
+/// Asks all `members` at once for their reports, for a second at most.
+pub(crate) async fn ask_all(
+    client: &dyn MemberClient,
+    members: Vec<(NodeId, String)>,
+) -> Vec<(NodeId, Result<MemberReport, String>)> {
+    let mut queries = Vec::new();
+    for (id, address) in members {
+        queries.push(async move {
+            let response = tokio::time::timeout(QUERY_TIMEOUT, client.report(&address)).await;
+            (id, response.unwrap_or_else(|_| Err("no response in time".to_owned())))
+        });
+    }
+    futures::future::join_all(queries).await
 }
 
 /// Asks other members.

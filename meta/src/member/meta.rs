@@ -3,12 +3,13 @@
 use super::member_client::MemberReport;
 use crate::request_error::{Reason, RequestError};
 use crate::settings::Settings;
-use crate::state::{Command, MetaState, Reply};
+use crate::state::{Command, MemberTable, MetaState, Reply};
 use isotherm_raft::{Group, GroupError, Leadership};
 use isotherm_telemetry::build_info;
 use isotherm_types::limits::META_COMMAND_BYTES_MAX;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId};
 use parking_lot::{Mutex, RwLockReadGuard};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,8 +23,10 @@ const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
 /// One member of the group.
 pub(crate) struct Meta {
     me: NodeId,
-    /// All members with their addresses, by id.
-    members: Vec<(NodeId, String)>,
+    /// The members of `--join` with their addresses, by id.
+    configured: Vec<(NodeId, String)>,
+    /// The newest table that another process has reported. The log of this member may lag, or not be continued at all.
+    heard: Mutex<MemberTable>,
     group: Arc<Group<MetaState>>,
     /// The cluster of the data directory, which is known before the state is applied; 0: none yet.
     stored_cluster: Arc<AtomicU64>,
@@ -73,7 +76,7 @@ pub(crate) fn unexpected(reply: Reply) -> RequestError {
 impl Meta {
     pub(crate) fn new(
         me: NodeId,
-        members: Vec<(NodeId, String)>,
+        configured: Vec<(NodeId, String)>,
         group: Arc<Group<MetaState>>,
         stored_cluster: Arc<AtomicU64>,
     ) -> Self {
@@ -83,7 +86,16 @@ impl Meta {
         };
         let (serving, settings) = (AtomicU64::new(0), Mutex::new(Arc::new(settings)));
         let setting_change = tokio::sync::Mutex::default();
-        Self { me, members, group, stored_cluster, serving, settings, setting_change }
+        Self {
+            me,
+            configured,
+            heard: Mutex::default(),
+            group,
+            stored_cluster,
+            serving,
+            settings,
+            setting_change,
+        }
     }
 
     /// The cluster that this member belongs to, if it knows one.
@@ -99,8 +111,44 @@ impl Meta {
     }
 
     /// All members with their addresses, by id.
-    pub(crate) fn members(&self) -> &[(NodeId, String)] {
-        &self.members
+    pub(crate) fn members(&self) -> Vec<(NodeId, String)> {
+        self.member_table().addresses.into_iter().collect()
+    }
+
+    /// All members but this one.
+    pub(crate) fn others(&self) -> Vec<(NodeId, String)> {
+        self.members().into_iter().filter(|(id, _)| *id != self.me).collect()
+    }
+
+    /// The members of `--join`.
+    pub(crate) fn configured(&self) -> &[(NodeId, String)] {
+        &self.configured
+    }
+
+    /// The newest known table, or the members of `--join` if they have never changed. The caller may hold the state.
+    pub(crate) fn member_table(&self) -> MemberTable {
+        let applied = self.group.state().read_recursive().member_table().clone();
+        let heard = self.heard.lock().clone();
+        let mut table = if heard.is_newer_than(&applied) { heard } else { applied };
+        for (id, address) in &self.configured {
+            // Its own address is where it was started: a single member that has moved could not be found otherwise.
+            if !table.is_stored() || (*id == self.me && table.addresses.contains_key(id)) {
+                table.addresses.insert(*id, address.clone());
+            }
+        }
+        table
+    }
+
+    /// Takes a table of this cluster from another process, if it is newer. Only committed tables are passed on.
+    pub(crate) fn hear(&self, table: MemberTable) {
+        let mut heard = self.heard.lock();
+        if table.is_newer_than(&heard) {
+            *heard = table;
+        }
+    }
+
+    pub(crate) fn group(&self) -> &Group<MetaState> {
+        &self.group
     }
 
     /// The agreed state. Must not be called while the caller holds the result of an earlier call: entries
@@ -141,13 +189,14 @@ impl Meta {
     /// On the leader: the other members that lack the entry `index`, or have not responded `within` the last moments.
     pub(crate) fn members_behind(&self, index: u64, within: Duration) -> Vec<NodeId> {
         let following = self.group.followers_with(index, within);
-        let members = self.members.iter().map(|(id, _)| *id);
+        let members = self.member_table().addresses.into_keys();
         members.filter(|id| *id != self.me && !following.contains(id)).collect()
     }
 
-    /// How many members may be missing from a quorum.
+    /// How many members may be missing from a quorum, both before and after a change that is under way.
     pub(crate) fn minority(&self) -> usize {
-        (self.members.len() - 1) / 2
+        let table = self.member_table();
+        table.addresses.len().saturating_sub(1 + usize::from(table.is_changing())) / 2
     }
 
     /// Whether a quorum acknowledges this member as the leader.
@@ -252,10 +301,15 @@ impl Meta {
 
     /// What this member reports about itself.
     pub(crate) fn report(&self) -> MemberReport {
+        let table = self.member_table();
+        let voters: BTreeSet<_> = self.group.configuration().voters.into_iter().flatten().collect();
         MemberReport {
             member: self.me,
             cluster: self.cluster(),
-            members: self.members.iter().map(|(id, _)| *id).collect(),
+            members: table.addresses.keys().copied().collect(),
+            table,
+            voters: voters.into_iter().collect(),
+            is_learning: !self.group.votes(),
             leader: self.known_leader(),
             term: self.leadership().term,
             last_log_index: self.group.last_log_index(),

@@ -15,7 +15,7 @@ mod voter_readmission;
 mod voter_watch;
 
 pub(crate) use disk_watch::DiskWatch;
-pub(crate) use member_client::{MemberClient, MemberReport};
+pub(crate) use member_client::{MemberClient, MemberReport, ask_all};
 pub(crate) use meta::{Meta, unexpected};
-pub(crate) use voter_readmission::{Admission, VoterReadmission, initial_role};
+pub(crate) use voter_readmission::{Admission, VoterReadmission, initial_role, was_admitted_with};
 pub(crate) use voter_watch::VoterWatch;

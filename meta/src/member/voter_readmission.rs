@@ -7,9 +7,12 @@
 //! know could have been elected with a vote that this member has lost. It votes again when its log has
 //! reached the log of that leader. A record in its log marks it until then, so that a restart does not
 //! treat it as complete.
+//!
+//! A member that is being added has never voted, so it needs only the leader.
 
-use super::member_client::{MemberClient, MemberReport};
-use crate::state::MetaState;
+use super::member_client::{MemberClient, MemberReport, ask_all};
+use super::meta::Meta;
+use crate::state::{MemberTable, MetaState};
 use isotherm_raft::{Group, MemberRole};
 use isotherm_storage::{LogEngine, StorageError};
 use isotherm_types::NodeId;
@@ -17,13 +20,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(100);
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts between two log lines while the member waits for the others.
 const LOG_EVERY: u32 = 100;
 /// Record of the log engine: `LEARNS` until the member has caught up, then `VOTES`.
 const RECORD: &str = "part";
 const LEARNS: &[u8] = &[1];
 const VOTES: &[u8] = &[2];
+/// Record of the log engine: the ids in the `--join` with which the member was admitted to a service whose members had
+/// changed. They can include members that are added after it.
+const JOIN_RECORD: &str = "join";
+
+fn join_record(ids: &[NodeId]) -> Vec<u8> {
+    ids.iter().flat_map(|id| id.get().to_be_bytes()).collect()
+}
+
+pub(crate) fn was_admitted_with(log: &dyn LogEngine, ids: &[NodeId]) -> bool {
+    matches!(log.node_state(JOIN_RECORD), Ok(Some(record)) if record == join_record(ids))
+}
 
 /// Role of a member at its start, by its log; `is_new`: nothing was ever written to the log.
 pub(crate) fn initial_role(log: &dyn LogEngine, is_new: bool) -> Result<MemberRole, StorageError> {
@@ -58,8 +71,7 @@ pub(crate) enum Admission {
 pub(crate) struct VoterReadmission {
     pub group: Arc<Group<MetaState>>,
     pub log: Arc<dyn LogEngine>,
-    /// Ids and addresses of all other members.
-    pub others: Vec<(NodeId, String)>,
+    pub meta: Arc<Meta>,
     pub client: Arc<dyn MemberClient>,
 }
 
@@ -81,10 +93,13 @@ impl VoterReadmission {
                         "the data directory is empty, but the cluster exists: this member votes \
                          again when it has caught up"
                     );
-                    self.mark(LEARNS).await?;
+                    if self.meta.member_table().is_stored() {
+                        self.put(JOIN_RECORD, join_record(ids)).await?;
+                    }
+                    self.put(RECORD, LEARNS.to_vec()).await?;
                     self.group.take(MemberRole::Learns);
                     self.group.wait_applied(last_index).await;
-                    self.mark(VOTES).await?;
+                    self.put(RECORD, VOTES.to_vec()).await?;
                     self.group.take(MemberRole::Votes);
                     tracing::info!(leader = leader.get(), last_index, "this member votes again");
                     return Ok(Admission::Readmitted);
@@ -104,23 +119,71 @@ impl VoterReadmission {
     }
 
     async fn query_others(&self, ids: &[NodeId]) -> Others {
-        let queries = self.others.iter().map(|(id, address)| async move {
-            let response = tokio::time::timeout(QUERY_TIMEOUT, self.client.report(address)).await;
-            (*id, response.unwrap_or_else(|_| Err("no response in time".to_owned())))
-        });
-        let responses = futures::future::join_all(queries).await;
+        let (me, table) = (self.meta.me(), self.meta.member_table());
+        let responses = ask_all(&*self.client, self.meta.others()).await;
+        let reports = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
+        for report in reports() {
+            let is_own = self.meta.cluster().is_none_or(|own| report.cluster == Some(own));
+            if is_own && (report.table.knows(me) || table.is_stored()) {
+                self.meta.hear(report.table.clone());
+            }
+        }
+        if self.meta.member_table() != table {
+            return Others::Undecided("the members have changed".to_owned());
+        }
+        if table.is_stored() {
+            return evaluate_changed(me, &table, &responses);
+        }
+        // A `--join` that omits members is a mistake, unless a change explains it.
+        let may_add = |report: &MemberReport| {
+            report.cluster.is_some()
+                && !report.members.contains(&me)
+                && (report.table.is_stored() || report.members.iter().all(|id| ids.contains(id)))
+        };
+        if reports().any(may_add)
+            && !reports().any(|r| r.cluster.is_some() && r.members.contains(&me))
+        {
+            return not_added(me);
+        }
         compare_members(ids, &responses).unwrap_or_else(|| evaluate(&responses))
     }
 
-    async fn mark(&self, record: &'static [u8]) -> Result<(), StorageError> {
+    async fn put(&self, name: &'static str, record: Vec<u8>) -> Result<(), StorageError> {
         let log = self.log.clone();
-        let put = move || log.put_node_state(RECORD, record.to_vec());
+        let put = move || log.put_node_state(name, record);
         let done = isotherm_task::blocking(put).await;
         done.unwrap_or_else(|e| Err(StorageError::Io(std::io::Error::other(e))))
     }
 }
 
 type Responses = [(NodeId, Result<MemberReport, String>)];
+
+fn not_added(me: NodeId) -> Others {
+    Others::Undecided(format!(
+        "this is not a member yet: run `isotherm meta add {}=HOST:PORT`, or `meta replace`",
+        me.get()
+    ))
+}
+
+/// The state of a service whose members have changed. It is never new.
+fn evaluate_changed(me: NodeId, table: &MemberTable, responses: &Responses) -> Others {
+    if !table.addresses.contains_key(&me) {
+        return not_added(me);
+    }
+    let reports = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
+    let learner = table.joining.filter(|id| !reports().any(|report| report.voters.contains(id)));
+    let leader = reports().find(|report| {
+        report.leader == Some(report.member) && report.table.revision == table.revision
+    });
+    if let Some(leader) = leader.filter(|_| learner == Some(me)) {
+        return Others::Led { leader: leader.member, last_index: leader.last_log_index };
+    }
+    let voters: Vec<_> = responses.iter().filter(|(id, _)| Some(*id) != learner).cloned().collect();
+    match evaluate(&voters) {
+        Others::New => Others::Undecided("no other member has the state".to_owned()),
+        others => others,
+    }
+}
 
 /// `None` if no other member was started with other members than `ids`.
 fn compare_members(ids: &[NodeId], responses: &Responses) -> Option<Others> {
@@ -182,6 +245,9 @@ mod tests {
         MemberReport {
             member: NodeId(by),
             members: [1, 2, 3].map(NodeId).into(),
+            table: MemberTable::default(),
+            voters: [1, 2, 3].map(NodeId).into(),
+            is_learning: false,
             cluster: (cluster != 0).then_some(ClusterId(cluster)),
             leader: (leader != 0).then_some(NodeId(leader)),
             term,
@@ -208,6 +274,23 @@ mod tests {
             (NodeId(3), Err("connection refused".to_owned())),
         ];
         assert_eq!(evaluate(&silent), Others::Undecided("member 3: connection refused".to_owned()));
+    }
+
+    #[test]
+    fn only_a_member_that_has_never_voted_is_admitted_while_another_is_down() {
+        let admitted = |me: u64| {
+            let addresses = (1..=4).map(|id| (NodeId(id), String::new())).collect();
+            let table = MemberTable {
+                revision: 1,
+                addresses,
+                joining: Some(NodeId(me)),
+                ..Default::default()
+            };
+            let leader = MemberReport { table: table.clone(), ..response(2, 9, 2, 4) };
+            let responses = [(NodeId(1), Err("down".to_owned())), (NodeId(2), Ok(leader))];
+            matches!(evaluate_changed(NodeId(me), &table, &responses), Others::Led { .. })
+        };
+        assert!(admitted(4) && !admitted(3));
     }
 
     #[test]

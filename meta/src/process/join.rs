@@ -1,9 +1,11 @@
 //! How a member without data becomes part of the group.
 
+use super::follow_members::ask_for_table;
 use crate::error::MetaError;
-use crate::member::{Admission, VoterReadmission};
+use crate::member::{Admission, MemberClient, Meta, VoterReadmission, was_admitted_with};
 use crate::state::MetaState;
 use isotherm_raft::Group;
+use isotherm_storage::LogEngine;
 use isotherm_types::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +14,24 @@ use tokio_util::sync::CancellationToken;
 /// How much longer each member waits than the one before it until it initializes the group itself.
 const INITIALIZE_STEP: Duration = Duration::from_secs(2);
 
-/// Refuses a start with other members than the group has stored. They would be listed, but would never vote.
+/// Refuses a `--join` that no change of the members explains: its operator expects members that would never vote.
 pub(super) async fn check_members(
-    group: &Group<MetaState>,
+    meta: &Meta,
+    log: &dyn LogEngine,
+    client: &dyn MemberClient,
     ids: &[NodeId],
 ) -> Result<(), MetaError> {
-    let actual = group.voters().await;
-    if actual.is_empty() || actual == ids {
+    let actual = meta.group().voters().await;
+    let is_explained = || {
+        let table = meta.member_table();
+        table.is_stored() && ids.iter().all(|id| table.knows(*id))
+    };
+    if actual.is_empty() || actual == ids || is_explained() || was_admitted_with(log, ids) {
+        return Ok(());
+    }
+    // The members may have changed while this one was down.
+    ask_for_table(meta, client).await;
+    if is_explained() {
         return Ok(());
     }
     Err(MetaError::OtherMembers { actual, configured: ids.to_vec() })

@@ -3,6 +3,7 @@
 use super::backups::Backups;
 use super::founder::Founder;
 use super::gauges::HealthGauges;
+use crate::membership::drive_members;
 use crate::metrics as names;
 use crate::parts::Parts;
 use crate::request_error::RequestError;
@@ -88,6 +89,7 @@ impl Leader {
             dispatcher.run(term),
             Backups::new(&self.parts).run(),
             self.parts.voters.run(),
+            drive_members(meta, registry, &*self.parts.members, term),
             self.parts.orphans.run(),
             HealthGauges::run(&self.parts)
         );

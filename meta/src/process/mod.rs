@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | readmission | initializes a new group, or readmits a member that lost its data | when it votes |
 //! | leader | while the member leads: founds the cluster, updates the map and the safe point | at shutdown |
+//! | members | follows the table of members | when this member is removed, which ends the process |
 //! | disk | watches the free space, and whether the disk responds | at shutdown |
 //! | identity | writes the cluster id into the data directory once it is known | when it is written |
 //! | policy | admits users once the member has caught up, and follows their rights | at shutdown |
@@ -15,6 +16,7 @@
 
 mod backup_attempts;
 mod backups;
+mod follow_members;
 mod founder;
 mod gauges;
 mod health;
@@ -22,11 +24,13 @@ mod join;
 mod leader;
 mod own_members;
 mod policy;
+mod removal;
 mod run;
 mod storage;
 
 #[cfg(test)]
 pub(crate) use leader::Leader;
+pub use removal::successors_of_removed;
 pub use run::run;
 #[cfg(test)]
 pub(crate) use storage::close_log;

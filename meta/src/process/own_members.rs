@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Passes on only the messages of the members that `--join` names.
+/// Passes on only the messages of the other members.
 #[derive(Clone)]
 pub(super) struct OwnMembers {
     inbox: Inbox,
@@ -33,9 +33,18 @@ impl OwnMembers {
 
     async fn check(&self, header: &Header) -> Result<(), String> {
         let (from, named) = (NodeId(header.from_node), ClusterId(header.cluster_id));
-        let mut others = self.meta.members().iter().filter(|(id, _)| *id != self.meta.me());
-        let Some((_, address)) = others.find(|(id, _)| *id == from) else {
-            return Err(format!("the --join of this member does not name member {}", from.get()));
+        let table = self.meta.member_table();
+        if table.removed.contains(&from) {
+            return Err(format!("member {} was removed", from.get()));
+        }
+        let Some(address) = table.addresses.get(&from).filter(|_| from != self.meta.me()) else {
+            // It may have been added while this member was down. A leader knows all members.
+            let may_be_new = from != self.meta.me()
+                && self.meta.cluster() == Some(named)
+                && !self.meta.is_acknowledged();
+            return may_be_new
+                .then_some(())
+                .ok_or_else(|| format!("this member does not know member {}", from.get()));
         };
         let is_own = match self.meta.cluster() {
             // Such a sender votes only after all members of its `--join` have reported the same members.

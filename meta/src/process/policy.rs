@@ -52,8 +52,8 @@ async fn catch_up(meta: &Meta, group: &Group<MetaState>) -> Option<()> {
     if leader == meta.me() {
         group.ensure_leadership().await.ok()?;
     } else {
-        let (_, address) = meta.members().iter().find(|(id, _)| *id == leader)?;
-        let report = GrpcMembers.report(address).await.ok()?;
+        let (_, address) = meta.members().into_iter().find(|(id, _)| *id == leader)?;
+        let report = GrpcMembers.report(&address).await.ok()?;
         if report.leader != Some(leader) || report.last_log_index == 0 {
             return None;
         }

@@ -1,10 +1,12 @@
 //! The lifecycle of a member: open, serve, transfer leadership, close.
 
+use super::follow_members::follow_members;
 use super::health::MemberHealth;
 use super::join::{check_members, join_group};
 use super::leader::Leader;
 use super::own_members::OwnMembers;
 use super::policy::follow_rights;
+use super::removal::successors_of_removed;
 use super::storage::{Storage, blocking, close_log};
 use crate::config::MetaConfig;
 use crate::error::MetaError;
@@ -45,6 +47,9 @@ pub fn run(
 ) -> BoxFuture<'static, Result<(), MetaError>> {
     Box::pin(async move {
         config.check()?;
+        if successors_of_removed(&config.data_dir).is_some() {
+            return Err(MetaError::Removed { member: config.member() });
+        }
         // The ports are bound first, so that a port in use is reported before the group starts.
         let (grpc, http) = (listen(config.listen)?, listen(config.http_addr())?);
         let (member, joining) = Member::open(&config).await?;
@@ -66,6 +71,7 @@ type Joining = Option<JoinHandle<Result<(), MetaError>>>;
 struct Member {
     parts: Parts,
     group: Arc<Group<MetaState>>,
+    peers: Peers,
     dir: Arc<DataDir>,
     log: Arc<dyn LogEngine>,
     /// Cluster id that the transport sends; 0 until it is known.
@@ -107,28 +113,28 @@ impl Member {
         let group = Group::open(options, log.clone(), state, sender).await?;
         let members = config.members();
         let ids: Vec<_> = members.iter().map(|(id, _)| *id).collect();
-        if let Err(error) = check_members(&group, &ids).await {
+        let client: Arc<dyn MemberClient> = Arc::new(GrpcMembers);
+        let meta = Arc::new(Meta::new(me, members, group.clone(), cluster.clone()));
+        let checked = check_members(&meta, &*log, &*client, &ids).await;
+        if let Err(error) = checked {
             group.shutdown().await;
-            drop(group);
+            drop((meta, group));
             close_log(log).await;
             return Err(error);
         }
-        let client: Arc<dyn MemberClient> = Arc::new(GrpcMembers);
         let joining = (role != MemberRole::Votes).then(|| {
-            let others = members.iter().filter(|(id, _)| *id != me).cloned().collect();
             let (group, log, client) = (group.clone(), log.clone(), client.clone());
-            let readmission = VoterReadmission { group, log, others, client };
+            let readmission = VoterReadmission { group, log, meta: meta.clone(), client };
             let join = join_group(readmission, ids, me, work.clone());
             tasks.spawn(guarded("readmission to the meta group", join))
         });
         let oracle = Oracle::start(me, group.clone(), &tasks, work.clone());
-        let meta = Arc::new(Meta::new(me, members, group.clone(), cluster.clone()));
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (history, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes));
-        let connections = Connections { peers, members: client, history, nodes };
+        let connections = Connections { peers: peers.clone(), members: client, history, nodes };
         let parts = Parts::new(meta, oracle, disk, connections);
         let servers = CancellationToken::new();
-        let member = Self { parts, group, dir, log, cluster, tasks, work, servers };
+        let member = Self { parts, group, peers, dir, log, cluster, tasks, work, servers };
         member.spawn_tasks(config);
         Ok((member, joining))
     }
@@ -169,7 +175,7 @@ impl Member {
         joining: Joining,
         stop: CancellationToken,
     ) -> Result<(), MetaError> {
-        let members = self.parts.meta.members().iter().map(|(_, address)| address.clone());
+        let members = self.parts.meta.member_table().addresses.into_values();
         let console = isotherm_console::routes(members.collect(), "");
         let console =
             console.map_err(|e| MetaError::Server { what: "console", why: e.to_string() })?;
@@ -182,10 +188,13 @@ impl Member {
         let servers = self.servers.clone();
         let metrics = MetricsHandle::install();
         let mut http = tokio::spawn(serve_http(http, health, metrics, console, servers));
+        let removed =
+            follow_members(&self.parts.meta, &*self.parts.members, &self.peers, self.dir.path());
         let ended = tokio::select! {
             () = stop.cancelled() => Ok(()),
             ended = &mut grpc => Err(server_ended("gRPC", ended)),
             ended = &mut http => Err(server_ended("HTTP", ended)),
+            error = removed => Err(error),
             Err(error) = self.remember_cluster() => Err(error),
             Some(Ok(Err(error))) = OptionFuture::from(joining) => Err(error),
         };

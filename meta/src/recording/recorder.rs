@@ -88,7 +88,8 @@ impl Recorder {
     /// Adds what the leader has measured since the last column.
     pub(crate) async fn copy_from_leader(&self) {
         let leader = self.meta.leadership().leader;
-        let leader = self.meta.members().iter().find(|(id, _)| Some(*id) == leader);
+        let members = self.meta.members();
+        let leader = members.iter().find(|(id, _)| Some(*id) == leader);
         let Some((id, address)) = leader.filter(|(id, _)| *id != self.meta.me()) else { return };
         loop {
             let after_ms = self.history.lock().ends_ms();

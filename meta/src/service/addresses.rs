@@ -10,10 +10,8 @@ pub(super) fn cluster_named(id: u64) -> Option<ClusterId> {
 }
 
 /// All members with their addresses.
-pub(super) fn member_list(members: &[(NodeId, String)]) -> Vec<pb::Member> {
-    let member =
-        |(id, address): &(NodeId, String)| pb::Member { id: id.get(), address: address.clone() };
-    members.iter().map(member).collect()
+pub(super) fn member_list(members: Vec<(NodeId, String)>) -> Vec<pb::Member> {
+    members.into_iter().map(|(id, address)| pb::Member { id: id.get(), address }).collect()
 }
 
 /// Addresses of all nodes that are not decommissioned.

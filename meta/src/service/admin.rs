@@ -37,6 +37,9 @@ impl Service {
             last_log_index: report.last_log_index,
             supports_version: report.supports.to_wire(),
             software: report.software,
+            table: Some(report.table.into()),
+            voters: report.voters.into_iter().map(NodeId::get).collect(),
+            is_learning: report.is_learning,
         }
     }
 

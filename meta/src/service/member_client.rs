@@ -25,6 +25,9 @@ impl From<pb::MembersResponse> for MemberReport {
             last_log_index: response.last_log_index,
             supports: ClusterVersion::from_wire(response.supports_version),
             software: response.software,
+            table: response.table.unwrap_or_default().into(),
+            voters: response.voters.into_iter().map(NodeId).collect(),
+            is_learning: response.is_learning,
         }
     }
 }

@@ -16,6 +16,7 @@ mod hot;
 mod load_history;
 mod loads;
 mod member_client;
+mod membership;
 mod node_client;
 mod older_copy;
 mod operations;

@@ -35,6 +35,8 @@ responses! {
     HeartbeatResponse: Unavailable,
     ReportDamageResponse: Unavailable,
     GetRangesResponse: Unavailable,
+    ListMembersResponse: Unavailable,
+    OrderMembersResponse: Indeterminate,
     ListNodesResponse: Unavailable,
     AllocateIdsResponse: Indeterminate,
     GetSettingsResponse: Unavailable,

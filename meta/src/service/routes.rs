@@ -1,6 +1,7 @@
 //! The gRPC services of a member, except for the messages of its group.
 
 use super::grpc::Service;
+use super::membership::membership_service;
 use crate::error::MetaError;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::meta_service_server::MetaServiceServer;
@@ -21,13 +22,14 @@ pub(crate) fn routes(
     is_ready: impl Fn() -> bool + Send + Sync + 'static,
     stop: CancellationToken,
 ) -> Result<RoutesBuilder, MetaError> {
+    let membership = membership_service(service.parts.clone());
     let meta = service.parts.meta.clone();
     let service = MetaServiceServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let service = InterceptedService::new(service, move |request: Request<()>| {
-        check_named_cluster(&request, meta.cluster()).map(|()| request)
-    });
+    let check =
+        move |request: Request<()>| check_named_cluster(&request, meta.cluster()).map(|()| request);
+    let service = InterceptedService::new(service, check.clone());
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -36,6 +38,7 @@ pub(crate) fn routes(
     let mut routes = Routes::builder();
     routes
         .add_service(service)
+        .add_service(InterceptedService::new(membership, check))
         .add_service(health_service(SERVICES, is_ready, stop))
         .add_service(process_service())
         .add_service(reflection);

@@ -11,6 +11,7 @@ mod command;
 #[cfg(test)]
 mod fuzz_tests;
 mod ledger;
+mod members;
 mod merges;
 mod meta_state;
 mod moves;
@@ -29,6 +30,7 @@ mod window;
 pub use catalog::{Catalog, CatalogCommand, Kind, StoredGrant};
 pub use command::{Command, Founding};
 pub use ledger::Ledger;
+pub use members::MemberTable;
 pub use merges::{Merge, MergeCommand};
 pub use meta_state::{MetaState, SEED_NUMBER};
 pub use moves::{Move, MoveCommand};

@@ -31,7 +31,8 @@ impl Upgrader {
 
     /// Asks every member which version it supports. Nodes report it with their heartbeats.
     pub(crate) async fn survey(&self) -> Survey {
-        let members = self.meta.members().iter().map(|(id, address)| async move {
+        let members = self.meta.members();
+        let members = members.iter().map(|(id, address)| async move {
             let report = if *id == self.meta.me() {
                 Some(self.meta.report())
             } else {

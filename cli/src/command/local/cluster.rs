@@ -121,6 +121,25 @@ impl Cluster {
         self.meta.iter().chain(&self.nodes)
     }
 
+    /// The processes that have to run. Removed members stay listed, because the first has the initial parameters.
+    pub fn wanted(&self) -> impl Iterator<Item = &Process> {
+        self.processes().filter(|process| !process.is_removed())
+    }
+
+    /// The addresses of the members; if all were removed, those of their successors.
+    pub fn meta_addresses(&self) -> Vec<String> {
+        let mut addresses: Vec<_> =
+            self.meta.iter().filter(|m| !m.is_removed()).map(|m| m.address.clone()).collect();
+        if addresses.is_empty() {
+            let known =
+                self.meta.iter().filter_map(|m| isotherm_meta::successors_of_removed(&m.data_dir));
+            addresses.extend(known.flatten());
+            addresses.sort();
+            addresses.dedup();
+        }
+        addresses
+    }
+
     fn processes_mut(&mut self) -> impl Iterator<Item = &mut Process> {
         self.meta.iter_mut().chain(&mut self.nodes)
     }

@@ -100,9 +100,9 @@ fn print_ready(
     started: usize,
     certs: Option<&Path>,
 ) -> Result<(), Failure> {
-    let meta: Vec<_> = cluster.meta.iter().map(|m| m.address.clone()).collect();
+    let meta = cluster.meta_addresses();
     // With certificates `isotherm console` shows it.
-    let http = cluster.meta.first().map(|member| format!("http://{}", member.http));
+    let http = cluster.wanted().next().map(|member| format!("http://{}", member.http));
     let console = http.filter(|_| certs.is_none());
     match global.plain() {
         Format::Json => {
@@ -123,7 +123,7 @@ fn print_ready(
         Format::Table => output::line(&format!(
             "ready: {}, {} meta, {started} started; --meta {}{}{}; data in {}",
             output::count(cluster.nodes.len(), "node"),
-            cluster.meta.len(),
+            meta.len(),
             meta.join(","),
             certs.map_or(String::new(), |certs| format!(" --certs {}", certs.display())),
             console.map_or(String::new(), |address| format!("; console {address}")),
@@ -135,7 +135,7 @@ fn print_ready(
 /// Fails if an address of a process that has to be started is in use: clients would reach the process there
 /// instead of this cluster.
 fn check_ports(cluster: &Cluster) -> Result<(), Failure> {
-    let wanted = cluster.processes().filter(|process| !process.is_running());
+    let wanted = cluster.wanted().filter(|process| !process.is_running());
     let mut wanted = wanted.flat_map(|process| [&process.address, &process.http]);
     let Some(taken) = wanted.find(|address| ports::is_taken(address)) else { return Ok(()) };
     let owner = ports::owner(taken).unwrap_or_else(|| "another process".to_owned());

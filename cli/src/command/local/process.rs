@@ -50,6 +50,11 @@ pub fn by_arguments() -> HashMap<Arguments, u32> {
 }
 
 impl Process {
+    /// Whether it is a member that was removed from the meta service.
+    pub fn is_removed(&self) -> bool {
+        isotherm_meta::successors_of_removed(&self.data_dir).is_some()
+    }
+
     fn own_arguments(&self) -> Arguments {
         let own = self.argv.iter().skip(1).filter(|arg| !arg.is_empty());
         own.map(|arg| arg.as_bytes().to_vec()).collect()

@@ -94,7 +94,7 @@ impl Start<'_> {
     }
 
     fn start(&mut self, process: &mut Process, memory_bytes: Option<u64>) -> Result<(), Failure> {
-        if !process.is_running() {
+        if !process.is_running() && !process.is_removed() {
             process.start(memory_bytes)?;
             self.started.push(process.address.clone());
         }
@@ -109,7 +109,7 @@ async fn wait_serving(
     timeout: Duration,
 ) -> Result<(), Failure> {
     loop {
-        if process.is_serving() {
+        if process.is_serving() || process.is_removed() {
             return Ok(());
         }
         if !process.exists() {
@@ -133,7 +133,7 @@ fn not_ready(timeout: Duration, why: &str) -> Failure {
 }
 
 fn admin_client(cluster: &Cluster) -> Result<Client, Failure> {
-    let meta = cluster.meta.iter().map(|m| m.address.clone()).collect();
+    let meta = cluster.meta_addresses();
     let timeout = Duration::from_millis(500);
     Ok(Client::connect(ClientOptions { meta, timeout, ..ClientOptions::default() })?)
 }
@@ -161,7 +161,9 @@ async fn wait_ready(
 ) -> Result<ClusterStatus, Failure> {
     let mut why = "the meta service does not respond".to_owned();
     while Instant::now() < deadline {
-        if let Some(ended) = cluster.processes().find(|process| !process.exists()) {
+        if let Some(ended) =
+            cluster.processes().find(|process| !process.exists() && !process.is_removed())
+        {
             return Err(ended.exit_failure());
         }
         match client.admin().status().await {
@@ -186,7 +188,7 @@ async fn wait_ready(
 
 /// Whether every process reports that it is ready and listens at its own address.
 async fn all_ready(cluster: &Cluster) -> bool {
-    for process in cluster.processes() {
+    for process in cluster.wanted() {
         if !matches!(readiness(&process.http).await, Ok((true, _))) || !process.is_serving() {
             return false;
         }

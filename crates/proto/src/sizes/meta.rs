@@ -7,9 +7,9 @@ use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX,
     DAMAGED_RANGES_MAX, GONE_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX, LABELS_MAX,
     LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX, NODES_MAX,
-    OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REPLICAS_MAX, REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX,
-    SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX,
-    SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
+    OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX, REPLICAS_MAX, REPORTS_BYTES_MAX,
+    SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, SHOWN_KEY_BYTES_MAX,
+    SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
 };
 
 /// Length of the text that explains a setting.
@@ -127,6 +127,32 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Bytes(LABEL_BYTES_MAX),
         "the version of a build",
     ),
+    (
+        "isotherm.internal.v1.MembersResponse.voters",
+        Items(MEMBERS_MAX),
+        "meta/src/membership/order.rs",
+    ),
+    (
+        "isotherm.internal.v1.MemberAddress.address",
+        Bytes(ADDRESS_BYTES_MAX),
+        "meta/src/membership/order.rs",
+    ),
+    (
+        "isotherm.internal.v1.MemberTable.members",
+        Items(MEMBERS_MAX),
+        "meta/src/membership/order.rs",
+    ),
+    (
+        "isotherm.internal.v1.MemberTable.removed",
+        Items(REMOVED_MEMBERS_MAX),
+        "meta/src/membership/order.rs",
+    ),
+    (
+        "isotherm.internal.v1.ListMembersResponse.faults",
+        Items(MEMBERS_MAX),
+        "meta/src/membership/order.rs",
+    ),
+    ("isotherm.internal.v1.MemberFault.why", Bytes(TEXT_BYTES_MAX), "meta/src/membership/fault.rs"),
     ("isotherm.internal.v1.Member.address", Bytes(ADDRESS_BYTES_MAX), "meta/src/config.rs"),
     (
         "isotherm.internal.v1.RegisterNodeRequest.address",

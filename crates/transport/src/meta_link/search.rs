@@ -1,8 +1,8 @@
 //! Decides from the responses of members which cluster they belong to, and which of them leads.
 
 use isotherm_proto::WireError;
-use isotherm_proto::internal::MembersResponse;
 use isotherm_proto::internal::error::Code;
+use isotherm_proto::internal::{MemberAddress, MemberTable, MembersResponse};
 use isotherm_types::ClusterId;
 
 /// One search for the leader.
@@ -11,6 +11,8 @@ pub(super) struct Search<'a> {
     wanted: u64,
     /// Number of addresses that were asked.
     asked: usize,
+    /// Members of an earlier generation were replaced by a recovery.
+    pub generation: u64,
     responses: Vec<(&'a str, MembersResponse)>,
     failures: Vec<WireError>,
 }
@@ -20,7 +22,7 @@ pub(super) struct Search<'a> {
 pub(super) struct Found {
     /// 0: the cluster is not founded yet.
     pub cluster: u64,
-    pub members: Vec<(u64, String)>,
+    pub table: MemberTable,
     /// Address of the leader.
     pub leader: Result<String, WireError>,
 }
@@ -29,9 +31,23 @@ fn leader_of(response: &MembersResponse) -> Option<&String> {
     response.members.iter().find(|m| m.id == response.leader).map(|m| &m.address)
 }
 
+fn generation_of(response: &MembersResponse) -> u64 {
+    response.table.as_ref().map_or(0, |table| table.generation)
+}
+
+/// Older software sends no table.
+fn table_of(response: &MembersResponse) -> MemberTable {
+    let members =
+        response.members.iter().map(|m| MemberAddress { id: m.id, address: m.address.clone() });
+    response
+        .table
+        .clone()
+        .unwrap_or_else(|| MemberTable { members: members.collect(), ..Default::default() })
+}
+
 impl<'a> Search<'a> {
     pub fn new(wanted: u64, asked: usize) -> Self {
-        Self { wanted, asked, responses: Vec::new(), failures: Vec::new() }
+        Self { wanted, asked, generation: 0, responses: Vec::new(), failures: Vec::new() }
     }
 
     pub fn note(&mut self, response: Result<(&'a str, MembersResponse), WireError>) {
@@ -56,7 +72,8 @@ impl<'a> Search<'a> {
     fn best(&self) -> Option<&MembersResponse> {
         let cluster = self.cluster()?;
         let own = self.responses.iter().map(|(_, r)| r).filter(|r| r.cluster_id == cluster);
-        own.max_by_key(|r| (leader_of(r).is_some(), r.term, r.leader))
+        let current = own.filter(|r| generation_of(r) >= self.generation);
+        current.max_by_key(|r| (generation_of(r), leader_of(r).is_some(), r.term, r.leader))
     }
 
     /// Whether a leader is known, of a cluster that later responses are not expected to outnumber.
@@ -70,7 +87,7 @@ impl<'a> Search<'a> {
         let best = self.best().ok_or_else(|| self.error())?;
         Ok(Found {
             cluster: best.cluster_id,
-            members: best.members.iter().map(|m| (m.id, m.address.clone())).collect(),
+            table: table_of(best),
             leader: leader_of(best).cloned().ok_or_else(|| self.error()),
         })
     }
@@ -85,6 +102,9 @@ impl<'a> Search<'a> {
         let is_foreign = |r: &MembersResponse| r.cluster_id != 0 && Some(r.cluster_id) != cluster;
         let describe = |(address, r): &(&str, MembersResponse)| match is_foreign(r) {
             true => format!("{address} belongs to cluster {}", ClusterId(r.cluster_id)),
+            false if r.cluster_id != 0 && generation_of(r) < self.generation => {
+                format!("{address} was replaced by a recovery")
+            }
             false => format!("{address}: no leader is known"),
         };
         let failures = self.failures.iter().map(|error| error.0.message.clone());
@@ -139,7 +159,7 @@ mod tests {
             [(OURS, &[STRAY, OURS][..]), (0, &[STRAY, OURS, OURS]), (0, &[0, OURS])]
         {
             let found = search(wanted, responding).result().unwrap();
-            assert_eq!((found.cluster, found.members.len()), (OURS, 3));
+            assert_eq!((found.cluster, found.table.members.len()), (OURS, 3));
             assert_eq!(found.leader.unwrap(), "m2");
         }
     }

@@ -1,0 +1,100 @@
+//! `meta list`, `add`, `remove` and `replace`: the members of the meta service.
+
+use super::client;
+use crate::args::{Global, MetaAdmin};
+use crate::failure::{CONDITION, Failure};
+use crate::output::{self, Format};
+use isotherm_client::{Admin, ErrorKind, MetaMember};
+use isotherm_types::NodeId;
+use serde_json::json;
+use std::time::Duration;
+
+/// Time that a new member has to start, before the command says how to start it.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a change is waited for without `--timeout`.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
+
+pub async fn run(global: &Global, command: MetaAdmin) -> Result<(), Failure> {
+    let client = client(global)?;
+    let admin = client.admin();
+    let (id, stays, waits) = match command {
+        MetaAdmin::List => return show(global.format(), &admin.meta_members().await?),
+        MetaAdmin::Add(new) => {
+            admin.add_meta_member(NodeId(new.member.0), &new.member.1).await?;
+            (new.member.0, true, new.wait)
+        }
+        MetaAdmin::Remove { id } => {
+            admin.remove_meta_member(NodeId(id)).await?;
+            (id, false, false)
+        }
+        MetaAdmin::Replace { old, new } => {
+            admin.replace_meta_member(NodeId(old), NodeId(new.member.0), &new.member.1).await?;
+            (new.member.0, true, new.wait)
+        }
+    };
+    let members = wait(&admin, global.timeout.unwrap_or(CHANGE_TIMEOUT), waits).await?;
+    if members.iter().any(|member| member.id.get() == id) != stays {
+        return Err(Failure::new(CONDITION, "another command has cancelled the change"));
+    }
+    show(global.plain(), &members)
+}
+
+/// Waits for the change; for a member that does not run only if it `waits`.
+async fn wait(admin: &Admin<'_>, limit: Duration, waits: bool) -> Result<Vec<MetaMember>, Failure> {
+    match admin.wait_for_meta_members(limit.min(START_TIMEOUT)).await {
+        Err(error) if error.kind == ErrorKind::Indeterminate => output::stderr_line(&error.message),
+        done => return Ok(done?),
+    }
+    let members = admin.meta_members().await?;
+    if let Some(new) = members.iter().find(|member| member.is_joining && !member.is_reachable) {
+        let join: Vec<_> =
+            members.iter().map(|m| format!("{}={}", m.id.get(), m.address)).collect();
+        output::stderr_line(&format!(
+            "start it with an empty directory: isotherm meta --id {} --join {} --listen IP:PORT --data-dir DIR",
+            new.id.get(),
+            join.join(",")
+        ));
+        if !waits {
+            return Ok(members);
+        }
+    }
+    Ok(admin.wait_for_meta_members(limit.saturating_sub(START_TIMEOUT)).await?)
+}
+
+fn state(member: &MetaMember) -> &'static str {
+    match (member.is_joining, member.is_leaving) {
+        (true, _) => "joining",
+        (_, true) => "leaving",
+        _ => "voter",
+    }
+}
+
+fn show(format: Format, members: &[MetaMember]) -> Result<(), Failure> {
+    match format {
+        Format::Json => {
+            let object = |m: &MetaMember| {
+                json!({
+                    "id": m.id.get(), "address": m.address, "state": state(m), "leader": m.is_leader,
+                    "reachable": m.is_reachable, "problem": m.problem,
+                })
+            };
+            output::json(&members.iter().map(object).collect())
+        }
+        Format::Table => {
+            let row = |m: &MetaMember| {
+                let role = if m.is_leader { "leads" } else { "follows" };
+                let health = m.problem.as_deref().unwrap_or(role);
+                vec![
+                    m.id.get().to_string(),
+                    m.address.clone(),
+                    state(m).to_owned(),
+                    health.to_owned(),
+                ]
+            };
+            output::table(
+                &["MEMBER", "ADDRESS", "STATE", "HEALTH"],
+                members.iter().map(row).collect(),
+            )
+        }
+    }
+}
