@@ -98,6 +98,7 @@ impl Router {
         let addresses: HashMap<_, _> = nodes.iter().map(entry).collect();
         let is_known = |at: &String| addresses.values().any(|(address, _)| address == at);
         self.channels.lock().retain(|address, _| is_known(address));
+        nodes.iter().for_each(|node| self.meta.note_node(NodeId(node.id), &node.address));
         self.state.write().addresses = addresses;
     }
 
@@ -109,6 +110,7 @@ impl Router {
             if by_meta || known.is_none_or(|(_, incarnation)| *incarnation < node.incarnation) {
                 let entry = (node.address.clone(), node.incarnation);
                 state.addresses.insert(NodeId(node.id), entry);
+                self.meta.note_node(NodeId(node.id), &node.address);
             }
         }
     }

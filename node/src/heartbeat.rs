@@ -202,6 +202,8 @@ impl Heartbeat {
             .map_err(|status| unavailable(status.message().to_owned()))?
             .into_inner();
         self.meta.check(response.error.take())?;
+        self.meta.learn_members(response.member_table.clone().unwrap_or_default());
+        response.nodes.iter().for_each(|node| self.meta.note_node(NodeId(node.id), &node.address));
         Ok(response)
     }
 

@@ -22,7 +22,7 @@ pub use bulk::{Export, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use local::{Down, Up};
-pub use process::{Meta, Node, NodeCommand, Security};
+pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use span::{Aggregate, Delete, Scan, Span, Top};
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
@@ -137,7 +137,7 @@ pub enum Command {
     Up(Up),
     /// Stop a local cluster
     Down(Down),
-    /// Run a member of the meta service
+    /// Run a member of the meta service, or manage its members
     Meta(Meta),
     /// Run a data node, or manage the nodes of a cluster
     Node(NodeCommand),

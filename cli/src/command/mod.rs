@@ -20,6 +20,7 @@ mod import;
 mod index;
 mod live;
 mod local;
+mod members;
 mod node;
 mod operation;
 mod process;
@@ -159,7 +160,10 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
     match command {
         Command::Up(up) => local::up(global, up).await,
         Command::Down(down) => local::down(global, down).await,
-        Command::Meta(meta) => process::meta(global, meta).await,
+        Command::Meta(mut meta) => match meta.command.take() {
+            Some(command) => members::run(global, command).await,
+            None => process::meta(global, meta).await,
+        },
         Command::Node(node) => match node.command {
             Some(command) => node::run(global, command).await,
             None => process::node(global, node.run).await,

@@ -110,6 +110,10 @@ fn every_command_and_every_exit_code_has_a_row() {
         "healthcheck",
         "index",
         "meta",
+        // They need further members: see `meta_changes.rs`.
+        "meta add",
+        "meta remove",
+        "meta replace",
         "node",
         "node decommission",
         "operation",

@@ -36,6 +36,7 @@ mod indexes;
 mod large_reads;
 mod losses;
 mod memory;
+mod meta_changes;
 mod metrics;
 mod modules;
 mod numbers;

@@ -99,7 +99,7 @@ async fn only_member_is_replaced_without_a_client_error_and_stays_out() {
     let count = writing.await.unwrap();
     operator.script.meta = operator.cluster.meta_addresses().join(",");
     assert_eq!(listed(&operator), "2 voter");
-    assert_eq!(operator.ok("get 0 -o table").out.trim(), count.to_string());
+    assert_eq!(operator.ok("get 0").out.trim(), count.to_string());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -100,6 +100,11 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("Thaw", Role::Node),
         ],
     ),
+    (
+        "isotherm.internal.v1.MembershipService",
+        &[("ListMembers", Role::Admin), ("OrderMembers", Role::Admin)],
+    ),
+    ("isotherm.internal.v1.KnownMembersService", &[("KnownMembers", Role::Client)]),
     ("isotherm.internal.v1.RaftService", &[("Link", Role::Node), ("Snapshot", Role::Node)]),
     ("grpc.health.v1.Health", &[("Check", Role::Client), ("Watch", Role::Client)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),

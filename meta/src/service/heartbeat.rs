@@ -134,6 +134,7 @@ impl Service {
             error: None,
             seed: seeds.into_iter().flatten().map(Into::into).collect(),
             seed_number,
+            member_table: Some(self.parts.meta.member_table().into()),
             nodes: node_addresses(&view.state),
             heartbeat_ms: u64::try_from(HEARTBEAT.as_millis()).unwrap_or(u64::MAX),
             settings: settings

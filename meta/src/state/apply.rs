@@ -55,6 +55,7 @@ impl MetaState {
         match command {
             Command::Found { .. } => Reply::Done,
             Command::Bootstrap { ranges } => self.bootstrap(ranges),
+            Command::SetMembers(table) => self.members.replace(table),
             Command::SeedingDone => {
                 self.seeds.clear();
                 Reply::Done

@@ -1,6 +1,7 @@
 //! Changes of the replicated state.
 
 use super::catalog::CatalogCommand;
+use super::members::MemberTable;
 use super::merges::MergeCommand;
 use super::moves::MoveCommand;
 use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
@@ -99,6 +100,8 @@ pub enum Command {
     /// Notes that the cluster chose the first keys of these ranges, and not an operator. The map may not have
     /// them yet.
     MarkAutomatic { ranges: Vec<RangeId> },
+    /// Replaces the table of members; refused unless it has the next revision.
+    SetMembers(MemberTable),
 }
 
 impl Command {
@@ -108,6 +111,7 @@ impl Command {
     pub fn since(&self) -> ClusterVersion {
         match self {
             Self::RaiseVersion { to, .. } => ClusterVersion::BOUNDED_WRITES.max(*to),
+            Self::SetMembers(_) => ClusterVersion::MEMBER_CHANGES,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
             Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,

@@ -3,6 +3,7 @@
 use super::catalog::{Catalog, Kind};
 use super::command::Founding;
 use super::ledger::Ledger;
+use super::members::MemberTable;
 use super::merges::Merge;
 use super::moves::Move;
 use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
@@ -29,6 +30,7 @@ pub struct MetaState {
     pub(super) cluster: Option<ClusterId>,
     pub(super) timing: Option<RaftTiming>,
     pub(super) founding: Option<Founding>,
+    pub(super) members: MemberTable,
     pub(super) ranges: RangeMap,
     /// Ranges whose first key the cluster chose.
     pub(super) automatic: BTreeSet<RangeId>,
@@ -52,6 +54,7 @@ impl Default for MetaState {
             cluster: None,
             timing: None,
             founding: None,
+            members: MemberTable::default(),
             ranges: RangeMap::default(),
             automatic: BTreeSet::new(),
             seeds: Vec::new(),
@@ -91,6 +94,11 @@ impl MetaState {
     /// Initial layout of the cluster.
     pub fn founding(&self) -> Option<&Founding> {
         self.founding.as_ref()
+    }
+
+    /// The members of the meta service; empty until they are changed for the first time.
+    pub fn member_table(&self) -> &MemberTable {
+        &self.members
     }
 
     /// The partition map; empty before the bootstrap.

@@ -11,8 +11,8 @@ use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, STATE_BYTES_MAX};
 use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, CATALOG_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX,
-    LABELS_MAX, META_COMMAND_BYTES_MAX, NODES_MAX, RANGES_MAX, SETTING_BYTES_MAX, SETTINGS_MAX,
-    TEXT_BYTES_MAX,
+    LABELS_MAX, MEMBERS_MAX, META_COMMAND_BYTES_MAX, NODES_MAX, RANGES_MAX, REMOVED_MEMBERS_MAX,
+    SETTING_BYTES_MAX, SETTINGS_MAX, TEXT_BYTES_MAX,
 };
 
 /// Marks the records of this crate.
@@ -61,7 +61,11 @@ const fn fourth(ranges: usize, nodes: usize) -> usize {
 
 const FIFTH: usize = VERSION + fourth(RANGES_MAX, NODES_MAX) + 3;
 const SIXTH: usize = FIFTH + list_bytes(NODES_MAX, 3 * U64);
-const WHOLE: usize = SIXTH + CATALOG_BYTES_MAX + list_bytes(RANGES_MAX, U64);
+const MEMBERS: usize = 4 * U64
+    + 2
+    + list_bytes(MEMBERS_MAX, U64 + sized_bytes(ADDRESS_BYTES_MAX))
+    + list_bytes(REMOVED_MEMBERS_MAX, U64);
+const WHOLE: usize = SIXTH + MEMBERS + CATALOG_BYTES_MAX + list_bytes(RANGES_MAX, U64);
 const _: () = assert!(WHOLE < STATE_BYTES_MAX, "it is one record, and travels in chunks");
 
 isotherm_codec::records! {

@@ -5,6 +5,7 @@
 use super::catalog::{Catalog, Entry};
 use super::command::Founding;
 use super::ledger::Ledger;
+use super::members::MemberTable;
 use super::merges::Merge;
 use super::meta_state::MetaState;
 use super::moves::Moves;
@@ -73,12 +74,13 @@ pub(super) struct V6 {
     log_positions: BTreeMap<NodeId, LogPosition>,
 }
 
-/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog and the automatic boundaries.
+/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog, the automatic boundaries and the members.
 #[derive(Serialize, Deserialize)]
 pub(super) struct V7 {
     base: V6,
     catalog: BTreeMap<String, Entry>,
     automatic: BTreeSet<RangeId>,
+    members: MemberTable,
 }
 
 impl From<V5> for V6 {
@@ -141,7 +143,8 @@ impl MetaState {
                 if self.has_catalog() {
                     let (catalog, automatic) =
                         (self.catalog.entries().clone(), self.automatic.clone());
-                    (FORMAT, codec::encode(&V7 { base, catalog, automatic }))
+                    let members = self.members.clone();
+                    (FORMAT, codec::encode(&V7 { base, catalog, automatic, members }))
                 } else {
                     (6, codec::encode(&base))
                 }
@@ -152,6 +155,7 @@ impl MetaState {
 
     pub(super) fn from_snapshot(bytes: &[u8]) -> Result<Self, String> {
         let (format, rest) = bytes.split_first().ok_or("the snapshot is empty")?;
+        let mut members = MemberTable::default();
         let mut catalog = Catalog::default();
         let mut automatic = BTreeSet::new();
         let state: V6 = match *format {
@@ -175,6 +179,7 @@ impl MetaState {
                 if seventh.base.base.version < ClusterVersion::CATALOG {
                     return Err("the snapshot is newer than its cluster version".to_owned());
                 }
+                members = seventh.members;
                 catalog = Catalog::new(seventh.catalog);
                 automatic = seventh.automatic;
                 seventh.base
@@ -200,6 +205,7 @@ impl MetaState {
             cluster: state.cluster,
             timing: state.timing,
             founding: state.founding,
+            members,
             ranges,
             automatic,
             seeds: state.seeds,

@@ -32,7 +32,7 @@ pub struct Opened {
 
 impl Opened {
     /// Opens ports, data directory and log, and starts the HTTP server.
-    pub async fn open(config: NodeConfig, stop: &CancellationToken) -> Result<Self, NodeError> {
+    pub async fn open(mut config: NodeConfig, stop: &CancellationToken) -> Result<Self, NodeError> {
         let metrics = MetricsHandle::install();
         crate::metrics::register();
         let (grpc, grpc_address) = listen(config.listen)?;
@@ -44,6 +44,7 @@ impl Opened {
         damage::check(&dir, config.clear_damage)?;
         let meta = Arc::new(MetaLink::new(config.meta.clone()));
         meta.pin(dir.identity().map_or(0, |identity| identity.cluster.get()));
+        crate::meta_members::attach(&dir, &meta, &mut config.meta);
         let address = config.address(grpc_address);
         let health =
             Arc::new(NodeHealth::new(meta.clone(), dir.identity().map(|identity| identity.node)));

@@ -87,6 +87,7 @@ impl Services {
         let indexes = IndexesServer::new(IndexGateway(gateway));
         let routes =
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
+        let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
         Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
     }

@@ -318,6 +318,9 @@ pub const RUNNING: &[Row] = &[
         "{\"blockers\":[],\"can_finalize\":false,\"cluster_version\":#,…}\n",
         "",
     ),
+    row("meta list", 0, "[{…\"state\":\"voter\"…}]\n", ""),
+    row("meta remove 1", 5, "", "isotherm: …only member…"),
+    row("meta remove 9", 4, "", "isotherm: …no meta member 9…"),
     row("upgrade finalize", 0, "nothing to do: the cluster is at version #\n", ""),
     row(
         "upgrade finalize -o json",

@@ -178,6 +178,8 @@ pub const USAGE: &[Row] = &[
         "",
         "isotherm: cannot open the data directory: …",
     ),
+    row("meta add 2", 2, "", "error: …ID=HOST:PORT…"),
+    row("meta replace 1 2", 2, "", "error: …ID=HOST:PORT…"),
     row("meta", 2, "", "error: …--data-dir…"),
     row(
         "meta --data-dir $DIR/m --join x",

@@ -42,6 +42,7 @@ const READS: &[&str] = &[
     "aggregate --prefix k --fn count,sum,avg,min,max --explain",
     "top total --once",
     "status",
+    "meta list",
     "node list",
     "node show 1",
     "range list",
