@@ -1,0 +1,1 @@
+//! Recovers a cluster from the loss of quorums.
