@@ -61,6 +61,11 @@ impl Faults {
         abort_at(self.get(Fault::KillAtDestroyStep), step)
     }
 
+    /// Called after each step of replacing replicas in a recovery.
+    pub fn force_step(&self, step: u64) -> io::Result<()> {
+        abort_at(self.get(Fault::KillAtForceStep), step)
+    }
+
     /// Called after each step of absorbing a range.
     pub fn absorb_step(&self, step: u64) -> io::Result<()> {
         abort_at(self.get(Fault::KillAtAbsorbStep), step)

@@ -38,5 +38,6 @@ pub use isotherm_rangestate::state::{AppliedEntry, observe_applied_entries};
 pub use replica::{Page, PageRead, PointRead, ReplicaStatus, StatusVersion};
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
-    HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates, Store, StoreSnapshot, distrust_all,
+    ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates, Store, StoreSnapshot,
+    distrust_all,
 };

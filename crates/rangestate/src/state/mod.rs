@@ -46,7 +46,7 @@ pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
 pub use bounds::REMEMBERED_OP_BYTES;
 pub use changes::ChangeConsumer;
-pub use members::{is_joint, uniform};
+pub use members::{descriptor_after, is_joint, uniform};
 pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};

@@ -138,9 +138,26 @@ impl SpanTable {
 
     /// Replaces the spans of all ranges in `owners`, after a split, an install or a start.
     pub fn replace(&self, owners: &[(RangeId, KeyRange)]) -> Result<(), SpanOverlap> {
+        self.exchange(&[], owners)
+    }
+
+    /// The ranges that have a part of `span`.
+    pub fn owners(&self, span: &KeyRange) -> Vec<RangeId> {
+        let spans = self.by_start.lock();
+        spans.values().filter(|(own, _)| own.overlaps(span)).map(|(_, range)| *range).collect()
+    }
+
+    /// Like [`SpanTable::replace`], and releases the spans of `gone` in the same step.
+    pub fn exchange(
+        &self,
+        gone: &[RangeId],
+        owners: &[(RangeId, KeyRange)],
+    ) -> Result<(), SpanOverlap> {
         let mut spans = self.by_start.lock();
         let mut next = spans.clone();
-        next.retain(|_, (_, range)| !owners.iter().any(|(owner, _)| owner == range));
+        next.retain(|_, (_, range)| {
+            !gone.contains(range) && !owners.iter().any(|(owner, _)| owner == range)
+        });
         for (range, span) in owners {
             check_overlap(&next, span, *range, &[])?;
             next.insert(span.start().clone(), (span.clone(), *range));

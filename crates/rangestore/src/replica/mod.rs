@@ -19,6 +19,7 @@
 //! | `request_span.rs` | spans of requests, at level DEBUG |
 //! | `membership_change.rs`, `merge.rs` | changes of the members; merges with a neighbour |
 //! | `hibernation.rs`, `sleep.rs`, `wake.rs` | stops the Raft clock of idle replicas |
+//! | `tail.rs` | the entries that are not applied, for a recovery |
 //! | `snapshot/` | sending, receiving and installing the whole state |
 //! | `damage.rs`, `lossy.rs`, `tombstone.rs` | replicas that cannot be read, lost entries, or were removed |
 
@@ -55,6 +56,7 @@ mod status;
 #[cfg(test)]
 mod suite_tests;
 mod supervise;
+mod tail;
 #[cfg(test)]
 mod test_access;
 mod tombstone;

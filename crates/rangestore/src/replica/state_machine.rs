@@ -117,7 +117,7 @@ async fn wide_permit(replica: &Arc<Replica>, ops: usize) -> Option<SemaphorePerm
     replica.ctx.wide_applies.acquire().await.ok()
 }
 
-fn decode(entry: &Entry) -> io::Result<Work> {
+pub(super) fn decode(entry: &Entry) -> io::Result<Work> {
     Ok(match &entry.payload {
         EntryPayload::Blank => Work::Blank,
         EntryPayload::Membership(m) => Work::Membership(m.clone()),

@@ -95,8 +95,16 @@ impl Store {
         let Some(replica) = self.replica(range).filter(|r| self.is_removed(r, newer)) else {
             return Ok(false);
         };
-        let (key, ctx) = (replica.key(), &self.ctx);
-        let conf_ver = newer.epoch.conf_ver;
+        self.destroy_claimed(replica, newer.epoch.conf_ver).await.map(|()| true)
+    }
+
+    /// Destroys a replica whose claim the caller holds.
+    pub(super) async fn destroy_claimed(
+        &self,
+        replica: Arc<Replica>,
+        conf_ver: u64,
+    ) -> Result<(), StoreError> {
+        let (range, key, ctx) = (replica.range, replica.key(), &self.ctx);
         tracing::info!(range_id = %range, replica_id = %replica.id, conf_ver, "destroying a replica that was removed from its range");
         let tombstone = Tombstone { conf_ver, phase: DestroyPhase::Decided };
         tombstone.put(ctx, key).await.map_err(StorageError::from)?;
@@ -114,7 +122,7 @@ impl Store {
         ctx.spans.release(range);
         tracing::info!(range_id = %range, replica_id = %key.replica, "replica destroyed");
         ctx.events.publish(StoreEvent::ReplicaRemoved { range });
-        Ok(true)
+        Ok(())
     }
 }
 

@@ -7,6 +7,7 @@
 //! | `replica_table.rs` | the replicas |
 //! | `open.rs`, `find_replicas.rs`, `seed.rs`, `create.rs`, `start.rs` | where replicas come from |
 //! | `destroy.rs`, `stop.rs` | how they end |
+//! | `force.rs` | how a recovery replaces those without a quorum |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
 //! | `admission/` | makes bulk writes yield to other clients |
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
@@ -41,6 +42,9 @@ mod disk_room_tests;
 mod distrust;
 mod find_replicas;
 mod flush;
+mod force;
+#[cfg(test)]
+mod force_tests;
 mod forget;
 #[cfg(test)]
 mod hand_over_tests;
@@ -109,6 +113,7 @@ mod write;
 pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
 pub use distrust::distrust_all;
+pub use force::ForcedRange;
 pub use hold::HeldRequests;
 pub use load_meter::{LoadMeter, RangeLoadRates};
 pub(crate) use sleep_orders::{Refused, SleepOrders};
@@ -146,6 +151,8 @@ pub struct Store {
     /// Slots for incoming snapshots.
     snapshot_slots: SnapshotSlots,
     probe: DiskProbe,
+    /// Held while a recovery replaces replicas, so that no plan is made from the state in between.
+    forcing: tokio::sync::Mutex<()>,
 }
 
 impl Store {

@@ -104,6 +104,7 @@ impl Store {
             campaigner: Arc::new(Campaigner::new(&ctx, &replicas)),
             hibernator: Arc::new(Hibernator::new(&ctx, &replicas)),
             holds: Default::default(),
+            forcing: Default::default(),
             liveness_watch: Arc::new(LivenessWatch::new(&ctx, &replicas)),
             applied_splits,
             indexes: watch::Sender::new(Arc::new([])),

@@ -1,0 +1,157 @@
+//! The tail of a log: the entries that are not applied. A recovery applies them without a quorum, because followers learn
+//! late what is committed, and the last acknowledged write is usually among them.
+//!
+//! An entry that changes the version of the range concerns other ranges, too. It is applied only if it is known to be
+//! committed, which a later entry for the new version proves. Without such an entry no write after it has any effect.
+
+use super::Replica;
+use super::apply::{apply_plain, apply_structural};
+use super::state_machine::decode;
+use isotherm_proto::internal as pb;
+use isotherm_raft::entry_codec::decode_entry;
+use isotherm_raft::log_store::{READ_BYTES_MAX, is_damage};
+use isotherm_raft::types::LogId;
+use isotherm_rangestate::command::Body;
+use isotherm_rangestate::state::{AppliedState, Step, Work, descriptor_after};
+use isotherm_types::{Key, KeyRange, RangeDescriptor, RangeEpoch, Timestamp};
+use std::io;
+use std::sync::Arc;
+
+/// What the entries of a tail lead to.
+struct Outlook {
+    /// With the last members, and all keys whose rows the replica has then. A split removes no rows.
+    logged: RangeDescriptor,
+    version: u64,
+    last_ts: Timestamp,
+    last: Option<LogId>,
+    /// Index of the entry that ends `version`, with the new end of the range if it is a merge.
+    unproven: Option<(u64, Option<Key>)>,
+}
+
+impl Outlook {
+    fn new(descriptor: &RangeDescriptor, applied: &AppliedState) -> Self {
+        Self {
+            logged: descriptor.clone(),
+            version: descriptor.epoch.version,
+            last_ts: applied.last_ts,
+            last: applied.log_id,
+            unproven: None,
+        }
+    }
+
+    fn add(&mut self, step: Step) -> io::Result<()> {
+        self.last = Some(step.log_id);
+        let envelope = match step.work {
+            Work::Blank => return Ok(()),
+            Work::Membership(members) => {
+                self.logged = descriptor_after(&self.logged, &members);
+                return Ok(());
+            }
+            Work::Envelope(envelope) => envelope,
+        };
+        if envelope.range_version > self.version {
+            self.version = envelope.range_version;
+            if let Some((_, Some(end))) = self.unproven.take() {
+                let start = self.logged.span.start().clone();
+                self.logged.span = KeyRange::new(start, end).map_err(io::Error::other)?;
+                self.logged.epoch.version = self.version;
+            }
+        }
+        if self.unproven.is_some()
+            || envelope.range_version < self.version
+            || envelope.ts <= self.last_ts
+        {
+            return Ok(());
+        }
+        self.last_ts = envelope.ts;
+        let (epoch, end) = match envelope.body {
+            Body::Split(split) => (split.epoch, None),
+            Body::Freeze(freeze) => (freeze.epoch, None),
+            Body::Thaw(thaw) => (thaw.epoch, None),
+            Body::Fence(fence) => (fence.epoch, None),
+            Body::Absorb(absorb) => (absorb.epoch, Some(absorb.right.span.end().clone())),
+            Body::Writes(_) | Body::Checksum | Body::Raise(_) | Body::Rehearsal => return Ok(()),
+        };
+        let current = RangeEpoch { version: self.version, ..self.logged.epoch };
+        if epoch == current {
+            self.unproven = Some((step.log_id.index, end));
+        }
+        Ok(())
+    }
+}
+
+impl Replica {
+    /// Whether the replica has the rows of its span, and can read them.
+    pub(crate) fn has_rows(&self) -> bool {
+        self.applied_index() > 0 && !self.is_damaged()
+    }
+
+    /// The descriptor and the progress at one moment. Blocking.
+    pub(crate) fn applied_now(&self) -> (Arc<RangeDescriptor>, AppliedState) {
+        let state = self.state.lock();
+        (state.descriptor.clone(), state.applied.clone())
+    }
+
+    /// Visits the entries after `index` that the log has now.
+    fn visit_after(
+        &self,
+        mut index: u64,
+        mut visit: impl FnMut(Step) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let last = self.ctx.log.last(self.key()).map_err(io::Error::other)?;
+        let last = last.map_or(0, |record| record.index);
+        while index < last {
+            let records = self.ctx.log.entries(self.key(), index + 1, last + 1, READ_BYTES_MAX);
+            let records = records.map_err(io::Error::other)?;
+            index = records.last().map_or(last, |record| record.index);
+            for record in records {
+                let entry = decode_entry(record.bytes)?;
+                visit(Step { log_id: entry.log_id, work: decode(&entry)?, is_awaited: false })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What a recovery can get from this replica. Blocking.
+    pub(crate) fn describe_copy(self: &Arc<Self>) -> io::Result<pb::ReplicaCopy> {
+        let (descriptor, applied) = self.applied_now();
+        let mut outlook = Outlook::new(&descriptor, &applied);
+        if self.has_rows() {
+            match self.visit_after(applied.index(), |step| outlook.add(step)) {
+                Err(error) if is_damage(&error) => self.found_damage(&error),
+                visited => visited?,
+            }
+        }
+        Ok(pb::ReplicaCopy {
+            replica_id: self.id.get(),
+            applied: Some((&*descriptor).into()),
+            logged: Some((&outlook.logged).into()),
+            last_term: outlook.last.map_or(0, |id| id.leader_id.term),
+            last_leader: outlook.last.map_or(0, |id| id.leader_id.node_id),
+            last_index: outlook.last.map_or(0, |id| id.index),
+            applied_ts: applied.last_ts.get(),
+            has_rows: self.has_rows(),
+            frozen_into: applied.frozen.map_or(0, |frozen| frozen.into.get()),
+        })
+    }
+
+    /// Applies the tail of a replica that has ended, and writes its rows to the engine. Blocking.
+    pub(crate) fn apply_tail(self: &Arc<Self>) -> io::Result<()> {
+        self.refuse_changes();
+        let generation = self.state.lock().generation;
+        let (descriptor, applied) = self.applied_now();
+        let mut outlook = Outlook::new(&descriptor, &applied);
+        self.visit_after(applied.index(), |step| outlook.add(step))?;
+        let end = outlook.unproven.map_or(u64::MAX, |(index, _)| index);
+        self.visit_after(applied.index(), |step| {
+            if step.log_id.index >= end {
+                Ok(())
+            } else if step.work.ends_batch() {
+                apply_structural(self, generation, vec![step]).map(drop)
+            } else {
+                apply_plain(self, generation, vec![step]).map(drop)
+            }
+        })?;
+        self.rows.write_and_forget().map_err(io::Error::other)
+    }
+}
