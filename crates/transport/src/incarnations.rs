@@ -4,12 +4,22 @@
 //! that is resumed. It must be refused once its successor runs: otherwise both could vote as one member.
 //! Every link carries the incarnation of the sender. An incarnation is refused in both directions as soon as
 //! a later one is known.
+//!
+//! A node that a recovery has excluded is refused in the same way, whatever its incarnation is.
 
 use isotherm_types::{Incarnation, NodeId, fault};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tokio_util::sync::CancellationToken;
+
+/// Why an excluded node is refused. That node recognizes the text, so it must not change.
+pub fn exclusion_of(node: NodeId) -> String {
+    format!(
+        "node {node} was excluded by a recovery: start it with an empty data directory to make a new node of it"
+    )
+}
 
 /// The incarnations of this process and of the others. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +29,9 @@ pub struct Incarnations(Arc<Known>);
 struct Known {
     own: AtomicU64,
     newest: Mutex<HashMap<NodeId, Arc<AtomicU64>>>,
+    excluded: Mutex<BTreeMap<NodeId, Arc<AtomicBool>>>,
+    /// Cancelled when a peer has refused this process as an excluded one.
+    own_exclusion: CancellationToken,
 }
 
 impl Incarnations {
@@ -52,6 +65,37 @@ impl Incarnations {
         Incarnation(newest.get(&node).map_or(0, |newest| newest.load(Ordering::Acquire)))
     }
 
+    /// Refuses `node` from now on, also on open links.
+    pub fn exclude(&self, node: NodeId) {
+        self.exclusion_flag(node).store(true, Ordering::Release);
+    }
+
+    /// The excluded nodes, ascending.
+    pub fn excluded(&self) -> Vec<NodeId> {
+        let flags = self.0.excluded.lock();
+        flags
+            .iter()
+            .filter(|(_, flag)| flag.load(Ordering::Acquire))
+            .map(|(node, _)| *node)
+            .collect()
+    }
+
+    /// Returns when a peer has refused this process as an excluded one.
+    pub async fn own_exclusion(&self) {
+        self.0.own_exclusion.cancelled().await;
+    }
+
+    /// Notes why a peer has refused this process, which is node `me`.
+    pub(crate) fn note_refusal(&self, me: NodeId, why: &str) {
+        if why == exclusion_of(me) {
+            self.0.own_exclusion.cancel();
+        }
+    }
+
+    fn exclusion_flag(&self, node: NodeId) -> Arc<AtomicBool> {
+        self.0.excluded.lock().entry(node).or_default().clone()
+    }
+
     fn newest_of(&self, node: NodeId) -> Arc<AtomicU64> {
         self.0.newest.lock().entry(node).or_default().clone()
     }
@@ -66,7 +110,8 @@ impl Incarnations {
         if let Some(newest) = &newest {
             newest.fetch_max(incarnation, Ordering::AcqRel);
         }
-        let admitted = Admitted { node, incarnation, newest };
+        let admitted =
+            Admitted { node, incarnation, newest, is_excluded: self.exclusion_flag(node) };
         admitted.check()?;
         Ok(admitted)
     }
@@ -78,11 +123,15 @@ pub(crate) struct Admitted {
     node: NodeId,
     incarnation: u64,
     newest: Option<Arc<AtomicU64>>,
+    is_excluded: Arc<AtomicBool>,
 }
 
 impl Admitted {
-    /// An error if a later incarnation is known.
+    /// An error if the node is excluded, or a later incarnation is known.
     pub fn check(&self) -> Result<(), String> {
+        if self.is_excluded.load(Ordering::Acquire) && !fault!(AdmitExcluded) {
+            return Err(exclusion_of(self.node));
+        }
         let newest = self.newest.as_ref().map_or(0, |newest| newest.load(Ordering::Acquire));
         if newest <= self.incarnation || fault!(AdmitSuperseded) {
             return Ok(());
@@ -113,6 +162,17 @@ mod tests {
     use super::*;
 
     const N: NodeId = NodeId(3);
+
+    #[test]
+    fn excluded_node_is_refused_on_open_and_new_links() {
+        let known = Incarnations::default();
+        let open = known.admit(NodeId(2), 5).unwrap();
+        known.exclude(NodeId(2));
+        assert_eq!(open.check(), Err(exclusion_of(NodeId(2))));
+        assert!(known.admit(NodeId(2), 6).is_err());
+        assert!(known.admit(NodeId(3), 7).is_ok());
+        assert_eq!(known.excluded(), [NodeId(2)]);
+    }
 
     #[test]
     fn earlier_incarnation_is_refused_once_a_later_one_is_known() {

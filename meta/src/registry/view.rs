@@ -46,6 +46,10 @@ impl View<'_> {
     /// the replica, and those of ranges that have absorbed a range of which the node still has a replica.
     /// They begin at a random one: if a response has no room for all, each has its turn.
     pub fn removed_from(&self, node: NodeId) -> Vec<&RangeDescriptor> {
+        // An outdated replica can be the last copy of keys that are not recovered yet.
+        if self.state.recoveries().is_running {
+            return Vec::new();
+        }
         let ranges = self.state.ranges();
         let proof = |(range, hosted): (RangeId, &Hosted)| match ranges.get(range) {
             Some(d) => Some(d).filter(|d| d.has_passed(hosted.replica)),
