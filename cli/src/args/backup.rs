@@ -86,6 +86,12 @@ pub struct Restore {
     /// Write the rows under this prefix, in place of the prefix that the backup was made with
     #[arg(long, value_name = "PREFIX")]
     pub into: Option<String>,
+    /// Restore only the keys from this one on, and change no others
+    #[arg(long, value_name = "KEY", conflicts_with = "into")]
+    pub from: Option<String>,
+    /// Restore only the keys before this one, and change no others
+    #[arg(long, value_name = "KEY", conflicts_with = "into")]
+    pub to: Option<String>,
     /// Check the backup, the cluster and your rights, and change nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -14,6 +14,7 @@ use indicatif::ProgressBar;
 use isotherm_backup::{Manifest, Place};
 use isotherm_client::Client;
 use isotherm_copier::restore::{ChosenBackup, Event, ExistingRows, RestoreOptions, RestorePlan};
+use isotherm_types::KeyRange;
 use serde_json::json;
 use std::time::Instant;
 
@@ -23,22 +24,30 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let (backup, plan) = checked.map_err(|failure| match failure.code {
         UNREACHABLE => with_note(
             failure,
-            "If a range has lost its quorum for good, restore into a new cluster.",
+            "If a range has lost its quorum for good, run `isotherm recover plan` first, or restore into a new cluster.",
         ),
         _ => failure,
     })?;
     if let Some(warning) = plan.warning() {
         output::stderr_line(&warning.to_string());
     }
-    let (chosen, manifest) = (backup.place(), backup.manifest());
+    let (chosen, mut manifest) = (backup.place(), backup.manifest().clone());
+    let span = span(global.encoding(), &args)?;
+    let is_part = span != KeyRange::all();
+    if is_part {
+        let content = plan.content();
+        (manifest.rows, manifest.bytes) = (content.rows, content.bytes);
+        manifest.digest = content.digest.to_string();
+    }
     if args.dry_run {
-        return report(global, chosen, manifest, true, started);
+        return report(global, chosen, &manifest, true, started);
     }
     if plan.has_rows() {
         let rows = match plan.prefix().is_empty() {
             true => "rows of the cluster".to_owned(),
             false => format!("rows with the prefix {}", global.encoding().show(plan.prefix())),
         };
+        let rows = if is_part { format!("{rows} in {span}") } else { rows };
         let what = match args.overwrite {
             true => format!("remove all {rows}"),
             false => format!("write over {rows} that may be newer than the backup"),
@@ -49,7 +58,14 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let mut shown = ProgressBar::hidden();
     let restored = plan.run(&stop, |event| show(event, &mut shown)).await;
     restored.map_err(|error| restore_failure::of_run(error, chosen, args.settings))?;
-    report(global, chosen, manifest, false, started)
+    report(global, chosen, &manifest, false, started)
+}
+
+/// The keys that `--from` and `--to` select.
+fn span(encoding: Encoding, args: &Restore) -> Result<KeyRange, Failure> {
+    let from = encoding.parse(args.from.as_deref().unwrap_or_default())?;
+    let to = encoding.parse(args.to.as_deref().unwrap_or_default())?;
+    KeyRange::new(from, to).map_err(Failure::usage)
 }
 
 async fn check(
@@ -63,6 +79,7 @@ async fn check(
     let backup = backup.map_err(|error| restore_failure::of_find(error, &place))?;
     let options = RestoreOptions {
         into: args.into.as_deref().map(|prefix| encoding.parse(prefix)).transpose()?,
+        span: span(encoding, args)?,
         existing: match (args.overwrite, args.resume) {
             (true, _) => ExistingRows::Remove,
             (false, true) => ExistingRows::Resume,

@@ -22,6 +22,9 @@ impl From<RestoreError> for Failure {
                 let at = time(at.physical_ms());
                 Self::new(NOT_FOUND, format!("{place} has no backup as of {at} or earlier"))
             }
+            RestoreError::OutsideBackup => {
+                Self::usage(format!("{error}: compare --from and --to with `isotherm backup show`"))
+            }
             RestoreError::KeyLength(_) => Self::usage(format!("with --into {error}")),
             RestoreError::NotEmpty => {
                 let why = format!(

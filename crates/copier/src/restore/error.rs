@@ -33,6 +33,9 @@ pub enum RestoreError {
     /// With its new prefix a key would have this number of bytes.
     #[error("a key would have {0} bytes: keys have 1 to {KEY_BYTES_MAX}")]
     KeyLength(usize),
+    /// The chosen span is outside of what was copied.
+    #[error("the backup was made of other keys than the chosen ones")]
+    OutsideBackup,
     /// The target has rows, which the options do not allow.
     #[error("there are rows where the backup would be restored to")]
     NotEmpty,

@@ -19,5 +19,5 @@ pub use chosen::ChosenBackup;
 pub use error::{RestoreError, RunError, Stage};
 pub use event::{Event, Warning};
 pub use options::{ExistingRows, RestoreOptions};
-pub use plan::RestorePlan;
+pub use plan::{Content, RestorePlan};
 pub use run::Restored;

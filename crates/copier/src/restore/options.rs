@@ -2,12 +2,15 @@
 
 use crate::bulk::Speed;
 use bytes::Bytes;
+use isotherm_types::KeyRange;
 
 /// How a backup is restored. The default restores only rows, to their own keys, and only if their span is empty.
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
     /// The prefix that the keys get in place of the one that the backup was made with.
     pub into: Option<Bytes>,
+    /// Only these keys of the cluster are restored, and no others are changed.
+    pub span: KeyRange,
     /// What happens if the target has rows.
     pub existing: ExistingRows,
     /// Whether the settings of the backup are added to those of the cluster.

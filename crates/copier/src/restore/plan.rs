@@ -44,12 +44,24 @@ impl Target {
     }
 }
 
+/// The rows of a backup that are restored.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Content {
+    /// Their number.
+    pub rows: u64,
+    /// Size of their keys and values.
+    pub bytes: u64,
+    /// Their digest.
+    pub digest: Digest,
+}
+
 /// A restore whose preconditions hold. They held at the time of the check, so it should be run soon.
 pub struct RestorePlan {
     pub(super) client: Client,
     pub(super) backup: ChosenBackup,
     pub(super) options: RestoreOptions,
     pub(super) target: Target,
+    pub(super) content: Content,
     /// The keys of the target at which the ranges of the backup begin.
     pub(super) bounds: Vec<Key>,
     /// Whether the target has rows now.
@@ -66,9 +78,10 @@ impl RestorePlan {
         options: RestoreOptions,
     ) -> Result<Self, RestoreError> {
         let manifest = backup.manifest();
-        let target = Target::of(manifest, options.into.clone())?;
+        let mut target = Target::of(manifest, options.into.clone())?;
+        target.span = target.span.intersect(&options.span).ok_or(RestoreError::OutsideBackup)?;
         // First, because it can take hours, in which the cluster and the rights can change.
-        check_rows_on_thread(backup.clone(), target.clone()).await?;
+        let content = check_rows_on_thread(backup.clone(), target.clone()).await?;
         // Fails if a node does not know the digest yet.
         digest(client, &[KeyRange::point(&target.new)], None, target.new.len()).await?;
         let has_rows = !is_empty(client, &target.span).await?;
@@ -86,9 +99,15 @@ impl RestorePlan {
         // A bound need not be the key of a row, so it can become too long although all rows fit.
         let mut bounds: Vec<Key> =
             manifest.range_bounds().iter().map(|key| target.key(key)).collect();
-        bounds.retain(|key| is_key(key));
+        bounds
+            .retain(|key| is_key(key) && options.span.contains(key) && key != options.span.start());
         let (client, backup) = (client.clone(), backup.clone());
-        Ok(Self { client, backup, options, target, bounds, has_rows, is_admin })
+        Ok(Self { client, backup, options, target, content, bounds, has_rows, is_admin })
+    }
+
+    /// The rows that are restored.
+    pub fn content(&self) -> Content {
+        self.content
     }
 
     /// The prefix of the restored keys.
@@ -132,6 +151,9 @@ async fn check_writes(
 ) -> Result<(), RestoreError> {
     // Rights are granted for prefixes, so the right to write a key extends to all keys that begin with it.
     let mut keys = vec![target.new.clone()];
+    if *target.span.start() != target.new {
+        keys.push(target.span.start().clone());
+    }
     if target.new.is_empty() {
         let last = if is_admin { 0 } else { u8::MAX };
         keys.extend((0..=last).map(|byte| Key::from(vec![byte])));
@@ -162,7 +184,10 @@ async fn check_writes(
 }
 
 /// The thread ends if the future is dropped.
-async fn check_rows_on_thread(backup: ChosenBackup, target: Target) -> Result<(), RestoreError> {
+async fn check_rows_on_thread(
+    backup: ChosenBackup,
+    target: Target,
+) -> Result<Content, RestoreError> {
     let stop = CancellationToken::new();
     let _guard = stop.clone().drop_guard();
     blocking(move || check_rows(&backup.chain, &target, &stop)).await?
@@ -173,7 +198,8 @@ fn check_rows(
     chain: &[(Place, Manifest)],
     target: &Target,
     stop: &CancellationToken,
-) -> Result<(), RestoreError> {
+) -> Result<Content, RestoreError> {
+    let mut content = Content::default();
     let (mut rows, mut sum, mut buffer) = (0_u64, Digest::default(), Vec::new());
     for row in Rows::new(chain, &KeyRange::all())? {
         if stop.is_cancelled() {
@@ -186,6 +212,11 @@ fn check_rows(
         }
         rows += 1;
         sum.add(&key[target.new.len()..], &row.value, &mut buffer);
+        if target.span.contains(&key) {
+            content.rows += 1;
+            content.bytes += (row.key.len() + row.value.len()) as u64;
+            content.digest.add(&key[target.new.len()..], &row.value, &mut buffer);
+        }
     }
     let (place, manifest) = &chain[0];
     if rows != manifest.rows || sum.to_string() != manifest.digest {
@@ -195,7 +226,7 @@ fn check_rows(
         );
         return Err(BackupError::Damaged { name: place.to_string(), why }.into());
     }
-    Ok(())
+    Ok(content)
 }
 
 async fn is_empty(client: &Client, span: &KeyRange) -> Result<bool, RestoreError> {

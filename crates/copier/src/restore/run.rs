@@ -49,7 +49,7 @@ async fn restore_rows(
     stop: &CancellationToken,
     on_event: &mut impl FnMut(Event),
 ) -> Result<Restored, RunError> {
-    let RestorePlan { client, backup, options, target, bounds, .. } = plan;
+    let RestorePlan { client, backup, options, target, bounds, content, .. } = plan;
     // Before the first deletion, because it can fail.
     if plan.is_admin {
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
@@ -72,13 +72,13 @@ async fn restore_rows(
         // A digest of all ranges at once would delay other clients.
         let one_by_one = target.span.split_at(bounds).filter(|_| options.speed != Speed::Fast);
         let spans = one_by_one.unwrap_or_else(|| vec![target.span.clone()]);
+        on_event(Event::Writing(content.rows));
         write(Lanes::new(client.clone(), options.speed), backup, target, on_event).await?;
         Ok::<_, RestoreError>(digest(client, &spans, None, target.new.len()).await?)
     };
     let (rows, digest) = step(stop, restored, Stage::Writing { removed }).await?;
-    let manifest = backup.manifest();
-    if rows != manifest.rows || digest.to_string() != manifest.digest {
-        let cause = RestoreError::Differs { found: rows, expected: manifest.rows };
+    if rows != content.rows || digest != content.digest {
+        let cause = RestoreError::Differs { found: rows, expected: content.rows };
         return Err(RunError { cause, stage: Stage::Comparing });
     }
     Ok(Restored { rows, digest, removed: removed.unwrap_or(0) })
@@ -117,12 +117,15 @@ async fn write(
         }
         isotherm_backup::Result::Ok(())
     });
-    on_event(Event::Writing(backup.manifest().rows));
     let mut number = 0;
     let added = async {
         while let Some(StoredRow { key, value }) = queue.recv().await {
+            let key = target.key(&key);
+            if !target.span.contains(&key) {
+                continue;
+            }
             number += 1;
-            lanes.push(number, target.key(&key), value).await?;
+            lanes.push(number, key, value).await?;
             if number % 1000 == 0 {
                 on_event(Event::Progress(lanes.rows()));
             }
