@@ -24,7 +24,11 @@ pub const PROCESS_VARIABLES: [&str; 10] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 10] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 14] = [
+    ("apply", "yes"),
+    ("apply", "allow-empty"),
+    ("restore", "from"),
+    ("restore", "to"),
     ("delete", "yes"),
     ("delete", "all"),
     ("delete", "prefix"),

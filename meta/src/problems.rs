@@ -185,6 +185,7 @@ impl Problems {
         let (total, unavailable, degraded) = (ranges.total, ranges.unavailable, ranges.degraded);
         let mut problems = Vec::new();
         problems.extend(view.outdated_state());
+        problems.extend(view.state.recoveries().problems());
         problems.extend(nodes.bootstrap_problem());
         let ids = &ranges.unavailable_ids;
         problems.extend(range_problem("are unavailable", unavailable, total, ids));

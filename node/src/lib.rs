@@ -20,6 +20,7 @@ mod config;
 mod damage;
 mod disk;
 mod error;
+mod exclusions;
 mod heartbeat;
 mod high_water;
 mod loads;

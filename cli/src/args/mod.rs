@@ -9,6 +9,7 @@ mod cert;
 mod debug;
 mod local;
 mod process;
+mod recover;
 mod span;
 mod user;
 
@@ -23,6 +24,7 @@ pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use local::{Down, Up};
 pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
+pub use recover::RecoverCommand;
 pub use span::{Aggregate, Delete, Scan, Span, Top};
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
@@ -205,6 +207,11 @@ pub enum Command {
     },
     /// Write the rows of a backup, into a cluster of any size
     Restore(Restore),
+    /// Continue after a loss of processes that has left no quorum
+    Recover {
+        #[command(subcommand)]
+        command: RecoverCommand,
+    },
     /// Show the health of the cluster, problems first
     Status,
     /// Show whether one process serves its clients

@@ -24,6 +24,7 @@ mod members;
 mod node;
 mod operation;
 mod process;
+mod recover;
 mod scan;
 mod signals;
 mod top;
@@ -185,6 +186,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Export(export) => export::run(global, export).await,
         Command::Backup { command } => backup::run(global, command).await,
         Command::Restore(restore) => backup::restore(global, restore).await,
+        Command::Recover { command } => recover::run(global, command).await,
         Command::Healthcheck { address, can_stop: true, wait } => {
             can_stop::process(global, &address, wait).await
         }

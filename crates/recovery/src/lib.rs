@@ -1,1 +1,3 @@
 //! Recovers a cluster from the loss of quorums.
+
+pub mod ranges;

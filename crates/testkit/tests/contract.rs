@@ -120,6 +120,10 @@ fn every_command_and_every_exit_code_has_a_row() {
         "operation cancel",
         "range",
         "range move",
+        "recover",
+        // Both need a cluster that has lost a quorum.
+        "recover apply",
+        "recover plan",
         "token",
         // Tokens have random names.
         "token revoke",

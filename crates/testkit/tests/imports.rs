@@ -55,6 +55,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-client", &["aggregate", "index", "net", "task", "transport", "proto", "types"]),
     // Writes what the client reads into the files of a backup, in a node or in a command.
     ("isotherm-copier", &["backup", "client", "net", "task", "types"]),
+    // Asks the processes directly, and works without routes.
+    ("isotherm-recovery", &["proto", "transport", "types"]),
     // Shows what the client reads.
     ("isotherm-console", &["client", "types"]),
     // The gateway of a node is a client of its own cluster.
@@ -73,6 +75,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "query",
             "raft-transport",
             "rangestore",
+            "recovery",
             "storage",
             "task",
             "transport",
@@ -113,6 +116,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "meta",
             "proto",
             "rangestore",
+            "recovery",
             "storage",
             "tables",
             "telemetry",

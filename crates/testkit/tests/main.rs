@@ -48,6 +48,7 @@ mod presplit;
 mod public_api;
 mod readme_tour;
 mod reads_during_splits;
+mod recover_ranges;
 mod refusals;
 mod returning_nodes;
 mod secure;

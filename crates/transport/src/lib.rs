@@ -54,7 +54,7 @@ pub use dispatch::Dispatch;
 pub use error::{TransportError, status_text};
 pub use gather::{gather, gather_with_pauses};
 pub use health::health_service;
-pub use incarnations::Incarnations;
+pub use incarnations::{Incarnations, exclusion_of};
 pub use isotherm_net::Listener;
 pub use isotherm_proto::internal::Header;
 pub use meta_link::{MetaClient, MetaLink, NameCluster, check_named_cluster};

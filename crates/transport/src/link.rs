@@ -203,6 +203,7 @@ impl Keeper {
     fn log_refusal(&self, status: &tonic::Status) -> String {
         let why = status.message();
         if status.code() == tonic::Code::FailedPrecondition {
+            self.options.incarnations.note_refusal(self.options.from, why);
             let last = std::mem::replace(&mut *self.logged_refusal.lock(), why.to_owned());
             // Logged once, although every attempt fails with the same reason.
             if last != why {

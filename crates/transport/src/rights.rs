@@ -105,6 +105,20 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
         &[("ListMembers", Role::Admin), ("OrderMembers", Role::Admin)],
     ),
     ("isotherm.internal.v1.KnownMembersService", &[("KnownMembers", Role::Client)]),
+    (
+        "isotherm.internal.v1.RangeRecoveryService",
+        &[
+            ("GetRecovery", Role::Admin),
+            ("BeginRecovery", Role::Admin),
+            ("ReplaceRanges", Role::Admin),
+            ("FinishRecovery", Role::Admin),
+            ("AcknowledgeLoss", Role::Admin),
+        ],
+    ),
+    (
+        "isotherm.internal.v1.SurvivorService",
+        &[("ListCopies", Role::Admin), ("ForceRanges", Role::Admin)],
+    ),
     ("isotherm.internal.v1.RaftService", &[("Link", Role::Node), ("Snapshot", Role::Node)]),
     ("grpc.health.v1.Health", &[("Check", Role::Client), ("Watch", Role::Client)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),

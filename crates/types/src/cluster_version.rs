@@ -42,6 +42,8 @@ impl ClusterVersion {
     pub const CATALOG: Self = Self(9);
     /// The members of the meta service can change; see `meta/src/membership`.
     pub const MEMBER_CHANGES: Self = Self::CATALOG;
+    /// Ranges that have lost their quorum can be recovered; see `meta/src/state/recovery.rs`.
+    pub const RANGE_RECOVERY: Self = Self::CATALOG;
     /// The meta service can continue from an older copy of its state; see `meta/src/nodes/witnesses.rs`.
     pub const OLDER_COPIES: Self = Self::CATALOG;
     /// No leader relies on a lease longer than that of [`RaftTiming::shortened`](crate::RaftTiming::shortened).

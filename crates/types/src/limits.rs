@@ -47,6 +47,8 @@ pub const MEMBERS_MAX: usize = 9;
 pub const REMOVED_MEMBERS_MAX: usize = 1000;
 /// Most replicas of a range, those included that are being added or removed.
 pub const REPLICAS_MAX: usize = 16;
+/// Ranges in one message of a recovery.
+pub const RECOVERY_RANGES_MAX: usize = 800;
 /// Longest address of a process (`host:port`), in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 256;
 /// Most labels of a node.

@@ -161,6 +161,9 @@ impl NodeDirectory {
             );
             return Err(RequestError::new(Reason::Incompatible, why));
         }
+        if let Some(why) = node.and_then(|node| state.recoveries().refusal_of(node)) {
+            return Err(RequestError::new(Reason::Incompatible, why));
+        }
         check_supported(state.version(), supports)?;
         if node.is_none() {
             check_new(state.nodes().len())?;
@@ -198,6 +201,9 @@ impl NodeDirectory {
     ) -> Result<(), RequestError> {
         self.meta.check_cluster(cluster)?;
         let state = self.meta.state();
+        if let Some(why) = state.recoveries().refusal_of(node) {
+            return Err(RequestError::new(Reason::Incompatible, why));
+        }
         let Some(record) = state.nodes().get(&node) else {
             return Err(not_found(format!(
                 "node {node} is not registered: it had no replicas when another node registered with \

@@ -21,6 +21,7 @@ mod node_client;
 mod older_copy;
 mod operations;
 mod protected_timestamps;
+mod range_recovery;
 mod ranges;
 mod register;
 mod response;

@@ -2,9 +2,11 @@
 
 use super::grpc::Service;
 use super::membership::membership_service;
+use super::range_recovery::RangeRecoveryRpc;
 use crate::error::MetaError;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::meta_service_server::MetaServiceServer;
+use isotherm_proto::internal::range_recovery_service_server::RangeRecoveryServiceServer;
 use isotherm_transport::{check_named_cluster, health_service, process_service};
 use isotherm_types::limits::MESSAGE_BYTES_MAX;
 use tokio_util::sync::CancellationToken;
@@ -23,6 +25,8 @@ pub(crate) fn routes(
     stop: CancellationToken,
 ) -> Result<RoutesBuilder, MetaError> {
     let membership = membership_service(service.parts.clone());
+    let recovery = RangeRecoveryServiceServer::new(RangeRecoveryRpc(service.parts.clone()))
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let meta = service.parts.meta.clone();
     let service = MetaServiceServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -41,6 +45,7 @@ pub(crate) fn routes(
         .add_service(InterceptedService::new(membership, check))
         .add_service(health_service(SERVICES, is_ready, stop))
         .add_service(process_service())
+        .add_service(recovery)
         .add_service(reflection);
     Ok(routes)
 }

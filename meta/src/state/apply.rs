@@ -104,6 +104,9 @@ impl MetaState {
             Command::SetIntent { node, intent } => {
                 self.nodes.set_intent(node, intent, &self.ranges)
             }
+            Command::Recovery(command) => {
+                self.recoveries.apply(command, &mut self.nodes, &mut self.operations, &self.ranges)
+            }
             Command::Merge(command) => self.operations.apply_merge(command, &self.ranges),
             Command::RaiseVersion { to, starts } => self.raise_version(to, starts),
             Command::NoteLogPositions { positions } => self.nodes.note_log_positions(positions),

@@ -5,6 +5,7 @@ use super::members::MemberTable;
 use super::merges::MergeCommand;
 use super::moves::MoveCommand;
 use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
+use super::recovery::RecoveryCommand;
 use isotherm_codec as codec;
 use isotherm_types::{
     ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
@@ -102,6 +103,8 @@ pub enum Command {
     MarkAutomatic { ranges: Vec<RangeId> },
     /// Replaces the table of members; refused unless it has the next revision.
     SetMembers(MemberTable),
+    /// Changes the recovery of ranges.
+    Recovery(RecoveryCommand),
 }
 
 impl Command {
@@ -112,6 +115,7 @@ impl Command {
         match self {
             Self::RaiseVersion { to, .. } => ClusterVersion::BOUNDED_WRITES.max(*to),
             Self::SetMembers(_) => ClusterVersion::MEMBER_CHANGES,
+            Self::Recovery(_) => ClusterVersion::RANGE_RECOVERY,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
             Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,

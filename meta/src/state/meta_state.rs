@@ -8,6 +8,7 @@ use super::merges::Merge;
 use super::moves::Move;
 use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
 use super::operations::Operations;
+use super::recovery::Recoveries;
 use super::reply::Reply;
 use super::window::Window;
 use isotherm_types::{
@@ -42,6 +43,7 @@ pub struct MetaState {
     pub(super) settings: BTreeMap<String, String>,
     pub(super) catalog: Catalog,
     pub(super) operations: Operations,
+    pub(super) recoveries: Recoveries,
     /// Never decreases, and is never above the last window.
     pub(super) safe_point: Timestamp,
     /// The rules and formats that the cluster uses. Never decreases.
@@ -64,6 +66,7 @@ impl Default for MetaState {
             settings: BTreeMap::new(),
             catalog: Catalog::default(),
             operations: Operations::default(),
+            recoveries: Recoveries::default(),
             safe_point: Timestamp::ZERO,
             version: ClusterVersion::FIRST,
         }
@@ -153,6 +156,11 @@ impl MetaState {
     /// not being decommissioned.
     pub fn replicas_wanted(&self) -> usize {
         self.founding.as_ref().map_or(0, |f| f.replicas).min(self.nodes.staying())
+    }
+
+    /// What is kept of the recoveries of ranges.
+    pub fn recoveries(&self) -> &Recoveries {
+        &self.recoveries
     }
 
     /// All moves, by id.

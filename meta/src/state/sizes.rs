@@ -65,7 +65,9 @@ const MEMBERS: usize = 4 * U64
     + 2
     + list_bytes(MEMBERS_MAX, U64 + sized_bytes(ADDRESS_BYTES_MAX))
     + list_bytes(REMOVED_MEMBERS_MAX, U64);
-const WHOLE: usize = SIXTH + MEMBERS + CATALOG_BYTES_MAX + list_bytes(RANGES_MAX, U64);
+/// The excluded nodes with their intents, and a possible loss, which is smaller than a descriptor.
+const RECOVERIES: usize = U64 + 1 + list_bytes(NODES_MAX, 2 * U64 + 1) + DESCRIPTOR;
+const WHOLE: usize = SIXTH + MEMBERS + RECOVERIES + CATALOG_BYTES_MAX + list_bytes(RANGES_MAX, U64);
 const _: () = assert!(WHOLE < STATE_BYTES_MAX, "it is one record, and travels in chunks");
 
 isotherm_codec::records! {

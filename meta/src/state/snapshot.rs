@@ -11,6 +11,7 @@ use super::meta_state::MetaState;
 use super::moves::Moves;
 use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
 use super::operations::Operations;
+use super::recovery::Recoveries;
 use super::window::Window;
 use isotherm_codec as codec;
 use isotherm_types::{
@@ -74,13 +75,14 @@ pub(super) struct V6 {
     log_positions: BTreeMap<NodeId, LogPosition>,
 }
 
-/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog, the automatic boundaries and the members.
+/// Layout 7, from [`ClusterVersion::CATALOG`] on: adds the catalog, the automatic boundaries, the members and the recoveries.
 #[derive(Serialize, Deserialize)]
 pub(super) struct V7 {
     base: V6,
     catalog: BTreeMap<String, Entry>,
     automatic: BTreeSet<RangeId>,
     members: MemberTable,
+    recoveries: Recoveries,
 }
 
 impl From<V5> for V6 {
@@ -143,8 +145,8 @@ impl MetaState {
                 if self.has_catalog() {
                     let (catalog, automatic) =
                         (self.catalog.entries().clone(), self.automatic.clone());
-                    let members = self.members.clone();
-                    (FORMAT, codec::encode(&V7 { base, catalog, automatic, members }))
+                    let (members, recoveries) = (self.members.clone(), self.recoveries.clone());
+                    (FORMAT, codec::encode(&V7 { base, catalog, automatic, members, recoveries }))
                 } else {
                     (6, codec::encode(&base))
                 }
@@ -158,6 +160,7 @@ impl MetaState {
         let mut members = MemberTable::default();
         let mut catalog = Catalog::default();
         let mut automatic = BTreeSet::new();
+        let mut recoveries = Recoveries::default();
         let state: V6 = match *format {
             1 => {
                 let first = codec::decode::<V1, _>(rest).map_err(|e| e.to_string())?;
@@ -182,6 +185,7 @@ impl MetaState {
                 members = seventh.members;
                 catalog = Catalog::new(seventh.catalog);
                 automatic = seventh.automatic;
+                recoveries = seventh.recoveries;
                 seventh.base
             }
             newer => {
@@ -221,6 +225,7 @@ impl MetaState {
             settings: state.settings,
             catalog,
             operations: Operations { moves, merges },
+            recoveries,
             safe_point,
             version,
         })

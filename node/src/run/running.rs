@@ -7,6 +7,7 @@ use crate::NodeError;
 use crate::damage;
 use isotherm_rangestore::Store;
 use isotherm_storage::{LogEngine, RocksLog};
+use isotherm_transport::exclusion_of;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -39,9 +40,14 @@ impl Running {
     /// Waits until the node has to end.
     pub async fn wait(&mut self, stop: &CancellationToken) -> End {
         let mut damage = self.store.damage();
+        let incarnations = self.server.services.incarnations.clone();
         tokio::select! {
             () = stop.cancelled() => End::Stopped,
             () = self.server.ended() => End::Stopped,
+            () = incarnations.own_exclusion() => {
+                let me = self.process.dir.identity().map(|identity| identity.node);
+                End::Refused(NodeError::Refused(exclusion_of(me.unwrap_or_default())))
+            }
             Ok(damage) = damage.wait_for(Option::is_some) => {
                 damage.clone().map_or(End::Stopped, End::Damaged)
             }

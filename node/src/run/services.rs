@@ -3,9 +3,10 @@
 use super::loopback::Loopback;
 use super::process::Process;
 use crate::NodeError;
+use crate::exclusions::Exclusions;
 use crate::oracle::Oracle;
 use crate::registration::{NodeStart, Registration};
-use crate::service::{MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc};
+use crate::service::{MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc};
 use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
 use isotherm_gateway::{Gateway, RequestMemory};
@@ -56,6 +57,7 @@ impl Services {
         let (tuning, stop) = (&process.config.tuning, &process.servers);
         let cluster = Arc::new(AtomicU64::new(identity.cluster.get()));
         let incarnations = Incarnations::new(incarnation);
+        let exclusions = Exclusions::load(&process.log, &incarnations)?;
         let peers = Peers::new(PeersOptions {
             cluster: cluster.clone(),
             from: identity.node,
@@ -88,6 +90,7 @@ impl Services {
         let routes =
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
         let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
+        let routes = routes.add_service(SurvivorRpc::server(&range_rpc, exclusions));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
         Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
     }

@@ -6,6 +6,7 @@
 //! * `aggregate`: aggregates over the ranges that this node leads, which `isotherm_query` computes;
 //! * `replica`: membership changes, requested from the leader by the meta service;
 //! * `merge`: the steps of merges, requested from the leader by the meta service;
+//! * `survivor`: the copies of this node, and the ranges that a recovery makes of them;
 //! * `backup`: pieces of backups, which this node copies;
 //! * `request_times`: where the time of a request went, for clients that ask;
 //! * `ready`: the state that all of them share;
@@ -25,6 +26,7 @@ mod request_times;
 mod routes;
 #[cfg(test)]
 mod size_tests;
+mod survivor;
 mod write_groups;
 
 pub use backup::PieceCopies;
@@ -32,3 +34,4 @@ pub use merge::MergeRpc;
 pub use range::RangeRpc;
 pub use ready::Ready;
 pub use replica::ReplicaRpc;
+pub use survivor::SurvivorRpc;

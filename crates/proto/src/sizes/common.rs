@@ -3,8 +3,9 @@
 use super::bound::Bound::{Bytes, Items};
 use super::bound::{FieldLimit, MessageLimit};
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, BOUND_BYTES_MAX, ERROR_DESCRIPTORS_MAX, KEY_BYTES_MAX, REPLICAS_MAX,
-    REQUEST_BYTES_MAX, SCAN_PAGE_BYTES_MAX, SCAN_PAGE_KEYS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX,
+    ADDRESS_BYTES_MAX, BATCH_OPS_MAX, BOUND_BYTES_MAX, ERROR_DESCRIPTORS_MAX, KEY_BYTES_MAX,
+    NODES_MAX, RECOVERY_RANGES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_BYTES_MAX,
+    SCAN_PAGE_KEYS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX,
 };
 
 /// A keyword from a fixed set.
@@ -23,6 +24,37 @@ pub(super) const PAGE: usize =
 pub(super) const DESCRIPTOR: usize = 2 * (KEY_BYTES_MAX + 3) + REPLICAS_MAX * 26 + 64;
 
 pub(super) const FIELDS: &[FieldLimit] = &[
+    ("isotherm.internal.v1.RecoveryState.excluded", Items(NODES_MAX), "meta/src/state/recovery.rs"),
+    (
+        "isotherm.internal.v1.RecoveryState.nodes",
+        Items(NODES_MAX),
+        "meta/src/nodes/node_directory.rs",
+    ),
+    (
+        "isotherm.internal.v1.RecoveryNode.address",
+        Bytes(ADDRESS_BYTES_MAX),
+        "meta/src/service/register.rs",
+    ),
+    (
+        "isotherm.internal.v1.BeginRecoveryRequest.lost",
+        Items(NODES_MAX),
+        "meta/src/service/range_recovery.rs",
+    ),
+    (
+        "isotherm.internal.v1.ReplaceRangesRequest.ranges",
+        Items(RECOVERY_RANGES_MAX),
+        "meta/src/service/range_recovery.rs",
+    ),
+    (
+        "isotherm.internal.v1.ListCopiesResponse.copies",
+        Items(RECOVERY_RANGES_MAX),
+        "crates/rangestore/src/store/force.rs",
+    ),
+    (
+        "isotherm.internal.v1.ForceRangesRequest.ranges",
+        Items(RECOVERY_RANGES_MAX),
+        "node/src/service/survivor.rs",
+    ),
     ("isotherm.internal.v1.KeyRange.start", Bytes(BOUND_BYTES_MAX), "node/src/service/convert.rs"),
     ("isotherm.internal.v1.KeyRange.end", Bytes(BOUND_BYTES_MAX), "node/src/service/convert.rs"),
     (

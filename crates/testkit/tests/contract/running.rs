@@ -321,6 +321,8 @@ pub const RUNNING: &[Row] = &[
     row("meta list", 0, "[{…\"state\":\"voter\"…}]\n", ""),
     row("meta remove 1", 5, "", "isotherm: …only member…"),
     row("meta remove 9", 4, "", "isotherm: …no meta member 9…"),
+row("recover plan $DIR/plan.json", 5, "", "isotherm: no range has lost its quorum…"),
+row("recover acknowledge", 0, "nothing to do: no possible loss is recorded\n", ""),
     row("upgrade finalize", 0, "nothing to do: the cluster is at version #\n", ""),
     row(
         "upgrade finalize -o json",

@@ -188,6 +188,8 @@ fn certificates_decide_who_may_do_what() {
         "status",
         "config set history.retention 1s",
         "range split j",
+        "recover plan",
+        "recover acknowledge",
         "range move r1 --from 1 --to 2",
     ] {
         let started = Instant::now();

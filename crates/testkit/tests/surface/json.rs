@@ -31,6 +31,7 @@ const CHANGES: &[&str] = &[
     "cert create-ca ca",
     "cert create-client shop --read k --ca ca --out shop",
     "upgrade finalize",
+    "recover acknowledge",
     "bench put --seconds 1 --clients 1 --keys 10 --prefix b/",
 ];
 

@@ -91,6 +91,10 @@ faults! {
     KillAtInstallStep = KILL_AT_INSTALL_STEP;
     /// Aborts at this step of destroying a replica.
     KillAtDestroyStep = KILL_AT_DESTROY_STEP;
+    /// Aborts at this step of replacing replicas in a recovery.
+    KillAtForceStep = KILL_AT_FORCE_STEP;
+    /// Ends `recover apply` after this step.
+    StopAtRecoveryStep = STOP_AT_RECOVERY_STEP;
     /// Aborts at this step of applying a split.
     KillAtSplitStep = KILL_AT_SPLIT_STEP;
     /// openraft's storage suite runs over these stores. It applies entries that were never appended and that are not
@@ -158,6 +162,9 @@ faults! {
     /// A process is still admitted after it was started again elsewhere, so two answer as one node.
     AdmitSuperseded = ADMIT_SUPERSEDED,
         found by superseded_process_is_refused_on_open_and_new_links;
+    /// A node that a recovery has excluded is still admitted.
+    AdmitExcluded = ADMIT_EXCLUDED,
+        found by excluded_node_is_refused_on_open_and_new_links;
     /// A client keeps its route to a leader that goes on refusing writes.
     KeepRefusingLeaders = KEEP_REFUSING_LEADERS;
 

@@ -1,0 +1,127 @@
+//! `recover plan`, `apply` and `acknowledge`: the file, the question and the report around `isotherm_recovery::ranges`.
+
+use crate::args::Global;
+use crate::command::data::confirm;
+use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
+use crate::output::{self, Format};
+use isotherm_recovery::ranges::{Piece, Plan, Progress, RangeRecovery, RecoveryError};
+use serde_json::json;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+/// Enough for the largest number of ranges with bounds of a kilobyte.
+const FILE_BYTES_MAX: u64 = 512 << 20;
+
+impl From<RecoveryError> for Failure {
+    fn from(error: RecoveryError) -> Self {
+        let code = match error {
+            RecoveryError::Unreadable(_) => USAGE,
+            RecoveryError::Unavailable(_) => UNREACHABLE,
+            RecoveryError::Failed(_) => UNEXPECTED,
+            _ => CONDITION,
+        };
+        Self::new(code, error)
+    }
+}
+
+fn recovery(global: &Global) -> RangeRecovery {
+    RangeRecovery::new(global.meta.clone(), global.timeout())
+}
+
+fn read(file: &Path) -> Result<Plan, Failure> {
+    let mut json = Vec::new();
+    File::open(file)
+        .and_then(|opened| opened.take(FILE_BYTES_MAX).read_to_end(&mut json))
+        .map_err(|error| Failure::usage(format!("cannot read {}: {error}", file.display())))?;
+    Ok(Plan::from_json(&json)?)
+}
+
+pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
+    let name = file.display();
+    if file.metadata().is_ok_and(|found| found.len() > 0) && read(file).is_err() {
+        return Err(Failure::usage(format!("{name} exists and is not a plan: name another file")));
+    }
+    let plan = recovery(global).plan().await?;
+    std::fs::write(file, plan.to_json())
+        .map_err(|error| Failure::new(UNEXPECTED, format!("cannot write {name}: {error}")))?;
+    if global.format() == Format::Json {
+        return report(file, &plan, false);
+    }
+    let encoding = global.encoding();
+    let row = |piece: &Piece| {
+        let (copy, missing) = match piece.survivor {
+            Some(survivor) => (
+                format!("{} on {}", survivor.range, survivor.node),
+                survivor
+                    .time()
+                    .map_or_else(|| "any write".to_owned(), |time| format!("writes after {time}")),
+            ),
+            None => ("no copy".to_owned(), "all rows".to_owned()),
+        };
+        vec![encoding.show(piece.span.start()), encoding.show(piece.span.end()), copy, missing]
+    };
+    output::table(
+        &["FROM", "TO", "CONTINUES FROM", "MAY LACK"],
+        plan.pieces.iter().map(row).collect(),
+    )?;
+    output::line(&format!(
+        "Nothing was changed. `isotherm recover apply {name}` will {}.",
+        effect(&plan)
+    ))
+}
+
+fn effect(plan: &Plan) -> String {
+    let lost: Vec<_> = plan.lost.iter().map(ToString::to_string).collect();
+    format!(
+        "exclude {} for ever, continue {} that may lack writes, and leave {} empty",
+        if lost.is_empty() { "no further node".to_owned() } else { lost.join(", ") },
+        output::count(plan.pieces.len() - plan.emptied(), "range"),
+        output::count(plan.emptied(), "span"),
+    )
+}
+
+fn report(file: &Path, plan: &Plan, has_changed: bool) -> Result<(), Failure> {
+    output::json(&json!({
+        "file": file.display().to_string(),
+        "lost_nodes": plan.lost,
+        "ranges": plan.pieces.len() - plan.emptied(),
+        "spans_without_copy": plan.emptied(),
+        "changed": has_changed,
+    }))
+}
+
+pub async fn apply(
+    global: &Global,
+    file: &Path,
+    allow_empty: bool,
+    yes: bool,
+) -> Result<(), Failure> {
+    let (plan, recovery) = (read(file)?, recovery(global));
+    let is_due = recovery.check(&plan, allow_empty).await? != Progress::Complete;
+    if is_due {
+        confirm(&effect(&plan), yes)?;
+        recovery.apply(&plan, allow_empty).await.map_err(|error| match error {
+            RecoveryError::Unavailable(why) => RecoveryError::Unavailable(format!(
+                "{why}\nRepeat the command to complete the recovery."
+            )),
+            other => other,
+        })?;
+    }
+    match global.format() {
+        Format::Json => report(file, &plan, is_due),
+        Format::Table if is_due => output::line(
+            "all ranges have a quorum again; `isotherm status` names the possible loss and the missing replicas",
+        ),
+        Format::Table => output::line("nothing to do: this plan was applied"),
+    }
+}
+
+pub async fn acknowledge(global: &Global) -> Result<(), Failure> {
+    let had_loss = recovery(global).acknowledge().await?;
+    match global.plain() {
+        Format::Json => output::json(&json!({ "acknowledged": had_loss })),
+        Format::Table if had_loss => output::line("the possible loss is acknowledged"),
+        Format::Table => output::line("nothing to do: no possible loss is recorded"),
+    }
+}

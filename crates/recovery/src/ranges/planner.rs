@@ -1,0 +1,248 @@
+//! Decides which ranges are lost, and which copy continues each of their keys. No I/O, no clock.
+//!
+//! The map and every copy can be from another time. Successive owners of a key have rising versions, so the version orders
+//! copies of different ranges. Copies of one range are ordered by their last log entries, as in an election.
+
+use super::error::RecoveryError;
+use super::plan::{Piece, Survivor};
+use isotherm_types::{
+    Key, KeyRange, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaDescriptor, ReplicaId,
+    ReplicaRole, Timestamp,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A replica on a node that responds. The message `ReplicaCopy` describes the fields.
+#[derive(Debug, Clone)]
+pub(super) struct Replica {
+    pub node: NodeId,
+    pub id: ReplicaId,
+    pub applied: RangeDescriptor,
+    pub logged: RangeDescriptor,
+    /// Term, leader and index of the last log entry.
+    pub last: (u64, u64, u64),
+    pub applied_ts: Timestamp,
+    pub has_rows: bool,
+    pub frozen_into: Option<RangeId>,
+}
+
+/// What the meta service and the nodes have.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    pub map: RangeMap,
+    pub responding: BTreeSet<NodeId>,
+    pub replicas: Vec<Replica>,
+}
+
+/// `intact` and `pieces` are in key order, and together have every key once.
+#[derive(Debug)]
+pub(super) struct Layout {
+    pub intact: Vec<RangeDescriptor>,
+    pub pieces: Vec<Piece>,
+    /// Nodes of lost ranges that do not respond. The meta service need not know them.
+    pub absent: BTreeSet<NodeId>,
+    /// The highest version of any range.
+    pub version: u64,
+}
+
+/// What is known about one range.
+struct Range<'a> {
+    newest: &'a RangeDescriptor,
+    replicas: Vec<&'a Replica>,
+}
+
+impl Range<'_> {
+    fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        let logged = self.replicas.iter().flat_map(|replica| &replica.logged.replicas);
+        logged.chain(&self.newest.replicas).map(|member| member.node)
+    }
+
+    /// Whether a replica can win an election. `will_start`: whether a missing replica is about to start on a node.
+    fn can_elect(&self, will_start: impl Fn(NodeId) -> bool) -> bool {
+        self.replicas.iter().filter(|candidate| candidate.has_rows).any(|candidate| {
+            let grants = |voter: &ReplicaDescriptor| match self
+                .replicas
+                .iter()
+                .find(|replica| replica.id == voter.id)
+            {
+                Some(replica) => replica.last <= candidate.last,
+                None => will_start(voter.node),
+            };
+            // A joint configuration needs both majorities.
+            [ReplicaRole::Incoming, ReplicaRole::Outgoing].into_iter().all(|other| {
+                let voters = candidate.logged.voters().filter(|voter| voter.role != other);
+                voters.map(|voter| if grants(voter) { 1 } else { -1 }).sum::<i32>() > 0
+            })
+        })
+    }
+}
+
+/// The keys from one bound of any descriptor to the next.
+#[derive(Default)]
+struct Cell<'a> {
+    /// The highest version that had these keys.
+    version: u64,
+    copies: Vec<&'a Replica>,
+}
+
+impl Cell<'_> {
+    /// Replicas of intact ranges are left alone, even if they still have these keys.
+    fn survivor(&self, intact: &BTreeSet<RangeId>) -> Option<Survivor> {
+        let usable = || self.copies.iter().filter(|copy| !intact.contains(&copy.logged.id));
+        let (_, range) = usable().map(|copy| (copy.logged.epoch.version, copy.logged.id)).max()?;
+        let best = usable()
+            .filter(|copy| copy.logged.id == range)
+            .max_by_key(|copy| (copy.last, copy.node))?;
+        // Not the time of its last entry: a deposed leader has entries that are later than writes which it lacks.
+        let complete_until = Timestamp::from_physical_ms(best.applied_ts.physical_ms());
+        Some(Survivor { node: best.node, range, complete_until })
+    }
+}
+
+fn cells_of(survey: &Survey) -> BTreeMap<Key, Cell<'_>> {
+    let mut known: Vec<(&RangeDescriptor, Option<&Replica>)> =
+        survey.map.iter().map(|range| (range, None)).collect();
+    for replica in &survey.replicas {
+        known.extend([
+            (&replica.applied, None),
+            (&replica.logged, replica.has_rows.then_some(replica)),
+        ]);
+    }
+    let bounds =
+        known.iter().flat_map(|(range, _)| [range.span.start().clone(), range.span.end().clone()]);
+    let mut cells: BTreeMap<Key, Cell<'_>> = bounds.map(|key| (key, Cell::default())).collect();
+    for (range, copy) in known {
+        let from_start = cells.range_mut(range.span.start().clone()..);
+        for (_, cell) in from_start.take_while(|(key, _)| range.span.is_before_end(key)) {
+            cell.version = cell.version.max(range.epoch.version);
+            cell.copies.extend(copy);
+        }
+    }
+    cells
+}
+
+/// All ranges that are not known to be absorbed or replaced.
+fn ranges_of<'a>(
+    survey: &'a Survey,
+    cells: &BTreeMap<Key, Cell<'_>>,
+) -> BTreeMap<RangeId, Range<'a>> {
+    let mut ranges: BTreeMap<_, _> = survey
+        .map
+        .iter()
+        .map(|newest| (newest.id, Range { newest, replicas: Vec::new() }))
+        .collect();
+    for replica in &survey.replicas {
+        let newest = &replica.applied;
+        let range =
+            ranges.entry(newest.id).or_insert_with(|| Range { newest, replicas: Vec::new() });
+        if newest.epoch.is_newer_than(range.newest.epoch) {
+            range.newest = newest;
+        }
+        range.replicas.push(replica);
+    }
+    ranges.retain(|_, range| {
+        let logged = range.replicas.iter().map(|replica| replica.logged.epoch.version);
+        logged.fold(range.newest.epoch.version, u64::max)
+            >= cells[range.newest.span.start()].version
+    });
+    ranges
+}
+
+/// The ranges that need no recovery.
+fn intact_of(
+    survey: &Survey,
+    ranges: &BTreeMap<RangeId, Range<'_>>,
+    cells: &BTreeMap<Key, Cell<'_>>,
+) -> BTreeSet<RangeId> {
+    let mut intact = BTreeSet::new();
+    for (id, range) in ranges {
+        let will_split = |node: NodeId| {
+            cells[range.newest.span.start()].copies.iter().any(|copy| {
+                let parent = ranges.get(&copy.applied.id).filter(|_| copy.node == node);
+                parent.is_some_and(|parent| parent.can_elect(|_| false))
+            })
+        };
+        // Such a range has lost nothing, even if its replicas are damaged.
+        let is_complete = !range.replicas.is_empty()
+            && range.nodes().all(|node| survey.responding.contains(&node))
+            && range
+                .newest
+                .voters()
+                .all(|voter| range.replicas.iter().any(|replica| replica.id == voter.id));
+        if is_complete || range.can_elect(will_split) {
+            intact.insert(*id);
+        }
+    }
+    let with_quorum = intact.clone();
+    // Only the range that was to absorb a frozen one can release it.
+    intact.retain(|id| {
+        let Range { newest, replicas } = &ranges[id];
+        let current =
+            replicas.iter().filter(|replica| replica.applied.epoch.version == newest.epoch.version);
+        current.filter_map(|replica| replica.frozen_into).all(|into| with_quorum.contains(&into))
+    });
+    intact
+}
+
+pub(super) fn unsettled() -> RecoveryError {
+    RecoveryError::Unavailable("ranges are changing: try again, if necessary after `isotherm config set scheduler.enabled false`".to_owned())
+}
+
+/// Fails while the intact ranges are in the middle of a split or merge, which they complete by themselves.
+pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
+    let cells = cells_of(survey);
+    let ranges = ranges_of(survey, &cells);
+    let ids = intact_of(survey, &ranges, &cells);
+    let mut intact: Vec<RangeDescriptor> = ids.iter().map(|id| ranges[id].newest.clone()).collect();
+    intact.sort_by(|a, b| a.span.start().cmp(b.span.start()));
+
+    let mut pieces: Vec<Piece> = Vec::new();
+    let ends = cells.keys().skip(1).cloned().chain([Key::new()]);
+    for ((start, cell), end) in cells.iter().zip(ends) {
+        let before = &intact[..intact.partition_point(|range| range.span.start() <= start)];
+        if let Some(owner) = before.last().filter(|range| range.span.contains(start)) {
+            if owner.epoch.version < cell.version {
+                return Err(unsettled());
+            }
+            continue;
+        }
+        let survivor = cell.survivor(&ids);
+        let joined = pieces.pop_if(|last| last.span.end() == start && last.survivor == survivor);
+        let start = joined.map_or_else(|| start.clone(), |last| last.span.start().clone());
+        pieces
+            .push(Piece { span: KeyRange::new(start, end).expect("the bounds ascend"), survivor });
+    }
+    if !has_every_key_once(
+        intact
+            .iter()
+            .map(|range| &range.span)
+            .chain(pieces.iter().map(|piece| &piece.span))
+            .collect(),
+    ) {
+        return Err(unsettled());
+    }
+    let lost = ranges.values().filter(|range| !ids.contains(&range.newest.id));
+    let absent = lost
+        .flat_map(|range| range.nodes())
+        .filter(|node| !survey.responding.contains(node))
+        .collect();
+    let version = cells.values().map(|cell| cell.version).max().unwrap_or(0);
+    Ok(Layout { intact, pieces, absent, version })
+}
+
+fn has_every_key_once(mut spans: Vec<&KeyRange>) -> bool {
+    spans.sort_by(|a, b| a.start().cmp(b.start()));
+    spans.first().is_some_and(|first| first.start().is_empty())
+        && spans.last().is_some_and(|last| last.end().is_empty())
+        && spans
+            .windows(2)
+            .all(|pair| !pair[0].end().is_empty() && pair[0].end() == pair[1].start())
+}
+
+/// The changes after which `map` has the spans of `ranges`, which are in key order. Each replaces whole ranges of the map.
+pub(super) fn map_changes(map: &RangeMap, ranges: &[RangeDescriptor]) -> Vec<Vec<RangeDescriptor>> {
+    let is_bound = |key: &Key| map.locate(key).is_some_and(|known| known.span.start() == key);
+    let is_known =
+        |range: &RangeDescriptor| map.get(range.id).is_some_and(|known| known.span == range.span);
+    let changes = ranges.split_inclusive(|range| is_bound(range.span.end()));
+    changes.filter(|change| !change.iter().all(is_known)).map(<[_]>::to_vec).collect()
+}

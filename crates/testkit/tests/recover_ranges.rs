@@ -1,0 +1,201 @@
+//! `recover plan`, `apply` and `acknowledge`, after the loss of nodes.
+
+use crate::common::operated::{Operated, with_members};
+use crate::common::script::CommandOutput;
+use crate::common::{client, ranges, replicas_are_equal};
+use isotherm_testkit::{ClusterOptions, Member, faults_binary};
+use isotherm_types::Fault;
+use serde_json::{Value, json};
+use std::process::Command;
+
+const LOST: [Member; 2] = [Member::Node(1), Member::Node(2)];
+
+/// Runs `recover` with the file of the plan after `words`.
+fn recover(operator: &Operated, words: &str) -> CommandOutput {
+    operator.run(&format!("recover {words} {} --timeout 30s", operator.path("plan.json").display()))
+}
+
+#[track_caller]
+fn expect(output: &CommandOutput, code: i32, text: &str) {
+    assert!(
+        output.code == code && (output.out.contains(text) || output.err.contains(text)),
+        "{output:?}"
+    );
+}
+
+#[track_caller]
+fn plan(operator: &Operated) -> Value {
+    expect(&recover(operator, "plan"), 0, "lost_nodes");
+    serde_json::from_slice(&std::fs::read(operator.path("plan.json")).unwrap()).unwrap()
+}
+
+#[track_caller]
+fn apply(operator: &Operated) {
+    expect(&recover(operator, "apply --yes"), 0, "\"changed\":true");
+}
+
+/// Runs an `apply` that ends after `step`.
+#[track_caller]
+fn apply_until(operator: &Operated, step: u64) {
+    let usual = operator.script.command(&["recover", "apply", "--yes", "--timeout", "30s"]);
+    let mut command = Command::new(faults_binary().unwrap());
+    command.args(usual.get_args()).arg(operator.path("plan.json"));
+    command.envs(usual.get_envs().filter_map(|(name, value)| value.map(|value| (name, value))));
+    command.env(Fault::StopAtRecoveryStep.variable(), step.to_string());
+    expect(&command.output().unwrap().into(), 1, "stopped by a fault switch");
+}
+
+/// A cluster in which every replica has all rows.
+async fn start(options: ClusterOptions) -> Operated {
+    let operator = Operated::start(options).await;
+    replicas_are_equal(&client(&operator.cluster)).await;
+    operator
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
+    let mut operator = start(with_members(1)).await;
+    operator.ok("index create total --prefix 0 --fn count,sum");
+    // From now on every acknowledged write is in the log of the survivor.
+    operator.lose_disks(&LOST[..1]);
+    let client = client(&operator.cluster);
+    operator.eventually_ok("put 0a 3");
+    client.put("0b", "4").await.unwrap();
+    operator.lose_disks(&LOST[1..]);
+    operator.launch(&LOST);
+
+    let file = plan(&operator);
+    assert_eq!(file["ranges"][0]["continues_on_node"], operator.id(Member::Node(0)), "{file}");
+    assert!(file["ranges"][0]["writes_may_be_missing_after"].is_string(), "{file}");
+    expect(&recover(&operator, "apply"), 2, "--yes");
+    apply(&operator);
+    operator.assert_serves();
+    assert_eq!(client.get("0b").await.unwrap().unwrap().value, "4");
+
+    expect(&operator.run("status"), 6, "may lack writes");
+    operator.ok("recover acknowledge");
+    operator.eventually_ok("status");
+    assert!(ranges(&client).await.iter().all(|range| range.descriptor.voters().count() == 3));
+    replicas_are_equal(&client).await;
+    let indexed = operator.until("aggregate --prefix 0 --fn sum --explain", |output| {
+        output.code == 0 && !output.out.contains("\"by\":\"scan")
+    });
+    assert_eq!(indexed.json()["sum"], 7);
+    assert_eq!(operator.ok("aggregate --prefix 0 --fn sum --no-index").json()["sum"], 7);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn excluded_nodes_end_when_they_reach_the_meta_service_or_a_survivor() {
+    let mut operator = start(with_members(1)).await;
+    operator.kill(&LOST);
+    plan(&operator);
+    apply(&operator);
+    operator.eventually_ok("put a later");
+    for has_meta in [true, false] {
+        if !has_meta {
+            operator.kill(&[Member::Meta(0), Member::Node(0)]);
+            operator.launch(&[Member::Node(0)]);
+        }
+        let logged = LOST.map(|member| operator.log(member).len());
+        operator.launch(&LOST);
+        for (member, logged) in LOST.into_iter().zip(logged) {
+            assert!(operator.exit_code(member).await.is_some_and(|code| code != 0));
+            let log = operator.log(member);
+            assert!(log[logged..].contains("excluded by a recovery"), "{log}");
+        }
+    }
+    operator.launch(&[Member::Meta(0)]);
+    assert_eq!(operator.eventually_ok("get a").out.trim(), "later");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn needless_edited_and_outdated_plans_are_refused_and_change_nothing() {
+    let mut operator = start(with_members(1)).await;
+    expect(&recover(&operator, "plan"), 5, "nothing to recover");
+    operator.kill(&LOST);
+    let (file, path) = (plan(&operator), operator.path("plan.json"));
+
+    let mut edited = file.clone();
+    edited["ranges"] = json!([]);
+    edited["spans_without_copy"] = json!([{"from": "", "to": ""}]);
+    std::fs::write(&path, edited.to_string()).unwrap();
+    expect(&recover(&operator, "apply --yes --allow-empty"), 5, "does not match the copies");
+
+    std::fs::write(&path, file.to_string()).unwrap();
+    operator.launch(&LOST);
+    operator.eventually_ok("status");
+    expect(&recover(&operator, "apply --yes"), 5, "responds");
+    operator.eventually_ok("status");
+    operator.assert_serves();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovery_completes_after_all_processes_end_at_each_step() {
+    let mut operator = start(with_members(1)).await;
+    operator.lose_disks(&LOST);
+    plan(&operator);
+    for step in 1..=4 {
+        apply_until(&operator, step);
+        expect(&operator.run("recover acknowledge"), 5, "not complete");
+        operator.kill(&[Member::Meta(0), Member::Node(0)]);
+        operator.launch(&[Member::Meta(0), Member::Node(0)]);
+        operator.until("node list", |output| output.out.contains("\"up\""));
+    }
+    apply(&operator);
+    expect(&recover(&operator, "apply"), 0, "\"changed\":false");
+    operator.assert_serves();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_plan_recovers_from_a_further_loss_during_a_recovery() {
+    let mut operator =
+        start(ClusterOptions { nodes: 5, replicas: 5, ranges: 1, ..ClusterOptions::default() })
+            .await;
+    operator.ok("config set scheduler.enabled false");
+    operator.kill(&[2, 3, 4].map(Member::Node));
+    let chosen = plan(&operator)["ranges"][0]["continues_on_node"].clone();
+    apply_until(&operator, 4);
+    let next = Member::Node(usize::from(chosen == operator.id(Member::Node(1))));
+    operator.kill(&[next]);
+    expect(&recover(&operator, "apply --yes"), 5, "outdated");
+    plan(&operator);
+    apply(&operator);
+    operator.assert_serves();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn span_without_a_copy_is_emptied_on_request_and_restored_alone() {
+    let mut operator =
+        start(ClusterOptions { nodes: 2, replicas: 1, ranges: 1, ..ClusterOptions::default() })
+            .await;
+    operator.ok("config set scheduler.enabled false");
+    let backup = operator.path("backup").display().to_string();
+    operator.ok(&format!("backup create {backup}"));
+    operator.ok("range split h");
+    operator.ok("range split m");
+    operator.until("range list", |output| output.out.contains("\"m\""));
+    let all = ranges(&client(&operator.cluster)).await;
+    let middle = &all.iter().find(|range| range.descriptor.span.contains(b"h")).unwrap().descriptor;
+    let host = middle.replicas[0].node;
+    let other = Member::Node(usize::from(operator.id(Member::Node(0)) == host.get()));
+    operator.ok(&format!(
+        "range move {} --from {host} --to {} --wait --timeout 30s",
+        middle.id,
+        operator.id(other)
+    ));
+    operator.ok("put m later");
+    operator.lose_disks(&[other]);
+
+    // The first node keeps its copy for a moment after the move.
+    let line = format!("recover plan {}", operator.path("plan.json").display());
+    operator.until(&line, |output| output.out.contains("\"spans_without_copy\":1"));
+    assert_eq!(plan(&operator)["spans_without_copy"], json!([{"from": "h", "to": "m"}]));
+    expect(&recover(&operator, "apply --yes"), 5, "--allow-empty");
+    expect(&recover(&operator, "apply --yes --allow-empty"), 0, "\"changed\":true");
+    assert_eq!(operator.eventually_ok("scan --from h --to m").out, "");
+    expect(&operator.run("status"), 6, "1 spans became empty");
+
+    assert_eq!(operator.ok(&format!("restore {backup} --from h --to m")).json()["rows"], 5);
+    assert_eq!(operator.ok("get m").out.trim(), "later");
+    operator.assert_serves();
+}
