@@ -1,0 +1,73 @@
+//! Compares the generation of this member with that of the nodes (ADR 0035).
+//!
+//! A member that a recovery has replaced learns of it in this way, and ends. The recovered one tells its address to the
+//! nodes that have missed the recovery. While all nodes send heartbeats, no requests are needed.
+
+use crate::error::MetaError;
+use crate::parts::Parts;
+use crate::state::NodeIntent;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use isotherm_transport::{Generation, is_superseded};
+use isotherm_types::{ClusterId, ClusterVersion, NodeId, Timestamp};
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Short, because nodes that start at the same time respond only once the meta service does.
+const START_TIMEOUT: Duration = Duration::from_millis(500);
+/// Nodes that are asked at a time.
+const ASKED_MAX: usize = 8;
+/// A leader extends the window of timestamps more often than every so many intervals.
+const WINDOW_INTERVALS: u32 = 3;
+
+/// Asks the nodes before this member serves anything.
+pub(super) async fn check_at_start(parts: &Parts) -> Result<(), MetaError> {
+    tokio::time::timeout(START_TIMEOUT, compare(parts, 0)).await.unwrap_or(Ok(()))
+}
+
+/// Asks the silent nodes while this member leads, or no member does. Returns only with an error.
+pub(super) async fn watch(parts: &Parts) -> Result<(), MetaError> {
+    let (mut window, mut unchanged, mut asked) = (Timestamp::ZERO, 0_u32, 0);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let now = parts.meta.state().window().high;
+        unchanged = if now == window { unchanged.saturating_add(1) } else { 0 };
+        window = now;
+        if parts.meta.leadership().is_leader || unchanged >= WINDOW_INTERVALS {
+            asked += ASKED_MAX;
+            compare(parts, asked).await?;
+        }
+    }
+}
+
+/// Cluster and generation of this member, and the addresses of the nodes that send it no heartbeats.
+fn silent_nodes(parts: &Parts) -> Option<(ClusterId, u64, Vec<String>)> {
+    let view = parts.registry.view();
+    let cluster = view.state.cluster().filter(|_| view.state.version() >= ClusterVersion::META_COPIES)?;
+    let is_silent = |id: NodeId| {
+        let heartbeat = view.reports.nodes.heartbeat(id);
+        view.state.intent(id) != NodeIntent::Decommissioned
+            && heartbeat.is_none_or(|(at, _)| view.now.saturating_duration_since(at) > INTERVAL)
+    };
+    let silent = view.state.nodes().iter().filter(|(id, _)| is_silent(**id));
+    let addresses = silent.map(|(_, record)| record.details.address.clone()).collect();
+    Some((cluster, view.state.revision().generation, addresses))
+}
+
+/// Asks some silent nodes, from the one at position `first` on.
+async fn compare(parts: &Parts, first: usize) -> Result<(), MetaError> {
+    let Some((cluster, own, nodes)) = silent_nodes(parts) else { return Ok(()) };
+    let members: Vec<String> = parts.meta.members().iter().map(|(_, address)| address.clone()).collect();
+    let newest = Generation::default();
+    newest.learn(own, &members);
+    let mut requests = FuturesUnordered::new();
+    for n in 0..ASKED_MAX.min(nodes.len()) {
+        requests.push(newest.compare_with(cluster, &nodes[(first + n) % nodes.len()]));
+    }
+    while requests.next().await.is_some() {
+        if is_superseded(own, newest.number()) {
+            return Err(MetaError::Superseded { own, newest: newest.number() });
+        }
+    }
+    Ok(())
+}

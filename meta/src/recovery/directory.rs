@@ -1,0 +1,99 @@
+//! The data directory of the member that continues: what it has left, and its new log.
+
+use super::error::RecoveryError;
+use crate::inspect::read_whole_log;
+use crate::process::close_log;
+use crate::state::MetaState;
+use isotherm_raft::StateMachine;
+use isotherm_raft::group::seed;
+use isotherm_storage::inspect::ReadOnlyDir;
+use isotherm_storage::{DataDir, Identity, LogEngine, LogOptions, RocksLog};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The new log until it replaces the old one.
+const STAGED: &str = "raft.new";
+
+/// What a directory has of an earlier member.
+#[derive(Default)]
+pub(super) struct Remains {
+    pub identity: Option<Identity>,
+    /// That of a founded cluster.
+    pub state: Option<MetaState>,
+    /// Why the state cannot be read.
+    pub damage: Option<String>,
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, RecoveryError> + Send + 'static,
+) -> Result<T, RecoveryError> {
+    isotherm_task::blocking(work).await.map_err(|e| RecoveryError::Storage(e.to_string()))?
+}
+
+/// Changes nothing. The directory need not exist.
+pub(super) async fn read(path: PathBuf) -> Result<Remains, RecoveryError> {
+    blocking(move || {
+        if !path.join("FORMAT").try_exists()? {
+            return Ok(Remains::default());
+        }
+        let dir = ReadOnlyDir::open(&path)?;
+        if dir.kind() != "meta" {
+            let why = format!("{} belongs to a {}, not to a member of the meta service", path.display(), dir.kind());
+            return Err(RecoveryError::Invalid(why));
+        }
+        let (state, damage) = match read_whole_log(&dir.raft_dir()) {
+            Ok(state) => (state, None),
+            Err(error) => (None, Some(error.to_string())),
+        };
+        // An earlier attempt may have ended between its two renames.
+        let state = state.or_else(|| read_whole_log(&path.join(STAGED)).ok().flatten());
+        let state = state.filter(|state| state.cluster().is_some());
+        Ok(Remains { identity: dir.identity()?, state, damage })
+    })
+    .await
+}
+
+/// Creates the directory if needed, and keeps members from starting on it.
+pub(super) async fn lock(path: PathBuf) -> Result<DataDir, RecoveryError> {
+    blocking(move || Ok(DataDir::open(path, "meta")?)).await
+}
+
+/// Makes `dir` that of the only member of a group with `state`. Returns where its former log is, if it had one.
+pub(super) async fn write(dir: DataDir, identity: Identity, state: &MetaState) -> Result<Option<PathBuf>, RecoveryError> {
+    let staged = dir.path().join(STAGED);
+    let log: RocksLog = blocking(move || {
+        if staged.try_exists()? {
+            fs::remove_dir_all(&staged)?;
+        }
+        fs::create_dir(&staged)?;
+        Ok(RocksLog::open(&staged, LogOptions::default())?)
+    })
+    .await?;
+    let log: Arc<dyn LogEngine> = Arc::new(log);
+    let seeded = seed(&*log, identity.node, state.snapshot()).await;
+    close_log(log).await;
+    seeded?;
+    let aside = dir.path().join(format!("raft.before-{}", state.revision().generation));
+    blocking(move || {
+        let kept = move_aside(dir.raft_dir(), aside)?;
+        dir.set_identity(identity)?;
+        dir.clear_damage()?;
+        fs::rename(dir.path().join(STAGED), dir.raft_dir())?;
+        File::open(dir.path())?.sync_all()?;
+        Ok(kept)
+    })
+    .await
+}
+
+fn move_aside(log: &Path, mut to: PathBuf) -> Result<Option<PathBuf>, RecoveryError> {
+    if fs::read_dir(log)?.next().is_none() {
+        fs::remove_dir(log)?;
+        return Ok(None);
+    }
+    while to.try_exists()? {
+        to.as_mut_os_string().push("+");
+    }
+    fs::rename(log, &to)?;
+    Ok(Some(to))
+}

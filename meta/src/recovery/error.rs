@@ -1,0 +1,53 @@
+//! Why the meta service was not recovered.
+
+use isotherm_storage::StorageError;
+use isotherm_transport::status_text;
+use thiserror::Error;
+use tonic::{Code, Status};
+
+/// Why the meta service was not recovered. It is always safe to try again.
+#[derive(Debug, Error)]
+pub enum RecoveryError {
+    /// The options are not valid.
+    #[error("{0}")]
+    Invalid(String),
+    /// The cluster needs no recovery or does not allow one, or the caller is not an administrator.
+    #[error("{0}")]
+    Refused(String),
+    /// Nodes did not respond.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The data directory cannot be read or written.
+    #[error("cannot use the data directory: {0}")]
+    Storage(String),
+}
+
+impl RecoveryError {
+    pub(super) fn of_node(address: &str, status: &Status) -> Self {
+        let why = format!("{address}: {}", status_text(status));
+        match status.code() {
+            Code::PermissionDenied | Code::Unauthenticated | Code::FailedPrecondition => Self::Refused(why),
+            Code::Unimplemented => Self::Unreachable(format!("{address} is not a node, or its software is too old")),
+            _ => Self::Unreachable(why),
+        }
+    }
+}
+
+impl From<StorageError> for RecoveryError {
+    fn from(error: StorageError) -> Self {
+        match &error {
+            StorageError::InUse { path } => Self::Refused(format!(
+                "a process uses {}. If the meta service has lost its quorum for good, stop that member first",
+                path.display()
+            )),
+            StorageError::Incompatible { .. } => Self::Invalid(error.to_string()),
+            _ => Self::Storage(error.to_string()),
+        }
+    }
+}
+
+impl From<std::io::Error> for RecoveryError {
+    fn from(error: std::io::Error) -> Self {
+        Self::Storage(error.to_string())
+    }
+}

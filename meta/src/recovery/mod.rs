@@ -1,0 +1,14 @@
+//! Recovers a meta service that has lost its quorum for good (ADR 0035).
+//!
+//! [`MetaRecovery::plan`] reads what the nodes and a surviving member know, and changes nothing. [`MetaRecovery::apply`] has
+//! the nodes adopt a new generation, and then writes the data directory of its only member. An attempt that ends early
+//! leaves no member of its generation, so the next one simply takes a higher number.
+
+mod directory;
+mod error;
+mod map;
+mod plan;
+mod survey;
+
+pub use error::RecoveryError;
+pub use plan::{Findings, MetaRecovery, RecoveryOptions};

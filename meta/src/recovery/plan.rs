@@ -1,0 +1,226 @@
+//! Decides what the meta service continues with, and carries that out.
+
+use super::directory::{self, Remains};
+use super::error::RecoveryError;
+use super::map;
+use super::survey::{Survey, addresses};
+use crate::nodes::with_gap;
+use crate::state::{Kind, MetaState, NextGeneration, NodeIntent};
+use futures::future::try_join_all;
+use isotherm_storage::Identity;
+use isotherm_transport::check_reachable;
+use isotherm_types::limits::ADDRESS_BYTES_MAX;
+use isotherm_types::{ClusterId, ClusterVersion, HighWater, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId, RangeMap};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// The member that continues, and the way to the nodes.
+#[derive(Debug, Clone)]
+pub struct RecoveryOptions {
+    /// Data directory of a stopped member, or an empty or new one.
+    pub data_dir: PathBuf,
+    /// Id of the member. Default: the one that the directory belongs to, or 1.
+    pub id: Option<u64>,
+    /// Address under which other processes will reach the member.
+    pub address: String,
+    /// Addresses of some nodes. Not needed if the directory has a state.
+    pub nodes: Vec<String>,
+}
+
+/// What a recovery has found, for the operator to confirm.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Findings {
+    /// The cluster of the nodes.
+    pub cluster: ClusterId,
+    /// The rules and formats that it uses.
+    pub version: ClusterVersion,
+    /// The generation that the meta service will have.
+    pub generation: u64,
+    /// Id of its only member.
+    pub member: u64,
+    /// Whether the directory has a state of this cluster.
+    pub has_survivor: bool,
+    /// Why the state in the directory cannot be read.
+    pub damage: Option<String>,
+    /// The nodes that have responded.
+    pub nodes: Vec<NodeId>,
+    /// The nodes that have not.
+    pub missing_nodes: Vec<NodeId>,
+    /// Number of ranges.
+    pub ranges: usize,
+    /// Keys without a known range. They are unavailable until their nodes return, or the ranges are recovered.
+    pub unknown_spans: Vec<KeyRange>,
+    /// Number of settings that were changed.
+    pub settings: usize,
+    /// Number of users.
+    pub users: usize,
+    /// Number of tokens.
+    pub tokens: usize,
+    /// Number of indexes.
+    pub indexes: usize,
+}
+
+/// A recovery that is ready to be applied.
+pub struct MetaRecovery {
+    options: RecoveryOptions,
+    findings: Findings,
+    survey: Survey,
+    state: MetaState,
+    ranges: Vec<RangeDescriptor>,
+    /// What the states and the descriptors prove.
+    marks: HighWater,
+}
+
+impl MetaRecovery {
+    /// Reads the directory, and asks all nodes with the credentials of this process. Changes nothing.
+    pub async fn plan(options: RecoveryOptions) -> Result<Self, RecoveryError> {
+        check_options(&options)?;
+        let remains = directory::read(options.data_dir.clone()).await?;
+        let mut survey = first_nodes(&options, &remains).await?;
+        let cluster = survey.cluster()?;
+        check_owner(&options, &remains, cluster)?;
+        let survivor = remains.state.filter(|state| state.cluster() == Some(cluster));
+        survey.ask(survivor.as_ref().map(addresses).unwrap_or_default(), Some(cluster)).await?;
+        let state = newer(survey.newest_copy(cluster).await?, survivor.as_ref())?;
+
+        let generations = survey.witnesses.iter().map(|witness| witness.report.generation);
+        let generation = generations.fold(state.revision().generation, u64::max).saturating_add(1);
+        // The replicas of an excluded node may have a history of their own.
+        let belongs = |node: NodeId| state.intent(node) != NodeIntent::Decommissioned;
+        survey.witnesses.retain(|witness| belongs(witness.report.node));
+        // Fails if none is left.
+        survey.cluster()?;
+        let lists = survey.witnesses.iter().map(|witness| witness.require(witness.client.descriptors()));
+        let mut descriptors: Vec<RangeDescriptor> = try_join_all(lists).await?.into_iter().flatten().collect();
+        let mut marks = state.high_water();
+        if let Some(survivor) = &survivor {
+            descriptors.extend(survivor.ranges().iter().cloned());
+            marks = marks.join(survivor.high_water());
+        }
+        let marks = descriptors.iter().map(|d| HighWater::of_range(d.id)).fold(marks, HighWater::join);
+        let ranges = map::newest(descriptors);
+
+        let nodes: BTreeSet<NodeId> = survey.witnesses.iter().map(|witness| witness.report.node).collect();
+        let missing = state.nodes().keys().copied().filter(|id| belongs(*id) && !nodes.contains(id));
+        let findings = Findings {
+            cluster,
+            version: state.version(),
+            generation,
+            member: options.id.or(remains.identity.map(|identity| identity.node.get())).unwrap_or(1),
+            has_survivor: survivor.is_some(),
+            damage: remains.damage,
+            missing_nodes: missing.collect(),
+            nodes: nodes.into_iter().collect(),
+            ranges: ranges.len(),
+            unknown_spans: map::holes(&ranges),
+            settings: state.settings().len(),
+            users: state.catalog().of_kind(Kind::User).count(),
+            tokens: state.catalog().of_kind(Kind::Token).count(),
+            indexes: state.catalog().of_kind(Kind::Index).count(),
+        };
+        Ok(Self { options, findings, survey, state, ranges, marks })
+    }
+
+    /// What the meta service would continue with.
+    pub fn findings(&self) -> &Findings {
+        &self.findings
+    }
+
+    /// Excludes all former members for ever, and writes the directory. The caller then starts the member. Returns where the
+    /// former log of the directory is kept, if it had one.
+    pub async fn apply(self) -> Result<Option<PathBuf>, RecoveryError> {
+        let Self { options, findings, mut survey, mut state, ranges, marks } = self;
+        let (cluster, number, member) = (findings.cluster, findings.generation, NodeId(findings.member));
+        // The meta service may have returned while the operator read the findings.
+        survey.wait_for_silence().await?;
+        let dir = directory::lock(options.data_dir.clone()).await?;
+        let adoptions = survey.witnesses.iter().map(|witness| witness.require(witness.client.adopt(cluster, number, &options.address)));
+        let reports = try_join_all(adoptions).await?;
+        if reports.iter().any(|report| report.generation != number || report.copy > state.revision()) {
+            let why = "the nodes have learned of a newer state meanwhile: run the command again";
+            return Err(RecoveryError::Refused(why.to_owned()));
+        }
+        let safe_point = reports.iter().map(|report| report.safe_point).max().unwrap_or_default();
+        let marks = marks.join(HighWater { timestamp: safe_point, ..HighWater::default() });
+        let mut marks = with_gap(reports.iter().map(|report| report.marks).fold(marks, HighWater::join));
+        let ranges = tiled(ranges, &findings, state.replicas_wanted(), &mut marks)?;
+        state.begin(NextGeneration { number, member: (member, options.address), ranges, marks, safe_point });
+        directory::write(dir, Identity { cluster, node: member, timing: RaftTiming::META }, &state).await
+    }
+}
+
+fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
+    if options.id == Some(0) {
+        return Err(RecoveryError::Invalid("member ids start at 1".to_owned()));
+    }
+    for address in options.nodes.iter().chain([&options.address]) {
+        let checked = if address.len() > ADDRESS_BYTES_MAX { Err("it is too long") } else { check_reachable(address) };
+        checked.map_err(|why| RecoveryError::Invalid(format!("{address:?} is not an address of the form HOST:PORT: {why}")))?;
+    }
+    Ok(())
+}
+
+/// Asks the nodes that were named, or else those that the directory knows.
+async fn first_nodes(options: &RecoveryOptions, remains: &Remains) -> Result<Survey, RecoveryError> {
+    let (first, cluster) = match &remains.state {
+        Some(state) if options.nodes.is_empty() => (addresses(state), state.cluster()),
+        _ => (options.nodes.clone(), None),
+    };
+    if first.is_empty() {
+        let why = format!("{} knows no nodes: name a running one with --node HOST:PORT", options.data_dir.display());
+        return Err(RecoveryError::Invalid(why));
+    }
+    let mut survey = Survey::default();
+    survey.ask(first, cluster).await?;
+    Ok(survey)
+}
+
+/// Refuses the directory of another cluster, unless that never had a range: an emptied member founds such a one.
+fn check_owner(options: &RecoveryOptions, remains: &Remains, cluster: ClusterId) -> Result<(), RecoveryError> {
+    let owner = match &remains.state {
+        Some(state) => state.cluster().filter(|_| state.is_bootstrapped()),
+        None => remains.identity.filter(|_| remains.damage.is_some()).map(|identity| identity.cluster),
+    };
+    match owner.filter(|owner| *owner != cluster) {
+        None => Ok(()),
+        Some(other) => Err(RecoveryError::Refused(format!(
+            "{} belongs to cluster {other}, and the nodes to {cluster}: use an empty directory, or nodes of that cluster",
+            options.data_dir.display()
+        ))),
+    }
+}
+
+/// The newer one of both states. A survivor may have been far behind its leader, and lack revocations.
+fn newer(copy: Option<MetaState>, survivor: Option<&MetaState>) -> Result<MetaState, RecoveryError> {
+    let state = match (copy, survivor) {
+        (Some(mut copy), Some(survivor)) if copy.revision() >= survivor.revision() => {
+            copy.complete_from(survivor);
+            Some(copy)
+        }
+        (copy, survivor) => survivor.cloned().or(copy),
+    };
+    let needed = ClusterVersion::META_COPIES;
+    state.filter(|state| state.version() >= needed).ok_or_else(|| {
+        RecoveryError::Refused(format!(
+            "no node has a copy of the state of the meta service, which nodes keep from cluster version {needed} on: start \
+             the members from copies of their directories, or restore a backup into a new cluster"
+        ))
+    })
+}
+
+/// The map of `ranges` and of placeholders for the unknown spans, which take the ids after those of `marks`.
+fn tiled(mut ranges: Vec<RangeDescriptor>, findings: &Findings, replicas: usize, marks: &mut HighWater) -> Result<RangeMap, RecoveryError> {
+    // A descriptor needs a replica. If no node is missing, it names an id that the gap keeps from being issued.
+    let mut hosts: Vec<NodeId> = findings.missing_nodes.iter().copied().take(replicas.max(1)).collect();
+    if hosts.is_empty() {
+        hosts.push(marks.node);
+    }
+    for span in &findings.unknown_spans {
+        marks.range = RangeId(marks.range.get().saturating_add(1));
+        ranges.push(map::placeholder(marks.range, span.clone(), &hosts));
+    }
+    let mut tiled = RangeMap::default();
+    tiled.apply(&ranges).map_err(|e| RecoveryError::Refused(e.to_string()))?;
+    Ok(tiled)
+}

@@ -1,0 +1,137 @@
+//! The copy of the state that nodes keep, and the state that continues from it (ADR 0035).
+
+use super::catalog::{Catalog, Entry};
+use super::command::Command;
+use super::meta_state::MetaState;
+use super::moves::Moves;
+use super::nodes::NodeDetails;
+use super::operations::Operations;
+use super::revision::Revision;
+use super::window::LeaderId;
+use isotherm_types::limits::META_COPY_BYTES_MAX;
+use isotherm_types::{HighWater, NodeId, RangeMap, Timestamp};
+
+/// Nodes do not know the ids of operations, so each generation has its own.
+const OPERATIONS_PER_GENERATION: u64 = 1_000_000_000;
+
+/// What a new generation begins with, besides the newest copy.
+pub struct NextGeneration {
+    pub number: u64,
+    /// Id and address of its only member.
+    pub member: (NodeId, String),
+    pub ranges: RangeMap,
+    /// Above all that can have been issued.
+    pub marks: HighWater,
+    pub safe_point: Timestamp,
+}
+
+impl MetaState {
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// A snapshot without what grows with the ranges, and without the catalog, which nodes have anyway.
+    pub fn to_copy(&self) -> Vec<u8> {
+        // Names every field, so that a new one cannot be forgotten.
+        let mut copy = Self {
+            cluster: self.cluster,
+            timing: self.timing,
+            founding: self.founding,
+            nodes: self.nodes.clone(),
+            last_range_id: self.last_range_id,
+            window: self.window,
+            settings: self.settings.clone(),
+            safe_point: self.safe_point,
+            version: self.version,
+            revision: self.revision,
+            ranges: RangeMap::default(),
+            automatic: Default::default(),
+            seeds: Vec::new(),
+            catalog: Catalog::default(),
+            operations: Operations::default(),
+        };
+        let whole = copy.to_snapshot();
+        if whole.len() <= META_COPY_BYTES_MAX {
+            return whole;
+        }
+        // Hundreds of nodes with long labels. They report them again at their next start.
+        for record in copy.nodes.by_id.values_mut() {
+            let address = std::mem::take(&mut record.details.address);
+            record.details = NodeDetails { address, ..NodeDetails::default() };
+        }
+        copy.to_snapshot()
+    }
+
+    /// Reads a copy, with the entries of the catalog as settings.
+    pub fn from_copy(copy: &[u8], catalog: impl IntoIterator<Item = (String, String)>) -> Result<Self, String> {
+        let parse = |(name, text): (String, String)| match Entry::parse(&name, &text) {
+            Some(entry) => Ok((name, entry)),
+            // Skipping it could undo a revocation.
+            None => Err(format!("its entry {name} is not valid")),
+        };
+        let entries = catalog.into_iter().map(parse).collect::<Result<_, String>>()?;
+        Ok(Self { catalog: Catalog::new(entries), ..Self::from_snapshot(copy)? })
+    }
+
+    /// Takes what copies lack from the state of a surviving member, however old that is.
+    pub fn complete_from(&mut self, survivor: &Self) {
+        self.automatic.clone_from(&survivor.automatic);
+        self.safe_point = self.safe_point.max(survivor.safe_point);
+        let positions = survivor.nodes.log_positions.clone().into_iter().collect();
+        self.nodes.note_log_positions(positions);
+    }
+
+    /// Makes this the first state of `next`. Running operations are dropped: the leader undoes what they have left.
+    pub fn begin(&mut self, next: NextGeneration) {
+        self.ranges = next.ranges;
+        self.seeds.clear();
+        let moves = Moves::after(next.number.saturating_mul(OPERATIONS_PER_GENERATION));
+        self.operations = Operations { moves, ..Operations::default() };
+        self.safe_point = self.safe_point.max(next.safe_point);
+        // Terms begin again, and no new leader may take the last window for its own.
+        self.window.leader_id = LeaderId::default();
+        self.revision.generation = next.number;
+        self.apply_command(0, Command::SkipTo(next.marks));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::state::catalog_tests::migrated;
+    use crate::state::{Kind, NodeRecord};
+    use isotherm_types::Incarnation;
+    use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABELS_BYTES_MAX, NODES_MAX};
+
+    #[test]
+    fn copy_and_catalog_give_the_state_without_its_ranges() {
+        let state = migrated();
+        let catalog = Kind::ALL.into_iter().flat_map(|kind| state.catalog().texts(kind));
+        let read = MetaState::from_copy(&state.to_copy(), catalog).unwrap();
+        assert!(read.ranges().is_empty());
+        assert_eq!(MetaState { ranges: state.ranges.clone(), seeds: state.seeds.clone(), ..read }, state);
+    }
+
+    #[test]
+    fn revision_follows_settings_but_not_timestamps() {
+        let mut state = migrated();
+        let first = state.revision();
+        state.apply_command(1, Command::ExtendTimestamps { member: NodeId(1), to: Timestamp(1 << 60), by: 1 });
+        assert_eq!(state.revision(), first);
+        state.apply_command(1, Command::SetSetting { name: "token.1".into(), value: String::new() });
+        assert_eq!(state.revision().number, 1 << 60);
+    }
+
+    #[test]
+    fn copy_of_the_most_nodes_fits_into_a_heartbeat() {
+        let mut state = migrated();
+        let labels = [("zone".to_owned(), "z".repeat(LABELS_BYTES_MAX))].into();
+        let details = NodeDetails { address: "a".repeat(ADDRESS_BYTES_MAX), labels, ..NodeDetails::default() };
+        let record = NodeRecord { incarnation: Incarnation(u64::MAX), details };
+        state.nodes.by_id = (1..=NODES_MAX as u64).map(|id| (NodeId(id), record.clone())).collect();
+        let copy = state.to_copy();
+        assert!(copy.len() <= META_COPY_BYTES_MAX, "{} bytes", copy.len());
+        assert_eq!(MetaState::from_copy(&copy, []).unwrap().nodes().len(), NODES_MAX);
+    }
+}
