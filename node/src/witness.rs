@@ -1,15 +1,11 @@
 //! What this node keeps for a recovery of the meta service: a copy of its state, and its generation (ADR 0035).
 
 use crate::NodeError;
-use crate::registration::StartRecord;
-use futures::future::join_all;
-use isotherm_proto::internal::{KeptMetaCopy, MetaGeneration};
+use isotherm_proto::internal::{KeptMetaCopy, MemberTable};
 use isotherm_storage::{LogEngine, RocksLog, StorageError};
-use isotherm_transport::Generation;
-use isotherm_types::ClusterId;
+use isotherm_transport::MetaLink;
 use parking_lot::Mutex;
 use prost::Message;
-use std::convert::Infallible;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -21,18 +17,12 @@ const GENERATION: &str = "meta-generation";
 const COPY_BYTES_PER_MS: usize = 1024;
 /// Without a response to a heartbeat for this long, the node counts as having no meta service.
 const SERVED_WITHIN: Duration = Duration::from_secs(2);
-const ASK_EVERY: Duration = Duration::from_secs(1);
-/// Nodes that are asked at a time.
-const ASKED_MAX: usize = 3;
 
 /// The records of this node about the meta service.
 pub struct Witness {
-    pub generation: Generation,
     /// Weak, so that an open connection does not keep the log of a stopped node open.
     log: Weak<RocksLog>,
     copy: watch::Sender<Arc<KeptMetaCopy>>,
-    /// Locked while the generation is written, so that an older one does not overtake it.
-    stored: tokio::sync::Mutex<MetaGeneration>,
     served_at: Mutex<Instant>,
 }
 
@@ -47,14 +37,11 @@ fn read<M: Message + Default>(log: &RocksLog, key: &str) -> Result<M, StorageErr
 }
 
 impl Witness {
-    /// Reads the records, and tells `generation` the stored one. Blocking.
-    pub fn load(log: &Arc<RocksLog>, generation: Generation) -> Result<Arc<Self>, NodeError> {
-        let stored: MetaGeneration = read(log, GENERATION)?;
+    /// Reads the records, and tells `meta` the generation that this node has adopted. Blocking.
+    pub fn load(log: &Arc<RocksLog>, meta: &MetaLink) -> Result<Arc<Self>, NodeError> {
+        meta.learn_members(read::<MemberTable>(log, GENERATION)?);
         let copy: KeptMetaCopy = read(log, COPY)?;
-        generation.learn(stored.number, &stored.addresses);
         Ok(Arc::new(Self {
-            stored: tokio::sync::Mutex::new(generation.get()),
-            generation,
             log: Arc::downgrade(log),
             copy: watch::Sender::new(Arc::new(copy)),
             served_at: Mutex::new(Instant::now()),
@@ -67,9 +54,7 @@ impl Witness {
 
     /// Keeps `copy` if it is newer: a leader that was deposed may still send an older one.
     pub fn offer(&self, copy: KeptMetaCopy) {
-        let revision = revision_of(&copy);
-        self.generation.learn(revision.0, &[]);
-        if revision > revision_of(&self.copy()) {
+        if revision_of(&copy) > revision_of(&self.copy()) {
             self.copy.send_replace(Arc::new(copy));
         }
     }
@@ -88,33 +73,13 @@ impl Witness {
         self.silence() < SERVED_WITHIN
     }
 
-    /// Returns when the generation is durable.
-    pub async fn store_generation(&self) -> Result<(), NodeError> {
-        let mut stored = self.stored.lock().await;
-        let known = self.generation.get();
-        if known != *stored {
-            self.write(GENERATION, known.encode_to_vec()).await?;
-            tracing::info!(generation = known.number, members = ?known.addresses, "following a recovered meta service");
-            *stored = known;
-        }
-        Ok(())
+    /// Returns when the first members of a generation are durable. The file of the members is only written some time later.
+    pub async fn store_generation(&self, table: &MemberTable) -> Result<(), NodeError> {
+        self.write(GENERATION, table.encode_to_vec()).await
     }
 
-    /// Writes every change, until dropped. Heartbeats do not wait for that: a slow disk must not make the node look down.
+    /// Writes every new copy, until dropped. Heartbeats do not wait for that: a slow disk must not make the node look down.
     pub async fn keep(&self) -> Result<(), NodeError> {
-        tokio::try_join!(self.keep_generation(), self.keep_copy()).map(|_| ())
-    }
-
-    async fn keep_generation(&self) -> Result<(), NodeError> {
-        let mut changes = self.generation.subscribe();
-        changes.mark_changed();
-        while changes.changed().await.is_ok() {
-            self.store_generation().await?;
-        }
-        Ok(())
-    }
-
-    async fn keep_copy(&self) -> Result<(), NodeError> {
         let mut changes = self.copy.subscribe();
         while changes.changed().await.is_ok() {
             let bytes = self.copy().encode_to_vec();
@@ -129,24 +94,5 @@ impl Witness {
         let log = self.log.upgrade().ok_or(StorageError::Closed)?;
         let written = isotherm_task::blocking(move || log.put_node_state(key, bytes)).await;
         Ok(written.map_err(|e| NodeError::Serve(e.to_string()))??)
-    }
-
-    /// Asks other nodes for a recovery that this one has missed, until dropped: while no meta service responds, and once
-    /// in any case, because the one that responds may be superseded.
-    pub async fn ask_peers(&self, cluster: ClusterId, record: &StartRecord) -> Infallible {
-        let mut asked = 0;
-        loop {
-            tokio::time::sleep(ASK_EVERY).await;
-            if asked > 0 && self.is_served() {
-                continue;
-            }
-            let peers = record.witnesses();
-            let mut requests = Vec::new();
-            for n in 0..ASKED_MAX.min(peers.len()) {
-                requests.push(self.generation.compare_with(cluster, &peers[(asked + n) % peers.len()]));
-            }
-            join_all(requests).await;
-            asked += ASKED_MAX;
-        }
     }
 }

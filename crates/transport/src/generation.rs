@@ -3,64 +3,27 @@
 //! Two generations would issue the same ids, and timestamps without a common order. So a process that knows of one has
 //! nothing to do with older ones. Every such decision is made by [`is_superseded`].
 
-use crate::channel::{channel, check_reachable};
-use isotherm_proto::internal::MetaGeneration;
-use isotherm_proto::internal::witness_service_client::WitnessServiceClient;
-use isotherm_types::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
-use isotherm_types::{ClusterId, fault};
-use std::time::Duration;
+use isotherm_proto::internal::MemberTable;
+use isotherm_types::fault;
 use tokio::sync::watch;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 const HEADER: &str = "isotherm-generation";
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether a process that knows of the generation `newest` refuses `generation`.
 pub fn is_superseded(generation: u64, newest: u64) -> bool {
     generation < newest && !fault!(AdmitOlderGenerations)
 }
 
-/// The newest known generation, with addresses of its members. Clones share them. As an interceptor it names the generation
-/// in requests.
+/// The newest generation that a [`MetaLink`](crate::MetaLink) knows, at any time.
 #[derive(Debug, Clone, Default)]
-pub struct Generation(watch::Sender<MetaGeneration>);
+pub struct Generation(pub(crate) watch::Sender<MemberTable>);
 
 impl Generation {
     /// 0: the meta service is not known to have been recovered.
     pub fn number(&self) -> u64 {
-        self.0.borrow().number
-    }
-
-    /// Number and addresses, without a cluster.
-    pub fn get(&self) -> MetaGeneration {
-        self.0.borrow().clone()
-    }
-
-    /// Reports every change.
-    pub fn subscribe(&self) -> watch::Receiver<MetaGeneration> {
-        self.0.subscribe()
-    }
-
-    /// Learns of a generation, or of more addresses of the known one. Ignores older ones, and addresses that are not valid.
-    pub fn learn(&self, number: u64, addresses: &[String]) {
-        self.0.send_if_modified(|known| {
-            if number == 0 || number < known.number {
-                return false;
-            }
-            let before = known.clone();
-            if number > known.number {
-                *known = MetaGeneration { number, ..MetaGeneration::default() };
-            }
-            for address in addresses.iter().take(MEMBERS_MAX) {
-                let is_valid = address.len() <= ADDRESS_BYTES_MAX && check_reachable(address).is_ok();
-                if is_valid && !known.addresses.contains(address) {
-                    known.addresses.insert(0, address.clone());
-                }
-            }
-            known.addresses.truncate(MEMBERS_MAX);
-            *known != before
-        });
+        self.0.borrow().generation
     }
 
     /// Refuses what comes from `generation` if a newer one is known.
@@ -72,21 +35,15 @@ impl Generation {
     pub fn check_order(&self, request: &Request<()>) -> Result<(), Status> {
         named(request).map_or(Ok(()), |named| self.admit(named)).map_err(Status::unavailable)
     }
-
-    /// Tells this generation to the node at `address`, and learns that of the node, if it responds and belongs to `cluster`.
-    pub async fn compare_with(&self, cluster: ClusterId, address: &str) {
-        let Ok(channel) = channel(address) else { return };
-        let mut node = WitnessServiceClient::new(channel);
-        let own = MetaGeneration { cluster_id: cluster.get(), ..self.get() };
-        if let Ok(Ok(other)) = tokio::time::timeout(COMPARE_TIMEOUT, node.compare_generation(own)).await {
-            self.learn(other.get_ref().number, &other.get_ref().addresses);
-        }
-    }
 }
 
-impl Interceptor for Generation {
+/// Adds a generation to requests.
+#[derive(Debug, Clone, Copy)]
+pub struct NameGeneration(pub u64);
+
+impl Interceptor for NameGeneration {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        request.metadata_mut().insert(HEADER, self.number().into());
+        request.metadata_mut().insert(HEADER, self.0.into());
         Ok(request)
     }
 }
@@ -115,24 +72,13 @@ mod tests {
 
     #[test]
     fn older_generation_is_refused_in_both_directions() {
-        let (mut old, mut new) = (Generation::default(), Generation::default());
-        new.learn(1, &[]);
-        let from_old = old.call(Request::new(())).unwrap();
-        let from_new = new.call(Request::new(())).unwrap();
+        let (old, new) = (Generation::default(), Generation::default());
+        new.0.send_modify(|table| table.generation = 1);
+        let [from_old, from_new] = [0, 1].map(|n| NameGeneration(n).call(Request::new(())).unwrap());
         assert!(new.check_order(&from_old).is_err());
         assert!(check_named_generation(&from_new, 0).is_err());
         assert!(new.check_order(&from_new).is_ok() && old.check_order(&from_new).is_ok());
         assert!(new.check_order(&Request::new(())).is_ok(), "a client");
         assert!(check_named_generation(&from_old, 1).is_ok(), "a new client");
-    }
-
-    #[test]
-    fn only_valid_addresses_of_the_newest_generation_are_kept() {
-        let known = Generation::default();
-        for (number, address) in [(1, "a:1"), (2, "b:1"), (1, "c:1"), (2, "d:1"), (2, "b:1"), (2, "e")] {
-            known.learn(number, &[address.to_owned()]);
-        }
-        assert_eq!(known.number(), 2);
-        assert_eq!(known.get().addresses, ["d:1", "b:1"]);
     }
 }

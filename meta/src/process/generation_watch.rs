@@ -5,14 +5,16 @@
 
 use crate::error::MetaError;
 use crate::parts::Parts;
-use crate::state::NodeIntent;
+use crate::service::WitnessClient;
+use crate::state::{MemberTable, NodeIntent};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use isotherm_transport::{Generation, is_superseded};
+use isotherm_transport::is_superseded;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId, Timestamp};
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Short, because nodes that start at the same time respond only once the meta service does.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
 /// Nodes that are asked at a time.
@@ -57,17 +59,20 @@ fn silent_nodes(parts: &Parts) -> Option<(ClusterId, u64, Vec<String>)> {
 /// Asks some silent nodes, from the one at position `first` on.
 async fn compare(parts: &Parts, first: usize) -> Result<(), MetaError> {
     let Some((cluster, own, nodes)) = silent_nodes(parts) else { return Ok(()) };
-    let members: Vec<String> = parts.meta.members().iter().map(|(_, address)| address.clone()).collect();
-    let newest = Generation::default();
-    newest.learn(own, &members);
+    let members = parts.meta.member_table();
     let mut requests = FuturesUnordered::new();
     for n in 0..ASKED_MAX.min(nodes.len()) {
-        requests.push(newest.compare_with(cluster, &nodes[(first + n) % nodes.len()]));
+        requests.push(generation_at(&nodes[(first + n) % nodes.len()], cluster, &members));
     }
-    while requests.next().await.is_some() {
-        if is_superseded(own, newest.number()) {
-            return Err(MetaError::Superseded { own, newest: newest.number() });
+    while let Some(known) = requests.next().await {
+        if let Some(newest) = known.filter(|newest| is_superseded(own, *newest)) {
+            return Err(MetaError::Superseded { own, newest });
         }
     }
     Ok(())
+}
+
+async fn generation_at(address: &str, cluster: ClusterId, members: &MemberTable) -> Option<u64> {
+    let node = WitnessClient::new(address).ok()?;
+    tokio::time::timeout(REQUEST_TIMEOUT, node.compare(cluster, members)).await.ok()?.ok()
 }

@@ -2,7 +2,7 @@
 
 use super::error::RecoveryError;
 use crate::inspect::read_whole_log;
-use crate::process::close_log;
+use crate::process::{clear_removal, close_log};
 use crate::state::MetaState;
 use isotherm_raft::StateMachine;
 use isotherm_raft::group::seed;
@@ -79,6 +79,7 @@ pub(super) async fn write(dir: DataDir, identity: Identity, state: &MetaState) -
         let kept = move_aside(dir.raft_dir(), aside)?;
         dir.set_identity(identity)?;
         dir.clear_damage()?;
+        clear_removal(dir.path())?;
         fs::rename(dir.path().join(STAGED), dir.raft_dir())?;
         File::open(dir.path())?.sync_all()?;
         Ok(kept)

@@ -5,7 +5,7 @@ use super::error::RecoveryError;
 use super::map;
 use super::survey::{Survey, addresses};
 use crate::nodes::with_gap;
-use crate::state::{Kind, MetaState, NextGeneration, NodeIntent};
+use crate::state::{Kind, MemberTable, MetaState, NextGeneration, NodeIntent};
 use futures::future::try_join_all;
 use isotherm_storage::Identity;
 use isotherm_transport::check_reachable;
@@ -135,7 +135,10 @@ impl MetaRecovery {
         // The meta service may have returned while the operator read the findings.
         survey.wait_for_silence().await?;
         let dir = directory::lock(options.data_dir.clone()).await?;
-        let adoptions = survey.witnesses.iter().map(|witness| witness.require(witness.client.adopt(cluster, number, &options.address)));
+        // The generation keeps all former members out, so their ids are free again.
+        let addresses = [(member, options.address)].into();
+        let members = MemberTable { generation: number, revision: 1, addresses, ..MemberTable::default() };
+        let adoptions = survey.witnesses.iter().map(|witness| witness.require(witness.client.adopt(cluster, &members)));
         let reports = try_join_all(adoptions).await?;
         if reports.iter().any(|report| report.generation != number || report.copy > state.revision()) {
             let why = "the nodes have learned of a newer state meanwhile: run the command again";
@@ -145,7 +148,7 @@ impl MetaRecovery {
         let marks = marks.join(HighWater { timestamp: safe_point, ..HighWater::default() });
         let mut marks = with_gap(reports.iter().map(|report| report.marks).fold(marks, HighWater::join));
         let ranges = tiled(ranges, &findings, state.replicas_wanted(), &mut marks)?;
-        state.begin(NextGeneration { number, member: (member, options.address), ranges, marks, safe_point });
+        state.begin(NextGeneration { members, ranges, marks, safe_point });
         directory::write(dir, Identity { cluster, node: member, timing: RaftTiming::META }, &state).await
     }
 }

@@ -1,6 +1,6 @@
 //! Requests to a node for what it knows of the meta service.
 
-use crate::state::{MetaState, Revision};
+use crate::state::{MemberTable, MetaState, Revision};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::witness_service_client::WitnessServiceClient;
 use isotherm_transport::{Channel, channel};
@@ -75,9 +75,18 @@ impl WitnessClient {
         Err(Status::internal("it lists more ranges than a cluster can have"))
     }
 
-    /// Has the node refuse generations before `number`, and use the member at `address`.
-    pub async fn adopt(&self, cluster: ClusterId, number: u64, address: &str) -> Result<WitnessReport, Status> {
-        let request = pb::MetaGeneration { cluster_id: cluster.get(), number, addresses: vec![address.to_owned()] };
-        in_time(self.0.clone().adopt_generation(request)).await.map(received)
+    /// Has the node refuse all generations before that of `members`.
+    pub async fn adopt(&self, cluster: ClusterId, members: &MemberTable) -> Result<WitnessReport, Status> {
+        in_time(self.0.clone().adopt_generation(generation(cluster, members))).await.map(received)
     }
+
+    /// Tells the node of `members`. Returns the newest generation that it knows.
+    pub async fn compare(&self, cluster: ClusterId, members: &MemberTable) -> Result<u64, Status> {
+        let known = in_time(self.0.clone().compare_generation(generation(cluster, members))).await?;
+        Ok(known.table.map_or(0, |table| table.generation))
+    }
+}
+
+fn generation(cluster: ClusterId, members: &MemberTable) -> pb::MetaGeneration {
+    pb::MetaGeneration { cluster_id: cluster.get(), table: Some(members.clone().into()) }
 }

@@ -2,6 +2,7 @@
 
 use super::catalog::{Catalog, Entry};
 use super::command::Command;
+use super::members::MemberTable;
 use super::meta_state::MetaState;
 use super::moves::Moves;
 use super::nodes::NodeDetails;
@@ -9,16 +10,14 @@ use super::operations::Operations;
 use super::revision::Revision;
 use super::window::LeaderId;
 use isotherm_types::limits::META_COPY_BYTES_MAX;
-use isotherm_types::{HighWater, NodeId, RangeMap, Timestamp};
+use isotherm_types::{HighWater, RangeMap, Timestamp};
 
 /// Nodes do not know the ids of operations, so each generation has its own.
 const OPERATIONS_PER_GENERATION: u64 = 1_000_000_000;
 
 /// What a new generation begins with, besides the newest copy.
 pub struct NextGeneration {
-    pub number: u64,
-    /// Id and address of its only member.
-    pub member: (NodeId, String),
+    pub members: MemberTable,
     pub ranges: RangeMap,
     /// Above all that can have been issued.
     pub marks: HighWater,
@@ -27,7 +26,7 @@ pub struct NextGeneration {
 
 impl MetaState {
     pub fn revision(&self) -> Revision {
-        self.revision
+        Revision { generation: self.members.generation, number: self.revision }
     }
 
     /// A snapshot without what grows with the ranges, and without the catalog, which nodes have anyway.
@@ -37,6 +36,8 @@ impl MetaState {
             cluster: self.cluster,
             timing: self.timing,
             founding: self.founding,
+            members: self.members.clone(),
+            recoveries: self.recoveries.clone(),
             nodes: self.nodes.clone(),
             last_range_id: self.last_range_id,
             window: self.window,
@@ -85,12 +86,12 @@ impl MetaState {
     pub fn begin(&mut self, next: NextGeneration) {
         self.ranges = next.ranges;
         self.seeds.clear();
-        let moves = Moves::after(next.number.saturating_mul(OPERATIONS_PER_GENERATION));
+        let moves = Moves::after(next.members.generation.saturating_mul(OPERATIONS_PER_GENERATION));
         self.operations = Operations { moves, ..Operations::default() };
         self.safe_point = self.safe_point.max(next.safe_point);
         // Terms begin again, and no new leader may take the last window for its own.
         self.window.leader_id = LeaderId::default();
-        self.revision.generation = next.number;
+        self.members = next.members;
         self.apply_command(0, Command::SkipTo(next.marks));
     }
 }
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
     use crate::state::catalog_tests::migrated;
     use crate::state::{Kind, NodeRecord};
-    use isotherm_types::Incarnation;
+    use isotherm_types::{Incarnation, NodeId};
     use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABELS_BYTES_MAX, NODES_MAX};
 
     #[test]

@@ -2,10 +2,9 @@
 
 use super::command::Command;
 use isotherm_types::Timestamp;
-use serde::{Deserialize, Serialize};
 
 /// Identifies the slowly changing part of the state. Later ones are greater.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Revision {
     /// Raised by every recovery of the meta service.
     pub generation: u64,
@@ -13,10 +12,10 @@ pub struct Revision {
 }
 
 impl Revision {
-    /// Counts a change. The number follows the timestamps, which end at `issued`: a plain counter would repeat its values
+    /// The number after a change. It follows the timestamps, which end at `issued`: a plain counter would repeat its values
     /// in a state that continues from an older copy.
-    pub(super) fn advance(&mut self, issued: Timestamp) {
-        self.number = self.number.saturating_add(1).max(issued.get());
+    pub(super) fn after(number: u64, issued: Timestamp) -> u64 {
+        number.saturating_add(1).max(issued.get())
     }
 
     /// Whether nodes need a new copy after `command`. A recovery finds the effects of the others at the nodes, or does without.

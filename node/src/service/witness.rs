@@ -7,8 +7,8 @@ use crate::witness::{Witness, revision_of};
 use isotherm_net::AuditKind;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::witness_service_server::WitnessService;
-use isotherm_transport::{Principal, check_reachable};
-use isotherm_types::limits::{ADDRESS_BYTES_MAX, ADMIN_TIMEOUT, DESCRIPTORS_LISTED_MAX};
+use isotherm_transport::{MetaLink, Principal, check_reachable};
+use isotherm_types::limits::{ADDRESS_BYTES_MAX, ADMIN_TIMEOUT, DESCRIPTORS_LISTED_MAX, MEMBERS_MAX, REMOVED_MEMBERS_MAX};
 use isotherm_types::{ClusterId, HighWater, KeyRange};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,6 +20,7 @@ const START_POLL: Duration = Duration::from_millis(50);
 pub struct WitnessRpc {
     pub cluster: ClusterId,
     pub ranges: RangeRpc,
+    pub meta: Arc<MetaLink>,
     pub witness: Arc<Witness>,
     pub high_water: HighWaterRecord,
 }
@@ -34,11 +35,17 @@ impl WitnessRpc {
         self.ranges.0.get().ok_or_else(|| Status::unavailable("this node is still starting"))
     }
 
-    fn check_cluster(&self, named: u64) -> Result<(), Status> {
-        if named == self.cluster.get() {
-            return Ok(());
+    fn checked_table(&self, named: pb::MetaGeneration) -> Result<pb::MemberTable, Status> {
+        if named.cluster_id != self.cluster.get() {
+            return Err(other_cluster(self.cluster, ClusterId(named.cluster_id)).into_detailed_status());
         }
-        Err(other_cluster(self.cluster, ClusterId(named)).into_detailed_status())
+        let is_address = |at: &str| at.len() <= ADDRESS_BYTES_MAX && check_reachable(at).is_ok();
+        let is_valid = |table: &pb::MemberTable| {
+            table.members.len() <= MEMBERS_MAX
+                && table.removed.len() <= REMOVED_MEMBERS_MAX
+                && table.members.iter().all(|member| is_address(&member.address))
+        };
+        named.table.filter(is_valid).ok_or_else(|| Status::invalid_argument("the members are not valid"))
     }
 
     fn report(&self, ready: &Ready) -> Response<pb::WitnessReport> {
@@ -47,7 +54,7 @@ impl WitnessRpc {
         Response::new(pb::WitnessReport {
             cluster_id: self.cluster.get(),
             node_id: ready.me.get(),
-            generation: self.witness.generation.number(),
+            generation: self.meta.generation().number(),
             copy_generation,
             copy_revision,
             silence_ms: u64::try_from(self.witness.silence().as_millis()).unwrap_or(u64::MAX),
@@ -56,16 +63,13 @@ impl WitnessRpc {
         })
     }
 
-    fn check_adoption(&self, number: u64, address: &str) -> Result<(), Status> {
-        if address.len() > ADDRESS_BYTES_MAX || check_reachable(address).is_err() {
-            return Err(Status::invalid_argument("the member needs an address such as host:port"));
-        }
-        let known = self.witness.generation.get();
-        if number == known.number && known.addresses.iter().any(|known| known == address) {
+    fn check_adoption(&self, table: &pb::MemberTable) -> Result<(), Status> {
+        let known = self.meta.members();
+        if *table == known {
             // Another node has passed it on already.
             return Ok(());
         }
-        if number <= known.number {
+        if table.generation <= known.generation {
             return Err(Status::failed_precondition("another recovery has reached this node meanwhile"));
         }
         if self.witness.is_served() {
@@ -100,26 +104,26 @@ impl WitnessService for WitnessRpc {
 
     async fn adopt_generation(&self, request: Request<pb::MetaGeneration>) -> Result<Response<pb::WitnessReport>, Status> {
         let sender = request.extensions().get::<Principal>().cloned().unwrap_or_default();
-        let pb::MetaGeneration { cluster_id, number, addresses } = request.into_inner();
-        self.check_cluster(cluster_id)?;
-        let [address] = addresses.as_slice() else {
+        let table = self.checked_table(request.into_inner())?;
+        let [member] = table.members.as_slice() else {
             return Err(Status::invalid_argument("a generation begins with one member"));
         };
         let ready = self.ready().await?;
-        self.check_adoption(number, address)?;
-        let value = format!("{number} at {address}");
+        self.check_adoption(&table)?;
+        let value = format!("{} at {}", table.generation, member.address);
         sender.audit(AuditKind::Setting, &[("name", "meta.generation"), ("value", value.as_str())]);
-        self.witness.generation.learn(number, &addresses);
-        ready.meta.forget_leader();
-        self.witness.store_generation().await.map_err(|e| Status::unavailable(e.to_string()))?;
+        tracing::warn!(generation = value, "the meta service is being recovered: its former members are refused");
+        self.meta.learn_members(table.clone());
+        self.witness.store_generation(&table).await.map_err(|e| Status::unavailable(e.to_string()))?;
         // Only now are the marks final: the node takes nothing from older generations any more.
         Ok(self.report(ready))
     }
 
     async fn compare_generation(&self, request: Request<pb::MetaGeneration>) -> Result<Response<pb::MetaGeneration>, Status> {
-        let pb::MetaGeneration { cluster_id, number, addresses } = request.into_inner();
-        self.check_cluster(cluster_id)?;
-        self.witness.generation.learn(number, &addresses);
-        Ok(Response::new(pb::MetaGeneration { cluster_id, ..self.witness.generation.get() }))
+        let table = self.checked_table(request.into_inner())?;
+        if table.generation > 0 {
+            self.meta.learn_members(table);
+        }
+        Ok(Response::new(pb::MetaGeneration { cluster_id: self.cluster.get(), table: Some(self.meta.members()) }))
     }
 }

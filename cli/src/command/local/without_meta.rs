@@ -53,7 +53,7 @@ impl WithoutMeta {
         }
         check_ports(&cluster)?;
         certs::prepare(&dir, &cluster, false)?;
-        let survivor = cluster.meta.iter().find(|member| has_state(member));
+        let survivor = cluster.meta.iter().find(|member| has_state(member) && !member.is_removed());
         let member = survivor.or(cluster.meta.first()).ok_or_else(none)?.clone();
         Ok(Self { dir, cluster, member, started: Vec::new(), _lock: lock })
     }
