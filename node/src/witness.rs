@@ -33,7 +33,8 @@ pub fn revision_of(kept: &KeptMetaCopy) -> (u64, u64) {
 
 fn read<M: Message + Default>(log: &RocksLog, key: &str) -> Result<M, StorageError> {
     let bytes = log.node_state(key)?.unwrap_or_default();
-    M::decode(&bytes[..]).map_err(|_| StorageError::corrupt("log", format!("malformed record {key:?} of the node")))
+    M::decode(&bytes[..])
+        .map_err(|_| StorageError::corrupt("log", format!("malformed record {key:?} of the node")))
 }
 
 impl Witness {

@@ -60,7 +60,9 @@ fn named(request: &Request<()>) -> Option<u64> {
 
 fn check(generation: u64, newest: u64) -> Result<(), String> {
     if is_superseded(generation, newest) {
-        return Err(format!("generation {generation} of the meta service was replaced by {newest} in a recovery"));
+        return Err(format!(
+            "generation {generation} of the meta service was replaced by {newest} in a recovery"
+        ));
     }
     Ok(())
 }
@@ -74,7 +76,8 @@ mod tests {
     fn older_generation_is_refused_in_both_directions() {
         let (old, new) = (Generation::default(), Generation::default());
         new.0.send_modify(|table| table.generation = 1);
-        let [from_old, from_new] = [0, 1].map(|n| NameGeneration(n).call(Request::new(())).unwrap());
+        let [from_old, from_new] =
+            [0, 1].map(|n| NameGeneration(n).call(Request::new(())).unwrap());
         assert!(new.check_order(&from_old).is_err());
         assert!(check_named_generation(&from_new, 0).is_err());
         assert!(new.check_order(&from_new).is_ok() && old.check_order(&from_new).is_ok());

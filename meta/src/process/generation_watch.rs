@@ -45,7 +45,8 @@ pub(super) async fn watch(parts: &Parts) -> Result<(), MetaError> {
 /// Cluster and generation of this member, and the addresses of the nodes that send it no heartbeats.
 fn silent_nodes(parts: &Parts) -> Option<(ClusterId, u64, Vec<String>)> {
     let view = parts.registry.view();
-    let cluster = view.state.cluster().filter(|_| view.state.version() >= ClusterVersion::META_COPIES)?;
+    let cluster =
+        view.state.cluster().filter(|_| view.state.version() >= ClusterVersion::META_COPIES)?;
     let is_silent = |id: NodeId| {
         let heartbeat = view.reports.nodes.heartbeat(id);
         view.state.intent(id) != NodeIntent::Decommissioned

@@ -39,7 +39,11 @@ pub(super) async fn read(path: PathBuf) -> Result<Remains, RecoveryError> {
         }
         let dir = ReadOnlyDir::open(&path)?;
         if dir.kind() != "meta" {
-            let why = format!("{} belongs to a {}, not to a member of the meta service", path.display(), dir.kind());
+            let why = format!(
+                "{} belongs to a {}, not to a member of the meta service",
+                path.display(),
+                dir.kind()
+            );
             return Err(RecoveryError::Invalid(why));
         }
         let (state, damage) = match read_whole_log(&dir.raft_dir()) {
@@ -60,7 +64,11 @@ pub(super) async fn lock(path: PathBuf) -> Result<DataDir, RecoveryError> {
 }
 
 /// Makes `dir` that of the only member of a group with `state`. Returns where its former log is, if it had one.
-pub(super) async fn write(dir: DataDir, identity: Identity, state: &MetaState) -> Result<Option<PathBuf>, RecoveryError> {
+pub(super) async fn write(
+    dir: DataDir,
+    identity: Identity,
+    state: &MetaState,
+) -> Result<Option<PathBuf>, RecoveryError> {
     let staged = dir.path().join(STAGED);
     let log: RocksLog = blocking(move || {
         if staged.try_exists()? {

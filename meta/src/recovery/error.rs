@@ -26,8 +26,12 @@ impl RecoveryError {
     pub(super) fn of_node(address: &str, status: &Status) -> Self {
         let why = format!("{address}: {}", status_text(status));
         match status.code() {
-            Code::PermissionDenied | Code::Unauthenticated | Code::FailedPrecondition => Self::Refused(why),
-            Code::Unimplemented => Self::Unreachable(format!("{address} is not a node, or its software is too old")),
+            Code::PermissionDenied | Code::Unauthenticated | Code::FailedPrecondition => {
+                Self::Refused(why)
+            }
+            Code::Unimplemented => {
+                Self::Unreachable(format!("{address} is not a node, or its software is too old"))
+            }
             _ => Self::Unreachable(why),
         }
     }

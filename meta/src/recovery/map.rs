@@ -18,7 +18,8 @@ pub(super) fn newest(mut all: Vec<RangeDescriptor>) -> Vec<RangeDescriptor> {
         let start = d.span.start().clone();
         let before = taken.range(..start.clone()).next_back();
         let after = taken.range(start.clone()..).next();
-        let overlaps = before.into_iter().chain(after).any(|(_, newer)| newer.span.overlaps(&d.span));
+        let overlaps =
+            before.into_iter().chain(after).any(|(_, newer)| newer.span.overlaps(&d.span));
         if seen.insert(d.id) && !overlaps {
             taken.insert(start, d);
         }
@@ -53,7 +54,8 @@ mod tests {
     use isotherm_types::RangeMap;
 
     fn range(id: u64, start: &'static str, end: &'static str, version: u64) -> RangeDescriptor {
-        let first = RangeDescriptor::first(RangeId(id), KeyRange::new(start, end).unwrap(), &[NodeId(1)]);
+        let first =
+            RangeDescriptor::first(RangeId(id), KeyRange::new(start, end).unwrap(), &[NodeId(1)]);
         RangeDescriptor { epoch: RangeEpoch { version, conf_ver: 1 }, ..first }
     }
 
@@ -61,7 +63,13 @@ mod tests {
     fn any_part_of_a_history_gives_a_map_that_the_current_ranges_replace() {
         // Splits at m and t, a merge at m, and a split at f.
         let current = [range(1, "", "f", 5), range(4, "f", "t", 5), range(3, "t", "", 3)];
-        let former = [range(1, "", "", 1), range(1, "", "m", 2), range(2, "m", "", 2), range(2, "m", "t", 3), range(1, "", "t", 4)];
+        let former = [
+            range(1, "", "", 1),
+            range(1, "", "m", 2),
+            range(2, "m", "", 2),
+            range(2, "m", "t", 3),
+            range(1, "", "t", 4),
+        ];
         let history = [&former[..], &current[..]].concat();
         for subset in 0..1_usize << history.len() {
             let known = (0..history.len()).filter(|n| subset & (1 << *n) != 0);

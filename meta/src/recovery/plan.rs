@@ -10,7 +10,10 @@ use futures::future::try_join_all;
 use isotherm_storage::Identity;
 use isotherm_transport::check_reachable;
 use isotherm_types::limits::ADDRESS_BYTES_MAX;
-use isotherm_types::{ClusterId, ClusterVersion, HighWater, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId, RangeMap};
+use isotherm_types::{
+    ClusterId, ClusterVersion, HighWater, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId,
+    RangeMap,
+};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -91,23 +94,31 @@ impl MetaRecovery {
         survey.witnesses.retain(|witness| belongs(witness.report.node));
         // Fails if none is left.
         survey.cluster()?;
-        let lists = survey.witnesses.iter().map(|witness| witness.require(witness.client.descriptors()));
-        let mut descriptors: Vec<RangeDescriptor> = try_join_all(lists).await?.into_iter().flatten().collect();
+        let lists =
+            survey.witnesses.iter().map(|witness| witness.require(witness.client.descriptors()));
+        let mut descriptors: Vec<RangeDescriptor> =
+            try_join_all(lists).await?.into_iter().flatten().collect();
         let mut marks = state.high_water();
         if let Some(survivor) = &survivor {
             descriptors.extend(survivor.ranges().iter().cloned());
             marks = marks.join(survivor.high_water());
         }
-        let marks = descriptors.iter().map(|d| HighWater::of_range(d.id)).fold(marks, HighWater::join);
+        let marks =
+            descriptors.iter().map(|d| HighWater::of_range(d.id)).fold(marks, HighWater::join);
         let ranges = map::newest(descriptors);
 
-        let nodes: BTreeSet<NodeId> = survey.witnesses.iter().map(|witness| witness.report.node).collect();
-        let missing = state.nodes().keys().copied().filter(|id| belongs(*id) && !nodes.contains(id));
+        let nodes: BTreeSet<NodeId> =
+            survey.witnesses.iter().map(|witness| witness.report.node).collect();
+        let missing =
+            state.nodes().keys().copied().filter(|id| belongs(*id) && !nodes.contains(id));
         let findings = Findings {
             cluster,
             version: state.version(),
             generation,
-            member: options.id.or(remains.identity.map(|identity| identity.node.get())).unwrap_or(1),
+            member: options
+                .id
+                .or(remains.identity.map(|identity| identity.node.get()))
+                .unwrap_or(1),
             has_survivor: survivor.is_some(),
             damage: remains.damage,
             missing_nodes: missing.collect(),
@@ -131,25 +142,35 @@ impl MetaRecovery {
     /// former log of the directory is kept, if it had one.
     pub async fn apply(self) -> Result<Option<PathBuf>, RecoveryError> {
         let Self { options, findings, mut survey, mut state, ranges, marks } = self;
-        let (cluster, number, member) = (findings.cluster, findings.generation, NodeId(findings.member));
+        let (cluster, number, member) =
+            (findings.cluster, findings.generation, NodeId(findings.member));
         // The meta service may have returned while the operator read the findings.
         survey.wait_for_silence().await?;
         let dir = directory::lock(options.data_dir.clone()).await?;
         // The generation keeps all former members out, so their ids are free again.
         let addresses = [(member, options.address)].into();
-        let members = MemberTable { generation: number, revision: 1, addresses, ..MemberTable::default() };
-        let adoptions = survey.witnesses.iter().map(|witness| witness.require(witness.client.adopt(cluster, &members)));
+        let members =
+            MemberTable { generation: number, revision: 1, addresses, ..MemberTable::default() };
+        let adoptions = survey
+            .witnesses
+            .iter()
+            .map(|witness| witness.require(witness.client.adopt(cluster, &members)));
         let reports = try_join_all(adoptions).await?;
-        if reports.iter().any(|report| report.generation != number || report.copy > state.revision()) {
+        if reports
+            .iter()
+            .any(|report| report.generation != number || report.copy > state.revision())
+        {
             let why = "the nodes have learned of a newer state meanwhile: run the command again";
             return Err(RecoveryError::Refused(why.to_owned()));
         }
         let safe_point = reports.iter().map(|report| report.safe_point).max().unwrap_or_default();
         let marks = marks.join(HighWater { timestamp: safe_point, ..HighWater::default() });
-        let mut marks = with_gap(reports.iter().map(|report| report.marks).fold(marks, HighWater::join));
+        let mut marks =
+            with_gap(reports.iter().map(|report| report.marks).fold(marks, HighWater::join));
         let ranges = tiled(ranges, &findings, state.replicas_wanted(), &mut marks)?;
         state.begin(NextGeneration { members, ranges, marks, safe_point });
-        directory::write(dir, Identity { cluster, node: member, timing: RaftTiming::META }, &state).await
+        directory::write(dir, Identity { cluster, node: member, timing: RaftTiming::META }, &state)
+            .await
     }
 }
 
@@ -158,20 +179,34 @@ fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
         return Err(RecoveryError::Invalid("member ids start at 1".to_owned()));
     }
     for address in options.nodes.iter().chain([&options.address]) {
-        let checked = if address.len() > ADDRESS_BYTES_MAX { Err("it is too long") } else { check_reachable(address) };
-        checked.map_err(|why| RecoveryError::Invalid(format!("{address:?} is not an address of the form HOST:PORT: {why}")))?;
+        let checked = if address.len() > ADDRESS_BYTES_MAX {
+            Err("it is too long")
+        } else {
+            check_reachable(address)
+        };
+        checked.map_err(|why| {
+            RecoveryError::Invalid(format!(
+                "{address:?} is not an address of the form HOST:PORT: {why}"
+            ))
+        })?;
     }
     Ok(())
 }
 
 /// Asks the nodes that were named, or else those that the directory knows.
-async fn first_nodes(options: &RecoveryOptions, remains: &Remains) -> Result<Survey, RecoveryError> {
+async fn first_nodes(
+    options: &RecoveryOptions,
+    remains: &Remains,
+) -> Result<Survey, RecoveryError> {
     let (first, cluster) = match &remains.state {
         Some(state) if options.nodes.is_empty() => (addresses(state), state.cluster()),
         _ => (options.nodes.clone(), None),
     };
     if first.is_empty() {
-        let why = format!("{} knows no nodes: name a running one with --node HOST:PORT", options.data_dir.display());
+        let why = format!(
+            "{} knows no nodes: name a running one with --node HOST:PORT",
+            options.data_dir.display()
+        );
         return Err(RecoveryError::Invalid(why));
     }
     let mut survey = Survey::default();
@@ -180,10 +215,16 @@ async fn first_nodes(options: &RecoveryOptions, remains: &Remains) -> Result<Sur
 }
 
 /// Refuses the directory of another cluster, unless that never had a range: an emptied member founds such a one.
-fn check_owner(options: &RecoveryOptions, remains: &Remains, cluster: ClusterId) -> Result<(), RecoveryError> {
+fn check_owner(
+    options: &RecoveryOptions,
+    remains: &Remains,
+    cluster: ClusterId,
+) -> Result<(), RecoveryError> {
     let owner = match &remains.state {
         Some(state) => state.cluster().filter(|_| state.is_bootstrapped()),
-        None => remains.identity.filter(|_| remains.damage.is_some()).map(|identity| identity.cluster),
+        None => {
+            remains.identity.filter(|_| remains.damage.is_some()).map(|identity| identity.cluster)
+        }
     };
     match owner.filter(|owner| *owner != cluster) {
         None => Ok(()),
@@ -195,7 +236,10 @@ fn check_owner(options: &RecoveryOptions, remains: &Remains, cluster: ClusterId)
 }
 
 /// The newer one of both states. A survivor may have been far behind its leader, and lack revocations.
-fn newer(copy: Option<MetaState>, survivor: Option<&MetaState>) -> Result<MetaState, RecoveryError> {
+fn newer(
+    copy: Option<MetaState>,
+    survivor: Option<&MetaState>,
+) -> Result<MetaState, RecoveryError> {
     let state = match (copy, survivor) {
         (Some(mut copy), Some(survivor)) if copy.revision() >= survivor.revision() => {
             copy.complete_from(survivor);
@@ -213,9 +257,15 @@ fn newer(copy: Option<MetaState>, survivor: Option<&MetaState>) -> Result<MetaSt
 }
 
 /// The map of `ranges` and of placeholders for the unknown spans, which take the ids after those of `marks`.
-fn tiled(mut ranges: Vec<RangeDescriptor>, findings: &Findings, replicas: usize, marks: &mut HighWater) -> Result<RangeMap, RecoveryError> {
+fn tiled(
+    mut ranges: Vec<RangeDescriptor>,
+    findings: &Findings,
+    replicas: usize,
+    marks: &mut HighWater,
+) -> Result<RangeMap, RecoveryError> {
     // A descriptor needs a replica. If no node is missing, it names an id that the gap keeps from being issued.
-    let mut hosts: Vec<NodeId> = findings.missing_nodes.iter().copied().take(replicas.max(1)).collect();
+    let mut hosts: Vec<NodeId> =
+        findings.missing_nodes.iter().copied().take(replicas.max(1)).collect();
     if hosts.is_empty() {
         hosts.push(marks.node);
     }

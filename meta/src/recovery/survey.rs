@@ -31,9 +31,14 @@ impl Witness {
     }
 
     /// Awaits a request to this node, whose failure ends the attempt.
-    pub async fn require<T>(&self, request: impl Future<Output = Result<T, Status>>) -> Result<T, RecoveryError> {
+    pub async fn require<T>(
+        &self,
+        request: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, RecoveryError> {
         request.await.map_err(|status| match RecoveryError::of_node(&self.address, &status) {
-            RecoveryError::Unreachable(why) => RecoveryError::Unreachable(format!("{why}. Run the command again")),
+            RecoveryError::Unreachable(why) => {
+                RecoveryError::Unreachable(format!("{why}. Run the command again"))
+            }
             other => other,
         })
     }
@@ -54,18 +59,26 @@ pub(super) struct Survey {
 
 /// The addresses of the nodes that still belong to the cluster.
 pub(super) fn addresses(state: &MetaState) -> Vec<String> {
-    let nodes = state.nodes().iter().filter(|(id, _)| state.intent(**id) != NodeIntent::Decommissioned);
+    let nodes =
+        state.nodes().iter().filter(|(id, _)| state.intent(**id) != NodeIntent::Decommissioned);
     nodes.map(|(_, record)| record.details.address.clone()).collect()
 }
 
 impl Survey {
     /// Asks the addresses that were not asked before. With a `cluster`, skips the nodes of others.
-    pub async fn ask(&mut self, mut addresses: Vec<String>, cluster: Option<ClusterId>) -> Result<(), RecoveryError> {
+    pub async fn ask(
+        &mut self,
+        mut addresses: Vec<String>,
+        cluster: Option<ClusterId>,
+    ) -> Result<(), RecoveryError> {
         addresses.retain(|address| self.asked.insert(address.clone()));
         for asked in join_all(addresses.into_iter().map(Witness::ask)).await {
             match asked {
                 Ok(other) if cluster.is_some_and(|own| own != other.report.cluster) => {
-                    self.failures.push(format!("{} belongs to cluster {}", other.address, other.report.cluster));
+                    self.failures.push(format!(
+                        "{} belongs to cluster {}",
+                        other.address, other.report.cluster
+                    ));
                 }
                 Ok(witness) => self.witnesses.push(witness),
                 Err(RecoveryError::Unreachable(why)) => self.failures.push(why),
@@ -113,12 +126,17 @@ impl Survey {
     }
 
     /// The newest copy of any node. Each copy may name more nodes, which may have newer ones.
-    pub async fn newest_copy(&mut self, cluster: ClusterId) -> Result<Option<MetaState>, RecoveryError> {
+    pub async fn newest_copy(
+        &mut self,
+        cluster: ClusterId,
+    ) -> Result<Option<MetaState>, RecoveryError> {
         let (mut newest, mut revision) = (None, Revision::default());
         loop {
             self.wait_for_silence().await?;
             let best = self.witnesses.iter().max_by_key(|witness| witness.report.copy);
-            let Some(best) = best.filter(|best| best.report.copy > revision) else { return Ok(newest) };
+            let Some(best) = best.filter(|best| best.report.copy > revision) else {
+                return Ok(newest);
+            };
             revision = best.report.copy;
             let copy = best.require(best.client.copy()).await?;
             self.ask(addresses(&copy), Some(cluster)).await?;

@@ -55,34 +55,44 @@ impl WitnessClient {
 
     pub async fn copy(&self) -> Result<MetaState, Status> {
         let kept = in_time(self.0.clone().read_meta_copy(pb::ReadWitnessRequest {})).await?;
-        MetaState::from_copy(&kept.copy.unwrap_or_default().state, kept.catalog)
-            .map_err(|why| Status::failed_precondition(format!("its copy of the state cannot be read: {why}")))
+        MetaState::from_copy(&kept.copy.unwrap_or_default().state, kept.catalog).map_err(|why| {
+            Status::failed_precondition(format!("its copy of the state cannot be read: {why}"))
+        })
     }
 
     pub async fn descriptors(&self) -> Result<Vec<RangeDescriptor>, Status> {
         let mut all: Vec<RangeDescriptor> = Vec::new();
         // A node may still have replicas of ranges that no longer exist.
         while all.len() <= 2 * RANGES_MAX {
-            let request = pb::ListDescriptorsRequest { after_range: all.last().map_or(0, |d| d.id.get()) };
+            let request =
+                pb::ListDescriptorsRequest { after_range: all.last().map_or(0, |d| d.id.get()) };
             let page = in_time(self.0.clone().list_descriptors(request)).await?.descriptors;
             if page.is_empty() {
                 return Ok(all);
             }
             for descriptor in page {
-                all.push(RangeDescriptor::try_from(descriptor).map_err(|e| Status::internal(e.to_string()))?);
+                all.push(
+                    RangeDescriptor::try_from(descriptor)
+                        .map_err(|e| Status::internal(e.to_string()))?,
+                );
             }
         }
         Err(Status::internal("it lists more ranges than a cluster can have"))
     }
 
     /// Has the node refuse all generations before that of `members`.
-    pub async fn adopt(&self, cluster: ClusterId, members: &MemberTable) -> Result<WitnessReport, Status> {
+    pub async fn adopt(
+        &self,
+        cluster: ClusterId,
+        members: &MemberTable,
+    ) -> Result<WitnessReport, Status> {
         in_time(self.0.clone().adopt_generation(generation(cluster, members))).await.map(received)
     }
 
     /// Tells the node of `members`. Returns the newest generation that it knows.
     pub async fn compare(&self, cluster: ClusterId, members: &MemberTable) -> Result<u64, Status> {
-        let known = in_time(self.0.clone().compare_generation(generation(cluster, members))).await?;
+        let known =
+            in_time(self.0.clone().compare_generation(generation(cluster, members))).await?;
         Ok(known.table.map_or(0, |table| table.generation))
     }
 }

@@ -64,7 +64,10 @@ impl MetaState {
     }
 
     /// Reads a copy, with the entries of the catalog as settings.
-    pub fn from_copy(copy: &[u8], catalog: impl IntoIterator<Item = (String, String)>) -> Result<Self, String> {
+    pub fn from_copy(
+        copy: &[u8],
+        catalog: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, String> {
         let parse = |(name, text): (String, String)| match Entry::parse(&name, &text) {
             Some(entry) => Ok((name, entry)),
             // Skipping it could undo a revocation.
@@ -102,8 +105,8 @@ mod tests {
     use super::*;
     use crate::state::catalog_tests::migrated;
     use crate::state::{Kind, NodeRecord};
-    use isotherm_types::{Incarnation, NodeId};
     use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABELS_BYTES_MAX, NODES_MAX};
+    use isotherm_types::{Incarnation, NodeId};
 
     #[test]
     fn copy_and_catalog_give_the_state_without_its_ranges() {
@@ -111,16 +114,23 @@ mod tests {
         let catalog = Kind::ALL.into_iter().flat_map(|kind| state.catalog().texts(kind));
         let read = MetaState::from_copy(&state.to_copy(), catalog).unwrap();
         assert!(read.ranges().is_empty());
-        assert_eq!(MetaState { ranges: state.ranges.clone(), seeds: state.seeds.clone(), ..read }, state);
+        assert_eq!(
+            MetaState { ranges: state.ranges.clone(), seeds: state.seeds.clone(), ..read },
+            state
+        );
     }
 
     #[test]
     fn revision_follows_settings_but_not_timestamps() {
         let mut state = migrated();
         let first = state.revision();
-        state.apply_command(1, Command::ExtendTimestamps { member: NodeId(1), to: Timestamp(1 << 60), by: 1 });
+        state.apply_command(
+            1,
+            Command::ExtendTimestamps { member: NodeId(1), to: Timestamp(1 << 60), by: 1 },
+        );
         assert_eq!(state.revision(), first);
-        state.apply_command(1, Command::SetSetting { name: "token.1".into(), value: String::new() });
+        state
+            .apply_command(1, Command::SetSetting { name: "token.1".into(), value: String::new() });
         assert_eq!(state.revision().number, 1 << 60);
     }
 
@@ -128,7 +138,11 @@ mod tests {
     fn copy_of_the_most_nodes_fits_into_a_heartbeat() {
         let mut state = migrated();
         let labels = [("zone".to_owned(), "z".repeat(LABELS_BYTES_MAX))].into();
-        let details = NodeDetails { address: "a".repeat(ADDRESS_BYTES_MAX), labels, ..NodeDetails::default() };
+        let details = NodeDetails {
+            address: "a".repeat(ADDRESS_BYTES_MAX),
+            labels,
+            ..NodeDetails::default()
+        };
         let record = NodeRecord { incarnation: Incarnation(u64::MAX), details };
         state.nodes.by_id = (1..=NODES_MAX as u64).map(|id| (NodeId(id), record.clone())).collect();
         let copy = state.to_copy();

@@ -8,7 +8,9 @@ use isotherm_net::AuditKind;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::witness_service_server::WitnessService;
 use isotherm_transport::{MetaLink, Principal, check_reachable};
-use isotherm_types::limits::{ADDRESS_BYTES_MAX, ADMIN_TIMEOUT, DESCRIPTORS_LISTED_MAX, MEMBERS_MAX, REMOVED_MEMBERS_MAX};
+use isotherm_types::limits::{
+    ADDRESS_BYTES_MAX, ADMIN_TIMEOUT, DESCRIPTORS_LISTED_MAX, MEMBERS_MAX, REMOVED_MEMBERS_MAX,
+};
 use isotherm_types::{ClusterId, HighWater, KeyRange};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,7 +39,9 @@ impl WitnessRpc {
 
     fn checked_table(&self, named: pb::MetaGeneration) -> Result<pb::MemberTable, Status> {
         if named.cluster_id != self.cluster.get() {
-            return Err(other_cluster(self.cluster, ClusterId(named.cluster_id)).into_detailed_status());
+            return Err(
+                other_cluster(self.cluster, ClusterId(named.cluster_id)).into_detailed_status()
+            );
         }
         let is_address = |at: &str| at.len() <= ADDRESS_BYTES_MAX && check_reachable(at).is_ok();
         let is_valid = |table: &pb::MemberTable| {
@@ -45,7 +49,10 @@ impl WitnessRpc {
                 && table.removed.len() <= REMOVED_MEMBERS_MAX
                 && table.members.iter().all(|member| is_address(&member.address))
         };
-        named.table.filter(is_valid).ok_or_else(|| Status::invalid_argument("the members are not valid"))
+        named
+            .table
+            .filter(is_valid)
+            .ok_or_else(|| Status::invalid_argument("the members are not valid"))
     }
 
     fn report(&self, ready: &Ready) -> Response<pb::WitnessReport> {
@@ -70,7 +77,9 @@ impl WitnessRpc {
             return Ok(());
         }
         if table.generation <= known.generation {
-            return Err(Status::failed_precondition("another recovery has reached this node meanwhile"));
+            return Err(Status::failed_precondition(
+                "another recovery has reached this node meanwhile",
+            ));
         }
         if self.witness.is_served() {
             return Err(Status::failed_precondition("the meta service responds to this node"));
@@ -81,11 +90,17 @@ impl WitnessRpc {
 
 #[tonic::async_trait]
 impl WitnessService for WitnessRpc {
-    async fn read_witness(&self, _: Request<pb::ReadWitnessRequest>) -> Result<Response<pb::WitnessReport>, Status> {
+    async fn read_witness(
+        &self,
+        _: Request<pb::ReadWitnessRequest>,
+    ) -> Result<Response<pb::WitnessReport>, Status> {
         Ok(self.report(self.ready().await?))
     }
 
-    async fn read_meta_copy(&self, _: Request<pb::ReadWitnessRequest>) -> Result<Response<pb::KeptMetaCopy>, Status> {
+    async fn read_meta_copy(
+        &self,
+        _: Request<pb::ReadWitnessRequest>,
+    ) -> Result<Response<pb::KeptMetaCopy>, Status> {
         Ok(Response::new(Arc::unwrap_or_clone(self.witness.copy())))
     }
 
@@ -102,7 +117,10 @@ impl WitnessService for WitnessRpc {
         Ok(Response::new(pb::ListDescriptorsResponse { descriptors }))
     }
 
-    async fn adopt_generation(&self, request: Request<pb::MetaGeneration>) -> Result<Response<pb::WitnessReport>, Status> {
+    async fn adopt_generation(
+        &self,
+        request: Request<pb::MetaGeneration>,
+    ) -> Result<Response<pb::WitnessReport>, Status> {
         let sender = request.extensions().get::<Principal>().cloned().unwrap_or_default();
         let table = self.checked_table(request.into_inner())?;
         let [member] = table.members.as_slice() else {
@@ -112,18 +130,30 @@ impl WitnessService for WitnessRpc {
         self.check_adoption(&table)?;
         let value = format!("{} at {}", table.generation, member.address);
         sender.audit(AuditKind::Setting, &[("name", "meta.generation"), ("value", value.as_str())]);
-        tracing::warn!(generation = value, "the meta service is being recovered: its former members are refused");
+        tracing::warn!(
+            generation = value,
+            "the meta service is being recovered: its former members are refused"
+        );
         self.meta.learn_members(table.clone());
-        self.witness.store_generation(&table).await.map_err(|e| Status::unavailable(e.to_string()))?;
+        self.witness
+            .store_generation(&table)
+            .await
+            .map_err(|e| Status::unavailable(e.to_string()))?;
         // Only now are the marks final: the node takes nothing from older generations any more.
         Ok(self.report(ready))
     }
 
-    async fn compare_generation(&self, request: Request<pb::MetaGeneration>) -> Result<Response<pb::MetaGeneration>, Status> {
+    async fn compare_generation(
+        &self,
+        request: Request<pb::MetaGeneration>,
+    ) -> Result<Response<pb::MetaGeneration>, Status> {
         let table = self.checked_table(request.into_inner())?;
         if table.generation > 0 {
             self.meta.learn_members(table);
         }
-        Ok(Response::new(pb::MetaGeneration { cluster_id: self.cluster.get(), table: Some(self.meta.members()) }))
+        Ok(Response::new(pb::MetaGeneration {
+            cluster_id: self.cluster.get(),
+            table: Some(self.meta.members()),
+        }))
     }
 }

@@ -41,7 +41,9 @@ impl WithoutMeta {
             return Err(none());
         }
         let dir = dir.canonicalize()?;
-        let lock = DirectoryLock::take(&dir, "recover meta", global.timeout(), &CancellationToken::new()).await?;
+        let lock =
+            DirectoryLock::take(&dir, "recover meta", global.timeout(), &CancellationToken::new())
+                .await?;
         let mut cluster = load(&dir)?.ok_or_else(none)?;
         cluster.check_place(&dir)?;
         cluster.find_running();
@@ -61,7 +63,9 @@ impl WithoutMeta {
     /// Starts the nodes that have data and do not run.
     pub async fn start_nodes(&mut self) -> Result<RecoveryOptions, Failure> {
         let share = available_memory().map(|bytes| bytes / self.cluster.nodes.len().max(1) as u64);
-        for node in self.cluster.nodes.iter_mut().filter(|node| has_state(node) && !node.is_running()) {
+        for node in
+            self.cluster.nodes.iter_mut().filter(|node| has_state(node) && !node.is_running())
+        {
             node.start(share)?;
             self.started.push(node.address.clone());
         }

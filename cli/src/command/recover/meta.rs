@@ -31,7 +31,10 @@ pub async fn run(global: &Global, args: RecoverMeta) -> Result<(), Failure> {
     };
     let place = format!("at {address} with --data-dir {}", data_dir.display());
     let recovered = recover(RecoveryOptions { data_dir, id, address, nodes: node }, yes).await?;
-    let next = format!("start the member {place} --id {}, and add others with `isotherm meta add`", recovered.0.member);
+    let next = format!(
+        "start the member {place} --id {}, and add others with `isotherm meta add`",
+        recovered.0.member
+    );
     print(global, recovered, &next)
 }
 
@@ -42,7 +45,12 @@ async fn recover(options: RecoveryOptions, yes: bool) -> Result<Recovered, Failu
     let found = recovery.findings().clone();
     show(&found);
     let member = found.member;
-    confirm(&format!("continue the meta service with member {member} at {address}, and exclude all others for ever"), yes)?;
+    confirm(
+        &format!(
+            "continue the meta service with member {member} at {address}, and exclude all others for ever"
+        ),
+        yes,
+    )?;
     Ok((found, Box::pin(recovery.apply()).await.map_err(failure)?))
 }
 
@@ -63,7 +71,10 @@ fn names(nodes: &[NodeId]) -> String {
 fn show(found: &Findings) {
     let Findings { cluster, version, ranges, settings, users, tokens, indexes, .. } = found;
     let survivor = if found.has_survivor { "the surviving member and " } else { "" };
-    output::stderr_line(&format!("cluster {cluster} at version {version}, from {survivor}{}", names(&found.nodes)));
+    output::stderr_line(&format!(
+        "cluster {cluster} at version {version}, from {survivor}{}",
+        names(&found.nodes)
+    ));
     output::stderr_line(&format!(
         "ranges: {ranges}, changed settings: {settings}, users: {users}, tokens: {tokens}, indexes: {indexes}"
     ));

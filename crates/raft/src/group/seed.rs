@@ -16,7 +16,10 @@ pub async fn seed(log: &dyn LogEngine, member: NodeId, state: Vec<u8>) -> io::Re
     let hosts = BTreeMap::from([(member.get(), Host::from(member))]);
     let membership = Membership::new(voters, hosts).expect("the only voter has a host");
     let last_log_id = Some(seed_log_id());
-    let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(last_log_id, membership) };
+    let meta = SnapshotMeta {
+        last_log_id,
+        last_membership: StoredMembership::new(last_log_id, membership),
+    };
     let (sender, synced) = oneshot::channel();
     log.submit(LogOp::PutState {
         replica: ReplicaKey { range: RangeId::META, replica: ReplicaId(member.get()) },
