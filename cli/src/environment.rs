@@ -24,7 +24,7 @@ pub const PROCESS_VARIABLES: [&str; 10] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 14] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 15] = [
     ("apply", "yes"),
     ("apply", "allow-empty"),
     ("restore", "from"),
@@ -39,6 +39,7 @@ const COMMAND_LINE_ONLY: [(&str, &str); 14] = [
     ("restore", "resume"),
     ("node", "insecure"),
     ("meta", "insecure"),
+    ("meta", "yes"),
 ];
 
 /// Whether a flag is accepted on the command line only, not as a variable or in a file.

@@ -15,6 +15,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "isotherm/internal/v1/load.proto",
         "isotherm/internal/v1/members.proto",
         "isotherm/internal/v1/upgrade.proto",
+        "isotherm/internal/v1/witness.proto",
         "isotherm/internal/v1/meta.proto",
         "isotherm/internal/v1/process.proto",
         "isotherm/internal/v1/raft.proto",

@@ -95,6 +95,18 @@ pub enum MetaError {
     /// The Raft group of the member does not start.
     #[error("the meta group does not start")]
     Open(#[from] GroupOpenError),
+    /// A recovery has replaced the group of this member.
+    #[error(
+        "the meta service was recovered as generation {newest}, and this member belongs to generation {own}: it serves \
+         nothing any more. To use this machine again, start a member with an empty data directory, and run `isotherm meta \
+         add`. If that recovery was interrupted, run `isotherm recover meta` again"
+    )]
+    Superseded {
+        /// Generation of this member.
+        own: u64,
+        /// Generation that a node knows.
+        newest: u64,
+    },
     /// A server ended without being stopped.
     #[error("the {what} server failed: {why}")]
     Server {

@@ -11,6 +11,7 @@ use isotherm_storage::StateKind;
 use isotherm_storage::inspect::{ReadOnlyDir, ReadOnlyLog};
 use isotherm_types::{ClusterId, ClusterVersion, RangeId, Timestamp};
 use std::io;
+use std::path::Path;
 
 /// What a member had of the replicated state when it ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +49,37 @@ pub struct StoredSummary {
 /// that are known to be committed. `None` if the member never wrote anything. Blocks, and needs as much
 /// memory as a running member.
 pub fn read(dir: &ReadOnlyDir) -> io::Result<Option<StoredSummary>> {
-    let Some(log) = ReadOnlyLog::open(&dir.raft_dir()).map_err(io::Error::other)? else {
+    let Some((state, found, applied)) = replay(&dir.raft_dir(), true)? else { return Ok(None) };
+    let window = state.window();
+    Ok(Some(StoredSummary {
+        applied_index: applied.unwrap_or(0),
+        last_index: found.last.or(found.purged).map_or(0, |id| id.index),
+        term: found.vote.map_or(0, |vote| vote.leader_id.term),
+        cluster: state.cluster(),
+        version: state.version(),
+        ranges: state.ranges().len(),
+        nodes: state.nodes().len(),
+        moves: state.moves().running().count(),
+        merges: state.merges().running().count(),
+        settings: state.settings().len() + state.catalog().entries().len(),
+        window: (window.low, window.high),
+        window_member: window.leader_id.member.get(),
+        safe_point: state.safe_point(),
+    }))
+}
+
+/// The state after all entries of a log. The last ones may have been acknowledged without this member knowing it, and
+/// none was reported as failed.
+pub(crate) fn read_whole_log(raft_dir: &Path) -> io::Result<Option<MetaState>> {
+    Ok(replay(raft_dir, false)?.map(|(state, ..)| state))
+}
+
+/// Also returns the index of the last entry that was applied.
+fn replay(
+    raft_dir: &Path,
+    only_committed: bool,
+) -> io::Result<Option<(MetaState, LogSummary, Option<u64>)>> {
+    let Some(log) = ReadOnlyLog::open(raft_dir).map_err(io::Error::other)? else {
         return Ok(None);
     };
     let replicas = log.replicas().map_err(io::Error::other)?;
@@ -66,7 +97,7 @@ pub fn read(dir: &ReadOnlyDir) -> io::Result<Option<StoredSummary>> {
     let committed = found.committed.map(|id| id.index);
     for entry in entries(&log, key, applied.map_or(0, |index| index + 1)) {
         let (entry, _) = entry?;
-        if committed.is_none_or(|committed| entry.log_id.index > committed) {
+        if only_committed && committed.is_none_or(|committed| entry.log_id.index > committed) {
             break;
         }
         if let EntryPayload::Normal(command) = &entry.payload {
@@ -75,20 +106,5 @@ pub fn read(dir: &ReadOnlyDir) -> io::Result<Option<StoredSummary>> {
         }
         applied = Some(entry.log_id.index);
     }
-    let window = state.window();
-    Ok(Some(StoredSummary {
-        applied_index: applied.unwrap_or(0),
-        last_index: found.last.or(found.purged).map_or(0, |id| id.index),
-        term: found.vote.map_or(0, |vote| vote.leader_id.term),
-        cluster: state.cluster(),
-        version: state.version(),
-        ranges: state.ranges().len(),
-        nodes: state.nodes().len(),
-        moves: state.moves().running().count(),
-        merges: state.merges().running().count(),
-        settings: state.settings().len() + state.catalog().entries().len(),
-        window: (window.low, window.high),
-        window_member: window.leader_id.member.get(),
-        safe_point: state.safe_point(),
-    }))
+    Ok(Some((state, found, applied)))
 }

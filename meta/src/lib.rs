@@ -26,6 +26,7 @@
 //! | `service` | the RPCs; the only module that knows the messages on the wire |
 //! | `process` | start and shutdown of a member, and the tasks of the leader |
 //! | `inspect` | the replicated state in the directory of a member that has ended |
+//! | `recovery` | a new generation of the service, from a surviving member or from the nodes |
 //!
 //! Only the leader serves requests; the other members respond with the id of the leader.
 
@@ -47,6 +48,7 @@ mod parts;
 mod problems;
 mod process;
 mod recording;
+pub mod recovery;
 mod registry;
 mod request_error;
 mod scheduling;

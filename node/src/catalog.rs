@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use isotherm_index::IndexDefinition;
 use isotherm_net::Policy;
-use isotherm_proto::internal::HeartbeatResponse;
-use isotherm_types::ClusterVersion;
+use isotherm_proto::internal::{HeartbeatResponse, KeptMetaCopy};
+use isotherm_types::{ClusterVersion, HistoryProtection};
 use std::collections::{BTreeMap, HashMap};
 
 /// The policy and the indexes of the cluster, as settings.
@@ -14,6 +14,9 @@ pub struct CatalogCopy {
     pub digest: Bytes,
     pub policy: BTreeMap<String, String>,
     pub indexes: BTreeMap<String, String>,
+    protections: BTreeMap<String, String>,
+    /// Of the last copy of the state that the meta service has sent.
+    pub revision: u64,
 }
 
 impl CatalogCopy {
@@ -38,6 +41,16 @@ impl CatalogCopy {
         self.set(Policy::AUDITED, audited) || has_changed
     }
 
+    /// The copy of the state in a response, if it has one, with the catalog. Call it after [`Self::learn`].
+    pub fn complete_copy(&mut self, response: &HeartbeatResponse) -> Option<KeptMetaCopy> {
+        let copy = response.copy.clone()?;
+        self.revision = copy.revision;
+        let entries = self.policy.iter().chain(&self.indexes).chain(&self.protections);
+        let entries = entries.filter(|(name, _)| name.as_str() != Policy::AUDITED);
+        let catalog = entries.map(|(name, value)| (name.clone(), value.clone())).collect();
+        Some(KeptMetaCopy { copy: Some(copy), catalog })
+    }
+
     fn set_all(&mut self, entries: &HashMap<String, String>) -> bool {
         let mut has_changed = false;
         for (name, value) in entries {
@@ -49,10 +62,15 @@ impl CatalogCopy {
     /// Returns whether the policy has changed. An empty value removes the entry.
     fn set(&mut self, name: &str, value: &str) -> bool {
         let is_policy = Policy::has_setting(name);
-        if !is_policy && !name.starts_with(IndexDefinition::SETTING) {
+        let entries = if is_policy {
+            &mut self.policy
+        } else if name.starts_with(IndexDefinition::SETTING) {
+            &mut self.indexes
+        } else if name.starts_with(HistoryProtection::SETTING) {
+            &mut self.protections
+        } else {
             return false;
-        }
-        let entries = if is_policy { &mut self.policy } else { &mut self.indexes };
+        };
         let old = match value.is_empty() {
             true => entries.remove(name),
             false => entries.insert(name.to_owned(), value.to_owned()),

@@ -10,6 +10,7 @@ use crate::loads::{Loads, Measured};
 use crate::policy::PolicyRecord;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
+use crate::witness::Witness;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest};
@@ -47,6 +48,7 @@ pub struct Heartbeat {
     pub address: String,
     pub registration: RegisterNodeRequest,
     pub high_water: HighWaterRecord,
+    pub witness: Arc<Witness>,
     pub store: Arc<Store>,
     pub log: Arc<RocksLog>,
     pub meta: Arc<MetaLink>,
@@ -169,6 +171,7 @@ impl Heartbeat {
             knows_version: self.store.cluster_version().to_wire(),
             cluster_id: self.cluster.get(),
             catalog_digest: catalog.digest.clone(),
+            copy_revision: Some(catalog.revision),
             damaged_ranges: self.damaged_ranges(),
             log_synced: self.log.synced_group(),
             high_water: Some(self.high_water.get().into()),
@@ -176,6 +179,7 @@ impl Heartbeat {
                 .then(|| self.registration.clone()),
         };
         let response = self.exchange(request).await?;
+        self.witness.note_served();
         self.high_water.raise(response.high_water.unwrap_or_default().into());
         self.learn(&response, catalog).await;
         self.destroy_removed(response.removed);
@@ -195,12 +199,15 @@ impl Heartbeat {
     /// Sends a request to the leader of the meta service.
     async fn exchange(&self, request: HeartbeatRequest) -> Result<HeartbeatResponse, WireError> {
         let mut leader = self.meta.leader().await?;
+        let generation = self.meta.generation().number();
         let response = tokio::time::timeout(TIMEOUT, leader.heartbeat(request)).await;
         let unavailable = |why: String| WireError::new(Code::Unavailable, why);
         let mut response = response
             .map_err(|_| unavailable("no response in time".to_owned()))?
             .map_err(|status| unavailable(status.message().to_owned()))?
             .into_inner();
+        // A recovery may have reached this node while the request was under way.
+        self.meta.generation().admit(generation).map_err(unavailable)?;
         self.meta.check(response.error.take())?;
         self.meta.learn_members(response.member_table.clone().unwrap_or_default());
         response.nodes.iter().for_each(|node| self.meta.note_node(NodeId(node.id), &node.address));
@@ -210,6 +217,10 @@ impl Heartbeat {
     /// Learns the other nodes, the settings and the version of the cluster.
     async fn learn(&self, response: &HeartbeatResponse, catalog: &mut CatalogCopy) {
         let has_changed = catalog.learn(response);
+        // Before the policy: what this node has begun to refuse stays refused after a recovery.
+        if let Some(copy) = catalog.complete_copy(response) {
+            self.witness.offer(copy);
+        }
         self.policy.update(&catalog.policy, has_changed).await;
         let version = ClusterVersion::from_wire(response.cluster_version);
         // Recorded before it is used: a start without the meta service checks whether the software supports

@@ -6,14 +6,15 @@ use crate::log_check::{numbers, record};
 use isotherm_storage::{DataDir, LogEngine, RocksLog};
 use isotherm_types::{HighWater, Incarnation, NodeId, RangeId, Timestamp};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
 /// Key of the log record with the four marks. Another layout needs another key.
 const RECORD: &str = "high-water";
 
-/// The marks of this node. Clones share them.
+/// The marks of this node, and the highest timestamp that it has received. Clones share them.
 #[derive(Clone)]
-pub struct HighWaterRecord(watch::Sender<HighWater>);
+pub struct HighWaterRecord(watch::Sender<HighWater>, Arc<AtomicU64>);
 
 impl HighWaterRecord {
     /// Reads the record, and adds what the directory proves: the record may be older, or missing. Blocking.
@@ -28,11 +29,25 @@ impl HighWaterRecord {
         let ranges = log.replicas()?.into_iter().map(|key| HighWater::of_range(key.range));
         let peers = dir.last_start()?.into_iter().flat_map(|last| last.peers);
         let peers = peers.map(|peer| HighWater::of_start(peer.node, peer.incarnation));
-        Ok(Self(watch::Sender::new(ranges.chain(peers).fold(recorded, HighWater::join))))
+        Ok(Self(
+            watch::Sender::new(ranges.chain(peers).fold(recorded, HighWater::join)),
+            Arc::default(),
+        ))
     }
 
     pub fn get(&self) -> HighWater {
         *self.0.borrow()
+    }
+
+    /// Timestamps may arrive while heartbeats fail. They are no part of the marks, which a leader compares with earlier windows.
+    pub fn note_received(&self, timestamp: Timestamp) {
+        self.1.fetch_max(timestamp.get(), Ordering::SeqCst);
+    }
+
+    /// The marks for a recovery of the meta service.
+    pub fn with_received(&self) -> HighWater {
+        let timestamp = Timestamp(self.1.load(Ordering::SeqCst));
+        self.get().join(HighWater { timestamp, ..HighWater::default() })
     }
 
     pub fn raise(&self, to: HighWater) {

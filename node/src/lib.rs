@@ -11,6 +11,7 @@
 //! | `meta_members` | the stored members of the meta service |
 //! | `reports` | the ranges in a heartbeat: those that changed |
 //! | `loads` | CPU load of the node and of its ranges |
+//! | `witness` | what the node keeps for a recovery of the meta service |
 //! | `disk` | the free-space watermarks |
 //! | `damage` | damaged data directories |
 //! | `service` | the RPCs: range services for clients that route, `isotherm.v1` for all others |
@@ -34,6 +35,7 @@ mod registration;
 mod reports;
 mod run;
 mod service;
+mod witness;
 
 pub use config::{NodeConfig, NodeTuning};
 pub use error::NodeError;

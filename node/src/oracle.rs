@@ -114,6 +114,13 @@ struct Task {
     down_since: Arc<Mutex<Instant>>,
 }
 
+struct Stream {
+    requests: mpsc::Sender<TimestampsRequest>,
+    responses: Streaming<TimestampsResponse>,
+    /// The member has at least this generation.
+    generation: u64,
+}
+
 struct Request {
     id: u64,
     sent: Instant,
@@ -133,8 +140,8 @@ impl Task {
                 }
             };
             match connected {
-                Ok((requests, responses)) => {
-                    let error = self.serve(requests, responses).await;
+                Ok(stream) => {
+                    let error = self.serve(stream).await;
                     tracing::debug!(error, "timestamp stream ended");
                     self.meta.forget_leader();
                     if self.is_down.load(Ordering::Acquire) {
@@ -163,11 +170,9 @@ impl Task {
     }
 
     /// Requests timestamps over one stream until it breaks; returns the reason.
-    async fn serve(
-        &mut self,
-        requests: mpsc::Sender<TimestampsRequest>,
-        mut responses: Streaming<TimestampsResponse>,
-    ) -> String {
+    async fn serve(&mut self, stream: Stream) -> String {
+        let Stream { requests, mut responses, generation } = stream;
+        let newest = self.meta.generation();
         let mut in_flight: VecDeque<Request> = VecDeque::new();
         let mut coalescer = Coalescer::default();
         let mut next = 1;
@@ -199,6 +204,12 @@ impl Task {
                 biased;
                 response = responses.message() => match response {
                     Ok(Some(response)) => {
+                        // In this order: a recovery either learns of these timestamps, or they are not used.
+                        let end = response.first.saturating_add(u64::from(response.count));
+                        self.high_water.note_received(Timestamp(end));
+                        if let Err(error) = newest.admit(generation) {
+                            break error;
+                        }
                         if let Err(error) = self.deliver(response, &mut in_flight) {
                             break error;
                         }
@@ -276,13 +287,13 @@ impl Task {
 }
 
 /// Opens a stream of timestamps to the meta leader.
-async fn connect(
-    meta: Arc<MetaLink>,
-) -> Result<(mpsc::Sender<TimestampsRequest>, Streaming<TimestampsResponse>), String> {
+async fn connect(meta: Arc<MetaLink>) -> Result<Stream, String> {
     let mut leader = meta.leader().await.map_err(|e| e.to_string())?;
+    let generation = meta.generation().number();
     let (requests, sent) = mpsc::channel(IN_FLIGHT_MAX);
     let opened = leader.timestamps(ReceiverStream::new(sent));
     let opened = tokio::time::timeout(CONNECT_TIMEOUT, opened).await;
     let opened = opened.map_err(|_| "no response in time".to_owned())?;
-    Ok((requests, opened.map_err(|s| s.message().to_owned())?.into_inner()))
+    let responses = opened.map_err(|s| s.message().to_owned())?.into_inner();
+    Ok(Stream { requests, responses, generation })
 }

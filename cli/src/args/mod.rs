@@ -10,6 +10,7 @@ mod debug;
 mod local;
 mod process;
 mod recover;
+mod recover_meta;
 mod span;
 mod user;
 
@@ -25,6 +26,7 @@ pub use debug::{DebugCommand, Dump};
 pub use local::{Down, Up};
 pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use recover::RecoverCommand;
+pub use recover_meta::RecoverMeta;
 pub use span::{Aggregate, Delete, Scan, Span, Top};
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 

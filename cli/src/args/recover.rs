@@ -1,11 +1,14 @@
 //! The flags of `isotherm recover`.
 
+use super::recover_meta::RecoverMeta;
 use clap::Subcommand;
 use std::path::PathBuf;
 
 /// The commands that recover from the loss of quorums.
 #[derive(Debug, Subcommand)]
 pub enum RecoverCommand {
+    /// Continue a meta service without a quorum, from a surviving member or from the nodes
+    Meta(RecoverMeta),
     /// Write a plan that continues the ranges without a quorum; changes nothing in the cluster
     Plan {
         /// File to write

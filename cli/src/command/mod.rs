@@ -64,6 +64,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     // The other commands connect to no cluster, or have certificates of their own.
     let uses_certificates = match &command {
         Command::Cert { command } => matches!(command, CertCommand::Reload),
+        Command::Recover { command: crate::args::RecoverCommand::Meta(args) } => args.dir.is_none(),
         Command::Up(_)
         | Command::Down(_)
         | Command::Debug { .. }

@@ -126,7 +126,8 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         let code = match &error {
             isotherm_meta::MetaError::Config { .. }
             | isotherm_meta::MetaError::OtherMembers { .. } => USAGE,
-            isotherm_meta::MetaError::Removed { .. } => REFUSED,
+            isotherm_meta::MetaError::Removed { .. }
+            | isotherm_meta::MetaError::Superseded { .. } => REFUSED,
             _ => UNEXPECTED,
         };
         Failure::new(code, chain(&error))

@@ -75,6 +75,13 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("operation list", &["operation list"]),
     ("operation show", &["operation show 1"]),
     ("operation cancel", &["operation cancel 1"]),
+    (
+        "recover meta",
+        &[
+            "recover meta --data-dir meta-1 --advertise 127.0.0.1:7400 --node 127.0.0.1:7410",
+            "recover meta --dir cluster",
+        ],
+    ),
     ("recover plan", &["recover plan plan.json"]),
     ("recover apply", &["recover apply plan.json", "recover apply plan.json --allow-empty --yes"]),
     ("recover acknowledge", &["recover acknowledge"]),

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 fn recover(cluster: &ProcessCluster, member: Member) -> String {
     let (spec, node) = (cluster.process(member).spec(), cluster.process(Node(0)).spec().listen);
     format!(
-        "recover meta --data-dir {} --advertise {} --node {node}",
+        "recover meta -o json --data-dir {} --advertise {} --node {node}",
         spec.data_dir.display(),
         spec.listen
     )
@@ -35,7 +35,7 @@ async fn state_is_rebuilt_from_restarted_nodes_after_an_emptied_member_founded_a
     operator.status_when(|status| status["ranges"]["total"] == 3);
     // Takes a heartbeat, so that the node has all of that.
     operator.run(&format!("node can-stop {}", operator.id(Node(0))));
-    let settings = operator.ok("config list").out;
+    let settings = operator.ok("config show").out;
     let before = client(&operator.cluster);
     let used = ranges(&before).await.iter().map(|range| range.descriptor.id).max().unwrap();
     let issued = before.timestamp().await.unwrap();
@@ -57,7 +57,7 @@ async fn state_is_rebuilt_from_restarted_nodes_after_an_emptied_member_founded_a
     operator.launch(&[Meta(0)]);
     operator.cluster.wait_ready(PATIENCE).await.unwrap();
     operator.assert_serves();
-    assert_eq!(operator.ok("config list").out, settings);
+    assert_eq!(operator.ok("config show").out, settings);
     operator.ok("range split t --timeout 20s");
     operator.status_when(|status| status["ranges"]["total"] == 4);
     let after = client(&operator.cluster);

@@ -35,6 +35,7 @@ mod index_groups;
 mod indexes;
 mod large_reads;
 mod losses;
+mod lost_meta;
 mod memory;
 mod meta_changes;
 mod metrics;

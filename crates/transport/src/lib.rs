@@ -28,6 +28,7 @@ mod error;
 mod faults;
 mod frame;
 mod gather;
+mod generation;
 mod health;
 mod incarnations;
 #[cfg(test)]
@@ -53,6 +54,7 @@ pub use coalescer::Coalescer;
 pub use dispatch::Dispatch;
 pub use error::{TransportError, status_text};
 pub use gather::{gather, gather_with_pauses};
+pub use generation::{Generation, NameGeneration, check_named_generation, is_superseded};
 pub use health::health_service;
 pub use incarnations::{Incarnations, exclusion_of};
 pub use isotherm_net::Listener;

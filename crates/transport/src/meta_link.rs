@@ -110,7 +110,7 @@ impl MetaLink {
 
     /// A client whose requests only a member of this link's cluster accepts.
     fn client(&self, address: &str) -> Result<MetaClient, WireError> {
-        self.client_naming(address, NameCluster(self.cluster.clone()))
+        self.client_naming(address, NameCluster(self.cluster.clone(), self.generation()))
     }
 
     fn client_naming(&self, address: &str, name: NameCluster) -> Result<MetaClient, WireError> {
@@ -122,7 +122,7 @@ impl MetaLink {
     /// A client of the remembered leader for changes of the members. For the `call` of [`Self::ask`].
     pub fn membership(&self) -> Option<MembershipClient> {
         let leader = self.state.lock().leader.clone()?;
-        let name = NameCluster(self.cluster.clone());
+        let name = NameCluster(self.cluster.clone(), self.generation());
         Some(MembershipServiceClient::new(InterceptedService::new(
             self.channel(&leader).ok()?,
             name,

@@ -85,6 +85,16 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("AllocateIds", Role::Node),
         ],
     ),
+    (
+        "isotherm.internal.v1.WitnessService",
+        &[
+            ("ReadWitness", Role::Admin),
+            ("ReadMetaCopy", Role::Admin),
+            ("ListDescriptors", Role::Admin),
+            ("AdoptGeneration", Role::Admin),
+            ("CompareGeneration", Role::Node),
+        ],
+    ),
     ("isotherm.internal.v1.ProcessService", &[("ReloadCertificates", Role::Admin)]),
     (
         "isotherm.internal.v1.ReplicaService",

@@ -46,6 +46,8 @@ impl ClusterVersion {
     pub const RANGE_RECOVERY: Self = Self::CATALOG;
     /// The meta service can continue from an older copy of its state; see `meta/src/nodes/witnesses.rs`.
     pub const OLDER_COPIES: Self = Self::CATALOG;
+    /// Nodes keep copies from which the meta service can be recovered; see `meta/src/recovery`.
+    pub const META_COPIES: Self = Self::CATALOG;
     /// No leader relies on a lease longer than that of [`RaftTiming::shortened`](crate::RaftTiming::shortened).
     pub const SHORT_LEASES: Self = Self::CATALOG;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log

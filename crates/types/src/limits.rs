@@ -117,6 +117,10 @@ pub const GROUPS_BYTES_MAX: usize = 1024 * 1024;
 pub const LISTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Most routes in one response of a node.
 pub const ROUTES_MAX: usize = 256;
+/// Descriptors in one response of a node to a recovery of the meta service.
+pub const DESCRIPTORS_LISTED_MAX: usize = 500;
+/// Size limit of the copy that nodes keep of the state of the meta service, without the catalog, in bytes.
+pub const META_COPY_BYTES_MAX: usize = 1024 * 1024;
 /// Most operations in one response.
 pub const OPERATIONS_LISTED_MAX: usize = 200;
 /// Most hot ranges in one response.

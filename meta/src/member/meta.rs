@@ -106,6 +106,11 @@ impl Meta {
         }
     }
 
+    /// The generation of the service that the state belongs to. The caller may hold the state.
+    pub(crate) fn generation(&self) -> u64 {
+        self.group.state().read_recursive().revision().generation
+    }
+
     pub(crate) fn me(&self) -> NodeId {
         self.me
     }
@@ -141,6 +146,10 @@ impl Meta {
 
     /// Takes a table of this cluster from another process, if it is newer. Only committed tables are passed on.
     pub(crate) fn hear(&self, table: MemberTable) {
+        // A member that a recovery has replaced must not pass for one of the new generation.
+        if self.cluster().is_some() && table.generation != self.generation() {
+            return;
+        }
         let mut heard = self.heard.lock();
         if table.is_newer_than(&heard) {
             *heard = table;

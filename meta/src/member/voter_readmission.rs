@@ -221,7 +221,7 @@ fn evaluate(responses: &Responses) -> Others {
     let with_state = valid.iter().filter(|report| report.last_log_index > 0).count();
     if valid.iter().any(|report| report.cluster.is_some()) && with_state * 2 <= valid.len() + 1 {
         let why = "most members have lost their state, so none can be elected: start all of them from copies of their \
-                   directories, or restore a backup into a new cluster";
+                   directories, or stop them and run `isotherm recover meta`";
         return Others::Undecided(why.to_owned());
     }
     let Some(first) = valid.first() else { return Others::New };

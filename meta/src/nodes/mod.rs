@@ -5,4 +5,4 @@ mod node_directory;
 mod witnesses;
 
 pub(crate) use node_directory::{NodeDirectory, NodeStart};
-pub(crate) use witnesses::Witnesses;
+pub(crate) use witnesses::{Witnesses, with_gap};

@@ -50,6 +50,16 @@ fn unavailable(why: impl Into<String>) -> RequestError {
     RequestError::new(Reason::Unavailable, why.into())
 }
 
+/// Marks above all that can have been issued since a node learned of these.
+pub(crate) fn with_gap(marks: HighWater) -> HighWater {
+    HighWater {
+        range: RangeId(marks.range.get().saturating_add(RANGE_GAP)),
+        node: NodeId(marks.node.get().saturating_add(NODE_GAP)),
+        incarnation: Incarnation(marks.incarnation.get().saturating_add(NODES_MAX as u64)),
+        timestamp: Timestamp::from_physical_ms(marks.timestamp.physical_ms() + TIME_GAP_MS),
+    }
+}
+
 /// The nodes that have replicas.
 fn hosts(state: &MetaState) -> BTreeSet<NodeId> {
     state.ranges().iter().flat_map(|d| &d.replicas).map(|replica| replica.node).collect()
@@ -139,12 +149,7 @@ impl Witnesses {
     }
 
     async fn skip(&self, term: u64, node: NodeId, marks: HighWater) -> Result<(), RequestError> {
-        let to = HighWater {
-            range: RangeId(marks.range.get().saturating_add(RANGE_GAP)),
-            node: NodeId(marks.node.get().saturating_add(NODE_GAP)),
-            incarnation: Incarnation(marks.incarnation.get().saturating_add(NODES_MAX as u64)),
-            timestamp: Timestamp::from_physical_ms(marks.timestamp.physical_ms() + TIME_GAP_MS),
-        };
+        let to = with_gap(marks);
         tracing::error!(
             node_id = %node,
             ?to,

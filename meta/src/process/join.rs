@@ -24,7 +24,8 @@ pub(super) async fn check_members(
     let actual = meta.group().voters().await;
     let is_explained = || {
         let table = meta.member_table();
-        table.is_stored() && ids.iter().all(|id| table.knows(*id))
+        // A recovery does not know the members that were lost.
+        table.generation > 0 || (table.is_stored() && ids.iter().all(|id| table.knows(*id)))
     };
     if actual.is_empty() || actual == ids || is_explained() || was_admitted_with(log, ids) {
         return Ok(());

@@ -8,6 +8,7 @@
 //! | disk | watches the free space, and whether the disk responds | at shutdown |
 //! | identity | writes the cluster id into the data directory once it is known | when it is written |
 //! | policy | admits users once the member has caught up, and follows their rights | at shutdown |
+//! | generation | ends a member that a recovery has replaced | at shutdown |
 //! | oracle | see `oracle` | at shutdown |
 //! | gRPC and HTTP servers | | after leadership was transferred |
 //!
@@ -19,6 +20,7 @@ mod backups;
 mod follow_members;
 mod founder;
 mod gauges;
+mod generation_watch;
 mod health;
 mod join;
 mod leader;
@@ -30,7 +32,7 @@ mod storage;
 
 #[cfg(test)]
 pub(crate) use leader::Leader;
+pub(crate) use removal::clear_removal;
 pub use removal::successors_of_removed;
 pub use run::run;
-#[cfg(test)]
 pub(crate) use storage::close_log;

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_raft_transport::Inbox;
-use isotherm_transport::{FrameHandler, Header, StreamReceiver, StreamSender, TransportError};
+use isotherm_transport::{
+    FrameHandler, Header, StreamReceiver, StreamSender, TransportError, is_superseded,
+};
 use isotherm_types::{ClusterId, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,6 +36,13 @@ impl OwnMembers {
     async fn check(&self, header: &Header) -> Result<(), String> {
         let (from, named) = (NodeId(header.from_node), ClusterId(header.cluster_id));
         let table = self.meta.member_table();
+        // Members send their generation as their incarnation. One without a state may join any newer one.
+        let (theirs, ours) = (header.from_incarnation, table.generation);
+        if is_superseded(theirs, ours)
+            || (self.meta.cluster().is_some() && is_superseded(ours, theirs))
+        {
+            return Err(format!("this member belongs to generation {ours}, not to {theirs}"));
+        }
         if table.removed.contains(&from) {
             return Err(format!("member {} was removed", from.get()));
         }

@@ -21,3 +21,11 @@ pub(super) fn mark_removed(data_dir: &Path, successors: &[String]) {
         tracing::warn!(%error, "the removal cannot be recorded");
     }
 }
+
+/// For a directory that a recovery gives a new state.
+pub(crate) fn clear_removal(data_dir: &Path) -> io::Result<()> {
+    match fs::remove_file(data_dir.join(FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}

@@ -1,6 +1,7 @@
 //! The lifecycle of a member: open, serve, transfer leadership, close.
 
 use super::follow_members::follow_members;
+use super::generation_watch;
 use super::health::MemberHealth;
 use super::join::{check_members, join_group};
 use super::leader::Leader;
@@ -22,7 +23,7 @@ use isotherm_storage::{DataDir, Identity, LogEngine};
 use isotherm_task::{guarded, until};
 use isotherm_telemetry::{FileLimit, Health, MetricsHandle, notify_service_manager, serve_http};
 use isotherm_transport::{Incarnations, Listener, Peers, PeersOptions, bind, raft_server, serve};
-use isotherm_types::{ClusterId, RaftTiming};
+use isotherm_types::{ClusterId, Incarnation, RaftTiming};
 use parking_lot::RwLock;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -76,6 +77,8 @@ struct Member {
     log: Arc<dyn LogEngine>,
     /// Cluster id that the transport sends; 0 until it is known.
     cluster: Arc<AtomicU64>,
+    /// Members have no incarnations: the transport sends their generation in that place.
+    generation: Incarnations,
     tasks: TaskTracker,
     /// Ends the tasks.
     work: CancellationToken,
@@ -84,11 +87,9 @@ struct Member {
 }
 
 /// Links to the other members. `cluster`: the id that they send.
-fn connect(config: &MetaConfig, cluster: Arc<AtomicU64>) -> Peers {
+fn connect(config: &MetaConfig, cluster: Arc<AtomicU64>, incarnations: Incarnations) -> Peers {
     let me = config.member();
-    // Members have no incarnations.
-    let peers =
-        Peers::new(PeersOptions { cluster, from: me, incarnations: Incarnations::default() });
+    let peers = Peers::new(PeersOptions { cluster, from: me, incarnations });
     for (id, address) in config.members().iter().filter(|(id, _)| *id != me) {
         peers.set_address(*id, address);
     }
@@ -104,7 +105,8 @@ impl Member {
         let known = dir.identity().map_or(0, |identity| identity.cluster.get());
         let cluster = Arc::new(AtomicU64::new(known));
         let (tasks, work) = (TaskTracker::new(), CancellationToken::new());
-        let peers = connect(config, cluster.clone());
+        let generation = Incarnations::default();
+        let peers = connect(config, cluster.clone(), generation.clone());
         let role = initial_role(&*log, is_new)
             .map_err(|source| MetaError::Storage { path: config.data_dir.clone(), source })?;
         let (timing, snapshot_every) = (RaftTiming::META, SNAPSHOT_EVERY);
@@ -130,11 +132,12 @@ impl Member {
         });
         let oracle = Oracle::start(me, group.clone(), &tasks, work.clone());
         let disk = Arc::new(DiskWatch::new(group.clone()));
-        let (history, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes));
+        let (history, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes(meta.clone())));
         let connections = Connections { peers: peers.clone(), members: client, history, nodes };
         let parts = Parts::new(meta, oracle, disk, connections);
         let servers = CancellationToken::new();
-        let member = Self { parts, group, peers, dir, log, cluster, tasks, work, servers };
+        let member =
+            Self { parts, group, peers, dir, log, cluster, generation, tasks, work, servers };
         member.spawn_tasks(config);
         Ok((member, joining))
     }
@@ -175,6 +178,7 @@ impl Member {
         joining: Joining,
         stop: CancellationToken,
     ) -> Result<(), MetaError> {
+        generation_watch::check_at_start(&self.parts).await?;
         let members = self.parts.meta.member_table().addresses.into_values();
         let console = isotherm_console::routes(members.collect(), "");
         let console =
@@ -195,6 +199,7 @@ impl Member {
             ended = &mut grpc => Err(server_ended("gRPC", ended)),
             ended = &mut http => Err(server_ended("HTTP", ended)),
             error = removed => Err(error),
+            Err(error) = generation_watch::watch(&self.parts) => Err(error),
             Err(error) = self.remember_cluster() => Err(error),
             Some(Ok(Err(error))) = OptionFuture::from(joining) => Err(error),
         };
@@ -233,6 +238,7 @@ impl Member {
             }
             tokio::time::sleep(IDENTITY_POLL).await;
         };
+        self.generation.set_own(Incarnation(self.parts.meta.generation()));
         match self.dir.identity() {
             Some(identity) if identity.cluster != cluster => {
                 let path = self.dir.path().to_owned();

@@ -7,7 +7,7 @@ use super::first_within::first_within;
 use super::grpc::Service;
 use super::loads;
 use crate::registry::{HEARTBEAT, Heartbeat, LeaderReport, NodeReport, ReplicaReport};
-use crate::state::SEED_NUMBER;
+use crate::state::{MetaState, Revision, SEED_NUMBER};
 use isotherm_proto::internal as pb;
 use isotherm_proto::{ConvertError, WireError};
 use isotherm_types::limits::{DAMAGED_RANGES_MAX, REMOVED_BYTES_MAX, REPLICAS_MAX, SPLIT_KEYS_MAX};
@@ -85,6 +85,13 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
     })
 }
 
+/// The copy for a node that has the revision `known`; `None` if that is current.
+fn copy_for(state: &MetaState, known: u64) -> Option<pb::MetaCopy> {
+    let Revision { generation, number } = state.revision();
+    let is_due = state.version() >= ClusterVersion::META_COPIES && number != known;
+    is_due.then(|| pb::MetaCopy { generation, revision: number, state: state.to_copy().into() })
+}
+
 impl Service {
     /// Handles a heartbeat. Before the sender is refused, a quorum confirms that this member leads.
     pub(crate) async fn heartbeat_confirmed(
@@ -112,9 +119,9 @@ impl Service {
         self.parts.meta.leading()?;
         self.check_sender(&request)?;
         let (node, seeded) = (NodeId(request.node_id), request.seeded);
-        let digest = request.catalog_digest.clone();
+        let (digest, revision) = (request.catalog_digest.clone(), request.copy_revision);
         let report_all = self.parts.nodes.heartbeat(node_report(request)?)?;
-        Ok(self.heartbeat_response(node, seeded, report_all, &digest))
+        Ok(self.heartbeat_response(node, seeded, report_all, &digest, revision))
     }
 
     fn heartbeat_response(
@@ -123,6 +130,7 @@ impl Service {
         seeded: u64,
         report_all: bool,
         catalog_digest: &[u8],
+        copy_revision: Option<u64>,
     ) -> pb::HeartbeatResponse {
         // Before the state: a response with a version from before the catalog has the users in its settings.
         let settings = self.parts.meta.settings();
@@ -143,6 +151,7 @@ impl Service {
                 .chain(settings.named().map(|(name, value)| (name.clone(), value.clone())))
                 .collect(),
             catalog: update_for(&view.state, catalog_digest),
+            copy: copy_revision.and_then(|known| copy_for(&view.state, known)),
             safe_point: view.state.safe_point().get(),
             high_water: Some(self.parts.witnesses.marks_for(node, &view.state).into()),
             report_all,

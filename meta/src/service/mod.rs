@@ -31,8 +31,10 @@ mod size_tests;
 mod status;
 mod timestamps;
 mod upgrade;
+mod witness_client;
 
 pub use grpc::Service;
 pub(crate) use member_client::GrpcMembers;
 pub(crate) use node_client::GrpcNodes;
 pub(crate) use routes::routes;
+pub(crate) use witness_client::{WitnessClient, WitnessReport};

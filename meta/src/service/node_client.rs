@@ -1,6 +1,7 @@
 //! Requests to nodes: steps that leaders of ranges execute.
 
 use super::error::{node_error, status_error};
+use crate::member::Meta;
 use crate::steps::{NodeClient, NodeError, NodeErrorReason, Step, StepResult};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -8,16 +9,25 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::merge_service_client::MergeServiceClient;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::replica_service_client::ReplicaServiceClient;
-use isotherm_transport::{Channel, channel};
+use isotherm_transport::{NameGeneration, channel};
 use isotherm_types::{RangeDescriptor, RangeId};
 use std::future::Future;
+use std::sync::Arc;
+use tonic::service::interceptor::InterceptedService;
 use tonic::{Response, Status};
 
 /// Sends requests over gRPC, each over a connection of its own.
-pub(crate) struct GrpcNodes;
+pub(crate) struct GrpcNodes(pub Arc<Meta>);
 
-fn connect(address: &str) -> Result<Channel, NodeError> {
-    channel(address).map_err(|e| NodeError::new(NodeErrorReason::Unavailable, e.to_string()))
+/// Names the generation of this member, so that nodes can refuse its orders after a recovery.
+type Channel = InterceptedService<isotherm_transport::Channel, NameGeneration>;
+
+impl GrpcNodes {
+    fn connect(&self, address: &str) -> Result<Channel, NodeError> {
+        let channel = channel(address)
+            .map_err(|e| NodeError::new(NodeErrorReason::Unavailable, e.to_string()))?;
+        Ok(InterceptedService::new(channel, NameGeneration(self.0.generation())))
+    }
 }
 
 fn received(descriptors: impl IntoIterator<Item = pb::Descriptor>) -> StepResult {
@@ -109,7 +119,7 @@ impl NodeClient for GrpcNodes {
         range: &'a RangeDescriptor,
         step: &'a Step,
     ) -> BoxFuture<'a, Result<StepResult, NodeError>> {
-        async move { request(connect(address)?, range, step).await }.boxed()
+        async move { request(self.connect(address)?, range, step).await }.boxed()
     }
 
     fn await_frozen<'a>(
@@ -120,7 +130,7 @@ impl NodeClient for GrpcNodes {
     ) -> BoxFuture<'a, Result<(), NodeError>> {
         let request = pb::AwaitFrozenRequest { range_id: range.get(), version };
         async move {
-            let mut merges = MergeServiceClient::new(connect(address)?);
+            let mut merges = MergeServiceClient::new(self.connect(address)?);
             merge(merges.await_frozen(request)).await.map(drop)
         }
         .boxed()

@@ -4,6 +4,7 @@ use super::catalog::{CatalogCommand, Kind};
 use super::command::Command;
 use super::meta_state::MetaState;
 use super::reply::{Reply, refused};
+use super::revision::Revision;
 use super::window::LeaderId;
 use isotherm_codec as codec;
 use isotherm_raft::StateMachine;
@@ -40,6 +41,18 @@ impl StateMachine for MetaState {
 impl MetaState {
     /// Applies one command of an entry of `term`.
     pub(crate) fn apply_command(&mut self, term: u64, command: Command) -> Reply {
+        let counts = Revision::counts(&command);
+        let reply = self.execute(term, command);
+        if counts
+            && self.version >= ClusterVersion::META_COPIES
+            && !matches!(reply, Reply::Refused(_))
+        {
+            self.revision = Revision::after(self.revision, self.window.high);
+        }
+        reply
+    }
+
+    fn execute(&mut self, term: u64, command: Command) -> Reply {
         if let Command::Found { cluster, timing, founding } = command {
             // Two leaders may both have found no cluster: the first entry counts.
             if self.cluster.is_none() {

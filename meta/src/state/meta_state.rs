@@ -48,6 +48,8 @@ pub struct MetaState {
     pub(super) safe_point: Timestamp,
     /// The rules and formats that the cluster uses. Never decreases.
     pub(super) version: ClusterVersion,
+    /// Grows with every change of what nodes keep a copy of; 0 in older cluster versions.
+    pub(super) revision: u64,
 }
 
 impl Default for MetaState {
@@ -69,6 +71,7 @@ impl Default for MetaState {
             recoveries: Recoveries::default(),
             safe_point: Timestamp::ZERO,
             version: ClusterVersion::FIRST,
+            revision: 0,
         }
     }
 }

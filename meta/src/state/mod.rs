@@ -8,6 +8,7 @@ mod catalog;
 #[cfg(test)]
 mod catalog_tests;
 mod command;
+mod copy;
 #[cfg(test)]
 mod fuzz_tests;
 mod ledger;
@@ -20,6 +21,7 @@ mod operation;
 mod operations;
 mod recovery;
 mod reply;
+mod revision;
 pub mod sizes;
 mod snapshot;
 #[cfg(test)]
@@ -30,6 +32,7 @@ mod window;
 
 pub use catalog::{Catalog, CatalogCommand, Kind, StoredGrant};
 pub use command::{Command, Founding};
+pub use copy::NextGeneration;
 pub use ledger::Ledger;
 pub use members::MemberTable;
 pub use merges::{Merge, MergeCommand};
@@ -39,4 +42,5 @@ pub use nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 pub use operation::{OperationState, Progress, Tracked, Undo};
 pub use recovery::{PossibleLoss, RecoveryCommand};
 pub use reply::Reply;
+pub use revision::Revision;
 pub use window::{LeaderId, Window};

@@ -92,6 +92,11 @@ pub enum MoveCommand {
 }
 
 impl Moves {
+    /// No moves, and ids of operations that follow `last_id`.
+    pub(super) fn after(last_id: u64) -> Self {
+        Self { last_id, ..Self::default() }
+    }
+
     /// Allocates a replica id that was never used in the range.
     pub(super) fn next_replica_id(&mut self, d: &RangeDescriptor) -> ReplicaId {
         let next = self.replica_ids.entry(d.id).or_insert(d.next_replica_id);

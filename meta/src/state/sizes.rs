@@ -88,7 +88,7 @@ isotherm_codec::records! {
         "`V4` and a number";
     V6 = SIXTH => usize::MAX,
         "`V5` and a position per node";
-    V7 = WHOLE => usize::MAX,
+    V7 = WHOLE + U64 => usize::MAX,
         "`V6`, an id per range and the catalog (`state/catalog/change.rs`): the whole state, inside of `Saved`";
     LoadHistory = VERSION + LoadHistory::BYTES_MAX,
         "1,116 columns of 192 spans and 1,000 events (`load_history/`)";

@@ -79,6 +79,7 @@ pub(super) struct V6 {
 #[derive(Serialize, Deserialize)]
 pub(super) struct V7 {
     base: V6,
+    revision: u64,
     catalog: BTreeMap<String, Entry>,
     automatic: BTreeSet<RangeId>,
     members: MemberTable,
@@ -146,7 +147,17 @@ impl MetaState {
                     let (catalog, automatic) =
                         (self.catalog.entries().clone(), self.automatic.clone());
                     let (members, recoveries) = (self.members.clone(), self.recoveries.clone());
-                    (FORMAT, codec::encode(&V7 { base, catalog, automatic, members, recoveries }))
+                    (
+                        FORMAT,
+                        codec::encode(&V7 {
+                            base,
+                            revision: self.revision,
+                            catalog,
+                            automatic,
+                            members,
+                            recoveries,
+                        }),
+                    )
                 } else {
                     (6, codec::encode(&base))
                 }
@@ -161,6 +172,7 @@ impl MetaState {
         let mut catalog = Catalog::default();
         let mut automatic = BTreeSet::new();
         let mut recoveries = Recoveries::default();
+        let mut revision = 0;
         let state: V6 = match *format {
             1 => {
                 let first = codec::decode::<V1, _>(rest).map_err(|e| e.to_string())?;
@@ -186,6 +198,7 @@ impl MetaState {
                 catalog = Catalog::new(seventh.catalog);
                 automatic = seventh.automatic;
                 recoveries = seventh.recoveries;
+                revision = seventh.revision;
                 seventh.base
             }
             newer => {
@@ -228,6 +241,7 @@ impl MetaState {
             recoveries,
             safe_point,
             version,
+            revision,
         })
     }
 }

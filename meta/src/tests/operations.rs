@@ -62,7 +62,7 @@ async fn hanging_node_delays_a_step_by_its_timeout_at_most() {
     let ranges = spans.into_iter().map(|span| (span, vec![NodeId(1)])).collect();
     meta.propose(Command::Bootstrap { ranges }, None).await.unwrap();
     let registry = member.parts.registry.clone();
-    let leaders = RangeLeaders::new(meta.clone(), registry, Arc::new(GrpcNodes));
+    let leaders = RangeLeaders::new(meta.clone(), registry, Arc::new(GrpcNodes(meta.clone())));
     let range = member.state().ranges().get(RangeId(1)).unwrap().clone();
     let (epoch, other) = (RangeEpoch::FIRST, RangeId(2));
     for step in [

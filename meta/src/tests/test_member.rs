@@ -68,7 +68,7 @@ impl TestMember {
         let members = members.into_iter().map(|id| (id, format!("meta:{}", id.get()))).collect();
         let meta = Arc::new(Meta::new(me, members, group.clone(), Arc::default()));
         let disk = Arc::new(DiskWatch::new(group.clone()));
-        let (members, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes));
+        let (members, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes(meta.clone())));
         let connections = Connections { peers, members, history: Arc::new(GrpcMembers), nodes };
         let parts = Parts::new(meta, oracle, disk, connections);
         let lead = Leader::new(parts.clone(), configured, false).run(stop.clone());

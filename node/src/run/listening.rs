@@ -65,6 +65,7 @@ impl Listening {
             start_record: self.registrar.start_record.clone(),
             address: self.process.address.clone(),
             registration: self.registrar.request(),
+            witness: self.registrar.witness.clone(),
             high_water,
             store: store.clone(),
             log: log.clone(),
@@ -116,9 +117,10 @@ async fn report(
     }
     let log = heartbeat.log.clone();
     tokio::select! {
-        // Subscribes to the marks before the first heartbeat raises them.
+        // Subscribes to the marks and the copy before the first heartbeat changes them.
         biased;
         Err(error) = registrar.high_water.keep_in(&log) => Err(error),
+        Err(error) = registrar.witness.keep() => Err(error),
         ended = heartbeat.run(stop) => ended,
     }
 }

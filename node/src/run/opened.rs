@@ -9,6 +9,7 @@ use crate::high_water::HighWaterRecord;
 use crate::log_check::{LogPosition, record_start, record_unchecked};
 use crate::policy::PolicyRecord;
 use crate::registration::{Registrar, Registration, StartRecord};
+use crate::witness::Witness;
 use crate::{NodeConfig, NodeError};
 use isotherm_rangestore::distrust_all;
 use isotherm_storage::{DataDir, LogOptions, RocksLog};
@@ -71,7 +72,10 @@ impl Opened {
         let opened = LogPosition::of(&*process.log)?;
         let (log, dir) = (process.log.clone(), process.dir.clone());
         let high_water = blocking(move || HighWaterRecord::load(&log, &dir)).await??;
+        let (log, meta) = (process.log.clone(), process.meta.clone());
+        let witness = blocking(move || Witness::load(&log, &meta)).await??;
         let registrar = Registrar {
+            witness,
             high_water,
             config: process.config.clone(),
             dir: process.dir.clone(),

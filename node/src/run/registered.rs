@@ -20,7 +20,7 @@ pub struct Registered {
 impl Registered {
     /// Starts the gRPC server, whose services respond "starting" until the replicas run.
     pub fn listen(self) -> Result<Listening, NodeError> {
-        let (services, routes) = Services::new(&self.process, &self.start)?;
+        let (services, routes) = Services::new(&self.process, &self.start, &self.registrar)?;
         let stop = self.process.servers.clone();
         let server = Server::start(self.grpc, services, routes, stop);
         let Self { registrar, start, process, .. } = self;

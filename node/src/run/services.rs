@@ -5,8 +5,8 @@ use super::process::Process;
 use crate::NodeError;
 use crate::exclusions::Exclusions;
 use crate::oracle::Oracle;
-use crate::registration::{NodeStart, Registration};
-use crate::service::{MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc};
+use crate::registration::{NodeStart, Registrar, Registration};
+use crate::service::{MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, WitnessRpc};
 use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
 use isotherm_gateway::{Gateway, RequestMemory};
@@ -14,6 +14,7 @@ use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::merge_service_server::MergeServiceServer;
 use isotherm_proto::internal::range_service_server::RangeServiceServer;
 use isotherm_proto::internal::replica_service_server::ReplicaServiceServer;
+use isotherm_proto::internal::witness_service_server::WitnessServiceServer;
 use isotherm_proto::v1::indexes_server::IndexesServer;
 use isotherm_proto::v1::kv_server::KvServer;
 use isotherm_query::Executor;
@@ -22,7 +23,8 @@ use isotherm_rangestore::Store;
 use isotherm_storage::Identity;
 use isotherm_telemetry::Health;
 use isotherm_transport::{
-    Dispatch, Incarnations, Peers, PeersOptions, health_service, process_service, raft_server,
+    Dispatch, Generation, Incarnations, Peers, PeersOptions, health_service, process_service,
+    raft_server,
 };
 use isotherm_types::{Incarnation, limits};
 use std::sync::atomic::AtomicU64;
@@ -30,6 +32,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tonic::server::NamedService;
 use tonic::service::Routes;
+use tonic::service::interceptor::InterceptedService;
 
 /// Services whose status the gRPC health service reports.
 const SERVICES: &[&str] = &[
@@ -52,7 +55,11 @@ pub struct Services {
 
 impl Services {
     /// Creates the services, and returns them with their routes for the server.
-    pub fn new(process: &Process, start: &NodeStart) -> Result<(Self, Dispatch), NodeError> {
+    pub fn new(
+        process: &Process,
+        start: &NodeStart,
+        registrar: &Registrar,
+    ) -> Result<(Self, Dispatch), NodeError> {
         let Registration { identity, incarnation } = start.registration;
         let (tuning, stop) = (&process.config.tuning, &process.servers);
         let cluster = Arc::new(AtomicU64::new(identity.cluster.get()));
@@ -85,7 +92,15 @@ impl Services {
         let kv = KvServer::new(KvGateway(gateway.clone()))
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
-        let routes = routes(Routes::new(raft), &range_rpc)?.add_service(health);
+        let routes =
+            routes(Routes::new(raft), &range_rpc, process.meta.generation())?.add_service(health);
+        let routes = routes.add_service(WitnessServiceServer::new(WitnessRpc {
+            cluster: identity.cluster,
+            ranges: range_rpc.clone(),
+            meta: process.meta.clone(),
+            witness: registrar.witness.clone(),
+            high_water: registrar.high_water.clone(),
+        }));
         let indexes = IndexesServer::new(IndexGateway(gateway));
         let routes =
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
@@ -136,7 +151,8 @@ fn connect_client(process: &Process, start: &NodeStart) -> Result<Client, NodeEr
     Ok(client)
 }
 
-fn routes(raft: Routes, range_rpc: &RangeRpc) -> Result<Routes, NodeError> {
+fn routes(raft: Routes, range_rpc: &RangeRpc, newest: Generation) -> Result<Routes, NodeError> {
+    let check = move |request: tonic::Request<()>| newest.check_order(&request).map(|()| request);
     let range = RangeServiceServer::new(range_rpc.clone())
         .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
@@ -148,9 +164,9 @@ fn routes(raft: Routes, range_rpc: &RangeRpc) -> Result<Routes, NodeError> {
         .build_v1()
         .map_err(|e| NodeError::Serve(e.to_string()))?;
     Ok(raft
-        .add_service(range)
-        .add_service(replica)
-        .add_service(merge)
+        .add_service(InterceptedService::new(range, check.clone()))
+        .add_service(InterceptedService::new(replica, check.clone()))
+        .add_service(InterceptedService::new(merge, check))
         .add_service(process_service())
         .add_service(reflection))
 }

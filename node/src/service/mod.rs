@@ -9,6 +9,7 @@
 //! * `survivor`: the copies of this node, and the ranges that a recovery makes of them;
 //! * `backup`: pieces of backups, which this node copies;
 //! * `request_times`: where the time of a request went, for clients that ask;
+//! * `witness`: what a recovery of the meta service reads and changes;
 //! * `ready`: the state that all of them share;
 //! * `convert`: conversion between messages and the types of the store.
 
@@ -27,6 +28,7 @@ mod routes;
 #[cfg(test)]
 mod size_tests;
 mod survivor;
+mod witness;
 mod write_groups;
 
 pub use backup::PieceCopies;
@@ -35,3 +37,4 @@ pub use range::RangeRpc;
 pub use ready::Ready;
 pub use replica::ReplicaRpc;
 pub use survivor::SurvivorRpc;
+pub use witness::WitnessRpc;

@@ -121,7 +121,7 @@ impl WitnessService for WitnessRpc {
         &self,
         request: Request<pb::MetaGeneration>,
     ) -> Result<Response<pb::WitnessReport>, Status> {
-        let sender = request.extensions().get::<Principal>().cloned().unwrap_or_default();
+        let sender = Principal::of(&request);
         let table = self.checked_table(request.into_inner())?;
         let [member] = table.members.as_slice() else {
             return Err(Status::invalid_argument("a generation begins with one member"));

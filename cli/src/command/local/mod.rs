@@ -11,6 +11,9 @@ mod lock;
 mod ports;
 mod process;
 mod start;
+mod without_meta;
+
+pub use without_meta::WithoutMeta;
 
 use super::signals::stop_signal_with;
 use crate::args::{Down, Global, Up};

@@ -1,5 +1,6 @@
 //! `recover`: the ways out of the loss of quorums.
 
+mod meta;
 mod ranges;
 
 use crate::args::{Global, RecoverCommand};
@@ -7,6 +8,7 @@ use crate::failure::Failure;
 
 pub async fn run(global: &Global, command: RecoverCommand) -> Result<(), Failure> {
     match command {
+        RecoverCommand::Meta(args) => meta::run(global, args).await,
         RecoverCommand::Plan { file } => ranges::plan(global, &file).await,
         RecoverCommand::Apply { file, allow_empty, yes } => {
             ranges::apply(global, &file, allow_empty, yes).await

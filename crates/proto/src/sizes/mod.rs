@@ -9,11 +9,13 @@ mod common;
 mod kv;
 mod meta;
 mod node;
+mod witness;
 
 pub use bound::{Bound, FieldLimit, MessageLimit};
 
 /// Every string, bytes and list field with its limit, one table for each file.
-pub const FIELDS: [&[FieldLimit]; 4] = [kv::FIELDS, common::FIELDS, node::FIELDS, meta::FIELDS];
+pub const FIELDS: [&[FieldLimit]; 5] =
+    [kv::FIELDS, common::FIELDS, node::FIELDS, meta::FIELDS, witness::FIELDS];
 
 /// Every message that is smaller than the sum of its fields, one table for each file.
 pub const WHOLE: [&[MessageLimit]; 4] = [kv::WHOLE, common::WHOLE, node::WHOLE, meta::WHOLE];

@@ -567,4 +567,10 @@ pub const LOCAL: &[Row] = &[
         "isotherm: a member of the meta service has no ranges\n",
     ),
     row("down -o json", 0, "{\"dir\":\"$DIR/local\",\"stopped\":0}\n", ""),
+    row(
+        "recover meta --yes",
+        0,
+        "recovered as generation 1; …\nnow run `isotherm up --dir $DIR/local`\n",
+        "cluster …ranges: 1, …",
+    ),
 ];

@@ -2,6 +2,7 @@
 
 use super::{MEMBERS_TIMEOUT, MetaLink};
 use crate::channel::channel_as;
+use crate::generation::Generation;
 use isotherm_proto::internal::known_members_service_client::KnownMembersServiceClient;
 use isotherm_proto::internal::{KnownMembersRequest, MemberTable};
 use isotherm_types::NodeId;
@@ -29,6 +30,11 @@ impl MetaLink {
     /// The newest known members; empty if none were learned yet.
     pub fn members(&self) -> MemberTable {
         self.members.borrow().clone()
+    }
+
+    /// The newest known generation of the service.
+    pub fn generation(&self) -> Generation {
+        Generation(self.members.clone())
     }
 
     /// Reports changes of [`Self::members`].

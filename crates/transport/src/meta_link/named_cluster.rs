@@ -1,5 +1,6 @@
 //! The header by which a request to the meta service names its cluster.
 
+use crate::generation::{Generation, NameGeneration};
 use isotherm_types::ClusterId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +9,9 @@ use tonic::{Request, Status};
 
 const HEADER: &str = "isotherm-cluster";
 
-/// Adds the id of the cluster to requests, as soon as it is known.
+/// Adds the id of the cluster to requests, as soon as it is known, and the generation of its meta service.
 #[derive(Debug, Clone, Default)]
-pub struct NameCluster(pub(super) Arc<AtomicU64>);
+pub struct NameCluster(pub(super) Arc<AtomicU64>, pub(super) Generation);
 
 impl Interceptor for NameCluster {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
@@ -18,7 +19,7 @@ impl Interceptor for NameCluster {
         if cluster != 0 {
             request.metadata_mut().insert(HEADER, cluster.into());
         }
-        Ok(request)
+        NameGeneration(self.1.number()).call(request)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Decides from the responses of members which cluster they belong to, and which of them leads.
 
+use crate::generation::is_superseded;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{MemberAddress, MemberTable, MembersResponse};
@@ -72,7 +73,7 @@ impl<'a> Search<'a> {
     fn best(&self) -> Option<&MembersResponse> {
         let cluster = self.cluster()?;
         let own = self.responses.iter().map(|(_, r)| r).filter(|r| r.cluster_id == cluster);
-        let current = own.filter(|r| generation_of(r) >= self.generation);
+        let current = own.filter(|r| !is_superseded(generation_of(r), self.generation));
         current.max_by_key(|r| (generation_of(r), leader_of(r).is_some(), r.term, r.leader))
     }
 
@@ -121,7 +122,8 @@ impl<'a> Search<'a> {
             Some(own) if foreign == self.asked => {
                 let why = format!(
                     "{all}, not to {own}: another cluster has the address now, or it was founded again. Give the \
-                     addresses of the meta service of {own}"
+                     addresses of the meta service of {own}. If that has lost its data, stop it, start the nodes, and run \
+                     `isotherm recover meta`"
                 );
                 return WireError::new(Code::Incompatible, why);
             }

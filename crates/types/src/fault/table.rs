@@ -159,6 +159,9 @@ faults! {
     DropFrame = DROP_FRAME;
     /// Gaps in streams are ignored. Only in unit tests.
     IgnoreGaps = IGNORE_GAPS;
+    /// Members of the meta service that a recovery has replaced are still admitted, and do not end.
+    AdmitOlderGenerations = ADMIT_OLDER_GENERATIONS,
+        found by older_generation_is_refused_in_both_directions;
     /// A process is still admitted after it was started again elsewhere, so two answer as one node.
     AdmitSuperseded = ADMIT_SUPERSEDED,
         found by superseded_process_is_refused_on_open_and_new_links;
