@@ -6,7 +6,9 @@
 //! apply while the members change.
 
 use super::{Instance, Replica};
-use crate::context::RangeError;
+use crate::context::{RangeError, StoreMethod};
+use bytes::Bytes;
+use futures::future::join_all;
 use isotherm_raft::consensus::ChangeMembersError;
 use isotherm_raft::types::{CommittedLeaderId, Host, LogId, Membership};
 use isotherm_rangestate::state::{is_joint, uniform};
@@ -171,6 +173,35 @@ impl MembershipChange {
     pub fn successor(&self, leaving: &[ReplicaId]) -> Option<NodeId> {
         let stays = |voter: &ReplicaDescriptor| !leaving.contains(&voter.id);
         self.replica.successor(&self.instance, stays).map(|voter| voter.node)
+    }
+
+    /// Whether `other` responds to a request now.
+    pub async fn responds(&self, other: &ReplicaDescriptor) -> bool {
+        match self.replica.request(other, StoreMethod::MayLead, Bytes::new()).await {
+            Ok(_) => true,
+            Err(error) => StoreMethod::is_unknown_to_peer(&error),
+        }
+    }
+
+    /// The voters that are intact and follow closely. Each is asked, because in an idle range the lag does not show
+    /// that a node has failed.
+    pub async fn voters_in_sync(&self, descriptor: &RangeDescriptor) -> Vec<ReplicaId> {
+        let mut checks = Vec::new();
+        for voter in descriptor.voters() {
+            checks.push(self.is_in_sync(voter));
+        }
+        let results = join_all(checks).await;
+        descriptor.voters().zip(results).filter(|(_, is)| *is).map(|(voter, _)| voter.id).collect()
+    }
+
+    async fn is_in_sync(&self, voter: &ReplicaDescriptor) -> bool {
+        if voter.id == self.replica.id {
+            return self.replica.may_lead();
+        }
+        let lag_max = self.replica.ctx.tuning.promote_lag_max;
+        self.replica.can_hand_over_to(voter).await
+            && !self.replica.is_lossy(voter.id)
+            && self.lag(voter.id).is_some_and(|lag| lag <= lag_max)
     }
 
     /// Checks that all voters except `lossy` follow closely: during the change both sets vote, and afterwards

@@ -1,4 +1,4 @@
-//! Changes the members of a range: adds a learner, replaces a voter, removes a learner. Each step is one
+//! Changes the members of a range: adds a learner, replaces or removes a voter, removes a learner. Each step is one
 //! membership entry ([`MembershipChange`]).
 //!
 //! Steps to replace a voter: the learner has (nearly) all entries → the leader transfers its leadership if it
@@ -28,6 +28,25 @@ fn check_replicas(range: RangeId, count: usize) -> Result<(), RangeError> {
     Err(RangeError::condition(format!(
         "{range} would have {count} replicas: the limit is {REPLICAS_MAX}"
     )))
+}
+
+/// Refuses to remove the voter `id` if that costs the quorum, or keeps a worse replica in its place.
+fn check_removal(
+    range: &RangeDescriptor,
+    in_sync: &[ReplicaId],
+    id: ReplicaId,
+) -> Result<(), RangeError> {
+    let voters = range.voters().count();
+    let why = if voters == 1 {
+        "it is the only one"
+    } else if in_sync.len() * 2 <= voters {
+        "too few replicas follow closely"
+    } else if in_sync.contains(&id) && in_sync.len() < voters {
+        "it follows closely, and another one does not"
+    } else {
+        return Ok(());
+    };
+    Err(RangeError::condition(format!("replica {id} of {} stays: {why}", range.id)))
 }
 
 impl RangeAdmin {
@@ -76,7 +95,8 @@ impl RangeAdmin {
         Ok((*descriptor).clone())
     }
 
-    /// Makes the learner `promote` a voter, in place of the voter `drop` (0: of none).
+    /// Makes the learner `promote` a voter, in place of the voter `drop` (0: of none). If `promote` is 0, only removes
+    /// `drop`.
     pub async fn change_replicas(
         &self,
         range: RangeId,
@@ -85,6 +105,9 @@ impl RangeAdmin {
         drop: ReplicaId,
     ) -> Result<RangeDescriptor, RangeError> {
         let (change, current) = self.begin_change(range, epoch).await?;
+        if promote.get() == 0 {
+            return self.remove_voter(&change, &current, drop).await;
+        }
         let descriptor = &current.descriptor;
         let role = |id| descriptor.replica(id).map(|r| r.role);
         match (role(promote), role(drop)) {
@@ -127,7 +150,38 @@ impl RangeAdmin {
             }
             return Err(self.transfer_to_staying_voter(&change, &[drop]).await);
         }
+        // The only voter has no quorum without a second one, which may have ended since it caught up.
+        if descriptor.voters().count() == 1
+            && let Some(learner) = descriptor.replica(promote)
+            && !change.responds(learner).await
+        {
+            return Err(RangeError::condition(format!("the learner {promote} does not respond")));
+        }
         change.enter_joint(&current, Some(promote), drop).await?;
+        self.ctx.faults.joint_entered().await;
+        change.leave_joint().await
+    }
+
+    /// Removes the voter `id` without a successor. Does nothing if it is not a member.
+    async fn remove_voter(
+        &self,
+        change: &MembershipChange,
+        current: &CurrentMembers,
+        id: ReplicaId,
+    ) -> Result<RangeDescriptor, RangeError> {
+        let descriptor = &current.descriptor;
+        if descriptor.replica(id).is_none() {
+            return Ok((**descriptor).clone());
+        }
+        if !descriptor.is_stable() {
+            let why = format!("the members of {} are changing", descriptor.id);
+            return Err(RangeError::condition(why));
+        }
+        check_removal(descriptor, &change.voters_in_sync(descriptor).await, id)?;
+        if id == change.replica.id {
+            return Err(self.transfer_to_staying_voter(change, &[id]).await);
+        }
+        change.enter_joint(current, None, id).await?;
         self.ctx.faults.joint_entered().await;
         change.leave_joint().await
     }
