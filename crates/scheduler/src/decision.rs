@@ -6,7 +6,7 @@ use std::fmt;
 /// The rule that made a decision. The order is that in which rules run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Rule {
-    /// Rebuilds replicas of dead nodes on other nodes.
+    /// Rebuilds replicas of dead nodes on other nodes, and gives each range the configured number.
     Repair,
     /// Moves leaders off draining nodes, and replicas too off decommissioned ones.
     Evacuate,
@@ -66,6 +66,13 @@ pub enum Action {
         /// Node that the replica is placed on.
         to: NodeId,
     },
+    /// Remove a replica from a range that has too many.
+    Remove {
+        /// Range that loses the replica.
+        range: RangeId,
+        /// Node of the replica; it may be dead.
+        from: NodeId,
+    },
     /// Cancel a move in favour of something more urgent.
     CancelMove {
         /// Range whose move is cancelled.
@@ -81,6 +88,7 @@ impl Action {
             | Self::Transfer { range, .. }
             | Self::Move { range, .. }
             | Self::Add { range, .. }
+            | Self::Remove { range, .. }
             | Self::CancelMove { range } => *range,
             Self::Merge { left, .. } => *left,
         }
@@ -98,6 +106,7 @@ impl fmt::Display for Action {
             Self::Transfer { range, to } => write!(f, "hand {range} to {to}"),
             Self::Move { range, from, to } => write!(f, "move {range} from {from} to {to}"),
             Self::Add { range, to } => write!(f, "add a replica of {range} on {to}"),
+            Self::Remove { range, from } => write!(f, "remove the replica of {range} on {from}"),
             Self::CancelMove { range } => write!(f, "give up the move of {range}"),
         }
     }

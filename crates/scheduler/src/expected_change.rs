@@ -31,6 +31,7 @@ impl ExpectedChange {
                 (change.from, change.to, change.leads) = (Some(*from), Some(*to), order.leads);
             }
             Action::Add { to, .. } => change.to = Some(*to),
+            Action::Remove { from, .. } => change.from = Some(*from),
             Action::Split { .. } | Action::Merge { .. } | Action::CancelMove { .. } => {}
         }
         change

@@ -291,6 +291,14 @@ impl Memory {
                         return true;
                     }
                 }
+                Action::Remove { from, .. } => {
+                    if !has(from) {
+                        return done(None);
+                    }
+                    if age < ORDER_MS {
+                        return true;
+                    }
+                }
                 Action::CancelMove { .. } => return is_pending && age < ORDER_MS,
             }
             lost.push((order.action.clone(), age));

@@ -195,6 +195,11 @@ impl<'a> SchedulingRound<'a> {
         &self.members[self.offsets[i] as usize..self.offsets[i + 1] as usize]
     }
 
+    /// Whether range `i` has more replicas than the operator has asked for.
+    pub fn has_surplus(&self, i: usize) -> bool {
+        self.view.replicas_max.is_some_and(|max| self.members(i).len() > max.max(1))
+    }
+
     /// The pending move of a replica of range `i`.
     pub fn pending(&self, i: usize) -> Option<&'a PendingMove> {
         self.pending.get(&self.id(i)).copied()
@@ -303,6 +308,12 @@ impl<'a> SchedulingRound<'a> {
                 }
             }
             Action::Add { to, .. } => self.receive(leader, self.index_of(to), range.size_bytes),
+            Action::Remove { from, .. } => {
+                let from = self.index_of(from);
+                if let Some(node_state) = self.nodes.get_mut(from as usize) {
+                    node_state.replicas = node_state.replicas.saturating_sub(1);
+                }
+            }
             Action::Split { .. } | Action::Merge { .. } | Action::CancelMove { .. } => {}
         }
         self.is_free[i] = false;

@@ -3,8 +3,8 @@
 use crate::memory::Memory;
 use crate::round::SchedulingRound;
 use crate::rules::{
-    count, disk, evacuate, leader_load, merge, placement, repair, replica_load, split, trial,
-    warm_merge,
+    count, disk, evacuate, leader_load, merge, placement, repair, replica_load, split, surplus,
+    trial, warm_merge,
 };
 use crate::{Action, ClusterView, Decision, Settings};
 use isotherm_types::RangeId;
@@ -72,6 +72,7 @@ impl Scheduler {
         }
         let mut round = SchedulingRound::new(view, &self.settings, &mut self.memory, focus);
         for rule in [
+            surplus::run,
             repair::run,
             evacuate::run,
             placement::run,

@@ -72,6 +72,8 @@ pub struct RangeView {
     pub leader: Option<NodeId>,
     /// Replicas that the leader is in contact with.
     pub live: Vec<ReplicaId>,
+    /// Those of them that need a snapshot or many entries.
+    pub catching_up: Vec<ReplicaId>,
     /// Load on the leader.
     pub load: RangeLoad,
     /// What the leader spends its CPU on.
@@ -126,4 +128,7 @@ pub struct ClusterView {
     pub merges: Vec<PendingMerge>,
     /// Number of replicas that each range should have, at most one per node.
     pub replicas_wanted: usize,
+    /// Replicas beyond this number are removed; `None`: none is. Unlike `replicas_wanted`, it does not depend on
+    /// the nodes: only an operator gives up copies.
+    pub replicas_max: Option<usize>,
 }

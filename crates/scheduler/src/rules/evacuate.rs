@@ -27,6 +27,10 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         if leaves.get(leader).copied().unwrap_or(false) {
             transfer_leader(round, i);
         }
+        if round.has_surplus(i) {
+            // Replicas on leaving nodes are removed, and need not be copied.
+            continue;
+        }
         let leaving = round.members(i).iter().copied();
         let leaving = leaving.filter(|&n| goes.get(n as usize).copied().unwrap_or(false));
         let key = |n: u32| (round.has_successor(n), n);

@@ -16,6 +16,7 @@ pub(crate) mod replica_load;
 pub(crate) mod split;
 pub(crate) mod split_keys;
 mod split_targets;
+pub(crate) mod surplus;
 pub(crate) mod swap;
 pub(crate) mod trial;
 pub(crate) mod warm_merge;

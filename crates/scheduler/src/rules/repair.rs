@@ -33,6 +33,10 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     let is = |flags: &[bool], n: u32| flags.get(n as usize).copied().unwrap_or(false);
     let mut damaged = Vec::new();
     for i in 0..round.view.ranges.len() {
+        if round.has_surplus(i) {
+            // Its dead replicas are removed, and need no successors.
+            continue;
+        }
         let members = round.members(i);
         let dead = members.iter().copied().filter(|&n| is(&is_dead, n));
         let dead = dead.reduce(|first, n| if round.has_successor(n) { n } else { first });

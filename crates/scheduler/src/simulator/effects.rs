@@ -30,6 +30,17 @@ impl Simulation {
             }
             Action::Move { range, from, to } => self.move_replica(i, *range, Some(*from), *to),
             Action::Add { range, to } => self.move_replica(i, *range, None, *to),
+            Action::Remove { from, .. } => {
+                let range = &mut self.view.ranges[i];
+                if range.leader.is_none_or(|leader| leader == *from) {
+                    return Err("it has no leader that stays");
+                }
+                let descriptor = Arc::make_mut(&mut range.descriptor);
+                descriptor.replicas.retain(|replica| replica.node != *from);
+                descriptor.epoch.conf_ver += 1;
+                self.refresh_live(i);
+                Ok(())
+            }
             Action::CancelMove { range } => {
                 self.view.moves.retain(|m| m.range != *range);
                 Ok(())

@@ -57,6 +57,7 @@ impl Metrics {
             Action::Transfer { .. } => "transfer",
             Action::Move { .. } => "move",
             Action::Add { .. } => "add",
+            Action::Remove { .. } => "remove",
             Action::CancelMove { .. } => "cancel",
         };
         *self.orders.entry((rule, kind)).or_default() += 1;

@@ -81,6 +81,7 @@ impl Simulation {
             moves: Vec::new(),
             merges: Vec::new(),
             replicas_wanted: setup.replicas,
+            replicas_max: Some(setup.replicas),
         };
         let mut run = Self {
             actual: vec![ActualLoad::default(); view.ranges.len()],
@@ -287,7 +288,7 @@ impl Simulation {
         let random = |run: &mut Self, low: u64, high: u64| run.random.u64(low..high);
         let delay = match &action {
             Action::Split { .. } => random(self, 50, 200),
-            Action::Transfer { .. } => random(self, 100, 300),
+            Action::Transfer { .. } | Action::Remove { .. } => random(self, 100, 300),
             Action::Merge { .. } => random(self, 200, 500),
             Action::CancelMove { .. } => 50,
             Action::Move { range, to, .. } | Action::Add { range, to } => {

@@ -85,6 +85,7 @@ impl Setup {
             let span = KeyRange::new(bound(n), bound(n + 1)).expect("ascending");
             let descriptor = RangeDescriptor::first(RangeId(n + 1), span, &nodes);
             RangeView {
+                catching_up: Vec::new(),
                 leader: Some(NodeId(leader)),
                 live: descriptor.replicas.iter().map(|replica| replica.id).collect(),
                 descriptor: Arc::new(descriptor),

@@ -5,6 +5,7 @@ mod damage;
 mod gains;
 mod memory;
 mod merges;
+mod replica_count;
 mod runs;
 mod splits;
 mod views;

@@ -118,6 +118,7 @@ fn range() -> impl Strategy<Value = Part> {
                 })
                 .collect();
             let range = RangeView {
+                catching_up: Vec::new(),
                 descriptor: Arc::new(descriptor),
                 leader,
                 live,
@@ -207,6 +208,7 @@ fn view() -> impl Strategy<Value = ClusterView> {
                 })
                 .collect(),
             replicas_wanted,
+            replicas_max: (ids < 500).then_some(replicas_wanted),
         },
     )
 }
@@ -274,6 +276,10 @@ fn check(view: &ClusterView, settings: &Settings, decisions: &[Decision]) {
             }
             Action::Add { to, .. } => {
                 assert!(is_up(to) && !has(to) && !is_taken(to), "{decision:?}");
+            }
+            Action::Remove { from, .. } => {
+                let max = view.replicas_max.expect("a configured number").max(1);
+                assert!(has(from) && d.is_stable() && d.replicas.len() > max, "{decision:?}");
             }
             Action::CancelMove { range } => {
                 assert!(view.moves.iter().any(|m| m.range == *range), "{decision:?}");

@@ -86,6 +86,7 @@ impl World {
         let span = KeyRange::new(start, "").expect("unbounded");
         let descriptor = RangeDescriptor::first(id, span, &nodes);
         self.view.ranges.push(RangeView {
+            catching_up: Vec::new(),
             leader: nodes.first().copied(),
             live: descriptor.replicas.iter().map(|replica| replica.id).collect(),
             descriptor: Arc::new(descriptor),
@@ -196,6 +197,9 @@ impl World {
                 }
             }
             Action::Add { range, to } => self.describe(range.0, |d| push_replica(d, *to)),
+            Action::Remove { range, from } => {
+                self.describe(range.0, |d| d.replicas.retain(|replica| replica.node != *from));
+            }
             Action::CancelMove { range } => self.view.moves.retain(|m| m.range != *range),
         }
     }
