@@ -5,7 +5,7 @@
 
 use crate::request_error::{Reason, RequestError};
 use crate::setting_value::{DURATION_MAX, boolean, duration, hibernation, millis, number, size};
-use crate::state::Founding;
+use crate::state::{Founding, REPLICA_COUNT};
 use isotherm_copier::LAST_BACKUP;
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Policy, Token, User};
@@ -17,8 +17,6 @@ use isotherm_types::{HibernateAfter, HistoryProtection, ReadConfirm};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-/// Set when the cluster is founded. Read-only.
-const REPLICA_COUNT: &str = "replica.count";
 const HISTORY_RETENTION: &str = "history.retention";
 const RETENTION_DEFAULT: Duration = Duration::from_secs(600);
 
@@ -151,8 +149,13 @@ const DEFINITIONS: &[Definition] = &[
     Definition {
         name: REPLICA_COUNT,
         default: "3",
-        help: "Replicas of each range, as the cluster was founded. Read-only.",
-        apply: |_, _| Err("it was fixed when the cluster was founded".to_owned()),
+        help: "Replicas of each range, at most one per node: 1, 3 or 5. The scheduler adds or removes \
+               replicas, and `isotherm status` shows the progress. Until it is set, the number is that \
+               of `--replicas` when the cluster was created.",
+        apply: |_, value| match value {
+            "1" | "3" | "5" => Ok(()),
+            _ => Err("use 1, 3 or 5, which survive the failure of 0, 1 or 2 nodes".to_owned()),
+        },
     },
 ];
 
@@ -358,7 +361,7 @@ impl Settings {
     pub fn iter(&self) -> impl Iterator<Item = (&'static Definition, String)> {
         let replicas = self.founding.map_or(0, |founding| founding.replicas);
         DEFINITIONS.iter().map(move |d| match self.changed.get(d.name) {
-            _ if d.name == REPLICA_COUNT => (d, replicas.to_string()),
+            None if d.name == REPLICA_COUNT => (d, replicas.to_string()),
             Some(value) => (d, value.clone()),
             None => (d, d.default.to_owned()),
         })
@@ -390,7 +393,16 @@ mod tests {
         assert!(check(&long, "1s").unwrap_err().message.len() < 200);
         assert!(check("read.confirm", "quorum").is_ok());
         assert!(check("read.confirm", "hope").is_err());
-        assert!(check(REPLICA_COUNT, "3").is_err());
+        for count in ["", "0", "2", "4", "7", "-1", "three"] {
+            assert!(check(REPLICA_COUNT, count).is_err(), "{count}");
+        }
+    }
+
+    #[test]
+    fn number_of_replicas_changes_only_after_the_upgrade() {
+        let set =
+            crate::state::Command::SetSetting { name: REPLICA_COUNT.into(), value: "5".into() };
+        assert!(set.since() > isotherm_types::ClusterVersion::PROTECTED_HISTORY);
     }
 
     #[test]
@@ -495,7 +507,7 @@ mod tests {
 
     #[test]
     fn defaults_are_valid_and_are_those_of_the_parsed_settings() {
-        for d in DEFINITIONS.iter().filter(|d| d.name != REPLICA_COUNT) {
+        for d in DEFINITIONS {
             assert!(check(d.name, d.default).is_ok(), "{}", d.name);
         }
         let all = DEFINITIONS.iter().map(|d| (d.name.to_owned(), d.default.to_owned()));

@@ -5,7 +5,7 @@ use super::{checksum, client, hot, operation};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
-use isotherm_client::{Client, ClientError, RangeLocation};
+use isotherm_client::{Client, ClientError, RangeLocation, ReplicaCount};
 use isotherm_console::json as console;
 use isotherm_types::limits::SETTING_BYTES_MAX;
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId};
@@ -33,6 +33,9 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
             output::line(&format!(
                 "ranges: {total} total, {unavailable} unavailable, {under} under-replicated"
             ))?;
+            if let Some(line) = health.replicas.and_then(|count| replica_progress(count, total)) {
+                output::line(&line)?;
+            }
             let members: Vec<_> = status
                 .meta_members
                 .iter()
@@ -57,6 +60,21 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
         }
     }
     if healthy { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
+}
+
+/// `None` if all `ranges` have the configured number of replicas.
+fn replica_progress(count: ReplicaCount, ranges: u64) -> Option<String> {
+    let ReplicaCount { configured, target, ranges_done, to_add, to_remove, .. } = count;
+    let mut parts = Vec::new();
+    if target < configured {
+        parts.push(format!("{configured} once there are as many nodes"));
+    }
+    if ranges_done < ranges {
+        parts.push(format!(
+            "{ranges_done} of {ranges} ranges done, {to_add} to add, {to_remove} to remove"
+        ));
+    }
+    (!parts.is_empty()).then(|| format!("replicas: {target} per range; {}", parts.join("; ")))
 }
 
 fn range_json(global: &Global, range: &RangeLocation) -> Value {

@@ -58,6 +58,22 @@ pub struct Redundancy {
     pub members_not_voting: Vec<NodeId>,
 }
 
+/// How far the ranges are from the setting `replica.count`. Replicas count whether they are alive or not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplicaCount {
+    /// The value of the setting.
+    pub configured: u64,
+    /// Replicas that each range gets: fewer than configured if the cluster has fewer nodes.
+    pub target: u64,
+    /// Number of ranges that neither gain nor lose a replica.
+    pub ranges_done: u64,
+    /// Number of replicas that are still to be added, in all ranges.
+    pub to_add: u64,
+    /// Number of replicas that are still to be removed, in all ranges.
+    pub to_remove: u64,
+}
+
 /// The state of a cluster with its redundancy, both of one moment.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -66,6 +82,8 @@ pub struct ClusterHealth {
     pub status: ClusterStatus,
     /// `None` while the leader of the meta service runs a release that does not report it.
     pub redundancy: Option<Redundancy>,
+    /// Progress towards the configured number of replicas; `None` in the same case.
+    pub replicas: Option<ReplicaCount>,
 }
 
 impl Admin<'_> {
@@ -85,6 +103,14 @@ impl Admin<'_> {
     pub async fn health(&self) -> Result<ClusterHealth, ClientError> {
         let status = ask_meta!(self, status, pb::StatusRequest {})?;
         let member = |m: pb::Member| Member { id: NodeId(m.id), address: m.address };
+        let count = status.redundancy.as_ref().and_then(|r| r.replica_count.as_ref());
+        let replicas = count.map(|count| ReplicaCount {
+            configured: count.configured,
+            target: count.target,
+            ranges_done: count.ranges_done,
+            to_add: count.to_add,
+            to_remove: count.to_remove,
+        });
         let redundancy = status.redundancy.map(|r| Redundancy {
             tolerated_node_failures: r.tolerated_node_failures,
             tolerated_member_failures: r.tolerated_member_failures,
@@ -102,6 +128,6 @@ impl Admin<'_> {
             ranges_unavailable: status.ranges_unavailable,
             ranges_under_replicated: status.ranges_under_replicated,
         };
-        Ok(ClusterHealth { status, redundancy })
+        Ok(ClusterHealth { status, redundancy, replicas })
     }
 }

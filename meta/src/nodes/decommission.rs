@@ -3,6 +3,7 @@
 //! The agreed state does not know which nodes run, so the leader checks that before it proposes anything.
 
 use crate::registry::{NodeState, View, is_quorum};
+use crate::replica_progress::ReplicaProgress;
 use crate::request_error::{Reason, RequestError};
 use crate::state::{NodeIntent, Reply};
 use isotherm_types::{Incarnation, NodeId, RangeDescriptor};
@@ -11,7 +12,8 @@ use std::collections::{BTreeSet, HashMap};
 /// Refuses to decommission `node` if that cannot finish. `disk_full`: the used share of a disk above which its
 /// node gets no replicas.
 pub(super) fn check(view: &View<'_>, node: NodeId, disk_full: f64) -> Result<(), RequestError> {
-    let Err(why) = Survey::new(view, node, disk_full).check() else { return Ok(()) };
+    let survey = Survey::new(view, node, disk_full);
+    let Err(why) = survey.check() else { return Ok(()) };
     // Both states end within seconds, and the client repeats its request meanwhile.
     let awaited = view.state.nodes().keys().find(|id| {
         matches!(view.reports.nodes.state(**id, view.now), NodeState::Joining | NodeState::Unknown)
@@ -20,6 +22,17 @@ pub(super) fn check(view: &View<'_>, node: NodeId, disk_full: f64) -> Result<(),
         let why = format!("the meta service has no heartbeat of node {awaited} yet: try again");
         return Err(RequestError::new(Reason::Unavailable, why));
     }
+    if let Some(range) = view.state.ranges().iter().find(|range| survey.is_about_to_change(range)) {
+        let why = format!("the members of {} are changing: try again", range.id);
+        return Err(RequestError::new(Reason::Unavailable, why));
+    }
+    let why = match ReplicaProgress::of(&view.state).to_remove {
+        0 => why,
+        count => format!(
+            "{count} replicas are still to be removed for replica.count: try again when `isotherm status` shows \
+             none. Until then, {why}"
+        ),
+    };
     let why = match view.state.intent(node) {
         NodeIntent::Decommissioning => {
             format!("node {node} is already being decommissioned, but {why}")
@@ -86,6 +99,14 @@ impl<'a, 'v> Survey<'a, 'v> {
         self.check_others()
     }
 
+    /// Whether a range of the node is in a joint configuration that can end. For that moment it has a voter more than
+    /// it needs a node for.
+    fn is_about_to_change(&self, range: &RangeDescriptor) -> bool {
+        range.replica_on(self.node).is_some()
+            && range.voters().any(|voter| !voter.role.may_lead())
+            && is_quorum(range, |voter| self.running.contains(&voter.node))
+    }
+
     /// Nodes that are leaving already may count on this one for their replicas.
     fn check_others(&self) -> Result<(), String> {
         let state = &self.view.state;
@@ -112,8 +133,8 @@ impl<'a, 'v> Survey<'a, 'v> {
             let down: Vec<String> = down.map(|voter| voter.node.to_string()).collect();
             return Err(format!(
                 "{id} has no quorum, so its replica cannot leave node {node}. Start the nodes that are \
-                 down ({}) with their data directories. If those are lost, restore a backup into a new \
-                 cluster",
+                 down ({}) with their data directories. If those are lost, run `isotherm recover plan`, or \
+                 restore a backup into a new cluster",
                 down.join(", ")
             ));
         }

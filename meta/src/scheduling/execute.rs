@@ -5,7 +5,7 @@ use crate::operations::{Driver, NewOperation};
 use crate::state::Command;
 use crate::steps::{NodeError, RangeLeaders, Step, StepResult};
 use isotherm_scheduler::Action;
-use isotherm_types::{Key, RangeId};
+use isotherm_types::{Key, NodeId, RangeId, ReplicaId};
 use std::sync::Arc;
 
 /// Outcome of an action that was executed at once.
@@ -31,6 +31,7 @@ impl Executor {
                 self.step(*range, Step::TransferLeader { to: *to }).await?;
                 return Ok(DONE.to_owned());
             }
+            Action::Remove { range, from } => return self.remove(*range, *from).await,
             Action::CancelMove { range } => return self.cancel_move(*range, term).await,
             Action::Merge { left, right } => NewOperation::Merge { left: *left, right: *right },
             Action::Move { range, from, to } => {
@@ -49,6 +50,21 @@ impl Executor {
         if let Err(error) = self.meta.propose(Command::MarkAutomatic { ranges }, Some(term)).await {
             tracing::debug!(range_id = %range, %error, "the new boundaries count as an operator's");
         }
+        Ok(DONE.to_owned())
+    }
+
+    /// Needs no operation: there is nothing to undo, and the range completes a joint configuration by itself.
+    async fn remove(&self, range: RangeId, from: NodeId) -> Result<String, String> {
+        // The setting or the range may have changed since the decision. The step is bound to the epoch of this descriptor.
+        let descriptor = {
+            let state = self.meta.state();
+            let max = state.replicas_max().unwrap_or(usize::MAX);
+            state.ranges().get(range).filter(|d| d.voters().count() > max).cloned()
+        };
+        let descriptor = descriptor.ok_or("it has no replica to spare any more")?;
+        let drop = descriptor.replica_on(from).ok_or("the replica is gone")?.id;
+        let step = Step::ReplaceVoter { promote: ReplicaId(0), drop };
+        self.leaders.execute(&descriptor, &step).await.map_err(|error| error.message)?;
         Ok(DONE.to_owned())
     }
 

@@ -78,6 +78,7 @@ impl Views {
             moves: moves.collect(),
             merges: merges.collect(),
             replicas_wanted: wanted,
+            replicas_max: state.replicas_max(),
         })
     }
 
@@ -163,6 +164,12 @@ impl Views {
             descriptor,
             leader: health.leader.map(|leader| leader.node),
             size_bytes: health.leader.map_or(0, |leader| leader.size_bytes),
+            catching_up: health
+                .live
+                .iter()
+                .copied()
+                .filter(|id| !health.in_sync.contains(id))
+                .collect(),
             live: health.live,
             load: load.map(|reported| reported.load.clone()).unwrap_or_default(),
             cost: load.map(|reported| reported.cost).unwrap_or_default(),

@@ -5,6 +5,7 @@ use super::grpc::Service;
 use crate::can_stop::{member_obstacle, node_obstacle};
 use crate::parts::Parts;
 use crate::registry::{NodeState, View};
+use crate::replica_progress::ReplicaProgress;
 use crate::state::NodeIntent;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
@@ -58,6 +59,7 @@ impl Service {
         let view = self.parts.registry.view();
         let states = view.node_states();
         let ranges = view.range_counts(&states);
+        let progress = ReplicaProgress::of(&view.state);
         Ok(pb::StatusResponse {
             error: None,
             cluster_id: view.state.cluster().map_or(0, ClusterId::get),
@@ -74,6 +76,13 @@ impl Service {
                 tolerated_member_failures: self.parts.voters.tolerated_failures(not_voting.len()),
                 replicas_catching_up: ranges.catching_up,
                 members_not_voting: not_voting.iter().map(|id| id.get()).collect(),
+                replica_count: Some(pb::ReplicaCount {
+                    configured: view.state.replica_count() as u64,
+                    target: view.state.replicas_wanted() as u64,
+                    ranges_done: progress.ranges_done,
+                    to_add: progress.to_add,
+                    to_remove: progress.to_remove,
+                }),
             }),
         })
     }

@@ -17,6 +17,7 @@ pub(crate) enum Step {
         replica: ReplicaId,
     },
     /// Once the learner `promote` has caught up, let it vote instead of `drop` (0: no voter is removed).
+    /// If `promote` is 0, `drop` is only removed.
     ReplaceVoter {
         promote: ReplicaId,
         drop: ReplicaId,
