@@ -40,6 +40,11 @@ const SILENT_FOR: Duration = Duration::from_secs(10);
 /// Time limit for refreshing the node addresses after a failed connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// What to do while the meta service has no leader that responds.
+const WITHOUT_META: &str = "Only reads of single keys work without the meta service, with the address of a node in \
+    --meta or through the gRPC API of a node: start a majority of its members, or run `isotherm recover meta` if \
+    their disks are lost";
+
 /// The connection of a client to its cluster.
 pub(crate) struct Connection {
     pub options: ClientOptions,
@@ -129,15 +134,23 @@ impl Connection {
         }
     }
 
-    /// Adds what to do to the error of a lookup, if this client has neither the meta service nor a node to ask.
-    fn with_advice(&self, mut error: ClientError) -> ClientError {
+    /// Adds what to do to an error, if the meta service does not respond.
+    pub fn with_advice(&self, mut error: ClientError) -> ClientError {
         let is_silent = matches!(error.kind, ErrorKind::Unreachable | ErrorKind::Unavailable)
             && self.meta.trouble().is_some();
-        if is_silent && self.router.nodes().is_empty() {
-            error.message.push_str(
-                ". A new client finds the nodes through the meta service: start a majority of its members. \
-                 Until then, single keys can be read through the gRPC API of a node",
-            );
+        if is_silent {
+            error.message = format!("{}. {WITHOUT_META}", error.message);
+        }
+        error
+    }
+
+    /// The error of a request to the meta service whose last attempt has failed with `last`.
+    pub fn meta_error(&self, kind: ErrorKind, last: WireError) -> ClientError {
+        // A leader that has lost its quorum still responds.
+        let is_leaderless = last.code() == Code::NotLeader || self.meta.trouble().is_some();
+        let mut error = ClientError { kind, ..last.into() };
+        if is_leaderless {
+            error.message = format!("{}. {WITHOUT_META}", error.message);
         }
         error
     }
@@ -357,6 +370,9 @@ impl Connection {
         let nodes = self.troubles.lock();
         let known = self.router.nodes().len();
         let mut all: Vec<_> = self.meta.trouble().into_iter().collect();
+        if !all.is_empty() {
+            all.push(WITHOUT_META.to_owned());
+        }
         if !nodes.is_empty() {
             let each: Vec<_> = nodes.iter().map(|(node, why)| format!("{node}: {why}")).collect();
             let quorum = if nodes.len() * 2 > known { "there may be no quorum: " } else { "" };
@@ -448,7 +464,8 @@ impl Connection {
             return Ok(session);
         }
         let opened = self.opening.share(|| self.session.load_full(), self.open_session());
-        let opened = attempts.within(Box::pin(opened)).await?;
+        let opened =
+            attempts.within(Box::pin(opened)).await.map_err(|error| self.with_advice(error))?;
         let none =
             || ClientError::new(ErrorKind::Internal, "the session is missing after it was opened");
         opened.ok_or_else(none)

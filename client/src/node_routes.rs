@@ -31,6 +31,9 @@ impl Router {
     /// Requests routes of `span` from the nodes, until the range of its first key is known. Returns whether
     /// it was found.
     pub(super) async fn fetch_from_nodes(&self, span: &KeyRange) -> bool {
+        if self.nodes().is_empty() {
+            self.learn_nodes_from_seeds(span).await;
+        }
         let mut nodes = self.addresses();
         fastrand::shuffle(&mut nodes);
         for chunk in nodes.chunks(AT_ONCE) {
@@ -42,6 +45,24 @@ impl Router {
             }
         }
         false
+    }
+
+    /// Learns the cluster and its nodes from the nodes among the addresses that the client was given, unless these
+    /// belong to several clusters.
+    async fn learn_nodes_from_seeds(&self, span: &KeyRange) {
+        let seeds = self.meta.node_seeds();
+        let mut requests = Vec::new();
+        for seed in &seeds {
+            requests.push(self.list_routes(seed, span));
+        }
+        let responses: Vec<_> =
+            futures::future::join_all(requests).await.into_iter().flatten().collect();
+        let Some(cluster) = responses.first().map(|response| response.cluster_id) else { return };
+        if responses.iter().all(|response| response.cluster_id == cluster)
+            && self.is_our_cluster(cluster)
+        {
+            self.learn_routes(responses.into_iter());
+        }
     }
 
     async fn list_routes(&self, address: &str, span: &KeyRange) -> Option<ListRoutesResponse> {

@@ -188,7 +188,9 @@ impl Router {
         let fetched = tokio::time::timeout(NODES_AFTER, &mut meta).await;
         let has_responded = match &fetched {
             Ok(Ok(())) => true,
-            Ok(Err(error)) => error.kind != ErrorKind::Unreachable,
+            Ok(Err(error)) => {
+                !matches!(error.kind, ErrorKind::Unreachable | ErrorKind::Unavailable)
+            }
             Err(_) => false,
         };
         if !has_responded && self.fetch_from_nodes(span).await {
