@@ -71,7 +71,7 @@ macro_rules! ask_meta {
             {
                 let kind =
                     if is_unknown { ErrorKind::Indeterminate } else { ErrorKind::Unreachable };
-                break Err(ClientError { kind, ..error.into() });
+                break Err(connection.meta_error(kind, error));
             }
         }
     }};
@@ -112,7 +112,7 @@ pub use operations::{Operation, OperationKind, OperationState};
 pub use ranges::RangeLocation;
 pub use scheduler::{Decision, Explanation, Rule};
 pub use settings::Setting;
-pub use status::{ClusterHealth, ClusterStatus, Member, Redundancy};
+pub use status::{ClusterHealth, ClusterStatus, Member, Redundancy, ReplicaCount};
 pub use upgrade::{ProcessKind, ProcessVersion, UpgradeStatus};
 pub use users::{User, UserToken};
 

@@ -92,7 +92,7 @@ impl Client {
     }
 
     /// One sentence for the meta service and one for the nodes, if their last requests got no response.
-    /// Explains why an operation timed out.
+    /// Explains why an operation timed out. That for the meta service is followed by one that says what to do.
     pub fn troubles(&self) -> Vec<String> {
         self.connection.troubles()
     }
@@ -103,7 +103,9 @@ impl Client {
         loop {
             match attempts.within(self.connection.fetch_timestamp()).await {
                 Ok(ts) => return Ok(ts),
-                Err(error) if !attempts.again(Next::PAUSE).await => return Err(error),
+                Err(error) if !attempts.again(Next::PAUSE).await => {
+                    return Err(self.connection.with_advice(error));
+                }
                 Err(_) => {}
             }
         }

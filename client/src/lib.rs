@@ -75,8 +75,8 @@ pub use admin::{
     Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotRange, Index,
     IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member, MetaMember, NodeIntent,
     NodeState, NodeStatus, Operation, OperationKind, OperationState, ProcessKind, ProcessVersion,
-    RangeIndex, RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum, Rule,
-    Setting, SpanLoad, UpgradeStatus, User, UserToken,
+    RangeIndex, RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum,
+    ReplicaCount, Rule, Setting, SpanLoad, UpgradeStatus, User, UserToken,
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};

@@ -21,6 +21,7 @@
 //! | `recording` | records the load history |
 //! | `scheduling` | execution of the decisions of `crates/scheduler`, and their journal |
 //! | `problems` | problems of the cluster for operators |
+//! | `replica_progress` | how far the ranges are from the configured number of replicas |
 //! | `can_stop` | whether a process may stop now |
 //! | `parts` | all of these together |
 //! | `service` | the RPCs; the only module that knows the messages on the wire |
@@ -50,6 +51,7 @@ mod process;
 mod recording;
 pub mod recovery;
 mod registry;
+mod replica_progress;
 mod request_error;
 mod scheduling;
 mod service;

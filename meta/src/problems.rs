@@ -1,12 +1,14 @@
-//! The problems of the cluster for operators, the most serious first.
+//! The problems of the cluster for operators, the most serious first. Each names the command that mends it, or that
+//! shows when it has passed.
 
 use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
 use crate::registry::{NodeState, RangeCounts, View};
+use crate::replica_progress::ReplicaProgress;
 use crate::settings::Settings;
 use crate::state::{MetaState, NodeIntent};
 use isotherm_transport::Peers;
-use isotherm_types::{NodeId, RangeId, Timestamp};
+use isotherm_types::{NodeId, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,6 +18,8 @@ const LINK_DOWN_AFTER: Duration = Duration::from_secs(2);
 /// Age in full hours above which a timestamp that a setting protects is reported. That of an interrupted backup
 /// expires at this age by default.
 const PROTECTED_HOURS: u64 = 24;
+const ENABLE_SCHEDULER: &str =
+    "no replica is added or removed until `isotherm config set scheduler.enabled true`";
 
 /// Finds problems of the nodes and of this member.
 pub(crate) struct Problems {
@@ -38,13 +42,42 @@ fn names<T: std::fmt::Display>(ids: &[T], total: u64) -> String {
     format!("{}{more}", named.join(", "))
 }
 
-fn range_problem(what: &str, count: u64, total: u64, ids: &[RangeId]) -> Option<String> {
-    (count > 0).then(|| format!("{count} of {total} ranges {what}: {}", names(ids, count)))
+fn unavailable_problem(ranges: &RangeCounts) -> Option<String> {
+    let (count, total) = (ranges.unavailable, ranges.total);
+    (count > 0).then(|| {
+        format!(
+            "{count} of {total} ranges are unavailable: {}; start their nodes, or run `isotherm recover plan` if \
+             those are lost",
+            names(&ranges.unavailable_ids, count)
+        )
+    })
+}
+
+fn degraded_problem(ranges: &RangeCounts, settings: &Settings) -> Option<String> {
+    let (count, total, first) = (ranges.degraded, ranges.total, ranges.degraded_ids.first()?);
+    let remedy = match settings.scheduler.enabled {
+        true => format!("`isotherm range explain {first}` shows what the repair waits for"),
+        false => ENABLE_SCHEDULER.to_owned(),
+    };
+    let which = names(&ranges.degraded_ids, count);
+    Some(format!("{count} of {total} ranges are under-replicated: {which}; {remedy}"))
+}
+
+/// Too many replicas are a problem only if nothing removes them.
+fn surplus_problem(state: &MetaState, settings: &Settings) -> Option<String> {
+    let count = (!settings.scheduler.enabled).then(|| ReplicaProgress::of(state).to_remove)?;
+    (count > 0).then(|| format!("{count} replicas exceed replica.count; {ENABLE_SCHEDULER}"))
 }
 
 fn catch_up_problem(ranges: &RangeCounts) -> Option<String> {
     let (count, ids) = (ranges.catching_up, &ranges.catching_up_ids);
-    (count > 0).then(|| format!("{count} replicas need a snapshot or are far behind, of {}: stop no node until they have caught up", names(ids, count)))
+    (count > 0).then(|| {
+        format!(
+            "{count} replicas need a snapshot or are far behind, of {}: stop no node until they have caught up, \
+             which `isotherm node can-stop ID --wait` waits for",
+            names(ids, count)
+        )
+    })
 }
 
 /// The oldest timestamp that a setting protects, if that keeps much history.
@@ -77,7 +110,10 @@ impl Nodes<'_> {
         }
         let awaited = self.view.state.founding().map_or(0, |f| f.nodes);
         let missing = awaited.saturating_sub(self.in_state(NodeState::Up).len());
-        Some(format!("not bootstrapped: waiting for {missing} of {awaited} nodes"))
+        Some(format!(
+            "not bootstrapped: waiting for {missing} of {awaited} nodes; start each with \
+             `isotherm node --data-dir DIR --meta HOST:PORT`"
+        ))
     }
 
     /// Since when a node that is down has been silent.
@@ -102,10 +138,14 @@ impl Nodes<'_> {
             match self.view.reports.damaged_nodes.get(&id) {
                 Some(what) => format!(
                     "node {id} ({address}) stays out because its data are damaged: have its \
-                     disk checked, then start it once with --clear-damage. Use an empty data \
+                     disk checked, then start it once as `isotherm node --clear-damage`. Use an empty data \
                      directory only if no range is unavailable, and keep the old one; found was: {what}"
                 ),
-                None => format!("node {id} ({address}) is down: {}", self.silence(id)),
+                None => format!(
+                    "node {id} ({address}) is down: {}; start it, or run \
+                     `isotherm node decommission {id}` if it is lost",
+                    self.silence(id)
+                ),
             }
         };
         self.in_state(NodeState::Down).into_iter().map(problem).collect()
@@ -121,8 +161,12 @@ impl Nodes<'_> {
         let problem = |id: NodeId| {
             let address = &records[&id].details.address;
             let other = newest[address];
-            (other != id)
-                .then(|| format!("node {id} ({address}) is down: node {other} has its address"))
+            (other != id).then(|| {
+                format!(
+                    "node {id} ({address}) is down: node {other} has its address; remove it with \
+                     `isotherm node decommission {id}`"
+                )
+            })
         };
         self.in_state(NodeState::Up).into_iter().filter_map(problem).collect()
     }
@@ -132,14 +176,16 @@ impl Nodes<'_> {
             let which = names(&ranges[..ranges.len().min(10)], ranges.len() as u64);
             format!(
                 "node {id} cannot read its replicas of ranges {which}: have its disk checked; they \
-                 are removed and rebuilt as soon as all others of these ranges are there"
+                 are removed and rebuilt as soon as all others of these ranges are there. If the disk fails, \
+                 run `isotherm node decommission {id}`"
             )
         })
     }
 
     fn read_only(&self) -> impl Iterator<Item = String> {
         let nodes = self.in_state(NodeState::ReadOnly).into_iter();
-        nodes.map(|id| format!("node {id} is read-only: its disk is nearly full"))
+        nodes.map(|id| format!("node {id} is read-only: its disk is nearly full; free space, or move its replicas away with \
+                 `isotherm node decommission {id}`"))
     }
 
     /// Nodes whose disk usage exceeds `limit`, so that they get no replicas.
@@ -150,7 +196,8 @@ impl Nodes<'_> {
             let used = 1.0 - free as f64 / total as f64;
             (total > 0 && used > limit).then(|| {
                 format!(
-                    "node {id} gets no more replicas: {:.0} % of its disk are used",
+                    "node {id} gets no more replicas: {:.0} % of its disk are used; free space, or add a node with \
+                     `isotherm node --data-dir DIR --meta HOST:PORT`",
                     used * 100.0
                 )
             })
@@ -161,7 +208,10 @@ impl Nodes<'_> {
         let unknown = self.in_state(NodeState::Unknown);
         (!unknown.is_empty()).then(|| {
             let which = names(&unknown, unknown.len() as u64);
-            format!("this meta leader took over a moment ago and has not heard of {which} yet")
+            format!(
+                "this meta leader took over a moment ago and has not heard of {which} yet; run \
+                 `isotherm status` again"
+            )
         })
     }
 }
@@ -182,17 +232,14 @@ impl Problems {
         let nodes = Nodes { view, states };
         // Not those of `Meta::settings`, which would lock the state a second time.
         let settings = Settings::parse(view.state.settings(), view.state.founding());
-        let (total, unavailable, degraded) = (ranges.total, ranges.unavailable, ranges.degraded);
         let mut problems = Vec::new();
         problems.extend(view.outdated_state());
         problems.extend(view.state.recoveries().problems());
         problems.extend(nodes.bootstrap_problem());
-        let ids = &ranges.unavailable_ids;
-        problems.extend(range_problem("are unavailable", unavailable, total, ids));
+        problems.extend(unavailable_problem(ranges));
         problems.extend(nodes.down());
         problems.extend(nodes.replaced());
-        let ids = &ranges.degraded_ids;
-        problems.extend(range_problem("are under-replicated", degraded, total, ids));
+        problems.extend(degraded_problem(ranges, &settings));
         problems.extend(catch_up_problem(ranges));
         problems.extend(nodes.damaged_ranges());
         problems.extend(nodes.read_only());
@@ -203,13 +250,19 @@ impl Problems {
         problems.extend(self.clock_problem());
         // The end of the window is at most a few seconds ahead of the time.
         problems.extend(history_problem(&view.state, view.state.window().high));
+        problems.extend(surplus_problem(&view.state, &settings));
         problems.extend(nodes.unknown());
         problems
     }
 
     fn disk_problem(&self) -> Option<String> {
         let me = self.meta.me().get();
-        let why = || format!("the disk of meta member {me}, which leads, is nearly full");
+        let why = || {
+            format!(
+                "the disk of meta member {me}, which leads, is nearly full; free space, or run \
+                 `isotherm meta replace {me} NEW=HOST:PORT`"
+            )
+        };
         self.disk.is_nearly_full().then(why)
     }
 
@@ -223,7 +276,8 @@ impl Problems {
         let ids: Vec<_> = reached.map(|id| id.get()).collect();
         let (count, members, which) = (ids.len(), self.meta.members().len(), names(&ids, 0));
         (count > 0).then(|| {
-            format!("{count} of {members} meta members do not vote: {which}; their logs say why")
+            format!("{count} of {members} meta members do not vote: {which}; their logs say why. Replace a broken \
+                 one with `isotherm meta replace ID NEW=HOST:PORT`")
         })
     }
 
@@ -237,7 +291,8 @@ impl Problems {
         (!unreachable.is_empty()).then(|| {
             let (count, members, which) =
                 (unreachable.len(), members.len(), unreachable.join(", "));
-            format!("{count} of {members} meta members cannot be reached: {which}")
+            format!("{count} of {members} meta members cannot be reached: {which}; start them, or replace a lost \
+                 one with `isotherm meta replace ID NEW=HOST:PORT`")
         })
     }
 
@@ -246,7 +301,7 @@ impl Problems {
         let (secs, where_) = (skew.unsigned_abs(), if skew < 0 { "behind" } else { "ahead of" });
         Some(format!(
             "timestamps are {secs} s {where_} the clock of meta member {}: a clock jumped; \
-             timestamps follow it slowly",
+             timestamps follow it slowly. Synchronize the clocks of the machines in `isotherm meta list`",
             self.meta.me().get()
         ))
     }

@@ -53,7 +53,7 @@ pub struct Args {
 /// Flags that every command takes.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Global {
-    /// Addresses of the meta service: HOST:PORT,…
+    /// Addresses of the meta service, or of nodes: HOST:PORT,…
     #[arg(
         long,
         global = true,

@@ -4,6 +4,8 @@ mod examples;
 #[cfg(test)]
 mod reference_tests;
 #[cfg(test)]
+mod remedy_tests;
+#[cfg(test)]
 mod tests;
 
 use crate::environment::show_in_help;

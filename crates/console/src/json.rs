@@ -41,6 +41,13 @@ pub fn status(health: &ClusterHealth) -> Value {
             "under_replicated": status.ranges_under_replicated,
             "replicas_catching_up": redundancy.map(|r| r.replicas_catching_up),
         },
+        "replicas": health.replicas.map(|count| json!({
+            "configured": count.configured,
+            "target": count.target,
+            "ranges_done": count.ranges_done,
+            "to_add": count.to_add,
+            "to_remove": count.to_remove,
+        })),
         "tolerated_failures": {
             "nodes": redundancy.map(|r| r.tolerated_node_failures),
             "meta_members": redundancy.map(|r| r.tolerated_member_failures),

@@ -8,6 +8,7 @@ mod can_stop;
 mod members;
 mod named_cluster;
 mod search;
+mod through_node;
 
 pub use named_cluster::{NameCluster, check_named_cluster};
 
@@ -73,6 +74,8 @@ struct State {
     is_searching: bool,
     /// Why the last request got no response. `None` if it got one.
     trouble: Option<String>,
+    /// The seeds that have turned out to be nodes.
+    node_seeds: Vec<String>,
 }
 
 impl MetaLink {
@@ -282,6 +285,9 @@ impl MetaLink {
     ) -> Result<(&'a str, pb::MembersResponse), WireError> {
         let mut client = self.client_naming(address, NameCluster::default())?;
         let response = client.members(MembersRequest {}).await;
+        if response.as_ref().is_err_and(|status| self.is_node_seed(address, status)) {
+            return Ok((address, self.ask_through_node(address).await?));
+        }
         Ok((address, response.map_err(|status| failure(address, &status))?.into_inner()))
     }
 }

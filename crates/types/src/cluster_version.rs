@@ -50,6 +50,8 @@ impl ClusterVersion {
     pub const META_COPIES: Self = Self::CATALOG;
     /// No leader relies on a lease longer than that of [`RaftTiming::shortened`](crate::RaftTiming::shortened).
     pub const SHORT_LEASES: Self = Self::CATALOG;
+    /// `replica.count` can be set, and leaders of ranges remove voters by order of the meta service.
+    pub const REPLICA_COUNT: Self = Self::CATALOG;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(10);

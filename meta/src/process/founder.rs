@@ -50,13 +50,13 @@ impl Founder {
 
     /// Founds the cluster if it is new.
     pub(crate) async fn found(&self, term: u64) {
-        let replicas = self.meta.state().founding().map(|founding| founding.replicas);
+        let replicas = Some(self.meta.state().replica_count()).filter(|count| *count > 0);
         if let Some(replicas) = replicas.filter(|replicas| *replicas != self.configured.replicas) {
             tracing::warn!(
                 replicas,
                 configured = self.configured.replicas,
-                "--replicas has no effect on a cluster that exists: for another number, restore a backup into a \
-                 new cluster"
+                "--replicas has no effect on a cluster that exists: for another number, run \
+                 `isotherm config set replica.count N`"
             );
         }
         while self.meta.state().cluster().is_none() {

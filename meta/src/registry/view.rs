@@ -29,7 +29,7 @@ impl View<'_> {
         let (node, _) = self.reports.ahead.first_key_value()?;
         let otherwise = match self.state.is_bootstrapped() {
             true => ", or continue from this one with `isotherm upgrade finalize`",
-            false => "",
+            false => ", or rebuild it with `isotherm recover meta`",
         };
         Some(format!(
             "the meta service was started from an older copy of its state than node {node} knows, and writes wait: \

@@ -6,6 +6,7 @@ use super::merges::MergeCommand;
 use super::moves::MoveCommand;
 use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 use super::recovery::RecoveryCommand;
+use super::replica_count::REPLICA_COUNT;
 use isotherm_codec as codec;
 use isotherm_types::{
     ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
@@ -123,6 +124,7 @@ impl Command {
             Self::SetSetting { name, .. } if name.starts_with(HistoryProtection::SETTING) => {
                 ClusterVersion::PROTECTED_HISTORY
             }
+            Self::SetSetting { name, .. } if name == REPLICA_COUNT => ClusterVersion::REPLICA_COUNT,
             Self::Found { .. }
             | Self::Bootstrap { .. }
             | Self::SeedingDone

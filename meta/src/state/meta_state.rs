@@ -9,6 +9,7 @@ use super::moves::Move;
 use super::nodes::{LogPosition, NodeIntent, NodeRecord, Nodes};
 use super::operations::Operations;
 use super::recovery::Recoveries;
+use super::replica_count;
 use super::reply::Reply;
 use super::window::Window;
 use isotherm_types::{
@@ -155,10 +156,21 @@ impl MetaState {
         self.nodes.log_position(node)
     }
 
-    /// The number of replicas that a range should have: as founded, but at most one for each node that is
+    /// The number beyond which replicas are removed. There is none until an operator has set one, so a state from
+    /// before that removes nothing.
+    pub fn replicas_max(&self) -> Option<usize> {
+        replica_count::chosen(&self.settings)
+    }
+
+    /// The value of `replica.count`.
+    pub fn replica_count(&self) -> usize {
+        self.replicas_max().or(self.founding.map(|f| f.replicas)).unwrap_or(0)
+    }
+
+    /// The number of replicas that a range should have: as configured, but at most one for each node that is
     /// not being decommissioned.
     pub fn replicas_wanted(&self) -> usize {
-        self.founding.as_ref().map_or(0, |f| f.replicas).min(self.nodes.staying())
+        self.replica_count().min(self.nodes.staying())
     }
 
     /// What is kept of the recoveries of ranges.

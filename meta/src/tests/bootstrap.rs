@@ -14,7 +14,8 @@ async fn nodes_join_and_the_cluster_bootstraps() {
     let member = member(dir.path()).await;
     let before = member.service.status().await.unwrap();
     assert!(!before.bootstrapped);
-    assert_eq!(before.problems[0], "not bootstrapped: waiting for 3 of 3 nodes");
+    let waiting = "not bootstrapped: waiting for 3 of 3 nodes; start each with `isotherm node ";
+    assert!(before.problems[0].starts_with(waiting), "{:?}", before.problems);
     let early = member
         .service
         .get_ranges(pb::GetRangesRequest::default(), &Principal::default())

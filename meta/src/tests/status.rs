@@ -62,6 +62,8 @@ async fn node_without_heartbeats_is_down_and_its_ranges_are_counted() {
     assert_eq!((status.ranges_unavailable, status.ranges_under_replicated), (0, 6));
     assert!(status.problems[0].contains("is down"), "{:?}", status.problems);
     assert!(status.problems[1].contains("6 of 6 ranges are under-replicated"));
+    assert!(status.problems[0].contains("`isotherm node decommission n3`"));
+    assert!(status.problems[1].contains("`isotherm range explain r1`"));
     assert_eq!(member.service.list_nodes().unwrap().nodes[2].state, "down");
     member.close().await;
 }
@@ -78,7 +80,8 @@ async fn node_that_gets_no_replicas_because_its_disk_is_full_is_a_problem() {
     }
     let problems = member.service.status().await.unwrap().problems;
     let full: Vec<_> = problems.iter().filter(|p| p.contains("no more replicas")).collect();
-    assert_eq!(full, ["node n1 gets no more replicas: 96 % of its disk are used"]);
+    let begins = "node n1 gets no more replicas: 96 % of its disk are used; free space";
+    assert!(full.len() == 1 && full[0].starts_with(begins), "{full:?}");
     member.close().await;
 }
 

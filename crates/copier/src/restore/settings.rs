@@ -3,12 +3,15 @@
 use super::error::RestoreError;
 use super::event::Warning;
 use isotherm_backup::Manifest;
-use isotherm_client::{Client, ErrorKind};
+use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
 use isotherm_types::{ClusterVersion, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Settings = BTreeMap<String, String>;
+
+/// Not restored: the backup of a laptop would leave a production cluster with one copy of all its data.
+const REPLICA_COUNT: &str = "replica.count";
 
 /// Fails if this client may not change settings, or if the users, revocations or audited prefixes do not fit into the
 /// cluster.
@@ -21,7 +24,7 @@ pub async fn check(client: &Client, manifest: &Manifest) -> Result<(), RestoreEr
 }
 
 /// Sets the settings of the backup. Fails if the cluster refuses a part of the policy. Other refusals are only reported,
-/// such as that of the number of replicas, which is chosen when a cluster is created.
+/// as is another number of replicas.
 pub async fn write(
     client: &Client,
     manifest: &Manifest,
@@ -36,6 +39,13 @@ pub async fn write(
     let mut failure = None;
     for (name, value) in changes(&before, &manifest.settings) {
         if name == Policy::REVOKED {
+            continue;
+        }
+        if name == REPLICA_COUNT {
+            let why = format!(
+                "the cluster keeps its own; to change it, run `isotherm config set {name} {value}`"
+            );
+            warn(Warning::SettingRefused(name, ClientError::new(ErrorKind::Condition, why)));
             continue;
         }
         match client.admin().set_setting(&name, &value).await {

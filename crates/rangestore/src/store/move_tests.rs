@@ -259,3 +259,29 @@ async fn learner_is_removed_and_stale_requests_are_refused() {
     assert!(fresh > learner);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_is_not_removed_in_place_of_a_dead_one_and_the_last_one_stays() {
+    let mut cluster = Cluster::start(3, frequent_flushes()).await;
+    cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
+    cluster.write(vec![put("k", "v")]).await;
+    cluster.stop_node(3).await;
+    let none = ReplicaId(0);
+    let assert_second_stays = async || {
+        let refused = cluster.step(R, async |store, d| {
+            match store.admin().change_replicas(R, d.epoch, none, ReplicaId(2)).await {
+                Ok(after) => panic!("removed: {after:?}"),
+                Err(error) if error.to_string().contains("stays") => Ok(d),
+                Err(error) => Err(error),
+            }
+        });
+        refused.await.replicas.len()
+    };
+    assert_eq!(assert_second_stays().await, 3);
+    cluster.promote(R, none, ReplicaId(3)).await;
+    let alone = cluster.promote(R, none, ReplicaId(1)).await;
+    cluster.remove_from(1, &alone).await;
+    assert_eq!(assert_second_stays().await, 1);
+    assert_eq!(cluster.get("k").await.as_deref(), Some("v"));
+    cluster.stop().await;
+}

@@ -122,7 +122,8 @@ pub const RUNNING: &[Row] = &[
         0,
         "{\"bootstrapped\":true,\"cluster_id\":\"#\",\"healthy\":true,\"meta\":{\"leader\":1,\"members\":[{…}]},\
          \"nodes\":[{\"address\":…}],\"problems\":[],\"ranges\":{\"replicas_catching_up\":0,\"total\":2,\
-         \"unavailable\":0,\"under_replicated\":0},\"tolerated_failures\":{\"meta_members\":0,\"nodes\":#}}\n",
+         \"unavailable\":0,\"under_replicated\":0},\"replicas\":{\"configured\":#,…},\
+         \"tolerated_failures\":{\"meta_members\":0,\"nodes\":#}}\n",
         "",
     ),
     row(
