@@ -120,9 +120,11 @@ test-harness: ## unit tests of the benchmark harness
 	python3 -m unittest discover --buffer --start-directory benches/harness/tests --top-level-directory benches
 
 # With the examples, so that cargo selects the features that the tests need, and compiles nothing twice.
+# For `make test` also with the tests, which use the other cores while the last crates wait for each other.
 .PHONY: test-binary
+test: MORE_TARGETS = --tests
 test-binary: deps
-	$(CARGO) build $(CHECKED) --bin isotherm --examples
+	$(CARGO) build $(CHECKED) --bin isotherm --examples $(MORE_TARGETS)
 
 # Leaves out the tests that wait for elections and timeouts in real time (.config/nextest.toml).
 .PHONY: quick
