@@ -39,8 +39,7 @@ macro_rules! ask_meta {
         let connection = $self.connection;
         let mut attempts = connection.attempts();
         let effect: Effect = $effect;
-        // Whether an attempt got no response after the request was sent.
-        let mut is_lost = false;
+        let mut open = $crate::admin::open_attempt::OpenAttempt::default();
         loop {
             let message = $request;
             let is_sent = AtomicBool::new(false);
@@ -54,18 +53,20 @@ macro_rules! ask_meta {
                     Ok(()) => break Ok(response),
                     Err(error) if error.code() == Code::NotLeader => error,
                     Err(error) if error.code() == Code::Unavailable => error,
-                    Err(error) => break Err(ClientError::from(error)),
+                    Err(error) => break Err(open.error(ClientError::from(error))),
                 },
                 // The certificate of this client does not suffice, or the client belongs to another cluster.
                 Err(error) if matches!(error.code(), Code::Condition | Code::Incompatible) => {
-                    break Err(ClientError::from(error));
+                    break Err(open.error(ClientError::from(error)));
                 }
                 Err(error) => {
-                    is_lost |= is_sent.load(Ordering::Relaxed);
+                    if is_sent.load(Ordering::Relaxed) && effect != Effect::None {
+                        open.record(&error.0.message);
+                    }
                     error
                 }
             };
-            let is_unknown = is_lost && effect != Effect::None;
+            let is_unknown = open.exists();
             if (is_unknown && effect == Effect::Once)
                 || !attempts.pause(std::time::Duration::ZERO).await
             {
@@ -89,6 +90,7 @@ mod load;
 mod load_history;
 mod members;
 mod nodes;
+mod open_attempt;
 mod operations;
 mod ranges;
 mod scheduler;

@@ -44,7 +44,8 @@ pub enum ErrorKind {
 /// The error of an operation.
 ///
 /// If it has a source, that is the error that a process of the cluster returned ([`WireError`]), or the error
-/// of the connection to it. The message includes the text of the source.
+/// of the connection to it. The message includes the text of the source. If an administrative change is
+/// indeterminate only because of an earlier attempt, the source can be the `ClientError` of the last one.
 #[derive(Debug, Clone)]
 pub struct ClientError {
     /// The kind, for programs.

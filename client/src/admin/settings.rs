@@ -18,10 +18,22 @@ pub struct Setting {
     pub help: String,
 }
 
+fn setting(s: pb::Setting) -> Setting {
+    Setting { name: s.name, value: s.value, default_value: s.default_value, help: s.help }
+}
+
 impl Admin<'_> {
     /// Every setting of the cluster.
     pub async fn settings(&self) -> Result<Vec<Setting>, ClientError> {
         self.list_settings(false).await
+    }
+
+    /// The settings that differ from their default or were set to it. Any value of `split.hot_cores` has an effect.
+    pub async fn explicit_settings(&self) -> Result<Vec<Setting>, ClientError> {
+        let request = pb::GetSettingsRequest { name: String::new(), without_users: false };
+        let mut settings = ask_meta!(self, get_settings, request.clone())?.settings;
+        settings.retain(|s| s.is_set_to_default || s.value != s.default_value);
+        Ok(settings.into_iter().map(setting).collect())
     }
 
     /// The settings without users and tokens, of which there can be many thousands.
@@ -44,12 +56,6 @@ impl Admin<'_> {
     async fn list_settings(&self, without_users: bool) -> Result<Vec<Setting>, ClientError> {
         let request = pb::GetSettingsRequest { name: String::new(), without_users };
         let settings = ask_meta!(self, get_settings, request.clone())?.settings;
-        let setting = |s: pb::Setting| Setting {
-            name: s.name,
-            value: s.value,
-            default_value: s.default_value,
-            help: s.help,
-        };
         Ok(settings.into_iter().map(setting).collect())
     }
 

@@ -1,6 +1,7 @@
 //! Splits of a range at a given key.
 
 use super::Admin;
+use super::open_attempt::OpenAttempt;
 use crate::call_error::{CallError, NoResponse};
 use crate::retry::Attempts;
 use crate::route::Route;
@@ -8,7 +9,7 @@ use crate::{ClientError, ErrorKind};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::{ConvertError, WireError};
-use isotherm_types::limits::{ADMIN_RESPONSE_TIMEOUT, SPLIT_KEYS_MAX};
+use isotherm_types::limits::SPLIT_KEYS_MAX;
 use isotherm_types::{Key, NodeId, RangeDescriptor};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +17,26 @@ use std::time::Duration;
 impl Admin<'_> {
     /// Splits the range that contains `key` at `key`. Returns the new descriptors of parent and child. Fails
     /// with [`ErrorKind::Condition`] if a range begins at `key` already, except when an earlier attempt of
-    /// this call may have caused that.
+    /// this call may have caused that. After such an attempt, every error is [`ErrorKind::Indeterminate`].
     pub async fn split(&self, key: impl Into<Key>) -> Result<Vec<RangeDescriptor>, ClientError> {
-        let key = key.into();
+        let mut open = OpenAttempt::default();
+        let split = self.split_with_retries(key.into(), &mut open).await;
+        split.map_err(|error| open.error(error))
+    }
+
+    async fn split_with_retries(
+        &self,
+        key: Key,
+        open: &mut OpenAttempt,
+    ) -> Result<Vec<RangeDescriptor>, ClientError> {
         crate::limits::check_key(&key)?;
         let connection = self.connection;
         let mut attempts = connection.attempts();
-        // Whether the outcome of an earlier attempt is unknown.
-        let mut unknown = false;
         loop {
             let error = match connection.locate(&attempts, &key).await {
                 Ok(route) => {
                     if *route.descriptor.span.start() == key {
-                        if unknown {
+                        if open.exists() {
                             let before = connection.router.locate_before(&key);
                             let parent = attempts.within(before).await?;
                             let pair = [&parent, &route].map(|r| r.descriptor.clone());
@@ -52,7 +60,9 @@ impl Admin<'_> {
                         }
                         Err(error) => {
                             // The next attempt shows whether the split was done: then its epoch is refused.
-                            unknown |= error.code() == Code::Indeterminate;
+                            if error.code() == Code::Indeterminate {
+                                open.record(error.message());
+                            }
                             self.learn_from_split(&route, node, error)?
                         }
                     }
@@ -67,8 +77,19 @@ impl Admin<'_> {
 
     /// Splits ranges so that one begins at each of `keys`. Where one does already, nothing changes, so the call can be
     /// repeated. Far faster than one split after the other: a range is split at up to [`SPLIT_KEYS_MAX`] keys at once.
-    /// Returns whether there was anything to split.
-    pub async fn split_at(&self, mut keys: Vec<Key>) -> Result<bool, ClientError> {
+    /// Returns whether there was anything to split. After an error, the splits that were done remain; it is
+    /// [`ErrorKind::Indeterminate`] if the outcome of any attempt was unknown.
+    pub async fn split_at(&self, keys: Vec<Key>) -> Result<bool, ClientError> {
+        let mut open = OpenAttempt::default();
+        let split = self.split_at_with_retries(keys, &mut open).await;
+        split.map_err(|error| open.error(error))
+    }
+
+    async fn split_at_with_retries(
+        &self,
+        mut keys: Vec<Key>,
+        open: &mut OpenAttempt,
+    ) -> Result<bool, ClientError> {
         keys.iter().try_for_each(|key| crate::limits::check_key(key))?;
         keys.sort_unstable();
         keys.dedup();
@@ -105,6 +126,12 @@ impl Admin<'_> {
             });
             let mut failed = None;
             let done = futures::future::join_all(requests).await;
+            // First, because the refusal of one range ends the call.
+            for error in done.iter().filter_map(|(_, done)| done.as_ref().err()) {
+                if error.code() == Code::Indeterminate {
+                    open.record(error.message());
+                }
+            }
             for ((route, _), (node, done)) in splits.iter().zip(done) {
                 match done {
                     Ok(pieces) => {
@@ -167,20 +194,8 @@ impl Admin<'_> {
         request: pb::SplitRangeRequest,
         limit: Duration,
     ) -> Result<Vec<RangeDescriptor>, CallError> {
-        let lost = |error| NoResponse { is_indeterminate: true, ..error };
         let mut rpc = self.connection.rpc(node).await.map_err(NoResponse::from_source)?;
-        let split = rpc.split_range(request);
-        let response = match tokio::time::timeout(ADMIN_RESPONSE_TIMEOUT.min(limit), split).await {
-            Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) => {
-                return Err(match self.node_error(node, status) {
-                    // The connection broke, before or after the request was sent.
-                    CallError::NoResponse(error) => lost(error).into(),
-                    error => error,
-                });
-            }
-            Err(_) => return Err(lost(self.timed_out(node)).into()),
-        };
+        let response = self.response_to_change(node, limit, rpc.split_range(request)).await?;
         let invalid = |e: ConvertError| WireError::new(Code::Internal, e.to_string());
         let descriptors = response.descriptors.into_iter().map(TryInto::try_into);
         Ok(descriptors.collect::<Result<_, _>>().map_err(invalid)?)

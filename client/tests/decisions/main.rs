@@ -16,4 +16,5 @@ mod routing;
 mod scans;
 mod scripted;
 mod splits;
+mod unknown_outcomes;
 mod writes;

@@ -70,11 +70,8 @@ impl BegunBackup {
 
 /// The settings that a backup contains. Fails if they exceed [`Manifest::SETTINGS_BYTES_MAX`].
 pub async fn settings_to_copy(client: &Client) -> Result<BTreeMap<String, String>> {
-    let mut settings = client.admin().settings().await?;
-    settings.retain(|setting| {
-        setting.value != setting.default_value
-            && !OF_CLUSTER.iter().any(|prefix| setting.name.starts_with(prefix))
-    });
+    let mut settings = client.admin().explicit_settings().await?;
+    settings.retain(|setting| !OF_CLUSTER.iter().any(|prefix| setting.name.starts_with(prefix)));
     let bytes: usize =
         settings.iter().map(|setting| setting.name.len() + setting.value.len()).sum();
     if bytes > Manifest::SETTINGS_BYTES_MAX {

@@ -9,6 +9,7 @@ mod memory;
 mod mock_s3;
 mod prune;
 mod restore_checks;
+mod settings;
 mod terminal;
 
 use crate::common::load::Load;

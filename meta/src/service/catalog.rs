@@ -86,6 +86,10 @@ impl Service {
             value: named.remove(definition.name).unwrap_or(value),
             default_value: definition.default.to_owned(),
             help: definition.help.to_owned(),
+            is_set_to_default: state
+                .settings()
+                .get(definition.name)
+                .is_some_and(|set| !set.is_empty() && set == definition.default),
         });
         let mut settings: Vec<pb::Setting> = defined.collect();
         settings.extend(named.into_iter().map(|(name, value)| pb::Setting {

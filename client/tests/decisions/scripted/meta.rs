@@ -175,7 +175,7 @@ impl MetaService for Meta {
         &self,
         _: Request<pb::SetSettingRequest>,
     ) -> Result<Response<pb::SetSettingResponse>, Status> {
-        Err(Status::unimplemented("not scripted"))
+        Err(self.0.next_failure())
     }
 
     async fn status(

@@ -109,14 +109,14 @@ impl RangeService for Node {
         _: Request<pb::SplitRangeRequest>,
     ) -> Result<Response<pb::SplitRangeResponse>, Status> {
         let next = self.state.splits.lock().unwrap().pop_front();
-        next.unwrap_or_else(|| Err(Status::unimplemented("not scripted"))).map(Response::new)
+        next.unwrap_or_else(|| Err(self.state.next_failure())).map(Response::new)
     }
 
     async fn transfer_leader(
         &self,
         _: Request<pb::TransferLeaderRequest>,
     ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
-        Err(Status::unimplemented("not scripted"))
+        Err(self.state.next_failure())
     }
 
     async fn order_checksum(

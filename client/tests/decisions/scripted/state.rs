@@ -19,8 +19,10 @@ pub struct State {
     pub(super) ranges: Mutex<Vec<pb::RangeLocation>>,
     pub(super) addresses: Mutex<Vec<String>>,
     pub(super) meta_address: Mutex<String>,
-    /// Responses to the next split requests; then `unimplemented`.
+    /// Responses to the next split requests; then `failures`.
     pub splits: Mutex<VecDeque<Result<pb::SplitRangeResponse, Status>>>,
+    /// How the next splits, transfers and changes of settings fail; then `unimplemented`.
+    pub failures: Mutex<VecDeque<Status>>,
     /// Number of merge requests, which get no response.
     pub merges: AtomicU64,
     pub lookups: AtomicU64,
@@ -62,6 +64,7 @@ impl State {
             addresses: Mutex::default(),
             meta_address: Mutex::default(),
             splits: Mutex::default(),
+            failures: Mutex::default(),
             merges: AtomicU64::new(0),
             lookups: AtomicU64::new(0),
             is_meta_silent: AtomicBool::new(false),
@@ -75,6 +78,11 @@ impl State {
             hold_lifetime_ms: AtomicU64::new(60_000),
             ts: AtomicU64::new(1000),
         }
+    }
+
+    pub(super) fn next_failure(&self) -> Status {
+        let next = self.failures.lock().unwrap().pop_front();
+        next.unwrap_or_else(|| Status::unimplemented("not scripted"))
     }
 
     /// A new timestamp.

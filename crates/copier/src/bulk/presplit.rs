@@ -44,7 +44,7 @@ pub async fn presplit(
     }
     match client.admin().split_at(split_keys.clone()).await {
         // A range cannot be split while it is moved or merged. The import works without the split.
-        Err(error) if error.kind == isotherm_client::ErrorKind::Condition => {
+        Err(error) if is_refused(&error) => {
             warn(PresplitWarning::NotSplit(error));
         }
         // The leaders of ranges that exist are where the scheduler wants them.
@@ -57,6 +57,12 @@ pub async fn presplit(
         warn(PresplitWarning::NotSpread(error));
     }
     Ok(())
+}
+
+/// Whether the last attempt of a split failed for a condition, whatever the outcome of earlier ones.
+fn is_refused(error: &ClientError) -> bool {
+    let last = std::error::Error::source(error).and_then(|last| last.downcast_ref::<ClientError>());
+    last.unwrap_or(error).kind == isotherm_client::ErrorKind::Condition
 }
 
 /// All ranges, as soon as the meta service knows those that start at `split_keys`, and their leaders: nodes report them

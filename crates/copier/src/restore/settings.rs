@@ -69,9 +69,14 @@ pub async fn write(
     failure.map_or(Ok(()), Err)
 }
 
+/// Without defaults that were not set, so that a saved value that equals one is written. The lists always exist.
 async fn current(client: &Client) -> Result<Settings, RestoreError> {
-    let settings = client.admin().settings().await?;
-    Ok(settings.into_iter().map(|setting| (setting.name, setting.value)).collect())
+    let settings = client.admin().explicit_settings().await?;
+    let mut current = Settings::from(
+        [Policy::REVOKED, Policy::AUDITED].map(|name| (name.to_owned(), String::new())),
+    );
+    current.extend(settings.into_iter().map(|setting| (setting.name, setting.value)));
+    Ok(current)
 }
 
 /// The settings to write. Users that exist keep their rights, and what was revoked or audited after the backup stays so.
