@@ -116,7 +116,8 @@ impl Replica {
     pub(crate) fn describe_copy(self: &Arc<Self>) -> io::Result<pb::ReplicaCopy> {
         let (descriptor, applied) = self.applied_now();
         let mut outlook = Outlook::new(&descriptor, &applied);
-        if self.has_rows() {
+        // Also if it is damaged, because its vote depends on its last entry.
+        if self.applied_index() > 0 {
             match self.visit_after(applied.index(), |step| outlook.add(step)) {
                 Err(error) if is_damage(&error) => self.found_damage(&error),
                 visited => visited?,
@@ -131,6 +132,9 @@ impl Replica {
             last_index: outlook.last.map_or(0, |id| id.index),
             applied_ts: applied.last_ts.get(),
             has_rows: self.has_rows(),
+            is_damaged: self.is_damaged(),
+            abstains: self.is_voting_disabled(),
+            leads: self.leadership().is_some(),
             frozen_into: applied.frozen.map_or(0, |frozen| frozen.into.get()),
         })
     }

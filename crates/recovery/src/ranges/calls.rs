@@ -177,6 +177,9 @@ async fn replicas_of(
                 last: (copy.last_term, copy.last_leader, copy.last_index),
                 applied_ts: Timestamp(copy.applied_ts),
                 has_rows: copy.has_rows,
+                is_damaged: copy.is_damaged,
+                abstains: copy.abstains,
+                leads: copy.leads,
                 frozen_into: (copy.frozen_into != 0).then_some(RangeId(copy.frozen_into)),
             });
         }

@@ -22,7 +22,26 @@ pub(super) struct Replica {
     pub last: (u64, u64, u64),
     pub applied_ts: Timestamp,
     pub has_rows: bool,
+    pub is_damaged: bool,
+    pub abstains: bool,
+    pub leads: bool,
     pub frozen_into: Option<RangeId>,
+}
+
+impl Replica {
+    /// Whether it would vote for `candidate`, or follows it already.
+    fn supports(&self, candidate: &Self) -> bool {
+        let (term, leader, index) = self.last;
+        if self.is_damaged && index == 0 {
+            // Its state cannot be read, so it was never started.
+            false
+        } else if candidate.leads {
+            // Not by the index: its node can have been asked later.
+            (term, leader) <= (candidate.last.0, candidate.last.1)
+        } else {
+            !self.abstains && self.last <= candidate.last
+        }
+    }
 }
 
 /// What the meta service and the nodes have.
@@ -64,7 +83,7 @@ impl Range<'_> {
                 .iter()
                 .find(|replica| replica.id == voter.id)
             {
-                Some(replica) => replica.last <= candidate.last,
+                Some(replica) => replica.supports(candidate),
                 None => will_start(voter.node),
             };
             // A joint configuration needs both majorities.

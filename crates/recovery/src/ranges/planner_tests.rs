@@ -20,6 +20,9 @@ fn replica(range: &RangeDescriptor, node: NodeId, time: u64) -> Replica {
         last: (1, 1, time),
         applied_ts: Timestamp::from_physical_ms(time),
         has_rows: true,
+        is_damaged: false,
+        abstains: false,
+        leads: false,
         frozen_into: None,
     }
 }
@@ -197,4 +200,27 @@ fn joint_configuration_in_the_log_needs_both_majorities() {
     assert_eq!(survivor_among(range.clone(), replicas.clone()), None);
     replicas[0].logged = joint;
     assert_eq!(survivor_among(range, replicas), Some(NodeId(1)));
+}
+
+#[test]
+fn replica_that_lost_log_entries_follows_a_leader_but_elects_none() {
+    let range = whole(&[1, 2, 3]);
+    for (leads, time, survivor) in [(false, 5, Some(NodeId(1))), (true, 10, None)] {
+        let intact = Replica { leads, ..replica(&range, NodeId(1), 9) };
+        let restored = Replica { abstains: true, ..replica(&range, NodeId(2), time) };
+        assert_eq!(survivor_among(range.clone(), vec![intact, restored]), survivor);
+    }
+}
+
+fn damaged(range: &RangeDescriptor, node: NodeId, time: u64) -> Replica {
+    Replica { is_damaged: true, has_rows: false, ..replica(range, node, time) }
+}
+
+#[test]
+fn damaged_replica_is_part_of_a_quorum_only_if_it_runs_and_is_not_ahead() {
+    let range = whole(&[1, 2, 3]);
+    for (time, survivor) in [(0, Some(NodeId(1))), (9, None), (10, Some(NodeId(1)))] {
+        let replicas = vec![replica(&range, NodeId(1), 9), damaged(&range, NodeId(2), time)];
+        assert_eq!(survivor_among(range.clone(), replicas), survivor, "{time}");
+    }
 }
