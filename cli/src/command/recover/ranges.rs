@@ -45,6 +45,12 @@ pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
     let plan = recovery(global).plan().await?;
     std::fs::write(file, plan.to_json())
         .map_err(|error| Failure::new(UNEXPECTED, format!("cannot write {name}: {error}")))?;
+    if !plan.damaged.is_empty() {
+        output::stderr_line(&format!(
+            "{name} lists damaged replicas, which the recovery deletes. Some of their rows may be readable: to keep \
+             them, copy the data directories of their nodes first, while these are stopped."
+        ));
+    }
     if global.format() == Format::Json {
         return report(file, &plan, false);
     }
@@ -73,8 +79,12 @@ pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
 
 fn effect(plan: &Plan) -> String {
     let lost: Vec<_> = plan.lost.iter().map(ToString::to_string).collect();
+    let damaged = match plan.damaged.len() {
+        0 => String::new(),
+        count => format!("delete {}, ", output::count(count, "damaged replica")),
+    };
     format!(
-        "exclude {} for ever, continue {} that may lack writes, and leave {} empty",
+        "exclude {} for ever, {damaged}continue {} that may lack writes, and leave {} empty",
         if lost.is_empty() { "no further node".to_owned() } else { lost.join(", ") },
         output::count(plan.pieces.len() - plan.emptied(), "range"),
         output::count(plan.emptied(), "span"),

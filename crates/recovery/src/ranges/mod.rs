@@ -19,5 +19,5 @@ mod steps;
 
 pub use calls::exclusions_of;
 pub use error::RecoveryError;
-pub use plan::{Piece, Plan, Survivor};
+pub use plan::{DamagedCopy, Piece, Plan, Survivor};
 pub use steps::{Progress, RangeRecovery};

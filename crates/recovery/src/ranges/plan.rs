@@ -20,6 +20,19 @@ pub struct Plan {
     pub lost: BTreeSet<NodeId>,
     /// The ranges that it creates, in key order.
     pub pieces: Vec<Piece>,
+    /// The damaged replicas that it deletes.
+    pub damaged: BTreeSet<DamagedCopy>,
+}
+
+/// A replica that cannot continue, although some of its rows may be readable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DamagedCopy {
+    /// Where it is.
+    pub node: NodeId,
+    /// Its range.
+    pub range: RangeId,
 }
 
 /// A span that becomes a new range.
@@ -64,6 +77,8 @@ struct File {
     lost_nodes: BTreeSet<NodeId>,
     ranges: Vec<Continued>,
     spans_without_copy: Vec<Emptied>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    damaged_copies_to_delete: BTreeSet<DamagedCopy>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -137,6 +152,7 @@ impl Plan {
             lost_nodes: self.lost.clone(),
             ranges: Vec::new(),
             spans_without_copy: Vec::new(),
+            damaged_copies_to_delete: self.damaged.clone(),
         };
         for Piece { span, survivor } in &self.pieces {
             let (from, to) = (Bound::of(span.start()), Bound::of(span.end()));
@@ -190,13 +206,23 @@ impl Plan {
         }
         let cluster = ClusterId(file.cluster.parse::<u64>().map_err(unreadable)?);
         let follows = file.follows_plan.parse::<u64>().map_err(unreadable)?;
-        Ok(Self { cluster, follows, lost: file.lost_nodes, pieces })
+        Ok(Self {
+            cluster,
+            follows,
+            lost: file.lost_nodes,
+            pieces,
+            damaged: file.damaged_copies_to_delete,
+        })
     }
 
     /// Fails unless this plan has everything that `needed` does.
     pub(super) fn check_includes(&self, needed: &Self) -> Result<(), RecoveryError> {
         if let Some(node) = needed.lost.difference(&self.lost).next() {
             return Err(RecoveryError::Outdated(format!("the state of node {node} has changed")));
+        }
+        if let Some(DamagedCopy { node, range }) = needed.damaged.difference(&self.damaged).next() {
+            let why = format!("the state of the copy of {range} on {node} has changed");
+            return Err(RecoveryError::Outdated(why));
         }
         let node = |piece: &Piece| piece.survivor.map(|survivor| survivor.node);
         for piece in &needed.pieces {

@@ -4,7 +4,7 @@
 //! copies of different ranges. Copies of one range are ordered by their last log entries, as in an election.
 
 use super::error::RecoveryError;
-use super::plan::{Piece, Survivor};
+use super::plan::{DamagedCopy, Piece, Survivor};
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaDescriptor, ReplicaId,
     ReplicaRole, Timestamp,
@@ -59,6 +59,8 @@ pub(super) struct Layout {
     pub pieces: Vec<Piece>,
     /// Nodes of lost ranges that do not respond. The meta service need not know them.
     pub absent: BTreeSet<NodeId>,
+    /// Damaged replicas that have keys of the pieces.
+    pub damaged: BTreeSet<DamagedCopy>,
     /// The highest version of any range.
     pub version: u64,
 }
@@ -245,7 +247,15 @@ pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
         .filter(|node| !survey.responding.contains(node))
         .collect();
     let version = cells.values().map(|cell| cell.version).max().unwrap_or(0);
-    Ok(Layout { intact, pieces, absent, version })
+    let damaged = survey
+        .replicas
+        .iter()
+        .filter(|copy| {
+            copy.is_damaged && pieces.iter().any(|piece| piece.span.overlaps(&copy.applied.span))
+        })
+        .map(|copy| DamagedCopy { node: copy.node, range: copy.applied.id })
+        .collect();
+    Ok(Layout { intact, pieces, absent, damaged, version })
 }
 
 fn has_every_key_once(mut spans: Vec<&KeyRange>) -> bool {

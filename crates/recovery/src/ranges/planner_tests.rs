@@ -1,9 +1,10 @@
 //! Plans for random histories, and for some chosen ones.
 #![allow(clippy::unwrap_used)]
 
+use super::plan::{DamagedCopy, Plan};
 use super::planner::{Replica, Survey, layout, map_changes};
 use isotherm_types::{
-    Key, KeyRange, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaRole, Timestamp,
+    ClusterId, Key, KeyRange, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaRole, Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -222,5 +223,45 @@ fn damaged_replica_is_part_of_a_quorum_only_if_it_runs_and_is_not_ahead() {
     for (time, survivor) in [(0, Some(NodeId(1))), (9, None), (10, Some(NodeId(1)))] {
         let replicas = vec![replica(&range, NodeId(1), 9), damaged(&range, NodeId(2), time)];
         assert_eq!(survivor_among(range.clone(), replicas), survivor, "{time}");
+    }
+}
+
+#[test]
+fn damaged_copy_is_deleted_only_by_a_plan_that_names_it() {
+    let (range, mut map) = (whole(&[1, 2, 3]), RangeMap::default());
+    let replicas = vec![damaged(&range, NodeId(1), 9)];
+    map.apply(&[range]).unwrap();
+    let found = layout(&Survey { map, responding: [NodeId(1)].into(), replicas }).unwrap();
+    let plan = Plan {
+        cluster: ClusterId(7),
+        follows: 0,
+        lost: found.absent,
+        pieces: found.pieces,
+        damaged: found.damaged,
+    };
+    assert_eq!(plan.emptied(), 1);
+    let mut read = Plan::from_json(plan.to_json().as_bytes()).unwrap();
+    assert_eq!(read.check_includes(&plan), Ok(()));
+    assert_eq!(read.damaged.pop_first(), Some(DamagedCopy { node: NodeId(1), range: RangeId(1) }));
+    assert!(read.check_includes(&plan).is_err());
+}
+
+#[test]
+fn placeholder_of_a_rebuilt_map_gets_the_rows_of_an_outdated_copy() {
+    let old = whole(&[1, 2, 3]);
+    let halves = old.span.split_at(&[Key::from("m")]).unwrap();
+    let left =
+        RangeDescriptor { span: halves[0].clone(), epoch: old.epoch.next_version(), ..old.clone() };
+    let mut placeholder = RangeDescriptor::first(RangeId(9), halves[1].clone(), &[NodeId(7)]);
+    placeholder.epoch = Default::default();
+    let mut map = RangeMap::default();
+    map.apply(&[left, placeholder]).unwrap();
+    for (replicas, node) in
+        [(vec![replica(&old, NodeId(1), 9)], Some(NodeId(1))), (Vec::new(), None)]
+    {
+        let survey = Survey { map: map.clone(), responding: [NodeId(1)].into(), replicas };
+        let pieces = layout(&survey).unwrap().pieces;
+        assert_eq!(pieces[0].span, KeyRange::all());
+        assert_eq!(pieces[0].survivor.map(|survivor| survivor.node), node);
     }
 }

@@ -125,6 +125,7 @@ impl RangeRecovery {
             follows: state.plan,
             lost,
             pieces: layout.pieces.clone(),
+            damaged: layout.damaged.clone(),
         };
         Ok(Situation { state, map: survey.map, responding: survey.responding, layout, needed })
     }
