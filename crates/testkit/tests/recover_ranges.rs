@@ -196,6 +196,12 @@ async fn span_without_a_copy_is_emptied_on_request_and_restored_alone() {
     expect(&operator.run("status"), 6, "1 spans became empty");
 
     assert_eq!(operator.ok(&format!("restore {backup} --from h --to m")).json()["rows"], 5);
-    assert_eq!(operator.ok("get m").out.trim(), "later");
+    for key in ["g", "h", "lz"] {
+        operator.ok(&format!("put {key} later"));
+    }
+    operator.ok(&format!("restore {backup} --from h --to m --overwrite --yes"));
+    for (key, value) in [("g", "later"), ("h", "h"), ("m", "later")] {
+        assert_eq!(operator.ok(&format!("get {key}")).out.trim(), value);
+    }
     operator.assert_serves();
 }

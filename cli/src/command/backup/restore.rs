@@ -57,7 +57,13 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let stop = stop_signal()?;
     let mut shown = ProgressBar::hidden();
     let restored = plan.run(&stop, |event| show(event, &mut shown)).await;
-    restored.map_err(|error| restore_failure::of_run(error, chosen, args.settings))?;
+    restored.map_err(|error| {
+        let failure = restore_failure::of_run(error, chosen, args.settings);
+        match is_part {
+            true => with_note(failure, "Keep --from and --to, or other rows are written over."),
+            false => failure,
+        }
+    })?;
     report(global, chosen, &manifest, false, started)
 }
 

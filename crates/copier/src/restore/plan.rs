@@ -78,8 +78,9 @@ impl RestorePlan {
         options: RestoreOptions,
     ) -> Result<Self, RestoreError> {
         let manifest = backup.manifest();
-        let mut target = Target::of(manifest, options.into.clone())?;
-        target.span = target.span.intersect(&options.span).ok_or(RestoreError::OutsideBackup)?;
+        let whole = Target::of(manifest, options.into.clone())?;
+        let span = whole.span.intersect(&options.span).ok_or(RestoreError::OutsideBackup)?;
+        let target = Target { span, ..whole.clone() };
         // First, because it can take hours, in which the cluster and the rights can change.
         let content = check_rows_on_thread(backup.clone(), target.clone()).await?;
         // Fails if a node does not know the digest yet.
@@ -95,7 +96,8 @@ impl RestorePlan {
             Err(error) if error.kind == ErrorKind::Condition => false,
             status => status.map(|_| true)?,
         };
-        check_writes(client, &target, is_admin).await?;
+        // Trial writes prove a right only for a whole prefix, not for the keys between two bounds.
+        check_writes(client, if is_admin { &target } else { &whole }, is_admin).await?;
         // A bound need not be the key of a row, so it can become too long although all rows fit.
         let mut bounds: Vec<Key> =
             manifest.range_bounds().iter().map(|key| target.key(key)).collect();

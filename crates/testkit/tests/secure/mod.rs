@@ -184,11 +184,17 @@ fn certificates_decide_who_may_do_what() {
         let done = secured.run(certs, line);
         assert_eq!(done.code, 0, "{line}: {done:?}");
     }
+    let plan = secured.path("plan.json");
+    let content = r#"{"format": 1, "cluster": "7", "follows_plan": "0", "lost_nodes": [1],
+        "ranges": [], "spans_without_copy": [{"from": "", "to": ""}]}"#;
+    fs::write(&plan, content).unwrap();
+    let apply = format!("recover apply {} --yes --allow-empty", plan.display());
     for line in [
         "status",
         "config set history.retention 1s",
         "range split j",
         "recover plan",
+        apply.as_str(),
         "recover acknowledge",
         "range move r1 --from 1 --to 2",
     ] {
@@ -197,6 +203,15 @@ fn certificates_decide_who_may_do_what() {
         assert!(refused.code == 5 && refused.err.contains("do not suffice"), "{line}: {refused:?}");
         assert!(started.elapsed() < Duration::from_secs(3), "refused at once, without repetitions");
     }
+
+    // The right for the first keys of a span does not suffice to restore it.
+    let partial = secured.create(&ca, "partial", "create-client part --read k --write ka");
+    let backup = secured.path("backup").display().to_string();
+    secured.admin("put kb 1");
+    secured.admin(&format!("backup create {backup} --prefix k"));
+    let refused =
+        secured.run(&partial, &format!("restore {backup} --from ka --to kz --overwrite --yes"));
+    assert!(refused.code == 5 && refused.err.contains("trial write"), "{refused:?}");
 
     // A revoked certificate is refused, until it is no longer revoked.
     let get_until = |code: i32| {
