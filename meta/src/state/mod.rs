@@ -20,6 +20,8 @@ mod nodes;
 mod operation;
 mod operations;
 mod recovery;
+#[cfg(test)]
+mod recovery_tests;
 mod replica_count;
 mod reply;
 mod revision;

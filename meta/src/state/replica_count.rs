@@ -1,5 +1,6 @@
 //! The setting with the number of replicas.
 
+use super::command::Founding;
 use std::collections::BTreeMap;
 
 /// Name of the setting. Until it is set, the number is that with which the cluster was founded.
@@ -8,4 +9,16 @@ pub const REPLICA_COUNT: &str = "replica.count";
 /// The number that an operator has set, among the changed `settings`.
 pub(super) fn chosen(settings: &BTreeMap<String, String>) -> Option<usize> {
     settings.get(REPLICA_COUNT)?.parse().ok()
+}
+
+/// For a state that continues from a copy, since which the number may have been raised. It keeps its value, but removes
+/// no replica until an operator sets it again.
+pub(super) fn stop_removals(
+    settings: &mut BTreeMap<String, String>,
+    founding: Option<&mut Founding>,
+) {
+    if let Some((count, founding)) = chosen(settings).zip(founding) {
+        founding.replicas = count;
+        settings.remove(REPLICA_COUNT);
+    }
 }
