@@ -111,9 +111,14 @@ impl MetaLink {
         id == 0 || first().map_or_else(|known| known == id, |_| true)
     }
 
+    /// Makes members of other clusters, and of earlier generations, refuse a request.
+    pub fn naming(&self) -> NameCluster {
+        NameCluster(self.cluster.clone(), self.generation())
+    }
+
     /// A client whose requests only a member of this link's cluster accepts.
     fn client(&self, address: &str) -> Result<MetaClient, WireError> {
-        self.client_naming(address, NameCluster(self.cluster.clone(), self.generation()))
+        self.client_naming(address, self.naming())
     }
 
     fn client_naming(&self, address: &str, name: NameCluster) -> Result<MetaClient, WireError> {
@@ -125,7 +130,7 @@ impl MetaLink {
     /// A client of the remembered leader for changes of the members. For the `call` of [`Self::ask`].
     pub fn membership(&self) -> Option<MembershipClient> {
         let leader = self.state.lock().leader.clone()?;
-        let name = NameCluster(self.cluster.clone(), self.generation());
+        let name = self.naming();
         Some(MembershipServiceClient::new(InterceptedService::new(
             self.channel(&leader).ok()?,
             name,

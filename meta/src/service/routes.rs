@@ -48,10 +48,10 @@ pub(crate) fn routes(
     let mut routes = Routes::builder();
     routes
         .add_service(service)
-        .add_service(InterceptedService::new(membership, check))
+        .add_service(InterceptedService::new(membership, check.clone()))
         .add_service(health_service(SERVICES, is_ready, stop))
         .add_service(process_service())
-        .add_service(recovery)
+        .add_service(InterceptedService::new(recovery, check))
         .add_service(reflection);
     Ok(routes)
 }

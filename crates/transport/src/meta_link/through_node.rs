@@ -1,6 +1,7 @@
 //! Seeds that are nodes: such an address stands for the members that the node knows.
 
 use super::{MetaLink, NameCluster, failure};
+use crate::generation::is_superseded;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use isotherm_proto::WireError;
@@ -65,7 +66,10 @@ impl MetaLink {
         let response = response.map_err(|status| failure(&address, &status))?.into_inner();
         let why = if response.cluster_id != cluster {
             "it does not belong to the cluster of the node"
-        } else if response.table.as_ref().map_or(0, |table| table.generation) < generation {
+        } else if is_superseded(
+            response.table.as_ref().map_or(0, |table| table.generation),
+            generation,
+        ) {
             "it was replaced by a recovery"
         } else if response.leader == 0 {
             "no leader is known"
