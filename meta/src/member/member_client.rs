@@ -2,6 +2,7 @@
 
 use crate::state::MemberTable;
 use futures::future::BoxFuture;
+use isotherm_transport::is_superseded;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId};
 use std::time::Duration;
 
@@ -30,6 +31,13 @@ pub(crate) struct MemberReport {
     pub supports: ClusterVersion,
     /// Version of its software.
     pub software: String,
+}
+
+impl MemberReport {
+    /// Whether the member has a state from before `generation`. Its id and cluster may be those of a present member.
+    pub(crate) fn is_replaced_by(&self, generation: u64) -> bool {
+        self.cluster.is_some() && is_superseded(self.table.generation, generation)
+    }
 }
 
 /// Asks all `members` at once for their reports, for a second at most.

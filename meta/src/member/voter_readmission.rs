@@ -120,7 +120,12 @@ impl VoterReadmission {
 
     async fn query_others(&self, ids: &[NodeId]) -> Others {
         let (me, table) = (self.meta.me(), self.meta.member_table());
-        let responses = ask_all(&*self.client, self.meta.others()).await;
+        let mut responses = ask_all(&*self.client, self.meta.others()).await;
+        for (_, response) in &mut responses {
+            if response.as_ref().is_ok_and(|report| report.is_replaced_by(table.generation)) {
+                *response = Err("it has a state from before a recovery".to_owned());
+            }
+        }
         let reports = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
         for report in reports() {
             let is_own = self.meta.cluster().is_none_or(|own| report.cluster == Some(own));

@@ -22,6 +22,8 @@ pub(crate) enum MemberFault {
         "belongs to another cluster: start it with an empty data directory, and with the present members in --join"
     )]
     OtherCluster,
+    #[error("has a state from before a recovery: start it with an empty data directory")]
+    Replaced,
     #[error("has older software than the cluster needs: upgrade it")]
     OldSoftware,
     #[error("has not reached the other members: its --join must name them")]
@@ -37,6 +39,8 @@ fn fault_in(meta: &Meta, id: NodeId, report: &MemberReport) -> Option<MemberFaul
         Some(MemberFault::OtherId)
     } else if report.cluster.is_some() && report.cluster != meta.cluster() {
         Some(MemberFault::OtherCluster)
+    } else if report.is_replaced_by(meta.generation()) {
+        Some(MemberFault::Replaced)
     } else if report.supports < meta.state().version() {
         Some(MemberFault::OldSoftware)
     } else if report.cluster.is_none() && !report.table.is_stored() {

@@ -74,7 +74,13 @@ async fn check_moved(
     address: &str,
 ) -> Result<(), RequestError> {
     match ask_all(client, vec![(id, address.to_owned())]).await.pop() {
-        Some((_, Ok(report))) if report.member == id && report.cluster == meta.cluster() => Ok(()),
+        Some((_, Ok(report)))
+            if report.member == id
+                && report.cluster == meta.cluster()
+                && !report.is_replaced_by(meta.generation()) =>
+        {
+            Ok(())
+        }
         _ => Err(refusal(format!(
             "member {} exists, and does not run at {address}: give a new member a new id",
             id.get()
@@ -88,7 +94,10 @@ fn check_faults(next: &MemberTable, mut faults: Faults) -> Result<(), RequestErr
         && let Some(fault) = faults.remove(&id)
         && matches!(
             fault,
-            MemberFault::OtherId | MemberFault::OtherCluster | MemberFault::OldSoftware
+            MemberFault::OtherId
+                | MemberFault::OtherCluster
+                | MemberFault::Replaced
+                | MemberFault::OldSoftware
         )
     {
         return Err(refusal(format!("member {} {fault}", id.get())));

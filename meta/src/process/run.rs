@@ -117,6 +117,8 @@ impl Member {
         let ids: Vec<_> = members.iter().map(|(id, _)| *id).collect();
         let client: Arc<dyn MemberClient> = Arc::new(GrpcMembers);
         let meta = Arc::new(Meta::new(me, members, group.clone(), cluster.clone()));
+        // At once: former members with the same ids would accept messages without it.
+        generation.set_own(Incarnation(meta.generation()));
         let checked = check_members(&meta, &*log, &*client, &ids).await;
         if let Err(error) = checked {
             group.shutdown().await;

@@ -3,6 +3,7 @@
 mod bootstrap;
 mod catalog;
 mod fixtures;
+mod generations;
 mod imports;
 mod leadership;
 mod limits;
