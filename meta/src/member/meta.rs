@@ -111,6 +111,12 @@ impl Meta {
         self.group.state().read_recursive().revision().generation
     }
 
+    /// Whether this member is bound to [`Self::generation`]. One that waits for its first state is not, even if its
+    /// directory names a cluster.
+    pub(crate) fn has_generation(&self) -> bool {
+        self.cluster().is_some() && (self.group.votes() || self.state().cluster().is_some())
+    }
+
     pub(crate) fn me(&self) -> NodeId {
         self.me
     }
@@ -147,7 +153,7 @@ impl Meta {
     /// Takes a table of this cluster from another process, if it is newer. Only committed tables are passed on.
     pub(crate) fn hear(&self, table: MemberTable) {
         // A member that a recovery has replaced must not pass for one of the new generation.
-        if self.cluster().is_some() && table.generation != self.generation() {
+        if self.has_generation() && table.generation != self.generation() {
             return;
         }
         let mut heard = self.heard.lock();

@@ -39,7 +39,7 @@ impl OwnMembers {
         // Members send their generation as their incarnation. One without a state may join any newer one.
         let (theirs, ours) = (header.from_incarnation, table.generation);
         if is_superseded(theirs, ours)
-            || (self.meta.cluster().is_some() && is_superseded(ours, theirs))
+            || (self.meta.has_generation() && is_superseded(ours, theirs))
         {
             return Err(format!("this member belongs to generation {ours}, not to {theirs}"));
         }

@@ -1,12 +1,16 @@
 //! Members after a recovery of the service.
 #![allow(clippy::unwrap_used)]
 
-use super::fixtures::member;
-use crate::member::{MemberClient, MemberReport};
+use super::fixtures::{FOUNDING, member};
+use super::test_member::TestMember;
+use crate::member::{MemberClient, MemberReport, Meta};
 use crate::membership::{MemberOrder, order_members};
 use crate::state::{Command, MemberTable};
 use futures::future::BoxFuture;
+use isotherm_raft::MemberRole;
 use isotherm_types::NodeId;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// The same member at every address.
 struct Reporting(MemberReport);
@@ -35,4 +39,18 @@ async fn former_member_is_neither_added_nor_taken_for_one_that_has_moved() {
         assert!(refused.message.contains(why), "{refused}");
     }
     leader.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_with_an_identity_but_no_state_follows_a_recovered_service() {
+    let dir = tempfile::tempdir().unwrap();
+    let empty = TestMember::open(&Arc::default(), 2, 2, dir.path(), FOUNDING).await;
+    for (role, generation) in [(MemberRole::Votes, 0), (MemberRole::None, 1)] {
+        empty.group.take(role);
+        let meta =
+            Meta::new(empty.id(), Vec::new(), empty.group.clone(), Arc::new(AtomicU64::new(9)));
+        meta.hear(recovered());
+        assert_eq!(meta.member_table().generation, generation, "{role:?}");
+    }
+    empty.close().await;
 }
