@@ -5,9 +5,13 @@ use crate::common::operator::{DENIED, Operator};
 use crate::common::script::{CommandOutput, Script};
 use crate::common::{client, ranges};
 use isotherm_testkit::Member::{Meta, Node};
-use isotherm_testkit::{ClusterOptions, Member, PortBlock, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{
+    ClusterOptions, Member, PortBlock, ProcessCluster, faults_binary, isotherm_binary,
+};
+use isotherm_types::Fault;
 use serde_json::json;
 use std::fs;
+use std::process::Command;
 use tempfile::TempDir;
 
 /// The command that continues with `member`, without `--yes`.
@@ -81,18 +85,19 @@ async fn recovery_of_a_meta_service_that_responds_is_refused() {
 async fn interrupted_recovery_of_the_meta_service_completes_when_repeated() {
     let mut operator = with_one_node().await;
     operator.lose_disks(&[Meta(0)]);
-    let (line, dir) =
-        (format!("{} --yes", recover(&operator.cluster, Meta(0))), operator.data_dir(Meta(0)));
-    operator.ok(&line);
-    // As if it had ended after the node adopted the generation, with a part of the new log.
-    fs::remove_file(dir.join("identity.json")).unwrap();
-    fs::rename(dir.join("raft"), dir.join("raft.new")).unwrap();
-    fs::remove_file(dir.join("raft.new/CURRENT")).unwrap();
-    assert_eq!(operator.ok(&line).json()["source"], "nodes");
-    // As if it had ended before its last step.
-    fs::rename(dir.join("raft"), dir.join("raft.new")).unwrap();
+    let line = format!("{} --yes", recover(&operator.cluster, Meta(0)));
+    let usual = operator.script.command(&line.split(' ').collect::<Vec<_>>());
+    // The last attempt finds the state only in the new log of the one before it.
+    for step in [1, 2, 3, 4, 5, 6, 3] {
+        let mut command = Command::new(faults_binary().unwrap());
+        command.args(usual.get_args());
+        command.envs(usual.get_envs().filter_map(|(name, value)| value.map(|value| (name, value))));
+        command.env(Fault::StopAtRecoveryStep.variable(), step.to_string());
+        let stopped: CommandOutput = command.output().unwrap().into();
+        assert!(stopped.err.contains("stopped by a fault switch"), "step {step}: {stopped:?}");
+    }
     let done = operator.ok(&line).json();
-    assert!(done["source"] == "member" && done["generation"] == 3, "{done}");
+    assert!(done["source"] == "member" && done["generation"] == 7, "{done}");
     operator.launch(&[Meta(0)]);
     operator.assert_serves();
 }

@@ -1,6 +1,6 @@
 //! The data directory of the member that continues: what it has left, and its new log.
 
-use super::error::RecoveryError;
+use super::error::{RecoveryError, after_step};
 use crate::inspect::read_whole_log;
 use crate::process::{clear_removal, close_log};
 use crate::state::MetaState;
@@ -69,12 +69,16 @@ pub(super) async fn write(
     identity: Identity,
     state: &MetaState,
 ) -> Result<Option<PathBuf>, RecoveryError> {
-    let staged = dir.path().join(STAGED);
+    let (staged, current) = (dir.path().join(STAGED), dir.raft_dir().to_owned());
     let log: RocksLog = blocking(move || {
-        if staged.try_exists()? {
+        if is_empty(&current)? && matches!(read_whole_log(&staged), Ok(Some(_))) {
+            // This attempt continues from it, and so must the next one if this one ends early too.
+            fs::rename(&staged, &current)?;
+        } else if staged.try_exists()? {
             fs::remove_dir_all(&staged)?;
         }
         fs::create_dir(&staged)?;
+        after_step(3)?;
         Ok(RocksLog::open(&staged, LogOptions::default())?)
     })
     .await?;
@@ -82,12 +86,15 @@ pub(super) async fn write(
     let seeded = seed(&*log, identity.node, state.snapshot()).await;
     close_log(log).await;
     seeded?;
+    after_step(4)?;
     let aside = dir.path().join(format!("raft.before-{}", state.revision().generation));
     blocking(move || {
         let kept = move_aside(dir.raft_dir(), aside)?;
+        after_step(5)?;
         dir.set_identity(identity)?;
         dir.clear_damage()?;
         clear_removal(dir.path())?;
+        after_step(6)?;
         fs::rename(dir.path().join(STAGED), dir.raft_dir())?;
         File::open(dir.path())?.sync_all()?;
         Ok(kept)
@@ -95,8 +102,12 @@ pub(super) async fn write(
     .await
 }
 
+fn is_empty(dir: &Path) -> Result<bool, RecoveryError> {
+    Ok(fs::read_dir(dir)?.next().is_none())
+}
+
 fn move_aside(log: &Path, mut to: PathBuf) -> Result<Option<PathBuf>, RecoveryError> {
-    if fs::read_dir(log)?.next().is_none() {
+    if is_empty(log)? {
         fs::remove_dir(log)?;
         return Ok(None);
     }

@@ -2,6 +2,7 @@
 
 use isotherm_storage::StorageError;
 use isotherm_transport::status_text;
+use isotherm_types::Fault;
 use thiserror::Error;
 use tonic::{Code, Status};
 
@@ -34,6 +35,14 @@ impl RecoveryError {
             }
             _ => Self::Unreachable(why),
         }
+    }
+}
+
+/// Lets tests end a recovery after each of its steps.
+pub(super) fn after_step(step: u64) -> Result<(), RecoveryError> {
+    match Fault::StopAtRecoveryStep.value() == step {
+        true => Err(RecoveryError::Storage("stopped by a fault switch".to_owned())),
+        false => Ok(()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Decides what the meta service continues with, and carries that out.
 
 use super::directory::{self, Remains};
-use super::error::RecoveryError;
+use super::error::{RecoveryError, after_step};
 use super::map;
 use super::survey::{Survey, addresses};
 use crate::nodes::with_gap;
@@ -147,6 +147,7 @@ impl MetaRecovery {
         // The meta service may have returned while the operator read the findings.
         survey.wait_for_silence().await?;
         let dir = directory::lock(options.data_dir.clone()).await?;
+        after_step(1)?;
         // The generation keeps all former members out, so their ids are free again.
         let addresses = [(member, options.address)].into();
         let members =
@@ -156,6 +157,7 @@ impl MetaRecovery {
             .iter()
             .map(|witness| witness.require(witness.client.adopt(cluster, &members)));
         let reports = try_join_all(adoptions).await?;
+        after_step(2)?;
         if reports
             .iter()
             .any(|report| report.generation != number || report.copy > state.revision())
