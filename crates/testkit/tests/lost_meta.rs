@@ -77,8 +77,18 @@ async fn recovery_of_a_meta_service_that_responds_is_refused() {
         let refused = operator.run(&format!("{} --yes", recover(&operator.cluster, member)));
         assert!(refused.code == 5 && refused.err.contains(why), "{refused:?}");
     }
-    assert!(!operator.data_dir(other).join("FORMAT").exists());
     operator.assert_serves();
+
+    // A node that does not find the member is no proof of its loss.
+    let [used, unused] =
+        [Meta(0), other].map(|m| operator.cluster.process(m).spec().listen.to_string());
+    operator.kill(&[Node(0)]);
+    operator.set_flag(Node(0), "--meta", Some(&unused));
+    operator.launch(&[Node(0)]);
+    let line = recover(&operator.cluster, other).replace(&unused, &used);
+    let refused = operator.until(&format!("{line} --yes"), |output| output.code != 3);
+    assert!(refused.code == 5 && refused.err.contains("leads a quorum"), "{refused:?}");
+    assert!(!operator.data_dir(other).join("FORMAT").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

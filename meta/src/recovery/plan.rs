@@ -88,7 +88,12 @@ impl MetaRecovery {
         let state = newer(survey.newest_copy(cluster).await?, survivor.as_ref())?;
 
         let generations = survey.witnesses.iter().map(|witness| witness.report.generation);
-        let generation = generations.fold(state.revision().generation, u64::max).saturating_add(1);
+        let last = generations.fold(state.revision().generation, u64::max);
+        let member =
+            options.id.or(remains.identity.map(|identity| identity.node.get())).unwrap_or(1);
+        let mut members = BTreeSet::from_iter(state.member_table().addresses.clone());
+        members.insert((NodeId(member), options.address.clone()));
+        survey.check_no_leader(members, last).await?;
         // The replicas of an excluded node may have a history of their own.
         let belongs = |node: NodeId| state.intent(node) != NodeIntent::Decommissioned;
         survey.witnesses.retain(|witness| belongs(witness.report.node));
@@ -114,11 +119,8 @@ impl MetaRecovery {
         let findings = Findings {
             cluster,
             version: state.version(),
-            generation,
-            member: options
-                .id
-                .or(remains.identity.map(|identity| identity.node.get()))
-                .unwrap_or(1),
+            generation: last.saturating_add(1),
+            member,
             has_survivor: survivor.is_some(),
             damage: remains.damage,
             missing_nodes: missing.collect(),

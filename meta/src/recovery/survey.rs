@@ -1,10 +1,11 @@
 //! Finds the nodes of a cluster, and the newest copy of the state of its meta service.
 
 use super::error::RecoveryError;
-use crate::service::{WitnessClient, WitnessReport};
+use crate::member::ask_all;
+use crate::service::{GrpcMembers, WitnessClient, WitnessReport};
 use crate::state::{MetaState, NodeIntent, Revision};
 use futures::future::{join_all, try_join_all};
-use isotherm_types::ClusterId;
+use isotherm_types::{ClusterId, NodeId};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tonic::Status;
@@ -123,6 +124,37 @@ impl Survey {
             }
             tokio::time::sleep(POLL).await;
         }
+    }
+
+    /// Fails if one of `members`, or of those that the nodes know, leads a quorum of `generation` or a later one. The
+    /// nodes that respond may merely be cut off from it.
+    pub async fn check_no_leader(
+        &self,
+        mut members: BTreeSet<(NodeId, String)>,
+        generation: u64,
+    ) -> Result<(), RecoveryError> {
+        let cluster = self.cluster()?;
+        let mut requests = Vec::new();
+        for witness in &self.witnesses {
+            requests.push(witness.require(witness.client.members()));
+        }
+        for table in try_join_all(requests).await? {
+            members.extend(table.addresses);
+        }
+        for (_, response) in ask_all(&GrpcMembers, Vec::from_iter(members)).await {
+            if let Ok(report) = response
+                && report.cluster == Some(cluster)
+                && report.leader == Some(report.member)
+                && !report.is_replaced_by(generation)
+            {
+                return Err(RecoveryError::Refused(format!(
+                    "member {} leads a quorum, so the meta service needs no recovery, and nothing was changed. Check the \
+                     network and the --meta of the nodes, which get no response from it",
+                    report.member.get()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The newest copy of any node. Each copy may name more nodes, which may have newer ones.

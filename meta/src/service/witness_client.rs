@@ -2,6 +2,7 @@
 
 use crate::state::{MemberTable, MetaState, Revision};
 use isotherm_proto::internal as pb;
+use isotherm_proto::internal::known_members_service_client::KnownMembersServiceClient;
 use isotherm_proto::internal::witness_service_client::WitnessServiceClient;
 use isotherm_transport::{Channel, channel};
 use isotherm_types::limits::{ADMIN_RESPONSE_TIMEOUT, MESSAGE_BYTES_MAX, RANGES_MAX};
@@ -41,12 +42,21 @@ async fn in_time<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> 
 }
 
 /// Asks one node, with the credentials of this process.
-pub(crate) struct WitnessClient(WitnessServiceClient<Channel>);
+pub(crate) struct WitnessClient(WitnessServiceClient<Channel>, KnownMembersServiceClient<Channel>);
 
 impl WitnessClient {
     pub fn new(address: &str) -> Result<Self, Status> {
         let channel = channel(address).map_err(|e| Status::unavailable(e.to_string()))?;
-        Ok(Self(WitnessServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)))
+        let members = KnownMembersServiceClient::new(channel.clone());
+        Ok(Self(
+            WitnessServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX),
+            members,
+        ))
+    }
+
+    pub async fn members(&self) -> Result<MemberTable, Status> {
+        let known = in_time(self.1.clone().known_members(pb::KnownMembersRequest {})).await?;
+        Ok(known.table.unwrap_or_default().into())
     }
 
     pub async fn report(&self) -> Result<WitnessReport, Status> {
