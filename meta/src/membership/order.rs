@@ -114,7 +114,8 @@ fn check_faults(next: &MemberTable, mut faults: Faults) -> Result<(), RequestErr
 }
 
 impl MemberOrder {
-    fn check(&self) -> Result<(), String> {
+    /// Refuses an id or an address with which no member can be started.
+    pub(crate) fn check(&self) -> Result<(), String> {
         let Some((id, address)) = &self.add else {
             return self.remove.map(|_| ()).ok_or_else(|| "no member is named".to_owned());
         };

@@ -4,6 +4,7 @@ use super::directory::{self, Remains};
 use super::error::{RecoveryError, after_step};
 use super::map;
 use super::survey::{Survey, addresses};
+use crate::membership::MemberOrder;
 use crate::nodes::with_gap;
 use crate::state::{Kind, MemberTable, MetaState, NextGeneration, NodeIntent};
 use futures::future::try_join_all;
@@ -179,9 +180,6 @@ impl MetaRecovery {
 }
 
 fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
-    if options.id == Some(0) {
-        return Err(RecoveryError::Invalid("member ids start at 1".to_owned()));
-    }
     for address in options.nodes.iter().chain([&options.address]) {
         let checked = if address.len() > ADDRESS_BYTES_MAX {
             Err("it is too long")
@@ -194,7 +192,8 @@ fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
             ))
         })?;
     }
-    Ok(())
+    let add = Some((NodeId(options.id.unwrap_or(1)), options.address.clone()));
+    MemberOrder { add, remove: None }.check().map_err(RecoveryError::Invalid)
 }
 
 /// Asks the nodes that were named, or else those that the directory knows.
@@ -280,4 +279,29 @@ fn tiled(
     let mut tiled = RangeMap::default();
     tiled.apply(&ranges).map_err(|e| RecoveryError::Refused(e.to_string()))?;
     Ok(tiled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn member_that_could_not_be_started_is_refused() {
+        let is_valid = |id: u64, address: &str| {
+            let (id, address) = (Some(id), address.to_owned());
+            check_options(&RecoveryOptions {
+                data_dir: PathBuf::new(),
+                id,
+                address,
+                nodes: Vec::new(),
+            })
+            .is_ok()
+        };
+        assert!(is_valid(65_535, "a:1"));
+        for (id, address) in
+            [(0, "a:1"), (65_536, "a:1"), (1, "a:1,b:2"), (1, "1=a:1"), (1, "http://a:1")]
+        {
+            assert!(!is_valid(id, address), "{id} at {address}");
+        }
+    }
 }
