@@ -103,6 +103,19 @@ async fn only_member_is_replaced_without_a_client_error_and_stays_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn node_that_was_down_finds_the_successor_of_the_only_member() {
+    let mut operator = start(1).await;
+    operator.kill(&[Node(0)]);
+    let new = operator.cluster.add_meta().unwrap();
+    operator
+        .ok(&format!("meta replace 1 {} --wait --timeout 60s", operator.cluster.join_entry(new)));
+    assert_ends(&mut operator, Meta(0), 8, "member 1 was removed").await;
+    operator.launch(&[Node(0)]);
+    operator.script.meta = operator.cluster.meta_addresses().join(",");
+    operator.eventually_ok("incr 0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn members_are_removed_only_if_a_quorum_remains() {
     let mut operator = start(3).await;
     let leader = leader_index(&operator);

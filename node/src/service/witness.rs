@@ -148,7 +148,8 @@ impl WitnessService for WitnessRpc {
         request: Request<pb::MetaGeneration>,
     ) -> Result<Response<pb::MetaGeneration>, Status> {
         let table = self.checked_table(request.into_inner())?;
-        if table.generation > 0 {
+        // Also after a mere change: all members that this node knows may have left while it was down.
+        if table.revision > 0 {
             self.meta.learn_members(table);
         }
         Ok(Response::new(pb::MetaGeneration {
