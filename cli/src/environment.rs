@@ -205,4 +205,17 @@ mod tests {
         let all = [("ISOTHERM_PREFIX", "p/"), ("ISOTHERM_YES", "1"), ("ISOTHERM_ALL", "1")];
         assert_eq!(completed(&all, &["isotherm", "delete"]), ["isotherm", "delete"]);
     }
+
+    #[test]
+    fn members_are_listed_in_the_environment_of_a_member() {
+        let is_accepted = |variables: &[(&str, &str)], args: &[&str]| {
+            show_in_help(crate::args::Args::command())
+                .try_get_matches_from(completed(variables, args))
+                .is_ok()
+        };
+        let member = [("ISOTHERM_DATA_DIR", "d"), ("ISOTHERM_ID", "2"), ("ISOTHERM_META", "a:1")];
+        let (run, list) = (["isotherm", "meta"], ["isotherm", "meta", "list"]);
+        assert!(is_accepted(&member, &list) && is_accepted(&[], &list));
+        assert!(is_accepted(&member, &run) && !is_accepted(&[], &run));
+    }
 }

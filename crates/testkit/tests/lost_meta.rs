@@ -24,6 +24,15 @@ fn recover(cluster: &ProcessCluster, member: Member) -> String {
     )
 }
 
+async fn with_three_members() -> Operated {
+    let operator = Operated::start(with_members(3)).await;
+    // A cluster whose members start slowly begins at an old version, at which nodes keep no copy.
+    operator.eventually_ok("upgrade finalize");
+    // Takes a heartbeat.
+    operator.run(&format!("node can-stop {}", operator.id(Node(2))));
+    operator
+}
+
 async fn with_one_node() -> Operated {
     Operated::start(ClusterOptions { nodes: 1, ..with_members(1) }).await
 }
@@ -114,7 +123,7 @@ async fn interrupted_recovery_of_the_meta_service_completes_when_repeated() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn former_quorum_ends_and_all_nodes_follow_the_member_at_another_address() {
-    let mut operator = Operated::start(with_members(3)).await;
+    let mut operator = with_three_members().await;
     let former = operator.cluster.metas();
     operator.kill(&[Meta(0), Meta(1), Meta(2), Node(2)]);
     let member = operator.cluster.plan_meta().unwrap();
@@ -137,7 +146,7 @@ async fn former_quorum_ends_and_all_nodes_follow_the_member_at_another_address()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn last_of_three_machines_recovers_the_meta_service_and_then_the_ranges() {
-    let mut operator = Operated::start(with_members(3)).await;
+    let mut operator = with_three_members().await;
     crate::common::replicas_are_equal(&client(&operator.cluster)).await;
     operator.lose_disks(&[Meta(1), Meta(2), Node(1), Node(2)]);
     operator.kill(&[Meta(0)]);
@@ -158,6 +167,7 @@ fn recovery_needs_an_administrator_and_keeps_revocations_that_the_survivor_lacks
     let options = ClusterOptions { nodes: 1, ..with_members(3) };
     let (root, mut cluster) =
         Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), options);
+    root.until_ok("upgrade finalize");
     let [kept, dropped] = ["kept", "dropped"].map(|name| {
         root.ok(&format!("user create {name}"));
         root.ok(&format!("grant {name} write --prefix k"));

@@ -104,9 +104,11 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::state::catalog_tests::migrated;
-    use crate::state::{Kind, NodeRecord};
+    use crate::state::{
+        Kind, NodeIntent, NodeRecord, PossibleLoss, REPLICA_COUNT, RecoveryCommand,
+    };
     use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABELS_BYTES_MAX, NODES_MAX};
-    use isotherm_types::{Incarnation, NodeId};
+    use isotherm_types::{Incarnation, KeyRange, NodeId};
 
     #[test]
     fn copy_and_catalog_give_the_state_without_its_ranges() {
@@ -148,5 +150,41 @@ mod tests {
         let copy = state.to_copy();
         assert!(copy.len() <= META_COPY_BYTES_MAX, "{} bytes", copy.len());
         assert_eq!(MetaState::from_copy(&copy, []).unwrap().nodes().len(), NODES_MAX);
+    }
+
+    #[test]
+    fn next_generation_keeps_the_replica_count_the_exclusions_and_the_possible_loss() {
+        let mut state = migrated();
+        let loss = Some(PossibleLoss {
+            continued: 1,
+            emptied: 0,
+            complete_until: Timestamp(7),
+            span: KeyRange::all(),
+        });
+        let begin = RecoveryCommand::Begin {
+            plan: 1,
+            follows: 0,
+            lost: vec![NodeId(3)],
+            loss: loss.clone(),
+            now_ms: 0,
+        };
+        let count = Command::SetSetting { name: REPLICA_COUNT.into(), value: "5".into() };
+        for command in [count, Command::Recovery(begin)] {
+            let before = state.revision();
+            state.apply_command(1, command);
+            assert!(state.revision() > before, "nodes get no new copy");
+        }
+        let mut next = MetaState::from_copy(&state.to_copy(), []).unwrap();
+        next.complete_from(&migrated());
+        next.begin(NextGeneration {
+            members: MemberTable { generation: 1, revision: 1, ..MemberTable::default() },
+            ranges: state.ranges.clone(),
+            marks: state.high_water(),
+            safe_point: Timestamp::ZERO,
+        });
+        let next = MetaState::from_snapshot(&next.to_snapshot()).unwrap();
+        assert_eq!((next.replica_count(), next.intent(NodeId(3))), (5, NodeIntent::Decommissioned));
+        assert!(next.recoveries().excluded.contains(&NodeId(3)));
+        assert_eq!(next.recoveries().loss, loss);
     }
 }

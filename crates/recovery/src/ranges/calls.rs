@@ -12,6 +12,7 @@ use isotherm_transport::{Channel, MetaLink, channel_as, status_text};
 use isotherm_types::limits::{MESSAGE_BYTES_MAX, RANGES_MAX};
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaId, Timestamp};
 use std::time::Duration;
+use tonic::service::interceptor::InterceptedService;
 use tonic::{Response, Status};
 
 const META_TIMEOUT: Duration = Duration::from_secs(6);
@@ -71,7 +72,8 @@ pub(super) async fn ask_meta(
         link.forget_leader();
         return Err(WireError::new(Code::Unavailable, "no leader of the meta service is known"));
     };
-    let mut client = RangeRecoveryServiceClient::new(connect(link, &leader.address)?);
+    let named = InterceptedService::new(connect(link, &leader.address)?, link.naming());
+    let mut client = RangeRecoveryServiceClient::new(named);
     let name = pb::RecoveryName { cluster_id: link.cluster(), plan };
     let response = async move {
         match call {

@@ -93,7 +93,7 @@ faults! {
     KillAtDestroyStep = KILL_AT_DESTROY_STEP;
     /// Aborts at this step of replacing replicas in a recovery.
     KillAtForceStep = KILL_AT_FORCE_STEP;
-    /// Ends `recover apply` after this step.
+    /// Ends `recover apply` or `recover meta` after this step.
     StopAtRecoveryStep = STOP_AT_RECOVERY_STEP;
     /// Aborts at this step of applying a split.
     KillAtSplitStep = KILL_AT_SPLIT_STEP;
