@@ -249,10 +249,12 @@ test jepsen jepsen-sample: disks network
 # run, as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
 # protocol is broken, and a seed must fail (crates/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
 # commits do not count. With MISTAKES=1 or MISTAKES=KIND an operator makes a mistake in each cluster.
+# With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.
 seeds: build ## simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
 	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
-	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES)))
+	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES))) \
+	  $(if $(filter-out 0,$(LOSSES)),--losses $(filter-out 1,$(LOSSES)))
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
 abuse: build ## misbehaving clients, and memory over time

@@ -73,6 +73,24 @@ pub fn copy(from: &Path, to: &Path, crash: Crash) -> io::Result<()> {
     last.and(Err(io::Error::other(format!("the files in {} keep changing", from.display()))))
 }
 
+/// Replaces the directory `copy` by `original`, with the files of the copy. A node recognizes its directory by the inode.
+pub fn take_place(original: &Path, copy: &Path) -> io::Result<()> {
+    let discarded = copy.with_extension("discarded");
+    std::fs::create_dir(&discarded)?;
+    // First, so that what is left of the killed process cannot reach the new files under their old paths.
+    let kept = copy.with_extension("kept");
+    std::fs::rename(original, &kept)?;
+    move_entries(&kept, &discarded)?;
+    move_entries(copy, &kept)?;
+    std::fs::rename(kept, copy)?;
+    std::fs::remove_dir_all(discarded)
+}
+
+fn move_entries(from: &Path, to: &Path) -> io::Result<()> {
+    let entries = std::fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
+    entries.iter().try_for_each(|entry| std::fs::rename(entry.path(), to.join(entry.file_name())))
+}
+
 fn copy_files(from: &Path, to: &Path, files: &[(PathBuf, u64)], crash: Crash) -> io::Result<()> {
     std::fs::create_dir_all(to)?;
     for (file, _) in files {

@@ -1,15 +1,28 @@
 //! Invariants that are checked after each entry that any replica applies.
 
-use crate::network::{STRAY_NODE, current};
+use crate::network::{HostId, STRAY_NODE, current};
 use anyhow::ensure;
 use isotherm_rangestore::{AppliedEntry, observe_applied_entries};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 thread_local! {
     /// Entries that were applied since the last check. All hosts run on one thread.
     static UNCHECKED: RefCell<Vec<AppliedEntry>> = const { RefCell::new(Vec::new()) };
+    /// The keys of which each host has applied a write.
+    static APPLIED: RefCell<BTreeSet<(HostId, Key)>> = const { RefCell::new(BTreeSet::new()) };
+    static HIGHEST_RANGE: Cell<RangeId> = const { Cell::new(RangeId(0)) };
+}
+
+/// Whether a replica on `host` has applied a write of `key`.
+pub fn has_applied(host: HostId, key: &Key) -> bool {
+    APPLIED.with_borrow(|applied| applied.contains(&(host, key.clone())))
+}
+
+/// The highest id of a range that has applied an entry.
+pub fn highest_range() -> RangeId {
+    HIGHEST_RANGE.get()
 }
 
 /// The state of the cluster that follows from all entries, each as of the first replica that applied it.
@@ -18,6 +31,8 @@ pub struct Invariants {
     logs: BTreeMap<RangeId, BTreeMap<u64, AppliedEntry>>,
     spans: BTreeMap<RangeId, KeyRange>,
     absorbed: BTreeSet<RangeId>,
+    /// Ranges that a recovery has ended.
+    replaced: BTreeSet<RangeId>,
     /// Whether the spans have covered all keys once. At the start, some ranges have applied nothing yet.
     is_complete: bool,
     /// Timestamp of the last write of each key, in whichever range.
@@ -30,6 +45,9 @@ impl Invariants {
         observe_applied_entries(|entry| {
             // Another cluster has other ranges under the same ids.
             if current() != STRAY_NODE {
+                let keys = entry.keys.iter().map(|key| (current(), key.clone()));
+                APPLIED.with_borrow_mut(|applied| applied.extend(keys));
+                HIGHEST_RANGE.set(highest_range().max(entry.descriptor.id));
                 UNCHECKED.with_borrow_mut(|entries| entries.push(entry));
             }
         });
@@ -41,14 +59,32 @@ impl Invariants {
         UNCHECKED.take().into_iter().try_for_each(|entry| self.add(entry))
     }
 
+    /// Expects new ranges for `spans`. Further entries of the old ones are not checked: a survivor applies the tail of its
+    /// log, which can differ from what the lost nodes have committed.
+    pub fn replace(&mut self, spans: &[KeyRange]) {
+        let old = self.spans.iter().filter(|(_, own)| spans.iter().any(|span| span.overlaps(own)));
+        self.replaced.extend(old.map(|(range, _)| *range));
+        // A survivor may have missed a merge.
+        self.replaced.extend(&self.absorbed);
+        self.spans.retain(|range, _| !self.replaced.contains(range));
+        self.is_complete = false;
+    }
+
     /// Fails unless entries of all ranges were seen: the checks would have checked nothing.
     pub fn finish(&self) -> anyhow::Result<()> {
-        ensure!(self.is_complete && !self.written.is_empty(), "entries were not observed");
+        ensure!(
+            self.is_complete && !self.written.is_empty(),
+            "entries were not observed, or their spans do not have each key once: {:?}",
+            self.spans
+        );
         Ok(())
     }
 
     fn add(&mut self, entry: AppliedEntry) -> anyhow::Result<()> {
         let range = entry.descriptor.id;
+        if self.replaced.contains(&range) {
+            return Ok(());
+        }
         let log = self.logs.entry(range).or_default();
         if let Some(first) = log.get(&entry.index) {
             ensure!(*first == entry, "replicas differ at one entry: {first:?} and {entry:?}");
@@ -69,7 +105,9 @@ impl Invariants {
     /// A split gives its children ids that no range has had.
     fn check_ids(&self, entry: &AppliedEntry) -> anyhow::Result<()> {
         for child in &entry.children {
-            let is_used = self.spans.contains_key(&child.id) || self.absorbed.contains(&child.id);
+            let is_used = self.spans.contains_key(&child.id)
+                || self.absorbed.contains(&child.id)
+                || self.replaced.contains(&child.id);
             ensure!(!is_used, "the id {} names two ranges after {entry:?}", child.id);
         }
         Ok(())

@@ -30,6 +30,7 @@
 //! seeds --seed 17                 runs one, with its log
 //! seeds --without dedup           breaks a rule: a life must fail
 //! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
+//! seeds --losses [KIND]           runs lives in which processes are lost for good
 //! ```
 
 #![allow(clippy::print_stderr)]
@@ -44,9 +45,12 @@ mod invariants;
 mod large_results;
 mod leaders;
 mod life;
+mod losses;
 mod mistakes;
 mod network;
+mod operator;
 mod pipe;
+mod planned;
 mod rules;
 mod runner;
 mod situations;
@@ -57,6 +61,7 @@ mod world;
 
 use crate::error_count::ErrorCount;
 use crate::life::Life;
+use crate::losses::Loss;
 use crate::mistakes::Mistake;
 use crate::rules::{controls, is_any_broken, rule};
 use crate::runner::Runner;
@@ -113,6 +118,9 @@ struct Args {
     /// Instead of the other faults, let an operator make a mistake: this one, or all kinds in turn
     #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results"])]
     mistakes: Option<Option<Mistake>>,
+    /// Instead of the other faults, lose processes for good and recover: this kind of loss, or all in turn
+    #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results", "mistakes"])]
+    losses: Option<Option<Loss>>,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
@@ -139,10 +147,13 @@ fn end_if_it_hangs() {
 }
 
 fn run_many(args: Args) -> anyhow::Result<ExitCode> {
-    let Args { from, count, jobs, without, results, this_commit, mistakes, keep_going, .. } = args;
+    let Args {
+        from, count, jobs, without, results, this_commit, mistakes, losses, keep_going, ..
+    } = args;
     let without = without.as_deref().map(rule).transpose()?;
+    let losses = losses.or(without.and_then(|rule| rule.loss()).map(Some));
     let record = results.as_deref().map(|folder| Record::load(folder, this_commit)).transpose()?;
-    Runner { from, count, jobs, without, mistakes, record, keeps_going: keep_going }.run()
+    Runner { from, count, jobs, without, mistakes, losses, record, keeps_going: keep_going }.run()
 }
 
 fn main() -> ExitCode {
@@ -174,16 +185,21 @@ fn main() -> ExitCode {
     system::with_fast_clock(isotherm_telemetry::MetricsHandle::install);
     std::thread::spawn(end_if_it_hangs);
     let mistake = args.mistakes.map(|kind| kind.unwrap_or(Mistake::of(seed)));
+    let loss = args.losses.map(|kind| kind.unwrap_or(Loss::of(seed)));
     // A new thread, which has not used any randomness yet.
-    let life = std::thread::Builder::new().stack_size(64 << 20).spawn(move || match mistake {
-        Some(mistake) => mistakes::live(seed, mistake),
-        None => life::live(Life { seed, events: args.events, situation: args.situation }),
-    });
+    let life =
+        std::thread::Builder::new().stack_size(64 << 20).spawn(move || match (mistake, loss) {
+            (Some(mistake), _) => mistakes::live(seed, mistake),
+            (None, Some(loss)) => losses::live(seed, loss),
+            (None, None) => {
+                life::live(Life { seed, events: args.events, situation: args.situation })
+            }
+        });
     let lived = match life {
         Ok(thread) => thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked"))),
         Err(error) => Err(error.into()),
     };
-    // A mistake needs an operator, so processes are right to log errors.
-    let logged = if mistake.is_some() { Ok(()) } else { errors.check() };
+    // A mistake or a loss needs an operator, so processes are right to log errors.
+    let logged = if mistake.is_some() || loss.is_some() { Ok(()) } else { errors.check() };
     runner::report(seed, lived.and_then(|summary| logged.map(|()| summary)))
 }

@@ -1,5 +1,6 @@
 //! Rules of the protocol that fault switches can break, to show that the simulation needs them.
 
+use crate::losses::Loss;
 use crate::situations::Situation;
 use anyhow::Context;
 use isotherm_types::Fault;
@@ -20,9 +21,20 @@ impl Rule {
     pub fn situation(&self) -> Option<Situation> {
         (self.name == SNAPSHOT_REFUSAL).then_some(Situation::LateCreation)
     }
+
+    /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
+    pub fn loss(&self) -> Option<Loss> {
+        match self.name {
+            EXCLUSION => Some(Loss::TwoOfThree),
+            GENERATION => Some(Loss::AllMembers),
+            _ => None,
+        }
+    }
 }
 
 const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
+const EXCLUSION: &str = "exclusion";
+const GENERATION: &str = "generation";
 
 /// All rules that can be broken.
 pub const RULES: &[Rule] = &[
@@ -56,6 +68,8 @@ pub const RULES: &[Rule] = &[
     Rule { name: "failover", switches: &[(Fault::NoFailover, 1)] },
     Rule { name: "rerouting", switches: &[(Fault::KeepRefusingLeaders, 1)] },
     Rule { name: "evacuation", switches: &[(Fault::NoEvacuation, 1)] },
+    Rule { name: EXCLUSION, switches: &[(Fault::AdmitExcluded, 1)] },
+    Rule { name: GENERATION, switches: &[(Fault::AdmitOlderGenerations, 1)] },
 ];
 
 /// Finds the rule `name`. Fails if there is none.

@@ -2,6 +2,7 @@
 #![allow(clippy::print_stdout)]
 
 use crate::life::Life;
+use crate::losses::Loss;
 use crate::mistakes::Mistake;
 use crate::rules::Rule;
 use clap::ValueEnum;
@@ -57,6 +58,8 @@ pub struct Runner {
     pub without: Option<Rule>,
     /// Whether an operator makes a mistake in each life, and which one if it is always the same.
     pub mistakes: Option<Option<Mistake>>,
+    /// The same for a loss of processes.
+    pub losses: Option<Option<Loss>>,
     /// Where the lives are recorded.
     pub record: Option<Record>,
     /// Whether the other lives still run after one has failed.
@@ -135,6 +138,9 @@ impl Runner {
         if let Some(kind) = self.mistakes {
             command.arg("--mistakes").arg(kind.unwrap_or(Mistake::of(seed)).name());
         }
+        if let Some(kind) = self.losses {
+            command.arg("--losses").arg(kind.unwrap_or(Loss::of(seed)).name());
+        }
         if let Some(rule) = self.without {
             command.envs(
                 rule.switches.iter().map(|(fault, value)| (fault.variable(), value.to_string())),
@@ -153,8 +159,9 @@ impl Runner {
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
-        // A life with a mistake has no events to leave out.
-        let events_max = if self.mistakes.is_some() { 0 } else { EVENTS_MAX };
+        // A life with a mistake or a loss has no events to leave out.
+        let events_max =
+            if self.mistakes.is_some() || self.losses.is_some() { 0 } else { EVENTS_MAX };
         let counts: Vec<_> = (0..events_max).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();
         let life = Life { events, ..Life::of(seed) };

@@ -6,8 +6,10 @@ use crate::invariants::Invariants;
 use crate::network::{HostId, STRAY_NODE, SimulatedNetwork, address};
 use crate::system;
 use anyhow::{Context, bail, ensure};
+use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions};
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_node::{NodeConfig, NodeTuning};
+use isotherm_types::KeyRange;
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,10 +24,17 @@ use tokio_util::sync::CancellationToken;
 const TURN: Duration = Duration::from_millis(1);
 /// The host of the clients and of the scenario.
 const CLIENTS: HostId = 200;
+/// The host of the first node. Those of members have lower numbers.
+pub const FIRST_NODE: HostId = 101;
 /// The port of every process of the cluster.
 pub const PORT: u16 = 7000;
 /// Interval at which nodes flush their data, and then purge their logs.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
+
+/// The addresses of the processes of `hosts`.
+pub fn addresses(hosts: impl IntoIterator<Item = HostId>) -> Vec<String> {
+    hosts.into_iter().map(|host| address(host, PORT).to_string()).collect()
+}
 
 /// Numbers of processes and ranges, and the speed of their machines.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +57,8 @@ pub struct Size {
 pub enum Event {
     /// Ends a process where it is.
     Kill(HostId, Crash),
+    /// The same, but its directory does not look like a copy afterwards, so a node can start without the meta service.
+    KillInPlace(HostId, Crash),
     /// Starts a process that was killed.
     Start(HostId),
     /// Stops a process until it is resumed.
@@ -74,6 +85,14 @@ pub enum Event {
     Join(HostId, Vec<(u64, HostId)>),
     /// Adds the host [`STRAY_NODE`], whose node knows only this member.
     AddStrayNode(HostId),
+    /// Adds a host with an empty directory, whose member or node is given these members when it starts.
+    AddHost(HostId, Vec<HostId>),
+    /// Allows the current or next process of a host to end by itself.
+    AllowEnd(HostId),
+    /// Runs `recover meta` with these nodes on the host of a killed member. The host is in use until it is killed again.
+    RecoverMeta(HostId, Vec<HostId>),
+    /// Tells the invariants that a recovery gives these spans to new ranges.
+    ReplaceRanges(Vec<KeyRange>),
 }
 
 impl Event {
@@ -90,6 +109,7 @@ pub struct Control {
     events: Arc<Mutex<Vec<Event>>>,
     /// Hosts on which a process that was started wrongly has ended.
     ended: Arc<Mutex<BTreeSet<HostId>>>,
+    recovered: Arc<Mutex<Option<Result<(), RecoveryError>>>>,
 }
 
 impl Control {
@@ -99,7 +119,12 @@ impl Control {
         self.events.lock().push(event);
     }
 
-    /// Whether a process of `host` has ended by itself after [`Event::StartWrongly`].
+    /// The result of the last [`Event::RecoverMeta`], once it has ended.
+    pub fn take_recovered(&self) -> Option<Result<(), RecoveryError>> {
+        self.recovered.lock().take()
+    }
+
+    /// Whether a process of `host` has ended by itself after [`Event::StartWrongly`] or [`Event::AllowEnd`].
     pub fn has_ended(&self, host: HostId) -> bool {
         self.ended.lock().contains(&host)
     }
@@ -148,6 +173,7 @@ pub struct World {
     size: Size,
     root: TempDir,
     kills: usize,
+    invariants: Invariants,
 }
 
 impl World {
@@ -173,7 +199,7 @@ impl World {
                     nodes: size.nodes.into(),
                     ranges: size.ranges,
                     is_automatic: false,
-                    replicas: 3,
+                    replicas: size.nodes.min(3).into(),
                 },
                 disk_reserve_bytes: Some(0),
                 disk_stall_limit_ms: Some(0),
@@ -184,7 +210,7 @@ impl World {
             );
         }
         for number in 1..=size.nodes {
-            let (id, usual) = (100 + number, NodeTuning::default());
+            let (id, usual) = (FIRST_NODE + number - 1, NodeTuning::default());
             let config = NodeConfig {
                 listen: address(id, PORT),
                 http: None,
@@ -217,6 +243,7 @@ impl World {
             size,
             root,
             kills: 0,
+            invariants: Invariants::observe(),
         })
     }
 
@@ -243,7 +270,6 @@ impl World {
         scenario: impl Future<Output = anyhow::Result<T>> + 'static,
         limit: Duration,
     ) -> anyhow::Result<T> {
-        let mut invariants = Invariants::observe();
         for id in self.processes() {
             self.start(id)?;
         }
@@ -258,7 +284,7 @@ impl World {
                 host.run_if_due();
             }
             self.clients.run_if_due();
-            invariants.check()?;
+            self.invariants.check()?;
             system::advance(TURN);
             let ended = std::mem::take(&mut *self.ended.lock());
             for (id, why) in ended {
@@ -270,7 +296,7 @@ impl World {
             }
             if let Some(output) = output.borrow_mut().take() {
                 let output = output?;
-                return invariants.finish().map(|()| output);
+                return self.invariants.finish().map(|()| output);
             }
             let events = std::mem::take(&mut *self.control.events.lock());
             for event in events {
@@ -295,18 +321,8 @@ impl World {
 
     fn apply(&mut self, event: Event) -> anyhow::Result<()> {
         match event {
-            Event::Kill(id, crash) => {
-                self.kills += 1;
-                self.started_wrongly.remove(&id);
-                let copy = self.root.path().join(format!("{id}-{}", self.kills));
-                let (host, program) = self.hosts.get_mut(&id).context("no such host")?;
-                if host.is_running() {
-                    disk::copy(program.dir(), &copy, crash)?;
-                    host.kill();
-                    // A new directory, because parts of the killed process may still have the old files open.
-                    std::fs::remove_dir_all(std::mem::replace(program.dir(), copy))?;
-                }
-            }
+            Event::Kill(id, crash) => self.kill(id, crash, false)?,
+            Event::KillInPlace(id, crash) => self.kill(id, crash, true)?,
             Event::Start(id) => self.start(id)?,
             Event::Pause(id) => self.host(id)?.is_paused = true,
             Event::Resume(id) => self.host(id)?.is_paused = false,
@@ -331,8 +347,72 @@ impl World {
             }
             Event::Join(id, members) => self.set_join(id, &members)?,
             Event::AddStrayNode(member) => self.add_stray_node(member)?,
+            Event::AddHost(id, members) => self.add_host(id, members)?,
+            Event::AllowEnd(id) => {
+                self.started_wrongly.insert(id);
+            }
+            Event::RecoverMeta(id, nodes) => self.recover_meta(id, nodes)?,
+            Event::ReplaceRanges(spans) => self.invariants.replace(&spans),
         }
         Ok(())
+    }
+
+    fn kill(&mut self, id: HostId, crash: Crash, keeps_place: bool) -> anyhow::Result<()> {
+        self.kills += 1;
+        self.started_wrongly.remove(&id);
+        let copy = self.root.path().join(format!("{id}-{}", self.kills));
+        let (host, program) = self.hosts.get_mut(&id).context("no such host")?;
+        if host.is_running() {
+            disk::copy(program.dir(), &copy, crash)?;
+            host.kill();
+            // A new directory, because parts of the killed process may still have the old files open.
+            let old = std::mem::replace(program.dir(), copy);
+            if keeps_place {
+                disk::take_place(&old, program.dir())?;
+            } else {
+                std::fs::remove_dir_all(old)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_host(&mut self, id: HostId, members: Vec<HostId>) -> anyhow::Result<()> {
+        let mut program = self.program(if id < FIRST_NODE { 1 } else { FIRST_NODE })?.clone();
+        *program.dir() = self.root.path().join(format!("added-{id}"));
+        std::fs::create_dir(program.dir())?;
+        let known = addresses(members.iter().copied());
+        match &mut program {
+            Program::Meta(config) => {
+                config.id = id.into();
+                config.listen = address(id, PORT);
+                config.peers = members.into_iter().map(u64::from).zip(known).collect();
+            }
+            Program::Node(config) => {
+                config.listen = address(id, PORT);
+                config.meta = known;
+            }
+        }
+        self.hosts.insert(id, (Host::new(id, self.size.timers_every, self.size.work_max), program));
+        Ok(())
+    }
+
+    fn recover_meta(&mut self, id: HostId, nodes: Vec<HostId>) -> anyhow::Result<()> {
+        ensure!(!self.host(id)?.is_running(), "host {id} still uses its directory");
+        let options = RecoveryOptions {
+            data_dir: self.program(id)?.dir().clone(),
+            id: Some(id.into()),
+            address: address(id, PORT).to_string(),
+            nodes: addresses(nodes),
+        };
+        let recovered = self.control.recovered.clone();
+        *recovered.lock() = None;
+        self.host(id)?.start(async move {
+            let ended = match MetaRecovery::plan(options).await {
+                Ok(recovery) => recovery.apply().await.map(drop),
+                Err(error) => Err(error),
+            };
+            *recovered.lock() = Some(ended);
+        })
     }
 
     fn older_copy(&self, id: HostId) -> PathBuf {

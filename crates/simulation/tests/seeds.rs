@@ -62,3 +62,18 @@ fn one_seed_with_a_mistake_always_gives_the_same_messages() {
     assert!(runs[0].contains("\"messages\"") && runs[0].contains("older-member"), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
+
+#[test]
+fn clusters_grow_shrink_and_recover_from_losses() {
+    // Two of each kind.
+    let output = seeds(&["--losses", "--count", "14", "--keep-going"]);
+    assert!(output.status.success(), "{}", text(&output));
+    assert_eq!(text(&output).lines().last(), Some("14 seeds green"));
+}
+
+#[test]
+fn one_seed_with_both_recoveries_always_gives_the_same_messages() {
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "1", "--losses", "two-machines"])));
+    assert!(runs[0].contains("\"messages\"") && runs[0].contains("two-machines"), "{}", runs[0]);
+    assert_eq!(runs[0], runs[1]);
+}

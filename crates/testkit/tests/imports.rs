@@ -140,6 +140,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "node",
             "proto",
             "rangestore",
+            "recovery",
             "task",
             "telemetry",
             "transport",

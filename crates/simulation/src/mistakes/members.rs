@@ -1,8 +1,8 @@
 //! Mistakes with members of the meta service, and their corrections.
 
-use super::operator::{Operator, wait_for};
 use crate::leaders::Leaders;
 use crate::network::{HostId, STRAY_NODE};
+use crate::operator::{Operator, wait_for};
 use crate::world::Event;
 use anyhow::{Context, ensure};
 use fastrand::Rng;

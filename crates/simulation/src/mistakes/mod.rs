@@ -7,65 +7,27 @@ mod health;
 mod kind;
 mod members;
 mod nodes;
-mod operator;
 mod writes;
 
 pub use kind::Mistake;
 
-use crate::network::SimulatedNetwork;
-use crate::system;
-use crate::world::{Size, World};
+use crate::operator::{Operator, RECOVERY_MAX};
+use crate::planned::Planned;
 use anyhow::Context;
 use fastrand::Rng;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
-use isotherm_jepsen::lives::{Counts, Summary};
-use operator::{Operator, RECOVERY_MAX};
-use std::sync::Arc;
+use isotherm_jepsen::lives::Summary;
 use std::time::{Duration, Instant};
 use writes::Writes;
 
-/// Limit on the simulated time of a life.
-const LIFE_MAX: Duration = Duration::from_secs(400);
-/// Longest delay of a message, and longest work that may wait for the disk, in milliseconds: one of each for a life.
-/// They are short, so that a request which times out shows that its range is unavailable.
-const DELAY_MAX_MS: [u64; 4] = [0, 1, 5, 20];
-const WORK_MAX_MS: [u64; 3] = [0, 20, 100];
-
 /// Runs a life with `mistake`. An error is a fault of the store, or of the simulation.
 pub fn live(seed: u64, mistake: Mistake) -> anyhow::Result<Summary> {
-    system::simulate(seed);
-    let network = SimulatedNetwork::default();
-    isotherm_net::replace_network(Arc::new(network.clone()));
-    let mut rng = Rng::with_seed(seed);
-    let work_max = Duration::from_millis(WORK_MAX_MS[rng.usize(..WORK_MAX_MS.len())]);
-    isotherm_task::simulate(work_max);
-    network.set_delay_max(Duration::from_millis(DELAY_MAX_MS[rng.usize(..DELAY_MAX_MS.len())]));
-    let size = Size {
-        metas: 3,
-        nodes: 4,
-        ranges: rng.usize(2..=4),
-        timers_every: Duration::from_millis(rng.u64(6..=12)),
-        work_max,
-        first_work_max: work_max,
-        keeps_log: rng.bool(),
-    };
-    let world = World::new(network.clone(), size)?;
-    let (addresses, control) = (world.metas(), world.control());
-    let scenario = async move {
+    let life = Planned { seed, name: mistake.name(), workload: "inserts", metas: 3, nodes: 4 };
+    life.live(move |control, addresses, rng| async move {
         let client = ClusterTarget::connect(&addresses, Timeouts::Final)?.client().clone();
-        let operator = Operator { client, control, members: (1..=size.metas).collect() };
+        let operator = Operator { client, control, members: vec![1, 2, 3] };
         run(mistake, &operator, &addresses, rng).await
-    };
-    let operations = world.run(scenario, LIFE_MAX).with_context(|| mistake.name())?;
-    let (_, hash) = network.digest();
-    Ok(Summary {
-        seed,
-        workload: "inserts".to_owned(),
-        operations: operations as u64,
-        events: Counts::from([(mistake.name(), 1)]),
-        seconds: system::now().as_secs_f64(),
-        messages: format!("{hash:016x}"),
     })
 }
 

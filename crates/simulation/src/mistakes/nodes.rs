@@ -1,13 +1,12 @@
 //! Mistakes with nodes, and their corrections.
 
 use super::health::check_unavailable;
-use super::operator::{Operator, wait_for};
 use crate::leaders::Leaders;
 use crate::network::HostId;
+use crate::operator::Operator;
 use crate::world::Event;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use fastrand::Rng;
-use isotherm_client::NodeIntent;
 use isotherm_types::NodeId;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -72,17 +71,5 @@ async fn replace(
     operator.control.send(Event::EmptyDirectory(host));
     operator.start(&[host]);
     sleep(Duration::from_millis(rng.u64(1_000..=10_000))).await;
-    wait_for("a decommission", async || decommission(operator, old).await).await
-}
-
-/// Begins the decommission of `id` if necessary. Fails until it is complete.
-async fn decommission(operator: &Operator, id: NodeId) -> anyhow::Result<()> {
-    let admin = operator.client.admin();
-    let nodes = admin.nodes().await?;
-    let node = nodes.iter().find(|node| node.id == id).context("the node is not listed")?;
-    if node.intent == NodeIntent::Active {
-        admin.set_intent(id, NodeIntent::Decommissioning).await?;
-    }
-    ensure!(node.intent == NodeIntent::Decommissioned, "{id} is {}", node.intent);
-    Ok(())
+    operator.decommission(old).await
 }

@@ -1,6 +1,6 @@
 //! Checks that no acknowledged write is lost.
 
-use super::operator::wait_for;
+use crate::operator::wait_for;
 use anyhow::ensure;
 use fastrand::Rng;
 use isotherm_client::Client;

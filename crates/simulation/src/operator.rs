@@ -1,4 +1,4 @@
-//! The steps that mistakes and their corrections consist of.
+//! The steps that mistakes, their corrections and recoveries consist of.
 
 use crate::disk::Crash;
 use crate::leaders::{Leaders, LedRange};
@@ -6,9 +6,9 @@ use crate::network::HostId;
 use crate::world::{Control, Event};
 use anyhow::{Context, anyhow, ensure};
 use fastrand::Rng;
-use isotherm_client::Client;
+use isotherm_client::{Client, NodeIntent};
 use isotherm_jepsen::nemesis::changes::move_one;
-use isotherm_types::Timestamp;
+use isotherm_types::{NodeId, Timestamp};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -91,6 +91,21 @@ impl Operator {
         }
         wait_for("a move", async || move_one(&self.client, &mut *rng).await).await?;
         self.wait_until_healthy().await
+    }
+
+    /// Decommissions a node, and waits until that is complete.
+    pub async fn decommission(&self, id: NodeId) -> anyhow::Result<()> {
+        let admin = self.client.admin();
+        wait_for("a decommission", async || {
+            let nodes = admin.nodes().await?;
+            let node = nodes.iter().find(|node| node.id == id).context("the node is not listed")?;
+            if node.intent == NodeIntent::Active {
+                admin.set_intent(id, NodeIntent::Decommissioning).await?;
+            }
+            ensure!(node.intent == NodeIntent::Decommissioned, "{id} is {}", node.intent);
+            anyhow::Ok(())
+        })
+        .await
     }
 
     /// Waits until `status` says healthy, and no operation runs.
