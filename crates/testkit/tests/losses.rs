@@ -1,18 +1,21 @@
-//! Executes every row of "Lost disk, node or zone" in `docs/book/operating/troubleshooting.md`.
+//! Executes every row of the table of losses in `docs/book/operating/recovery.md`, and every command of that page.
 
-use crate::common::client;
+mod page;
+
 use crate::common::operated::{Operated, with_members};
-use isotherm_testkit::ClusterOptions;
+use crate::common::script::{CommandOutput, Script};
+use crate::common::{client, ranges, replicas_are_equal};
 use isotherm_testkit::Member::{Meta, Node};
-use std::path::Path;
+use isotherm_testkit::{ClusterOptions, PortBlock};
+use page::Section;
 
-/// One test for each row, and one that finds rows without a test.
+/// One test for each row, which gets the commands under a heading, and tests that find what is left out.
 macro_rules! rows {
-    ($($lost:literal => $test:ident),* $(,)?) => {
+    ($($lost:literal => $test:ident($($heading:literal)?)),* $(,)?) => {
         mod row {$(
             #[tokio::test(flavor = "multi_thread")]
             async fn $test() {
-                super::$test().await;
+                super::$test($(super::Section::read($heading))?).await;
             }
         )*}
 
@@ -20,27 +23,36 @@ macro_rules! rows {
         fn every_loss_in_the_manual_has_a_test() {
             assert_eq!(rows_of_the_manual(), [$($lost),*]);
         }
+
+        #[test]
+        fn every_command_of_the_recovery_page_has_a_test() {
+            let tested = [$($($heading,)?)*];
+            for (heading, command) in page::commands() {
+                assert!(tested.contains(&heading.as_str()), "{heading}: {command}");
+            }
+            assert!(!page::text().contains("`isotherm "), "only commands in code blocks are executed");
+        }
     };
 }
 
 rows! {
-    "a process" => process_is_started_again,
-    "a node with its disk" => node_is_replaced,
-    "a zone" => zone_returns,
-    "a member of the meta service" => member_copies_the_state,
-    "two of three members" => one_of_two_members_returns,
-    "two of three replicas of a range" => one_of_two_nodes_returns,
-    "the disks of two of three replicas" => lost_ranges_are_restored_into_a_new_cluster,
-    "the disks of most members, with copies of all members' directories" => meta_continues_from_copies,
-    "the disks of most members, without such copies" => lost_meta_is_restored_into_a_new_cluster,
+    "a process" => process_is_started_again(),
+    "a zone" => zone_returns(),
+    "a node with its disk" => node_is_replaced("Replace a node"),
+    "a member with its disk" => member_copies_the_state_or_is_replaced("Replace a member"),
+    "two nodes, but not their disks" => one_of_two_nodes_returns(),
+    "two members, but not their disks" => one_of_two_members_returns("Read without the meta service"),
+    "the disks of most or all members" => meta_is_recovered("Recover the meta service"),
+    "the same, in a cluster of `up`" => local_meta_is_recovered("In a local cluster"),
+    "the same, below cluster version 9" => meta_continues_from_copies(),
+    "the disks of most replicas of a range" => ranges_are_recovered("Recover ranges"),
+    "the disks of all replicas of a range" => span_is_restored("Restore a span without a copy"),
+    "all disks" => backup_is_restored_into_a_new_cluster("Restore into a new cluster"),
 }
 
 fn rows_of_the_manual() -> Vec<String> {
-    let page = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap())
-        .join("../../docs/book/operating/troubleshooting.md");
-    let page = std::fs::read_to_string(page).unwrap();
-    let (_, section) = page.split_once("## Lost disk, node or zone").unwrap();
-    let (section, _) = section.split_once("\n## ").unwrap();
+    let text = page::text();
+    let (section, _) = text.split_once("\n## ").unwrap();
     let rows = section.lines().filter_map(|line| line.strip_prefix("| ")).skip(1);
     rows.map(|row| row.split(" |").next().unwrap().to_owned()).collect()
 }
@@ -54,14 +66,15 @@ async fn process_is_started_again() {
     operator.eventually_ok("status");
 }
 
-async fn node_is_replaced() {
+async fn node_is_replaced(mut section: Section) {
     let mut operator = Operated::start(with_members(1)).await;
     let old = operator.id(Node(0));
     operator.lose_disks(&[Node(0)]);
     operator.assert_serves();
     operator.launch(&[Node(0)]);
     operator.status_when(|status| status["nodes"][3]["state"] == "up");
-    operator.ok(&format!("node decommission {old} --wait --timeout 90s"));
+    section.fill("decommission 2", &format!("decommission {old}"));
+    section.run(&operator);
     operator.eventually_ok("status");
     operator.kill(&[Node(1)]);
     operator.assert_serves();
@@ -81,8 +94,10 @@ async fn zone_returns() {
     operator.eventually_ok("status");
 }
 
-async fn member_copies_the_state() {
+async fn member_copies_the_state_or_is_replaced(mut section: Section) {
     let mut operator = Operated::start(with_members(3)).await;
+    // A cluster whose members start slowly begins at an old version.
+    operator.eventually_ok("upgrade finalize");
     operator.lose_disks(&[Meta(0)]);
     operator.assert_serves();
     operator.launch(&[Meta(0)]);
@@ -90,9 +105,14 @@ async fn member_copies_the_state() {
     operator.ok(&format!("healthcheck {next} --can-stop --wait --timeout 60s"));
     operator.kill(&[Meta(1)]);
     operator.assert_serves();
+    let new = operator.cluster.plan_meta().unwrap();
+    section.launch(&mut operator, new);
+    let members = section.run(&operator).json();
+    assert!(members[2]["id"] == 4 && members[2]["state"] == "voter", "{members}");
+    operator.eventually_ok("status");
 }
 
-async fn one_of_two_members_returns() {
+async fn one_of_two_members_returns(mut section: Section) {
     let mut operator = Operated::start(with_members(3)).await;
     let connected = client(&operator.cluster);
     connected.get("a").await.unwrap();
@@ -101,6 +121,8 @@ async fn one_of_two_members_returns() {
     operator.until("put A early --timeout 1s", |put| put.code != 0);
     assert_ne!(operator.run("put a refused --timeout 2s").code, 0);
     assert_eq!(connected.get("a").await.unwrap().unwrap().value, "a");
+    section.fill("greeting", "g");
+    assert_eq!(section.run(&operator).out.trim_end(), "g");
     operator.launch(&[Meta(0)]);
     operator.assert_serves();
 }
@@ -113,34 +135,68 @@ async fn one_of_two_nodes_returns() {
     operator.assert_serves();
 }
 
-/// Returns the command that restores the backup.
+/// Returns the directory of the backup.
 fn back_up(operator: &Operated) -> String {
     let backup = operator.path("backup").display().to_string();
     operator.ok(&format!("backup create {backup}"));
-    format!("restore {backup} --settings")
+    backup
 }
 
-async fn restore_into_a_new_cluster(restore: &str) {
+async fn backup_is_restored_into_a_new_cluster(mut section: Section) {
+    let mut old = Operated::start(with_members(1)).await;
+    section.fill("/backups/monday", &back_up(&old));
+    let all = old.cluster.members();
+    old.lose_disks(&all);
     let new = Operated::start_empty(ClusterOptions { nodes: 1, ..with_members(1) }).await;
-    new.ok(restore);
+    section.run(&new);
     assert_eq!(new.ok("scan").out.lines().count(), 26);
 }
 
-async fn lost_ranges_are_restored_into_a_new_cluster() {
+async fn ranges_are_recovered(mut section: Section) {
     let mut operator = Operated::start(with_members(1)).await;
-    let (restore, lost) = (back_up(&operator), operator.id(Node(0)));
+    let (backup, lost) = (back_up(&operator), operator.id(Node(0)));
+    replicas_are_equal(&client(&operator.cluster)).await;
     operator.lose_disks(&[Node(0), Node(1)]);
     operator.launch(&[Node(0), Node(1)]);
     operator.status_when(|status| {
         status["ranges"]["unavailable"] == 2 && status["nodes"][4].is_object()
     });
-    for line in
-        [format!("node decommission {lost}"), format!("{restore} --overwrite --yes --timeout 3s")]
-    {
+    for line in [
+        format!("node decommission {lost}"),
+        format!("restore {backup} --settings --overwrite --yes --timeout 3s"),
+    ] {
         let refused = operator.run(&line);
         assert!(refused.code != 0 && refused.err.contains("new cluster"), "{line}: {refused:?}");
     }
-    restore_into_a_new_cluster(&restore).await;
+    assert_eq!(section.run(&operator).json()["ranges"], 2);
+    let plan = std::fs::read_to_string(operator.path("plan.json")).unwrap();
+    let text = page::text();
+    for row in text.lines().filter_map(|line| line.strip_prefix("| `")) {
+        assert!(plan.contains(row.split('`').next().unwrap()), "{row}: {plan}");
+    }
+    section.run(&operator);
+    operator.assert_serves();
+    assert_eq!(section.run(&operator).json()["acknowledged"], true);
+    operator.eventually_ok("status");
+}
+
+async fn span_is_restored(mut section: Section) {
+    // Each node has one range. The second range has all rows of the backup.
+    let mut operator =
+        Operated::start(ClusterOptions { nodes: 2, replicas: 1, ..with_members(1) }).await;
+    section.fill("/backups/monday", &back_up(&operator));
+    operator.ok("put A later");
+    let host = ranges(&client(&operator.cluster)).await[1].descriptor.replicas[0].node;
+    let lost = Node(usize::from(operator.id(Node(1)) == host.get()));
+    operator.lose_disks(&[lost]);
+    assert_eq!(section.run(&operator).json()["spans_without_copy"], 1);
+    section.run(&operator);
+    assert_eq!(operator.eventually_ok("scan --from a").out, "");
+    assert_eq!(section.run(&operator).json()["rows"], 5);
+    section.run(&operator);
+    let rows = operator.ok("scan").out;
+    assert!(rows.lines().count() == 6 && rows.contains("later"), "{rows}");
+    operator.eventually_ok("status");
 }
 
 async fn meta_continues_from_copies() {
@@ -156,15 +212,50 @@ async fn meta_continues_from_copies() {
     operator.status_when(|status| status["ranges"]["total"] == 3 && status["healthy"] == true);
 }
 
-async fn lost_meta_is_restored_into_a_new_cluster() {
+async fn meta_is_recovered(mut section: Section) {
     let mut operator = Operated::start(with_members(3)).await;
-    let restore = back_up(&operator);
-    operator.lose_disks(&[Meta(0), Meta(1)]);
-    operator.launch(&[Meta(0), Meta(1)]);
+    operator.eventually_ok("upgrade finalize");
+    // Takes a heartbeat, so that the nodes have the state of that version.
+    operator.run("node can-stop 1");
+    let lost = [Meta(1), Meta(2)];
+    operator.lose_disks(&lost);
+    operator.launch(&lost);
     operator.until("status --timeout 2s", |status| status.code == 3);
-    let ready = format!("healthcheck {}", operator.cluster.process(Meta(0)).http());
+    let ready = format!("healthcheck {}", operator.cluster.process(Meta(1)).http());
     operator
-        .until(&ready, |_| operator.log(Meta(0)).contains("most members have lost their state"));
+        .until(&ready, |_| operator.log(Meta(1)).contains("most members have lost their state"));
     assert_eq!(operator.cluster.ended().unwrap(), []);
-    restore_into_a_new_cluster(&restore).await;
+
+    operator.kill(&[Meta(0)]);
+    operator.lose_disks(&lost);
+    section.run(&operator);
+    section.launch(&mut operator, Meta(0));
+    operator.assert_serves();
+    section.launch(&mut operator, Meta(1));
+    assert_eq!(section.run(&operator).json()[1]["state"], "voter");
+    operator.assert_serves();
+    operator.eventually_ok("status");
+}
+
+async fn local_meta_is_recovered(mut section: Section) {
+    let (root, mut ports) = (tempfile::tempdir().unwrap(), PortBlock::take().unwrap());
+    let first = ports.next_address().unwrap();
+    let script = Script { meta: first.to_string() };
+    let run = |line: &str| {
+        let mut command = script.command(&line.split(' ').collect::<Vec<_>>());
+        command.current_dir(root.path()).env_remove("ISOTHERM_CERTS").env_remove("ISOTHERM_DIR");
+        CommandOutput::from(command.output().unwrap())
+    };
+    let (down, recover, up) = (section.take(), section.take(), section.take());
+    let create = format!("{up} --nodes 1 --meta-nodes 3 --ranges 1 --base-port {}", first.port());
+    // Results are checked at the end, so that no process is left after a failure.
+    let before =
+        [create.as_str(), "upgrade finalize", "put greeting hello", down.as_str()].map(run);
+    for lost in ["meta-2", "meta-3"] {
+        let removed = std::fs::remove_dir_all(root.path().join("isotherm-data").join(lost));
+        assert!(removed.is_ok(), "{removed:?}: {before:#?}");
+    }
+    let after = [recover.as_str(), up.as_str(), "scan", down.as_str()].map(run);
+    assert!(before.iter().chain(&after).all(|output| output.code == 0), "{before:#?} {after:#?}");
+    assert!(after[2].out.contains("hello"), "{after:#?}");
 }
