@@ -26,6 +26,7 @@ mod foreign_members;
 mod full_and_hanging_disks;
 mod gateway;
 mod golden;
+mod growth;
 mod healing;
 mod health;
 mod hot_node;
