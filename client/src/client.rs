@@ -91,6 +91,12 @@ impl Client {
         self.connection.timeout()
     }
 
+    /// Number of meta members that this client has learned of. Sends nothing, so that tests can wait for it.
+    #[doc(hidden)]
+    pub fn known_member_count(&self) -> usize {
+        self.connection.meta.members().members.len()
+    }
+
     /// One sentence for the meta service and one for the nodes, if their last requests got no response.
     /// Explains why an operation timed out. That for the meta service is followed by one that says what to do.
     pub fn troubles(&self) -> Vec<String> {

@@ -98,6 +98,7 @@ impl Connection {
 
     /// The attempts of an operation that starts now.
     pub fn attempts(&self) -> Attempts<'_> {
+        self.meta.refresh_members_soon();
         Attempts::new(&self.budget, self.timeout())
     }
 

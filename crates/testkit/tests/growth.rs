@@ -60,6 +60,16 @@ async fn cluster_grows_loses_its_first_machine_and_shrinks_without_a_client_erro
             && tolerated["meta_members"] == 1
     });
     let load = goes_on(load, "grown").await;
+    // Its routes may still name only the first node.
+    let deadline = Instant::now() + PATIENCE;
+    while client.known_member_count() < 3 {
+        assert!(
+            Instant::now() < deadline,
+            "the client knows {} members",
+            client.known_member_count()
+        );
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 
     let first = operator.id(Node(0));
     operator.lose_disks(&[Meta(0), Node(0)]);

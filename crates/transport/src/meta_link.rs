@@ -7,6 +7,7 @@
 mod can_stop;
 mod members;
 mod named_cluster;
+mod refresh;
 mod search;
 mod through_node;
 
@@ -28,7 +29,7 @@ use parking_lot::Mutex;
 use search::{Found, Search};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -57,6 +58,7 @@ pub struct MetaLink {
     /// 0: not known yet.
     cluster: Arc<AtomicU64>,
     members: watch::Sender<pb::MemberTable>,
+    is_refresh_scheduled: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -91,6 +93,7 @@ impl MetaLink {
             credentials,
             cluster: Arc::default(),
             members: watch::Sender::default(),
+            is_refresh_scheduled: AtomicBool::new(false),
             state: Mutex::default(),
         }
     }

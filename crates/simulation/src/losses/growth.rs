@@ -2,7 +2,6 @@
 
 use super::cluster::Cluster;
 use super::returning::wait_for_end;
-use crate::operator::wait_for;
 use crate::world::FIRST_NODE;
 use anyhow::{Context, ensure};
 use fastrand::Rng;
@@ -10,7 +9,6 @@ use futures::FutureExt;
 use futures::future::{try_join, try_join_all};
 use isotherm_client::Client;
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
-use isotherm_types::NodeId;
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -102,10 +100,9 @@ async fn grow(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<()> {
 
 async fn lose_first(cluster: &mut Cluster, counters: &Counters) -> anyhow::Result<()> {
     let node = cluster.node_on(FIRST_NODE).await?;
-    // Clients do not poll: they learn of other processes only when one of their routes changes.
-    wait_for("another leader", async || lead_elsewhere(&cluster.operator.client, node).await)
-        .await?;
     counters.wait_for_round().await;
+    // A client asks for the members within two seconds of an operation.
+    sleep(Duration::from_secs(3)).await;
     let machine = [1, FIRST_NODE];
     cluster.fail(&machine, false);
     cluster.forget(&machine);
@@ -114,18 +111,6 @@ async fn lose_first(cluster: &mut Cluster, counters: &Counters) -> anyhow::Resul
     cluster.operator.decommission(node).await?;
     cluster.revive(&machine);
     wait_for_end(cluster, &machine).await
-}
-
-async fn lead_elsewhere(client: &Client, node: NodeId) -> anyhow::Result<()> {
-    let range = client.admin().range_of_key(KEYS[0].as_bytes()).await?;
-    if range.leader.context("there is no leader")? == node {
-        let other = range.descriptor.voters().map(|voter| voter.node).find(|other| *other != node);
-        client
-            .admin()
-            .transfer_leader(range.descriptor.id, other.context("there is one voter")?)
-            .await?;
-    }
-    Ok(())
 }
 
 async fn shrink(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<()> {

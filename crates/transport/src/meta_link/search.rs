@@ -37,7 +37,7 @@ fn generation_of(response: &MembersResponse) -> u64 {
 }
 
 /// Older software sends no table.
-fn table_of(response: &MembersResponse) -> MemberTable {
+pub(super) fn table_of(response: &MembersResponse) -> MemberTable {
     let members =
         response.members.iter().map(|m| MemberAddress { id: m.id, address: m.address.clone() });
     response

@@ -191,3 +191,17 @@ async fn short_last_attempt_does_not_hide_why_the_service_cannot_be_reached() {
     assert_eq!(cause_within(Duration::from_millis(5)).await, refused);
     assert!(cause_within(UNANSWERED_AFTER).await.contains("in time"));
 }
+
+#[tokio::test]
+async fn link_in_use_learns_a_new_member_while_its_leader_stays() {
+    let service = Service::start(0, &[(1, 6), (1, 6)]);
+    let link = Arc::new(MetaLink::new(service.link.seeds[..1].to_vec()));
+    link.leader().await.unwrap();
+    link.members.send_modify(|table| table.members.truncate(1));
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while link.members().members.len() < 2 {
+        assert!(Instant::now() < deadline, "{:?}", link.members());
+        link.refresh_members_soon();
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
