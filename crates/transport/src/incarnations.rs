@@ -85,6 +85,10 @@ impl Incarnations {
         self.0.own_exclusion.cancelled().await;
     }
 
+    pub(crate) fn is_own_excluded(&self) -> bool {
+        self.0.own_exclusion.is_cancelled()
+    }
+
     /// Notes why a peer has refused this process, which is node `me`.
     pub(crate) fn note_refusal(&self, me: NodeId, why: &str) {
         if why == exclusion_of(me) {

@@ -89,6 +89,14 @@ impl Connection {
     }
 }
 
+/// Opens a lane once and closes it again, so that a refusal of this process is noted.
+pub(crate) async fn probe(options: PeersOptions, to: NodeId, address: String) {
+    let Ok(channel) = channel(&address) else { return };
+    let (up, down_since) = (watch::Sender::new(None), Arc::default());
+    let keeper = Keeper { options, to, address, up, down_since, logged_refusal: Mutex::default() };
+    let _ = keeper.open_lane(&channel).await;
+}
+
 /// Keeps one link connected.
 struct Keeper {
     options: PeersOptions,

@@ -2,7 +2,7 @@
 
 use crate::channel::channel;
 use crate::frame::{check_size, opening};
-use crate::link::{Connection, Lane, Link, unreachable};
+use crate::link::{Connection, Lane, Link, probe, unreachable};
 use crate::session::{StreamReceiver, StreamSender};
 use crate::{PeersOptions, TransportError};
 use bytes::Bytes;
@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 
 /// How long the first messages wait for a link that is being established.
 const FIRST_LINK_WAIT: Duration = Duration::from_millis(200);
+/// Most connections that [`Peers::is_excluded`] has open at a time.
+const PROBES_MAX: usize = 64;
 
 /// The addresses of the other processes, and a link to each that was ever called.
 #[derive(Clone)]
@@ -74,6 +76,24 @@ impl Peers {
         let book = self.book.lock();
         let connection = book.get(&node)?.connection.as_ref()?;
         *connection.down_since.lock()
+    }
+
+    /// Asks each known process once whether a recovery has excluded this one. Those that cannot be reached within `limit`
+    /// do not count. Leaves no link behind.
+    pub async fn is_excluded(&self, limit: Duration) -> bool {
+        let mut others = self.addresses();
+        others.retain(|(node, _)| *node != self.options.from);
+        others.sort();
+        let probes = futures::stream::iter(others)
+            .for_each_concurrent(PROBES_MAX, |(to, address)| {
+                probe(self.options.clone(), to, address)
+            });
+        let incarnations = &self.options.incarnations;
+        tokio::select! {
+            biased;
+            () = incarnations.own_exclusion() => true,
+            _ = tokio::time::timeout(limit, probes) => incarnations.is_own_excluded(),
+        }
     }
 
     async fn link(&self, to: NodeId) -> Result<Arc<Link>, TransportError> {

@@ -333,3 +333,16 @@ async fn responses_of_a_superseded_process_are_discarded() {
     assert!(call(&peers, 1, b"late").await.is_err());
     assert!(matches!(snapshot(&peers).await, Err(TransportError::Refused(_))));
 }
+
+#[tokio::test]
+async fn process_learns_of_its_exclusion_although_another_peer_hangs() {
+    let known = Incarnations::default();
+    let (address, _stop) = server_as("127.0.0.1:0", known.clone()).await;
+    let peers = peers(7, address);
+    assert!(!peers.is_excluded(30 * SECOND).await);
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    peers.set_address(NodeId(3), &hung.local_addr().unwrap().to_string());
+    assert!(!peers.is_excluded(SECOND / 10).await);
+    known.exclude(NodeId(1));
+    assert!(peers.is_excluded(30 * SECOND).await);
+}

@@ -16,10 +16,14 @@ use isotherm_raft_transport::Outbox;
 use isotherm_rangestore::{Store, StoreOptions};
 use isotherm_storage::{DataEngine, Identity, LogEngine};
 use isotherm_task::{guarded, until};
-use isotherm_transport::Peers;
+use isotherm_transport::{Peers, exclusion_of};
 use isotherm_types::Incarnation;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+
+/// How long a start without the meta service waits for the other nodes.
+const PEERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node that responds "starting" to the requests of others.
 pub struct Listening {
@@ -35,6 +39,11 @@ impl Listening {
         let Process { dir, health, log, meta, servers, .. } = &self.process;
         let (is_registered, services) = (self.start.is_registered, &self.server.services);
         let Registration { identity, incarnation } = self.start.registration;
+        // Excluded nodes that start together have the quorums of their former ranges.
+        if !is_registered && services.peers.is_excluded(PEERS_TIMEOUT).await {
+            servers.cancel();
+            return Err(NodeError::Refused(exclusion_of(identity.node)));
+        }
         let high_water = self.registrar.high_water.clone();
         let oracle = Oracle::start(
             meta.clone(),

@@ -58,13 +58,13 @@ pub async fn run(cluster: &mut Cluster, ledger: &Ledger, rng: &mut Rng) -> anyho
     if rng.bool() {
         cluster.add_nodes(count).await?;
     }
-    // Then only the survivor can refuse them. With three nodes they have ranges in common with it.
+    // Then only the survivor can refuse them.
     let misses_meta = loss == Loss::TwoOfThree && !failure.pauses && rng.bool();
     if misses_meta {
         let ways = failure.hosts.iter().flat_map(|&host| (1..=3).map(move |member| (host, member)));
         cluster.send(Event::Cut(ways.collect()));
     }
-    stale.meet(cluster, &failure.hosts, failure.pauses || misses_meta, ledger, rng.fork()).await?;
+    stale.meet(cluster, &failure.hosts, failure.pauses, ledger, rng.fork()).await?;
     cluster.add_nodes(count).await?;
     cluster.add_members().await?;
     acknowledge(cluster).await

@@ -45,7 +45,7 @@ impl StaleClient {
     }
 
     /// Lets the processes of `lost` return, and uses the cluster until they have ended. `may_read_old`: nodes among them
-    /// run without a registration, so they can serve reads until another process refuses them (ADR 0034).
+    /// were only paused, so they can serve reads until another process refuses them (ADR 0034).
     pub async fn meet(
         &self,
         cluster: &Cluster,
