@@ -44,7 +44,7 @@ pub enum NodeError {
         "--clear-damage changed nothing in {}: {why}. Keep this directory: it may have the only copy of \
          acknowledged writes. The damage is: {what}. If that is an input/output error and the disk can be \
          read again, delete the file DAMAGE and start the node without the flag. If a quorum is lost for \
-         good, restore a backup into a new cluster",
+         good, run `isotherm recover plan`, or restore a backup into a new cluster",
         path.display()
     )]
     DamageNotCleared {

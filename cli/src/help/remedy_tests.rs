@@ -25,6 +25,7 @@ const SOURCES: &[&str] = &[
     "meta/src/registry/view.rs",
     "meta/src/service/range_recovery.rs",
     "meta/src/state/recovery.rs",
+    "node/src/error.rs",
 ];
 
 /// Advice may name these without any argument, because only the operator knows the file or the member.

@@ -212,13 +212,17 @@ impl Cluster {
 
     /// Fails if the given flags differ from the parameters that the cluster was created with.
     pub fn check_flags(&self, dir: &Path, args: &Up) -> Result<(), Failure> {
-        let port = self.meta.first().and_then(|m| m.address.rsplit_once(':')?.1.parse().ok());
+        // A recovery leaves any one of the members, whose `--join` still names all of them.
+        let join = self.meta.first().map(|m| m.argument("--join").unwrap_or(m.address.as_str()));
+        let port = join.and_then(|join| join.split(',').next()?.rsplit_once(':')?.1.parse().ok());
+        let founders = join.map(|join| join.split(',').count());
+        let members = Some(self.meta.len()).filter(|current| args.meta_nodes == Some(*current));
         let initial = |flag| self.initial_value(flag);
         // Nodes may have been decommissioned since: both the initial and the current number are accepted.
         let nodes = Some(self.nodes.len()).filter(|current| args.nodes == Some(*current));
         let flags = [
             ("--nodes", args.nodes, nodes.or_else(|| initial("--bootstrap-nodes"))),
-            ("--meta-nodes", args.meta_nodes, Some(self.meta.len())),
+            ("--meta-nodes", args.meta_nodes, members.or(founders)),
             ("--base-port", args.base_port.map(usize::from), port),
             ("--ranges", args.ranges, Some(self.ranges())),
             ("--replicas", args.replicas, initial("--replicas")),
@@ -305,6 +309,28 @@ mod tests {
         } else {
             assert!(document == wanted, "run this test with WRITE_SIZES=1");
         }
+    }
+
+    #[test]
+    fn original_flags_are_accepted_when_only_the_last_member_is_left() {
+        let dir = Path::new("data");
+        let up = |members: usize, port: u16| Up {
+            nodes: None,
+            meta_nodes: Some(members),
+            dir: dir.to_owned(),
+            base_port: Some(port),
+            ranges: None,
+            replicas: None,
+            secure: false,
+            detach: false,
+        };
+        let mut cluster = Cluster::plan(&up(3, 9000), dir, "info").unwrap();
+        assert!(cluster.check_flags(dir, &up(1, 9000)).is_err());
+        cluster.meta.retain(|member| member.id == 3);
+        cluster.check_flags(dir, &up(3, 9000)).unwrap();
+        cluster.check_flags(dir, &up(1, 9000)).unwrap();
+        let refused = cluster.check_flags(dir, &up(3, 9002)).unwrap_err();
+        assert!(refused.message.contains("with --base-port 9000,"), "{}", refused.message);
     }
 
     #[test]
