@@ -106,7 +106,7 @@ impl MetaRecovery {
             try_join_all(lists).await?.into_iter().flatten().collect();
         let mut marks = state.high_water();
         if let Some(survivor) = &survivor {
-            descriptors.extend(survivor.ranges().iter().cloned());
+            descriptors.extend(survivor.ranges_for(&state));
             marks = marks.join(survivor.high_water());
         }
         let marks =
@@ -244,7 +244,7 @@ fn newer(
     survivor: Option<&MetaState>,
 ) -> Result<MetaState, RecoveryError> {
     let state = match (copy, survivor) {
-        (Some(mut copy), Some(survivor)) if copy.revision() >= survivor.revision() => {
+        (Some(mut copy), Some(survivor)) if copy.supersedes(survivor) => {
             copy.complete_from(survivor);
             Some(copy)
         }

@@ -10,7 +10,7 @@ use super::operations::Operations;
 use super::revision::Revision;
 use super::window::LeaderId;
 use isotherm_types::limits::META_COPY_BYTES_MAX;
-use isotherm_types::{HighWater, RangeMap, Timestamp};
+use isotherm_types::{HighWater, RangeDescriptor, RangeMap, Timestamp};
 
 /// Nodes do not know the ids of operations, so each generation has its own.
 const OPERATIONS_PER_GENERATION: u64 = 1_000_000_000;
@@ -77,6 +77,22 @@ impl MetaState {
         Ok(Self { catalog: Catalog::new(entries), ..Self::from_snapshot(copy)? })
     }
 
+    /// Whether this copy has all that was committed of the changes of `survivor`. A deposed leader can reach a higher revision
+    /// by entries that were never committed, but it lacks the window of its successor.
+    pub fn supersedes(&self, survivor: &Self) -> bool {
+        let leader = |state: &Self| (state.members.generation, state.window.leader_id);
+        self.revision() >= survivor.revision() || leader(self) > leader(survivor)
+    }
+
+    /// The ranges of this survivor that count for a recovery from `newest`. A former generation may have gone on with a
+    /// history of its own, whose versions say nothing about the present ranges.
+    pub fn ranges_for(&self, newest: &Self) -> Vec<RangeDescriptor> {
+        if self.members.generation < newest.members.generation {
+            return Vec::new();
+        }
+        self.ranges.iter().cloned().collect()
+    }
+
     /// Takes what copies lack from the state of a surviving member, however old that is.
     pub fn complete_from(&mut self, survivor: &Self) {
         self.automatic.clone_from(&survivor.automatic);
@@ -108,7 +124,7 @@ mod tests {
         Kind, NodeIntent, NodeRecord, PossibleLoss, REPLICA_COUNT, RecoveryCommand,
     };
     use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABELS_BYTES_MAX, NODES_MAX};
-    use isotherm_types::{Incarnation, KeyRange, NodeId};
+    use isotherm_types::{Incarnation, KeyRange, NodeId, RangeId};
 
     #[test]
     fn copy_and_catalog_give_the_state_without_its_ranges() {
@@ -120,6 +136,28 @@ mod tests {
             MetaState { ranges: state.ranges.clone(), seeds: state.seeds.clone(), ..read },
             state
         );
+    }
+
+    #[test]
+    fn copy_of_a_later_leader_supersedes_the_uncommitted_changes_of_a_deposed_one() {
+        let (mut later, mut survivor) = (migrated(), migrated());
+        survivor.revision += 5;
+        assert!(!later.supersedes(&survivor), "the survivor is ahead in the same term");
+        later.window.leader_id.term += 1;
+        let copy = MetaState::from_copy(&later.to_copy(), []).unwrap();
+        assert!(copy.supersedes(&survivor));
+        survivor.members.generation += 1;
+        assert!(!copy.supersedes(&survivor), "terms begin again in each generation");
+    }
+
+    #[test]
+    fn survivor_of_a_former_generation_contributes_no_ranges() {
+        let (mut newest, mut survivor) = (migrated(), MetaState::default());
+        let ranges = [RangeDescriptor::first(RangeId(1), KeyRange::all(), &[NodeId(1)])];
+        survivor.ranges.apply(&ranges).unwrap();
+        assert_eq!(survivor.ranges_for(&newest), ranges);
+        newest.members.generation += 1;
+        assert!(survivor.ranges_for(&newest).is_empty());
     }
 
     #[test]
