@@ -3,6 +3,8 @@
 //!
 //! An entry that changes the version of the range concerns other ranges, too. It is applied only if it is known to be
 //! committed, which a later entry for the new version proves. Without such an entry no write after it has any effect.
+//!
+//! The tail also ends before a merge or split that would cost a whole copy. A plan promises only the applied writes.
 
 use super::Replica;
 use super::apply::{apply_plain, apply_structural};
@@ -26,6 +28,8 @@ struct Outlook {
     last: Option<LogId>,
     /// Index of the entry that ends `version`, with the new end of the range if it is a merge.
     unproven: Option<(u64, Option<Key>)>,
+    /// That entry is a merge whose right half has no readable rows here. It would damage the left half, too.
+    is_blocked: bool,
 }
 
 impl Outlook {
@@ -36,17 +40,20 @@ impl Outlook {
             last_ts: applied.last_ts,
             last: applied.log_id,
             unproven: None,
+            is_blocked: false,
         }
     }
 
-    fn add(&mut self, step: Step) -> io::Result<()> {
+    fn add(&mut self, replica: &Replica, step: Step) -> io::Result<()> {
         self.last = Some(step.log_id);
+        let absorbs = step.work.absorbs();
         let envelope = match step.work {
             Work::Blank => return Ok(()),
             Work::Membership(members) => {
                 self.logged = descriptor_after(&self.logged, &members);
                 return Ok(());
             }
+            Work::Envelope(_) if self.is_blocked => return Ok(()),
             Work::Envelope(envelope) => envelope,
         };
         if envelope.range_version > self.version {
@@ -75,6 +82,10 @@ impl Outlook {
         let current = RangeEpoch { version: self.version, ..self.logged.epoch };
         if epoch == current {
             self.unproven = Some((step.log_id.index, end));
+            if let Some(right) = absorbs {
+                let right = replica.host().and_then(|host| host.neighbour(right));
+                self.is_blocked = right.is_none_or(|right| !right.has_rows());
+            }
         }
         Ok(())
     }
@@ -118,7 +129,7 @@ impl Replica {
         let mut outlook = Outlook::new(&descriptor, &applied);
         // Also if it is damaged, because its vote depends on its last entry.
         if self.applied_index() > 0 {
-            match self.visit_after(applied.index(), |step| outlook.add(step)) {
+            match self.visit_after(applied.index(), |step| outlook.add(self, step)) {
                 Err(error) if is_damage(&error) => self.found_damage(&error),
                 visited => visited?,
             }
@@ -139,15 +150,33 @@ impl Replica {
         })
     }
 
-    /// Applies the tail of a replica that has ended, and writes its rows to the engine. Blocking.
-    pub(crate) fn apply_tail(self: &Arc<Self>) -> io::Result<()> {
+    /// Whether `work` is a split with a child of which `taken` has some keys, but not the first. That child can have a
+    /// quorum elsewhere: once started, its replica must not be deleted, and a snapshot can remove the rows that are needed.
+    fn starts_foreign_child(&self, work: &Work, taken: &[KeyRange]) -> bool {
+        let Work::Envelope(envelope) = work else { return false };
+        let Body::Split(split) = &envelope.body else { return false };
+        let own = self.descriptor();
+        let parts = own.span.split_at(&split.keys).unwrap_or_default();
+        split.epoch == own.epoch
+            && parts.iter().skip(1).any(|child| {
+                taken.iter().any(|span| span.overlaps(child))
+                    && !taken.iter().any(|span| span.contains(child.start()))
+            })
+    }
+
+    /// Applies the tail of a replica that has ended, and writes its rows to the engine. `taken`: the spans of the new
+    /// ranges. Blocking.
+    pub(crate) fn apply_tail(self: &Arc<Self>, taken: &[KeyRange]) -> io::Result<()> {
         self.refuse_changes();
         let generation = self.state.lock().generation;
         let (descriptor, applied) = self.applied_now();
         let mut outlook = Outlook::new(&descriptor, &applied);
-        self.visit_after(applied.index(), |step| outlook.add(step))?;
-        let end = outlook.unproven.map_or(u64::MAX, |(index, _)| index);
+        self.visit_after(applied.index(), |step| outlook.add(self, step))?;
+        let mut end = outlook.unproven.map_or(u64::MAX, |(index, _)| index);
         self.visit_after(applied.index(), |step| {
+            if self.starts_foreign_child(&step.work, taken) {
+                end = end.min(step.log_id.index);
+            }
             if step.log_id.index >= end {
                 Ok(())
             } else if step.work.ends_batch() {

@@ -2,7 +2,7 @@
 //!
 //! Steps: end the old replicas and apply their tails → replace them by the new ranges in one write batch, which leaves the
 //! rows in place → flush → start the new replicas → delete the old logs. After a crash the store has either the old replicas
-//! or the new ones. These list the old ones as absorbed, so that the next start deletes their logs.
+//! or the new ones. These list the old ones whose first key they have as absorbed, so that the next start deletes their logs.
 
 use super::Store;
 use crate::context::{RangeError, StoreContext, StoreEvent};
@@ -49,16 +49,19 @@ impl Store {
     }
 
     /// Creates `ranges`, which are in key order. Rows of their sources that none of them gets are deleted. The caller
-    /// ensures that the sources can never have a quorum again. It goes on if the future is dropped.
+    /// ensures that the sources can never be part of a quorum again. It goes on if the future is dropped.
     pub async fn force(self: &Arc<Self>, ranges: Vec<ForcedRange>) -> Result<(), RangeError> {
         self.ctx.tasks.spawn(self.clone().force_in_turn(ranges)).await.map_err(internal)?
     }
 
     async fn force_in_turn(self: Arc<Self>, ranges: Vec<ForcedRange>) -> Result<(), RangeError> {
         let _turn = self.forcing.lock().await;
+        let taken: Arc<[KeyRange]> =
+            ranges.iter().map(|range| range.descriptor.span.clone()).collect();
         for source in self.check_forced(&ranges).await? {
             source.end().await;
-            blocking(move || source.apply_tail()).await?;
+            let taken = taken.clone();
+            blocking(move || source.apply_tail(&taken)).await?;
         }
         self.ctx.faults.force_step(1).map_err(internal)?;
 
@@ -219,7 +222,10 @@ fn replace(
             new.last_ts = new.last_ts.max(applied.last_ts);
             new.apply_version = new.apply_version.max(applied.apply_version);
             new.memory.absorb(&applied.memory, of.id, applied.last_ts);
-            new.note_absorbed(of.id);
+            // Otherwise the range can still exist, and a start would delete a new replica of it.
+            if descriptor.span.contains(of.span.start()) {
+                new.note_absorbed(of.id);
+            }
         }
         state.persist_into(&mut batch);
     }

@@ -3,8 +3,9 @@
 
 use super::ForcedRange;
 use crate::context::{RangeError, StoreTuning};
+use crate::replica::has_tombstone;
 use crate::testing::{Cluster, put};
-use isotherm_storage::LogOp;
+use isotherm_storage::{LogOp, ReplicaKey};
 use isotherm_types::{Fault, KeyRange, NodeId, RangeDescriptor, RangeId};
 
 const OLD: RangeId = RangeId(1);
@@ -129,6 +130,39 @@ async fn empty_range_is_forced_only_where_the_node_has_no_copy() {
     assert!(matches!(refused, Err(RangeError::Condition(_))), "{refused:?}");
     cluster.store(3).force(vec![forced(10, "", "m", Some(OLD))]).await.unwrap();
     cluster.store(3).force(vec![forced(11, "m", "", None)]).await.unwrap();
+    assert_rows(&cluster, Some("new"), None).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn child_that_continues_elsewhere_is_neither_removed_nor_absorbed() {
+    let mut cluster = with_stopped_follower(&[("", "")]).await;
+    let child = cluster.split("m", 2).await.remove(1);
+    cluster.write(vec![put("b", "proves the split")]).await;
+    lose_majority(&mut cluster).await;
+    // As if the child had split at "t", and kept its quorum.
+    let ranges = vec![forced(10, "", "m", Some(OLD)), forced(11, "t", "", Some(OLD))];
+    cluster.store(3).force(ranges).await.unwrap();
+    let key = ReplicaKey { range: child.id, replica: child.replica_on(NodeId(3)).unwrap().id };
+    assert!(!has_tombstone(&cluster.store(3).ctx, key).unwrap());
+    let absorbed = cluster.store(3).replica(RangeId(11)).unwrap().applied_now().1.absorbed;
+    assert!(absorbed.is_empty(), "{absorbed:?}");
+    assert_rows(&cluster, Some("old"), Some("old")).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn left_half_of_a_merge_in_the_tail_continues_without_a_damaged_right_half() {
+    let mut cluster = with_stopped_follower(&[("", "m"), ("m", "")]).await;
+    cluster.write(vec![put("a", "new")]).await;
+    cluster.merge("a").await;
+    cluster.write(vec![put("x", "proves the merge")]).await;
+    lose_majority(&mut cluster).await;
+    cluster.store(3).replica(RangeId(2)).unwrap().found_damage(&"damaged by a test");
+    let left = cluster.store(3).replica(OLD).unwrap().describe_copy().unwrap();
+    assert_eq!(left.logged.unwrap().span, left.applied.unwrap().span);
+    let ranges = vec![forced(10, "", "m", Some(OLD)), forced(11, "m", "", None)];
+    cluster.store(3).force(ranges).await.unwrap();
     assert_rows(&cluster, Some("new"), None).await;
     cluster.stop().await;
 }
