@@ -29,6 +29,14 @@ pub(super) struct Replica {
 }
 
 impl Replica {
+    /// Whether `other` has a merge of their range that this replica does not apply, however long its log is.
+    fn lacks_merge_of(&self, other: &Self) -> bool {
+        let (own, other) = (&self.logged, &other.logged);
+        own.id == other.id
+            && own.epoch.version < other.epoch.version
+            && !own.span.covers(&other.span)
+    }
+
     /// Whether it would vote for `candidate`, or follows it already.
     fn supports(&self, candidate: &Self) -> bool {
         let (term, leader, index) = self.last;
@@ -63,6 +71,18 @@ pub(super) struct Layout {
     pub damaged: BTreeSet<DamagedCopy>,
     /// The highest version of any range.
     pub version: u64,
+    /// A member of an intact range that has yet to apply a split, and has the newest copy of keys of the pieces.
+    pub lagging: Option<(NodeId, RangeId)>,
+}
+
+impl Layout {
+    /// Fails while the pieces leave out a copy that can become usable.
+    pub fn check_caught_up(&self) -> Result<(), RecoveryError> {
+        let Some((node, range)) = self.lagging else { return Ok(()) };
+        Err(RecoveryError::Unavailable(format!(
+            "the newest copy of some lost keys is in the replica of {range} on node {node}, which has yet to apply a split: try again when it has caught up, or stop that node to give it up with all its copies"
+        )))
+    }
 }
 
 /// What is known about one range.
@@ -106,12 +126,20 @@ struct Cell<'a> {
 }
 
 impl Cell<'_> {
-    /// Replicas of intact ranges are left alone, even if they still have these keys.
-    fn survivor(&self, intact: &BTreeSet<RangeId>) -> Option<Survivor> {
-        let usable = || self.copies.iter().filter(|copy| !intact.contains(&copy.logged.id));
+    /// A replica in use that has a later version of these keys than all others.
+    fn lagging(&self, is_in_use: impl Fn(&Replica) -> bool) -> Option<(NodeId, RangeId)> {
+        let newest =
+            self.copies.iter().max_by_key(|copy| (copy.logged.epoch.version, !is_in_use(copy)))?;
+        is_in_use(newest).then_some((newest.node, newest.logged.id))
+    }
+
+    /// Replicas in use are left alone, even if they still have these keys.
+    fn survivor(&self, is_in_use: impl Fn(&Replica) -> bool) -> Option<Survivor> {
+        let usable = || self.copies.iter().filter(|copy| !is_in_use(copy));
         let (_, range) = usable().map(|copy| (copy.logged.epoch.version, copy.logged.id)).max()?;
         let best = usable()
             .filter(|copy| copy.logged.id == range)
+            .filter(|copy| !usable().any(|other| copy.lacks_merge_of(other)))
             .max_by_key(|copy| (copy.last, copy.node))?;
         // Not the time of its last entry: a deposed leader has entries that are later than writes which it lacks.
         let complete_until = Timestamp::from_physical_ms(best.applied_ts.physical_ms());
@@ -216,6 +244,11 @@ pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
     let mut intact: Vec<RangeDescriptor> = ids.iter().map(|id| ranges[id].newest.clone()).collect();
     intact.sort_by(|a, b| a.span.start().cmp(b.span.start()));
 
+    let is_in_use = |copy: &Replica| {
+        let range = &copy.applied;
+        ids.contains(&range.id) && !range.is_removed_by(copy.id, ranges[&range.id].newest)
+    };
+    let mut lagging = None;
     let mut pieces: Vec<Piece> = Vec::new();
     let ends = cells.keys().skip(1).cloned().chain([Key::new()]);
     for ((start, cell), end) in cells.iter().zip(ends) {
@@ -226,7 +259,8 @@ pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
             }
             continue;
         }
-        let survivor = cell.survivor(&ids);
+        lagging = lagging.or_else(|| cell.lagging(is_in_use));
+        let survivor = cell.survivor(is_in_use);
         let joined = pieces.pop_if(|last| last.span.end() == start && last.survivor == survivor);
         let start = joined.map_or_else(|| start.clone(), |last| last.span.start().clone());
         pieces
@@ -255,7 +289,7 @@ pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
         })
         .map(|copy| DamagedCopy { node: copy.node, range: copy.applied.id })
         .collect();
-    Ok(Layout { intact, pieces, absent, damaged, version })
+    Ok(Layout { intact, pieces, absent, damaged, version, lagging })
 }
 
 fn has_every_key_once(mut spans: Vec<&KeyRange>) -> bool {

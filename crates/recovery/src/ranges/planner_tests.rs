@@ -145,7 +145,9 @@ fn every_key_continues_once_from_its_newest_copy() {
             let Some(piece) = pieces.first() else { continue };
             let copies = survey.replicas.iter().filter(|copy| {
                 copy.applied.span.contains(&key)
-                    && planned.intact.iter().all(|range| range.id != copy.applied.id)
+                    && planned.intact.iter().all(|range| {
+                        range.id != copy.applied.id || range.replica(copy.id).is_none()
+                    })
             });
             let newest = copies.map(|copy| copy.applied_ts).max();
             assert_eq!(
@@ -264,4 +266,42 @@ fn placeholder_of_a_rebuilt_map_gets_the_rows_of_an_outdated_copy() {
         assert_eq!(pieces[0].span, KeyRange::all());
         assert_eq!(pieces[0].survivor.map(|survivor| survivor.node), node);
     }
+}
+
+#[test]
+fn outdated_replica_of_an_intact_range_is_awaited_as_a_member_and_continues_once_removed() {
+    let old = whole(&[1, 2, 3]);
+    let halves = old.span.split_at(&[Key::from("m")]).unwrap();
+    for is_removed in [false, true] {
+        let epoch = old.epoch.next_version();
+        let mut left = RangeDescriptor { span: halves[0].clone(), epoch, ..old.clone() };
+        let right =
+            RangeDescriptor { id: RangeId(2), span: halves[1].clone(), epoch, ..whole(&[4, 5, 6]) };
+        if is_removed {
+            left.replicas.remove(0);
+            left.epoch = epoch.next_conf_ver();
+        }
+        let replicas = vec![
+            replica(&old, NodeId(1), 5),
+            replica(&left, NodeId(2), 9),
+            replica(&left, NodeId(3), 9),
+        ];
+        let mut map = RangeMap::default();
+        map.apply(&[left.clone(), right]).unwrap();
+        let responding = replicas.iter().map(|copy| copy.node).collect();
+        let found = layout(&Survey { map, responding, replicas }).unwrap();
+        assert_eq!(found.intact, [left]);
+        assert_eq!(found.check_caught_up().is_ok(), is_removed, "{found:?}");
+        let node = found.pieces[0].survivor.map(|survivor| survivor.node);
+        assert_eq!(node, is_removed.then_some(NodeId(1)));
+    }
+}
+
+#[test]
+fn copy_with_a_merge_wins_over_a_longer_log_that_cannot_apply_it() {
+    let mut merged = whole(&[1, 2, 3, 4, 5]);
+    let left = RangeDescriptor { span: KeyRange::new("", "m").unwrap(), ..merged.clone() };
+    merged.epoch = merged.epoch.next_version();
+    let replicas = vec![replica(&merged, NodeId(1), 8), replica(&left, NodeId(2), 9)];
+    assert_eq!(survivor_among(merged, replicas), Some(NodeId(1)));
 }

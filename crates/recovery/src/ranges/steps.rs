@@ -115,6 +115,7 @@ impl RangeRecovery {
             ));
         }
         let layout = layout(&survey)?;
+        layout.check_caught_up()?;
         let mut lost = layout.absent.clone();
         lost.extend(state.nodes.iter().map(|node| NodeId(node.id)));
         lost.retain(|node| {
