@@ -3,6 +3,8 @@
 use crate::common::operated::{Operated, with_members};
 use crate::common::script::CommandOutput;
 use crate::common::{client, ranges, replicas_are_equal};
+use isotherm_proto::internal::TimestampsRequest;
+use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_testkit::{ClusterOptions, Member, faults_binary};
 use isotherm_types::Fault;
 use serde_json::{Value, json};
@@ -43,6 +45,16 @@ fn apply_until(operator: &Operated, step: u64) {
     command.envs(usual.get_envs().filter_map(|(name, value)| value.map(|value| (name, value))));
     command.env(Fault::StopAtRecoveryStep.variable(), step.to_string());
     expect(&command.output().unwrap().into(), 1, "stopped by a fault switch");
+}
+
+/// Asks as `node` does when it wakes from a pause, before its next heartbeat.
+async fn gets_timestamps(operator: &Operated, node: Member) -> bool {
+    let address = operator.cluster.process(Member::Meta(0)).spec().listen.to_string();
+    let mut meta = MetaServiceClient::new(isotherm_transport::channel(&address).unwrap());
+    let request = TimestampsRequest { count: 1, node_id: operator.id(node), ..Default::default() };
+    let mut responses =
+        meta.timestamps(futures::stream::iter([request])).await.unwrap().into_inner();
+    responses.message().await.unwrap().unwrap().error.is_none()
 }
 
 /// A cluster in which every replica has all rows.
@@ -91,6 +103,8 @@ async fn excluded_nodes_end_when_they_reach_the_meta_service_or_a_survivor() {
     plan(&operator);
     apply(&operator);
     operator.eventually_ok("put a later");
+    assert!(gets_timestamps(&operator, Member::Node(0)).await);
+    assert!(!gets_timestamps(&operator, LOST[0]).await);
     for has_meta in [true, false] {
         if !has_meta {
             operator.kill(&[Member::Meta(0), Member::Node(0)]);
@@ -120,6 +134,9 @@ async fn needless_edited_and_outdated_plans_are_refused_and_change_nothing() {
     edited["spans_without_copy"] = json!([{"from": "", "to": ""}]);
     std::fs::write(&path, edited.to_string()).unwrap();
     expect(&recover(&operator, "apply --yes --allow-empty"), 5, "does not match the copies");
+    plan(&operator);
+    let kept = std::fs::read_to_string(operator.path("plan.json~")).unwrap();
+    assert_eq!(kept, edited.to_string());
 
     std::fs::write(&path, file.to_string()).unwrap();
     operator.launch(&LOST);

@@ -3,6 +3,7 @@
 use super::addresses::cluster_named;
 use super::error::invalid;
 use super::grpc::Service;
+use crate::member::Meta;
 use crate::oracle::{COUNT_MAX, Oracle, Refusal};
 use crate::parts::Parts;
 use crate::request_error::RequestError;
@@ -11,7 +12,9 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
+use isotherm_proto::internal::error::Code;
 use isotherm_types::{HighWater, NodeId};
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::{Status, Streaming};
 
@@ -42,7 +45,7 @@ impl Service {
                     is_compared = checked.is_ok();
                 }
                 match checked {
-                    Ok(()) => begin(&oracle, request),
+                    Ok(()) => begin(&oracle, meta.clone(), request),
                     Err(error) => refuse(request.id, error.into()),
                 }
             }
@@ -59,8 +62,8 @@ fn refuse(id: u64, error: WireError) -> PendingResponse {
 }
 
 /// Passes the request to the oracle at once; the future waits for the response.
-fn begin(oracle: &Oracle, request: pb::TimestampsRequest) -> PendingResponse {
-    let pb::TimestampsRequest { id, count, .. } = request;
+fn begin(oracle: &Oracle, meta: Arc<Meta>, request: pb::TimestampsRequest) -> PendingResponse {
+    let pb::TimestampsRequest { id, count, node_id, .. } = request;
     if !(1..=COUNT_MAX).contains(&count) {
         let why = format!("{count} timestamps cannot be given at once, only 1 to {COUNT_MAX}");
         return refuse(id, invalid(why));
@@ -73,6 +76,12 @@ fn begin(oracle: &Oracle, request: pb::TimestampsRequest) -> PendingResponse {
             Ok(issued) => issued.unwrap_or(Err(stopping)),
             Err(_) => Err(late),
         };
+        // Excluded nodes that wake from a pause have their old quorum, and would acknowledge writes with a timestamp. This is
+        // checked last: before its window, a new leader may not have applied the exclusion.
+        let exclusion = meta.state().recoveries().refusal_of(NodeId(node_id));
+        if let Some(why) = exclusion {
+            return refuse(id, WireError::new(Code::Unavailable, why)).await;
+        }
         Ok(match issued {
             Ok(first) => pb::TimestampsResponse { id, error: None, first: first.get(), count },
             Err(refusal) => {
