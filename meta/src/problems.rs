@@ -112,7 +112,8 @@ impl Nodes<'_> {
         let missing = awaited.saturating_sub(self.in_state(NodeState::Up).len());
         Some(format!(
             "not bootstrapped: waiting for {missing} of {awaited} nodes; start each with \
-             `isotherm node --data-dir DIR --meta HOST:PORT`"
+             `isotherm node --data-dir DIR --meta HOST:PORT`. If they have data of a meta service that lost its disks, \
+             stop this one and run `isotherm recover meta`"
         ))
     }
 
@@ -143,7 +144,7 @@ impl Nodes<'_> {
                 ),
                 None => format!(
                     "node {id} ({address}) is down: {}; start it, or run \
-                     `isotherm node decommission {id}` if it is lost",
+                     `isotherm node decommission {id}` if it is lost and no range is unavailable",
                     self.silence(id)
                 ),
             }

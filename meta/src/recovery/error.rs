@@ -50,7 +50,8 @@ impl From<StorageError> for RecoveryError {
     fn from(error: StorageError) -> Self {
         match &error {
             StorageError::InUse { path } => Self::Refused(format!(
-                "a process uses {}. If the meta service has lost its quorum for good, stop that member first",
+                "a process uses {}. If it is a member of a meta service that has lost its quorum for good, stop it. \
+                 If it is a node, leave it running, and name an empty directory",
                 path.display()
             )),
             StorageError::Incompatible { .. } => Self::Invalid(error.to_string()),

@@ -27,7 +27,8 @@ fn node_status(id: NodeId, view: &View<'_>, state: NodeState) -> pb::NodeStatus 
             NodeIntent::Decommissioned => intent.to_string(),
             _ => state.to_string(),
         },
-        replicas: numbers.replicas,
+        // An excluded node never reported that it has none.
+        replicas: if intent == NodeIntent::Decommissioned { 0 } else { numbers.replicas },
         // A node that is down leads nothing, whatever it reported last.
         leaders: if state.counts_as_alive() { numbers.leaders } else { 0 },
         labels: details.labels.clone().into_iter().collect(),

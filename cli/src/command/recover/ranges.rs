@@ -37,12 +37,29 @@ fn read(file: &Path) -> Result<Plan, Failure> {
     Ok(Plan::from_json(&json)?)
 }
 
+/// An applied plan is the only list of the spans that may lack writes.
+fn keep_earlier(file: &Path) -> Result<(), Failure> {
+    let mut kept = file.to_owned();
+    while kept.symlink_metadata().is_ok() {
+        kept.as_mut_os_string().push("~");
+    }
+    let name = kept.display();
+    std::fs::rename(file, &kept)
+        .map_err(|error| Failure::new(UNEXPECTED, format!("cannot write {name}: {error}")))?;
+    output::stderr_line(&format!("the earlier plan is now {name}"));
+    Ok(())
+}
+
 pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
     let name = file.display();
-    if file.metadata().is_ok_and(|found| found.len() > 0) && read(file).is_err() {
+    let exists = file.metadata().is_ok_and(|found| found.len() > 0);
+    if exists && read(file).is_err() {
         return Err(Failure::usage(format!("{name} exists and is not a plan: name another file")));
     }
     let plan = recovery(global).plan().await?;
+    if exists {
+        keep_earlier(file)?;
+    }
     std::fs::write(file, plan.to_json())
         .map_err(|error| Failure::new(UNEXPECTED, format!("cannot write {name}: {error}")))?;
     if !plan.damaged.is_empty() {

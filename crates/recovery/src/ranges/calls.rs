@@ -58,6 +58,13 @@ pub(super) enum MetaCall {
     Acknowledge,
 }
 
+fn with_advice(mut error: WireError) -> WireError {
+    if matches!(error.code(), Code::Unavailable | Code::NotLeader) {
+        error.0.message += ". This needs the meta service: if its disks are lost, run `isotherm recover meta` first";
+    }
+    error
+}
+
 pub(super) async fn ask_meta(
     link: &MetaLink,
     plan: u64,
@@ -67,7 +74,8 @@ pub(super) async fn ask_meta(
         link.ask(META_TIMEOUT, |mut meta| async move {
             meta.members(pb::MembersRequest::default()).await
         })
-        .await?;
+        .await
+        .map_err(with_advice)?;
     let Some(leader) = known.members.iter().find(|member| member.id == known.leader) else {
         link.forget_leader();
         return Err(WireError::new(Code::Unavailable, "no leader of the meta service is known"));

@@ -15,7 +15,9 @@ pub enum RecoveryError {
     #[error("no range has lost its quorum: there is nothing to recover")]
     Healthy,
     /// The plan does not fit the cluster.
-    #[error("the plan is outdated, because {0}: make a new one with `isotherm recover plan`")]
+    #[error(
+        "the plan is outdated or edited, because {0}: make a new one with `isotherm recover plan`"
+    )]
     Outdated(String),
     /// So many spans have no copy, and the caller did not allow empty ones.
     #[error(
