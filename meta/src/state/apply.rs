@@ -170,7 +170,10 @@ impl MetaState {
     }
 
     fn skip_to(&mut self, marks: HighWater) -> Reply {
-        super::replica_count::stop_removals(&mut self.settings, self.founding.as_mut());
+        super::replica_count::stop_removals(
+            &mut self.settings,
+            self.founding.as_mut().map(|f| &mut f.replicas),
+        );
         self.last_range_id = self.last_range_id.max(marks.range.get());
         self.nodes.last_id = self.nodes.last_id.max(marks.node.get());
         self.nodes.last_incarnation = self.nodes.last_incarnation.max(marks.incarnation.get());

@@ -1,6 +1,5 @@
 //! The setting with the number of replicas.
 
-use super::command::Founding;
 use std::collections::BTreeMap;
 
 /// Name of the setting. Until it is set, the number is that with which the cluster was founded.
@@ -15,10 +14,10 @@ pub(super) fn chosen(settings: &BTreeMap<String, String>) -> Option<usize> {
 /// no replica until an operator sets it again.
 pub(super) fn stop_removals(
     settings: &mut BTreeMap<String, String>,
-    founding: Option<&mut Founding>,
+    founded_with: Option<&mut usize>,
 ) {
-    if let Some((count, founding)) = chosen(settings).zip(founding) {
-        founding.replicas = count;
+    if let Some((count, founded_with)) = chosen(settings).zip(founded_with) {
+        *founded_with = count;
         settings.remove(REPLICA_COUNT);
     }
 }
