@@ -8,6 +8,7 @@ use crate::common::{client, ranges, replicas_are_equal};
 use isotherm_testkit::Member::{Meta, Node};
 use isotherm_testkit::{ClusterOptions, PortBlock};
 use page::Section;
+use std::time::{Duration, Instant};
 
 /// One test for each row, which gets the commands under a heading, and tests that find what is left out.
 macro_rules! rows {
@@ -107,7 +108,8 @@ async fn member_copies_the_state_or_is_replaced(mut section: Section) {
     operator.assert_serves();
     let new = operator.cluster.plan_meta().unwrap();
     section.launch(&mut operator, new);
-    let members = section.run(&operator).json();
+    section.run(&operator);
+    let members = operator.ok("meta list").json();
     assert!(members[2]["id"] == 4 && members[2]["state"] == "voter", "{members}");
     operator.eventually_ok("status");
 }
@@ -176,7 +178,7 @@ async fn ranges_are_recovered(mut section: Section) {
     }
     section.run(&operator);
     operator.assert_serves();
-    assert_eq!(section.run(&operator).json()["acknowledged"], true);
+    assert_eq!(section.run(&operator).out, "the possible loss is acknowledged\n");
     operator.eventually_ok("status");
 }
 
@@ -232,7 +234,8 @@ async fn meta_is_recovered(mut section: Section) {
     section.launch(&mut operator, Meta(0));
     operator.assert_serves();
     section.launch(&mut operator, Meta(1));
-    assert_eq!(section.run(&operator).json()[1]["state"], "voter");
+    section.run(&operator);
+    assert_eq!(operator.ok("meta list").json()[1]["state"], "voter");
     operator.assert_serves();
     operator.eventually_ok("status");
 }
@@ -249,8 +252,13 @@ async fn local_meta_is_recovered(mut section: Section) {
     let (down, recover, up) = (section.take(), section.take(), section.take());
     let create = format!("{up} --nodes 1 --meta-nodes 3 --ranges 1 --base-port {}", first.port());
     // Results are checked at the end, so that no process is left after a failure.
-    let before =
-        [create.as_str(), "upgrade finalize", "put greeting hello", down.as_str()].map(run);
+    let created = run(&create);
+    // The first replicas of a cluster reach its version a moment after the start.
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while run("upgrade finalize").code == 5 && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let before = [created, run("put greeting hello"), run(&down)];
     for lost in ["meta-2", "meta-3"] {
         let removed = std::fs::remove_dir_all(root.path().join("isotherm-data").join(lost));
         assert!(removed.is_ok(), "{removed:?}: {before:#?}");
