@@ -45,8 +45,6 @@ def recover(run: Run, binary: Path, ranges: int, file: Path, rows: Pairs) -> Fig
         found = cluster.run("recover", "meta", "--dir", cluster.dir / "cluster", "--yes")
         recovered = time.monotonic() - started
         require((found["source"], found["ranges"]) == ("nodes", ranges), f"not {ranges} ranges from nodes: {found}")
-        # `up` would refuse the former number of members.
-        cluster.flags = []
         cluster.up()
         ready = time.monotonic() - started
         check_rows(cluster, rows)

@@ -144,7 +144,7 @@ impl Replica {
             applied_ts: applied.last_ts.get(),
             has_rows: self.has_rows(),
             is_damaged: self.is_damaged(),
-            abstains: self.is_voting_disabled(),
+            voting_disabled: self.is_voting_disabled(),
             leads: self.leadership().is_some(),
             frozen_into: applied.frozen.map_or(0, |frozen| frozen.into.get()),
         })

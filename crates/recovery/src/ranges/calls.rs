@@ -188,7 +188,7 @@ async fn replicas_of(
                 applied_ts: Timestamp(copy.applied_ts),
                 has_rows: copy.has_rows,
                 is_damaged: copy.is_damaged,
-                abstains: copy.abstains,
+                voting_disabled: copy.voting_disabled,
                 leads: copy.leads,
                 frozen_into: (copy.frozen_into != 0).then_some(RangeId(copy.frozen_into)),
             });

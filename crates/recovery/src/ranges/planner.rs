@@ -23,7 +23,7 @@ pub(super) struct Replica {
     pub applied_ts: Timestamp,
     pub has_rows: bool,
     pub is_damaged: bool,
-    pub abstains: bool,
+    pub voting_disabled: bool,
     pub leads: bool,
     pub frozen_into: Option<RangeId>,
 }
@@ -47,7 +47,7 @@ impl Replica {
             // Not by the index: its node can have been asked later.
             (term, leader) <= (candidate.last.0, candidate.last.1)
         } else {
-            !self.abstains && self.last <= candidate.last
+            !self.voting_disabled && self.last <= candidate.last
         }
     }
 }

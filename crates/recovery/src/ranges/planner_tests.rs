@@ -22,7 +22,7 @@ fn replica(range: &RangeDescriptor, node: NodeId, time: u64) -> Replica {
         applied_ts: Timestamp::from_physical_ms(time),
         has_rows: true,
         is_damaged: false,
-        abstains: false,
+        voting_disabled: false,
         leads: false,
         frozen_into: None,
     }
@@ -210,7 +210,7 @@ fn replica_that_lost_log_entries_follows_a_leader_but_elects_none() {
     let range = whole(&[1, 2, 3]);
     for (leads, time, survivor) in [(false, 5, Some(NodeId(1))), (true, 10, None)] {
         let intact = Replica { leads, ..replica(&range, NodeId(1), 9) };
-        let restored = Replica { abstains: true, ..replica(&range, NodeId(2), time) };
+        let restored = Replica { voting_disabled: true, ..replica(&range, NodeId(2), time) };
         assert_eq!(survivor_among(range.clone(), vec![intact, restored]), survivor);
     }
 }

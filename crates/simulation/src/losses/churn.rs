@@ -1,4 +1,4 @@
-//! Writes, splits, merges and moves in quick succession, so that a loss hits some of them.
+//! Writes, splits, merges and moves follow each other closely, so that a loss hits some of them.
 
 use super::ledger::Ledger;
 use fastrand::Rng;
