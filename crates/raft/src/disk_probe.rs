@@ -17,6 +17,9 @@ pub const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// Pause between two attempts to transfer leadership away while the disk hangs.
 pub const RETRY_EVERY: Duration = Duration::from_millis(500);
 
+/// Longest time by which a shared disk may return later for this process than for the others.
+const LATER_MAX: Duration = Duration::from_secs(2);
+
 /// Name of the record that a probe writes. It is never read.
 const RECORD: &str = "probe";
 
@@ -57,6 +60,8 @@ pub struct HangTime {
     log: Arc<dyn LogEngine>,
     stopped: StoppedTime,
     checked: Instant,
+    /// Whether the current request has had its time to follow the disks of others.
+    has_outlasted: bool,
 }
 
 /// Time in which the process was stopped since the oldest request began that waits for the disk.
@@ -79,7 +84,7 @@ impl StoppedTime {
 impl HangTime {
     /// Measures the disk of `log`.
     pub fn new(log: Arc<dyn LogEngine>) -> Self {
-        Self { log, stopped: StoppedTime::default(), checked: Instant::now() }
+        Self { log, stopped: StoppedTime::default(), checked: Instant::now(), has_outlasted: false }
     }
 
     /// Waits until the next check is due. Returns for how long the disk has hung.
@@ -88,7 +93,22 @@ impl HangTime {
         tokio::time::sleep(CHECK_EVERY).await;
         let late = before.elapsed().saturating_sub(CHECK_EVERY);
         let since = std::mem::replace(&mut self.checked, Instant::now()).elapsed();
-        self.stopped.observe(self.log.waiting(), since, late)
+        let waiting = self.log.waiting();
+        self.has_outlasted &= waiting >= since;
+        self.stopped.observe(waiting, since, late)
+    }
+
+    /// Whether the disk, which counts as stalled `after` this time, goes on hanging although others have responded.
+    /// A shared disk returns for one process first, so this waits for as long as the others took to respond.
+    pub async fn outlasts_others(&mut self, after: Duration) -> bool {
+        if !self.has_outlasted {
+            let until = Instant::now() + self.now().saturating_sub(after).min(LATER_MAX);
+            while self.now() >= after && Instant::now() < until {
+                tokio::time::sleep(CHECK_EVERY / 10).await;
+            }
+        }
+        self.has_outlasted = self.now() >= after;
+        self.has_outlasted
     }
 
     /// For how long the disk has hung now.

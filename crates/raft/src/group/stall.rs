@@ -57,7 +57,7 @@ impl<M: StateMachine> Group<M> {
             }
             let probe = stop.run_until_cancelled(self.healthy(&others));
             let Some(healthy) = probe.await else { return };
-            if disk.now() >= STALL_AFTER {
+            if !healthy.is_empty() && disk.outlasts_others(STALL_AFTER).await {
                 self.transfer_to_healthy(&healthy).await;
             }
             let waited = disk.now();

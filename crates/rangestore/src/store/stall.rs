@@ -66,7 +66,7 @@ impl StallWatch {
             let Some((probed, healthy)) = stop.run_until_cancelled(self.probe_nodes()).await else {
                 return;
             };
-            if disk.now() >= after {
+            if !healthy.is_empty() && disk.outlasts_others(after).await {
                 let transfer = self.transfer_all_to(&healthy);
                 if stop.run_until_cancelled(transfer).await.is_none() {
                     return;

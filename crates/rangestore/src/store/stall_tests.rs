@@ -63,15 +63,15 @@ async fn leader_with_stalled_disk_is_replaced() {
     cluster.stop().await;
 }
 
-/// Delays the next sync of every node by `delay`, at the same time. Returns when all syncs are done.
-async fn stall_all(cluster: &Cluster, delay: Duration) {
+/// Delays the next sync of every node by its `delay`, at the same time. Returns when all syncs are done.
+async fn stall_all(cluster: &Cluster, delay: impl Fn(u64) -> Duration) {
     let logs: Vec<_> = (1..=3).map(|node| cluster.store(node).ctx.log.clone()).collect();
-    (1..=3).for_each(|node| cluster.set_sync_delay(node, delay));
+    (1..=3).for_each(|node| cluster.set_sync_delay(node, delay(node)));
     let stalled = logs.iter().cloned().map(|log| {
         tokio::task::spawn_blocking(move || log.put_node_state("of-a-test", Vec::new()).unwrap())
     });
     let stalled: Vec<_> = stalled.collect();
-    let has_begun = || logs.iter().all(|log| !log.waiting().is_zero());
+    let has_begun = || logs.iter().all(|log| log.waiting() > Duration::from_millis(500));
     cluster.wait_for("all disks are stalled", has_begun).await;
     (1..=3).for_each(|node| cluster.set_sync_delay(node, Duration::ZERO));
     for node in stalled {
@@ -93,11 +93,12 @@ async fn stall_of_all_disks_keeps_the_leader() {
     let has_all = || (1..=3).all(|n| replica(n).applied_index() == replica(leader).applied_index());
     cluster.wait_for("all replicas have all entries", has_all).await;
     let term = replica(leader).status().term;
-    stall_all(&cluster, Duration::from_secs(3)).await;
+    // It ends for the leader last, so that a probe finds the other disks responding.
+    stall_all(&cluster, |node| Duration::from_millis(if node == leader { 3700 } else { 3000 })).await;
     let written = cluster.write_to(leader, cluster.write_id(), vec![put("b", "2")]).await;
     written.unwrap();
     let write = cluster.write_to(leader, cluster.write_id(), vec![put("c", "3")]);
-    let (written, ()) = tokio::join!(write, stall_all(&cluster, Duration::from_secs(3)));
+    let (written, ()) = tokio::join!(write, stall_all(&cluster, |_| Duration::from_secs(3)));
     written.unwrap();
     let status = replica(leader).status();
     assert!(status.is_leader && status.term == term, "{status:?}");
