@@ -15,8 +15,10 @@
 //! Work that blocks runs in [`blocking()`], which a simulation can replace.
 
 mod blocking;
+mod pause_gate;
 
 pub use blocking::{Blocking, blocking, is_simulated, pause_thread, simulate};
+pub use pause_gate::PauseGate;
 
 use futures::FutureExt;
 use std::any::Any;

@@ -123,6 +123,41 @@ async fn excluded_nodes_end_when_they_reach_the_meta_service_or_a_survivor() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn excluded_nodes_that_wake_from_a_pause_serve_no_old_value() {
+    let mut operator = start(with_members(1)).await;
+    let stale = client(&operator.cluster);
+    let all = ranges(&stale).await;
+    let range = all.iter().find(|range| range.descriptor.span.contains(b"a")).unwrap();
+    let (range, to) = (range.descriptor.id.get(), operator.id(LOST[0]));
+    operator.eventually_ok(&format!("range transfer-leader {range} --to {to}"));
+    stale.put("a", "old").await.unwrap();
+    for member in LOST {
+        operator.cluster.process_mut(member).pause().unwrap();
+    }
+    plan(&operator);
+    apply(&operator);
+    operator.eventually_ok("put a new");
+
+    // The others respond a moment later than the read arrives.
+    let others = [Member::Meta(0), Member::Node(0)];
+    for member in others {
+        operator.cluster.process_mut(member).pause().unwrap();
+    }
+    for member in LOST {
+        operator.cluster.process_mut(member).resume().unwrap();
+    }
+    let early = tokio::time::timeout(std::time::Duration::from_millis(500), stale.get("a")).await;
+    assert!(!matches!(early, Ok(Ok(_))), "{early:?}");
+    for member in others {
+        operator.cluster.process_mut(member).resume().unwrap();
+    }
+    for member in LOST {
+        assert!(operator.exit_code(member).await.is_some_and(|code| code != 0));
+    }
+    assert_eq!(operator.eventually_ok("get a").out.trim(), "new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn needless_edited_and_outdated_plans_are_refused_and_change_nothing() {
     let mut operator = start(with_members(1)).await;
     expect(&recover(&operator, "plan"), 5, "nothing to recover");

@@ -27,6 +27,11 @@ pub(super) async fn check_at_start(parts: &Parts) -> Result<(), MetaError> {
     tokio::time::timeout(START_TIMEOUT, compare(parts, 0)).await.unwrap_or(Ok(()))
 }
 
+/// Asks the nodes after each pause of the process, before this member serves again.
+pub(super) async fn check_after_pauses(parts: &Parts) -> MetaError {
+    parts.meta.group().pause_gate().watch(|| compare(parts, 0)).await
+}
+
 /// Asks the silent nodes while this member leads, or no member does. Returns only with an error.
 pub(super) async fn watch(parts: &Parts) -> Result<(), MetaError> {
     let (mut window, mut unchanged, mut asked) = (Timestamp::ZERO, 0_u32, 0);

@@ -202,6 +202,7 @@ impl Member {
             ended = &mut http => Err(server_ended("HTTP", ended)),
             error = removed => Err(error),
             Err(error) = generation_watch::watch(&self.parts) => Err(error),
+            error = generation_watch::check_after_pauses(&self.parts) => Err(error),
             Err(error) = self.remember_cluster() => Err(error),
             Some(Ok(Err(error))) = OptionFuture::from(joining) => Err(error),
         };

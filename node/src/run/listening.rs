@@ -58,6 +58,7 @@ impl Listening {
         // Without the meta service the setting is unknown: use the strict one.
         store.set_read_quorum(!is_registered);
         start_evacuation(store.clone(), servers.clone());
+        watch_pauses(store.clone(), services.peers.clone(), servers.clone());
         let registered = Arc::new(OnceLock::new());
         if is_registered {
             let _ = registered.set(incarnation);
@@ -94,6 +95,14 @@ impl Listening {
 fn start_evacuation(store: Arc<Store>, stop: CancellationToken) {
     tokio::spawn(until("evacuation", stop.clone(), async move {
         stop.run_until_cancelled(store.admin().evacuate_while_writes_are_refused()).await
+    }));
+}
+
+/// Starts the task that asks the other nodes after each pause. Their refusal ends the node, and the task.
+fn watch_pauses(store: Arc<Store>, peers: Peers, stop: CancellationToken) {
+    tokio::spawn(guarded("pause watch", async move {
+        let ask = || async { if peers.is_excluded(PEERS_TIMEOUT).await { Err(()) } else { Ok(()) } };
+        stop.run_until_cancelled(store.pause_gate().watch(ask)).await
     }));
 }
 

@@ -7,6 +7,7 @@ use crate::disk_probe::DiskProbe;
 use crate::sender::PeerSender;
 use arc_swap::ArcSwapOption;
 use isotherm_storage::{LogEngine, ReplicaKey};
+use isotherm_task::PauseGate;
 use isotherm_types::{NodeId, RaftTiming, RangeId, ReplicaId};
 use parking_lot::RwLock;
 use std::sync::Arc;
@@ -67,6 +68,7 @@ pub struct Group<M: StateMachine> {
     pub(super) leadership: watch::Sender<Leadership>,
     /// Term in which this member transferred leadership away because its disk did not respond. 0: none.
     pub(super) yielded_term: AtomicU64,
+    pause_gate: PauseGate,
     pub(super) probe: DiskProbe,
     has_disk_space: AtomicBool,
     pub(super) tasks: TaskTracker,
@@ -98,6 +100,7 @@ impl<M: StateMachine> Group<M> {
             instance: ArcSwapOption::empty(),
             leadership: watch::Sender::default(),
             yielded_term: AtomicU64::new(0),
+            pause_gate: PauseGate::default(),
             has_disk_space: AtomicBool::new(true),
             probe: DiskProbe::new(log.clone()),
             tasks: TaskTracker::new(),
@@ -162,7 +165,7 @@ impl<M: StateMachine> Group<M> {
     pub fn is_acknowledged(&self) -> bool {
         let Some(instance) = self.instance.load_full() else { return false };
         let status = instance.status();
-        if !status.is_leader() {
+        if !status.is_leader() || !self.pause_gate.is_open() {
             return false;
         }
         if status.membership().voter_ids().eq([self.member.get()]) {
@@ -170,6 +173,11 @@ impl<M: StateMachine> Group<M> {
         }
         let window = Duration::from_millis(self.timing.election_max_ms * 2);
         status.quorum_silence().is_some_and(|silence| silence < window)
+    }
+
+    /// While it is closed, the leadership of this member is neither acknowledged nor ensured.
+    pub fn pause_gate(&self) -> &PauseGate {
+        &self.pause_gate
     }
 
     /// Sets whether the disk has space. Without it the member neither accepts nor proposes entries

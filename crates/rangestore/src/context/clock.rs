@@ -1,5 +1,6 @@
 //! The clock of a store, and whether leases can be trusted.
 
+use isotherm_task::PauseGate;
 use isotherm_types::RaftTiming;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,6 +18,8 @@ pub struct Clock {
     /// The value of `suspended_ns` at which leases were last found to be valid; `i64::MIN`: they are not.
     trusted_ns: AtomicI64,
     suspension: Mutex<Suspension>,
+    /// No read is served while it is closed.
+    pub pause_gate: PauseGate,
 }
 
 #[derive(Debug)]
@@ -49,6 +52,7 @@ impl Clock {
             lease_max: Duration::from_millis(timing.election_max_ms),
             trusted_ns: AtomicI64::new(i64::MIN),
             suspension: Mutex::new(suspension),
+            pause_gate: PauseGate::default(),
         }
     }
 

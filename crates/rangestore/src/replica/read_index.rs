@@ -103,6 +103,7 @@ impl Replica {
     /// before the state is loaded again, is checked as well.
     pub(super) fn is_valid(&self, ensured: &Ensured) -> bool {
         !self.is_transferring()
+            && self.ctx.clock.pause_gate.is_open()
             && self.lease_breaks.load(Ordering::Acquire) == ensured.lease_breaks
             && self.generation.load(Ordering::Acquire) == ensured.generation
     }
@@ -169,6 +170,9 @@ impl Replica {
         match tokio::time::timeout(wait, applied).await {
             Ok(Ok(_)) => {}
             _ => return Err(RangeError::Unavailable("the range is slow to apply".into())),
+        }
+        if !self.ctx.clock.pause_gate.opened().await {
+            return Err(RangeError::NotLeader { leader: None });
         }
         // Leadership may have been transferred meanwhile, or this replica may lead in a new term.
         if self.is_transferring() || instance.leadership() != Some(leadership) {

@@ -3,6 +3,7 @@
 use super::Store;
 use crate::context::{DiskRoom, StoreError};
 use isotherm_index::IndexDefinition;
+use isotherm_task::PauseGate;
 use isotherm_types::{ClusterVersion, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,6 +20,11 @@ impl Store {
     /// While set, a quorum round confirms every read instead of a lease.
     pub fn set_read_quorum(&self, read_quorum: bool) {
         self.ctx.read_quorum.store(read_quorum, Ordering::Relaxed);
+    }
+
+    /// No read is served while it is closed.
+    pub fn pause_gate(&self) -> &PauseGate {
+        &self.ctx.clock.pause_gate
     }
 
     /// Sets the idle time after which groups hibernate; `None`: never.

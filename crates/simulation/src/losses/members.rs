@@ -37,7 +37,7 @@ pub async fn run(cluster: &mut Cluster, ledger: &Ledger, rng: &mut Rng) -> anyho
     if rng.bool() {
         cluster.add_members().await?;
     }
-    stale.meet(cluster, &lost, false, ledger, rng.fork()).await?;
+    stale.meet(cluster, &lost, ledger, rng.fork()).await?;
     check_range_id(cluster, rng).await?;
     cluster.add_nodes(5).await?;
     cluster.add_members().await

@@ -64,7 +64,7 @@ pub async fn run(cluster: &mut Cluster, ledger: &Ledger, rng: &mut Rng) -> anyho
         let ways = failure.hosts.iter().flat_map(|&host| (1..=3).map(move |member| (host, member)));
         cluster.send(Event::Cut(ways.collect()));
     }
-    stale.meet(cluster, &failure.hosts, failure.pauses, ledger, rng.fork()).await?;
+    stale.meet(cluster, &failure.hosts, ledger, rng.fork()).await?;
     cluster.add_nodes(count).await?;
     cluster.add_members().await?;
     acknowledge(cluster).await
@@ -109,8 +109,7 @@ async fn fail(cluster: &Cluster, ledger: &Ledger, rng: &mut Rng) -> anyhow::Resu
     hosts.push(range.leader);
     rng.shuffle(&mut hosts);
     let survivors = hosts.split_off(cluster.loss.replicas() / 2 + 1);
-    // Former members and nodes that wake together cannot know of the recovery at once (ADR 0035).
-    let pauses = cluster.loss != Loss::TwoMachines && rng.u8(..4) == 0;
+    let pauses = rng.u8(..4) == 0;
     let has_lag = rng.u8(..3) == 0;
     if has_lag {
         cluster.send(Event::isolate(survivors[0], cluster.nodes.iter().copied()));

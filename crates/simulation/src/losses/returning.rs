@@ -44,13 +44,11 @@ impl StaleClient {
         Ok(Self(client))
     }
 
-    /// Lets the processes of `lost` return, and uses the cluster until they have ended. `may_read_old`: nodes among them
-    /// were only paused, so they can serve reads until another process refuses them (ADR 0034).
+    /// Lets the processes of `lost` return, and uses the cluster until they have ended.
     pub async fn meet(
         &self,
         cluster: &Cluster,
         lost: &[HostId],
-        may_read_old: bool,
         ledger: &Ledger,
         rng: Rng,
     ) -> anyhow::Result<()> {
@@ -60,7 +58,7 @@ impl StaleClient {
             biased;
             ended = wait_for_end(cluster, lost) => ended?,
             ended = ledger.keep_writing(&self.0, PAUSE, rng).boxed_local() => ended?,
-            ended = self.keep_reading().boxed_local(), if !may_read_old => ended?,
+            ended = self.keep_reading().boxed_local() => ended?,
         }
         for key in KEYS {
             let is_new = wait_for("a read by old routes", async || self.is_new(key).await).await?;

@@ -29,6 +29,9 @@ impl<M: StateMachine> Group<M> {
         let mut applied = self.applied.index();
         let reached = applied.wait_for(|index| *index >= read_index).await;
         reached.map_err(|_| GroupError::Stopped)?;
+        if !self.pause_gate().opened().await {
+            return Err(GroupError::TimedOut);
+        }
         // If this member was re-elected in between, the round confirmed its earlier term only.
         let after = instance.check_leadership().map_err(not_leader)?;
         if before != after {
