@@ -24,12 +24,18 @@ const WINDOW_INTERVALS: u32 = 3;
 
 /// Asks the nodes before this member serves anything.
 pub(super) async fn check_at_start(parts: &Parts) -> Result<(), MetaError> {
-    tokio::time::timeout(START_TIMEOUT, compare(parts, 0)).await.unwrap_or(Ok(()))
+    tokio::time::timeout(START_TIMEOUT, compare(parts, 0, INTERVAL)).await.unwrap_or(Ok(()))
 }
 
 /// Asks the nodes after each pause of the process, before this member serves again.
 pub(super) async fn check_after_pauses(parts: &Parts) -> MetaError {
-    parts.meta.group().pause_gate().watch(|| compare(parts, 0)).await
+    parts.meta.group().pause_gate().watch(|| compare_after_pause(parts)).await
+}
+
+/// Also asks nodes whose heartbeats look recent: those may have waited in a socket, and they do not age while the
+/// machine is suspended.
+pub(crate) async fn compare_after_pause(parts: &Parts) -> Result<(), MetaError> {
+    compare(parts, 0, Duration::ZERO).await
 }
 
 /// Asks the silent nodes while this member leads, or no member does. Returns only with an error.
@@ -42,20 +48,20 @@ pub(super) async fn watch(parts: &Parts) -> Result<(), MetaError> {
         window = now;
         if parts.meta.leadership().is_leader || unchanged >= WINDOW_INTERVALS {
             asked += ASKED_MAX;
-            compare(parts, asked).await?;
+            compare(parts, asked, INTERVAL).await?;
         }
     }
 }
 
-/// Cluster and generation of this member, and the addresses of the nodes that send it no heartbeats.
-fn silent_nodes(parts: &Parts) -> Option<(ClusterId, u64, Vec<String>)> {
+/// Cluster and generation of this member, and the addresses of the nodes that have sent no heartbeat for `silence`.
+fn silent_nodes(parts: &Parts, silence: Duration) -> Option<(ClusterId, u64, Vec<String>)> {
     let view = parts.registry.view();
     let cluster =
         view.state.cluster().filter(|_| view.state.version() >= ClusterVersion::META_COPIES)?;
     let is_silent = |id: NodeId| {
         let heartbeat = view.reports.nodes.heartbeat(id);
         view.state.intent(id) != NodeIntent::Decommissioned
-            && heartbeat.is_none_or(|(at, _)| view.now.saturating_duration_since(at) > INTERVAL)
+            && heartbeat.is_none_or(|(at, _)| view.now.saturating_duration_since(at) >= silence)
     };
     let silent = view.state.nodes().iter().filter(|(id, _)| is_silent(**id));
     let addresses = silent.map(|(_, record)| record.details.address.clone()).collect();
@@ -63,8 +69,8 @@ fn silent_nodes(parts: &Parts) -> Option<(ClusterId, u64, Vec<String>)> {
 }
 
 /// Asks some silent nodes, from the one at position `first` on.
-async fn compare(parts: &Parts, first: usize) -> Result<(), MetaError> {
-    let Some((cluster, own, nodes)) = silent_nodes(parts) else { return Ok(()) };
+async fn compare(parts: &Parts, first: usize, silence: Duration) -> Result<(), MetaError> {
+    let Some((cluster, own, nodes)) = silent_nodes(parts, silence) else { return Ok(()) };
     let members = parts.meta.member_table();
     let mut requests = FuturesUnordered::new();
     for n in 0..ASKED_MAX.min(nodes.len()) {

@@ -31,6 +31,8 @@ mod run;
 mod storage;
 
 #[cfg(test)]
+pub(crate) use generation_watch::compare_after_pause;
+#[cfg(test)]
 pub(crate) use leader::Leader;
 pub(crate) use removal::clear_removal;
 pub use removal::successors_of_removed;

@@ -1,14 +1,16 @@
 //! Members after a recovery of the service.
 #![allow(clippy::unwrap_used)]
 
-use super::fixtures::{FOUNDING, member};
+use super::fixtures::{FOUNDING, beat, member};
 use super::test_member::TestMember;
 use crate::member::{MemberClient, MemberReport, Meta};
 use crate::membership::{MemberOrder, order_members};
+use crate::process::compare_after_pause;
 use crate::state::{Command, MemberTable};
 use futures::future::BoxFuture;
+use isotherm_proto::internal as pb;
 use isotherm_raft::MemberRole;
-use isotherm_types::NodeId;
+use isotherm_types::{ClusterVersion, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -53,4 +55,23 @@ async fn member_with_an_identity_but_no_state_follows_a_recovered_service() {
         assert_eq!(meta.member_table().generation, generation, "{role:?}");
     }
     empty.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_that_wakes_asks_a_node_whose_heartbeat_looks_recent() {
+    let dir = tempfile::tempdir().unwrap();
+    let leader = member(dir.path()).await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    leader.service.finalize_upgrade().await.unwrap();
+    let (address, supports_version) =
+        (listener.local_addr().unwrap().to_string(), ClusterVersion::newest().to_wire());
+    let request = pb::RegisterNodeRequest { address, supports_version, ..Default::default() };
+    let node = leader.service.register_node(request).await.unwrap();
+    leader.service.heartbeat(pb::HeartbeatRequest { supports_version, ..beat(&node) }).unwrap();
+    tokio::select! {
+        biased;
+        accepted = listener.accept() => drop(accepted.unwrap()),
+        ended = compare_after_pause(&leader.parts) => panic!("no node was asked: {ended:?}"),
+    }
+    leader.close().await;
 }
