@@ -11,6 +11,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use isotherm_transport::is_superseded;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId, Timestamp};
+use std::ops::Range;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -19,12 +20,16 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const START_TIMEOUT: Duration = Duration::from_millis(500);
 /// Nodes that are asked at a time.
 const ASKED_MAX: usize = 8;
+/// More, because a few nodes can all have been lost together with this member.
+const ASKED_BEFORE_SERVING_MAX: usize = 256;
 /// A leader extends the window of timestamps more often than every so many intervals.
 const WINDOW_INTERVALS: u32 = 3;
 
 /// Asks the nodes before this member serves anything.
 pub(super) async fn check_at_start(parts: &Parts) -> Result<(), MetaError> {
-    tokio::time::timeout(START_TIMEOUT, compare(parts, 0, INTERVAL)).await.unwrap_or(Ok(()))
+    tokio::time::timeout(START_TIMEOUT, compare(parts, 0..ASKED_BEFORE_SERVING_MAX, INTERVAL))
+        .await
+        .unwrap_or(Ok(()))
 }
 
 /// Asks the nodes after each pause of the process, before this member serves again.
@@ -35,7 +40,7 @@ pub(super) async fn check_after_pauses(parts: &Parts) -> MetaError {
 /// Also asks nodes whose heartbeats look recent: those may have waited in a socket, and they do not age while the
 /// machine is suspended.
 pub(crate) async fn compare_after_pause(parts: &Parts) -> Result<(), MetaError> {
-    compare(parts, 0, Duration::ZERO).await
+    compare(parts, 0..ASKED_BEFORE_SERVING_MAX, Duration::ZERO).await
 }
 
 /// Asks the silent nodes while this member leads, or no member does. Returns only with an error.
@@ -48,7 +53,7 @@ pub(super) async fn watch(parts: &Parts) -> Result<(), MetaError> {
         window = now;
         if parts.meta.leadership().is_leader || unchanged >= WINDOW_INTERVALS {
             asked += ASKED_MAX;
-            compare(parts, asked, INTERVAL).await?;
+            compare(parts, asked..asked + ASKED_MAX, INTERVAL).await?;
         }
     }
 }
@@ -68,13 +73,17 @@ fn silent_nodes(parts: &Parts, silence: Duration) -> Option<(ClusterId, u64, Vec
     Some((cluster, view.state.revision().generation, addresses))
 }
 
-/// Asks some silent nodes, from the one at position `first` on.
-async fn compare(parts: &Parts, first: usize, silence: Duration) -> Result<(), MetaError> {
+/// Asks the silent nodes at these `positions`, which wrap around.
+async fn compare(
+    parts: &Parts,
+    positions: Range<usize>,
+    silence: Duration,
+) -> Result<(), MetaError> {
     let Some((cluster, own, nodes)) = silent_nodes(parts, silence) else { return Ok(()) };
     let members = parts.meta.member_table();
     let mut requests = FuturesUnordered::new();
-    for n in 0..ASKED_MAX.min(nodes.len()) {
-        requests.push(generation_at(&nodes[(first + n) % nodes.len()], cluster, &members));
+    for n in positions.take(nodes.len()) {
+        requests.push(generation_at(&nodes[n % nodes.len()], cluster, &members));
     }
     while let Some(known) = requests.next().await {
         if let Some(newest) = known.filter(|newest| is_superseded(own, *newest)) {
