@@ -147,7 +147,10 @@ async fn excluded_nodes_that_wake_from_a_pause_serve_no_old_value() {
         operator.cluster.process_mut(member).resume().unwrap();
     }
     let early = tokio::time::timeout(std::time::Duration::from_millis(500), stale.get("a")).await;
-    assert!(!matches!(early, Ok(Ok(_))), "{early:?}");
+    // A process can still respond between a signal and its stop.
+    if let Ok(Ok(row)) = early {
+        assert_eq!(row.unwrap().value, "new");
+    }
     for member in others {
         operator.cluster.process_mut(member).resume().unwrap();
     }

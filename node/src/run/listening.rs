@@ -101,7 +101,8 @@ fn start_evacuation(store: Arc<Store>, stop: CancellationToken) {
 /// Starts the task that asks the other nodes after each pause. Their refusal ends the node, and the task.
 fn watch_pauses(store: Arc<Store>, peers: Peers, stop: CancellationToken) {
     tokio::spawn(guarded("pause watch", async move {
-        let ask = || async { if peers.is_excluded(PEERS_TIMEOUT).await { Err(()) } else { Ok(()) } };
+        let ask =
+            || async { if peers.is_excluded(PEERS_TIMEOUT).await { Err(()) } else { Ok(()) } };
         stop.run_until_cancelled(store.pause_gate().watch(ask)).await
     }));
 }

@@ -94,7 +94,8 @@ async fn stall_of_all_disks_keeps_the_leader() {
     cluster.wait_for("all replicas have all entries", has_all).await;
     let term = replica(leader).status().term;
     // It ends for the leader last, so that a probe finds the other disks responding.
-    stall_all(&cluster, |node| Duration::from_millis(if node == leader { 3700 } else { 3000 })).await;
+    stall_all(&cluster, |node| Duration::from_millis(if node == leader { 3700 } else { 3000 }))
+        .await;
     let written = cluster.write_to(leader, cluster.write_id(), vec![put("b", "2")]).await;
     written.unwrap();
     let write = cluster.write_to(leader, cluster.write_id(), vec![put("c", "3")]);
