@@ -109,6 +109,7 @@ mod tests {
             let mut batch = DataBatch::new();
             overlay.drain_into(&mut batch);
             batch.put_local(&LocalKey::Descriptor(RangeId(7)), b"descriptor");
+            batch.put_lock(key.as_bytes(), b"i", vec![1]);
             engine.write(batch).unwrap();
             engine.flush().unwrap();
         }
@@ -119,8 +120,15 @@ mod tests {
         let local = data.local(&LocalKey::Descriptor(RangeId(7))).unwrap();
         assert_eq!(local.as_deref(), Some(&b"descriptor"[..]));
         let rows: Vec<_> = data.rows(&KeyRange::all()).map(Result::unwrap).collect();
-        let row = |key: &str, ts, value| StoredRow { key: key.to_owned().into(), ts, value };
+        let row = |key: &str, ts, value| StoredRow {
+            key: key.to_owned().into(),
+            ts,
+            value,
+            expires_at: None,
+        };
         assert_eq!(rows, [row("a", Timestamp(3), None), row("b", Timestamp(2), value())]);
+        let locks = data.first_locks(&KeyRange::all(), 1).unwrap();
+        assert_eq!(locks, [(Key::from("a"), b"i".to_vec(), vec![1])]);
         drop(data);
         assert!(files(tmp.path()) == before, "a file has changed");
     }

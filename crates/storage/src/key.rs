@@ -2,7 +2,8 @@
 //!
 //! | column family | key |
 //! |---|---|
-//! | `live`, `lock`, `agg` | enc(user key) |
+//! | `live`, `agg` | enc(user key) |
+//! | `lock` | enc(user key) ‖ suffix |
 //! | `history` | enc(user key) ‖ inverted start ts, 8 bytes |
 //! | `local` | tag ‖ range id, 8 bytes [‖ ts, 8 bytes]; or the tag alone |
 //!
@@ -112,6 +113,14 @@ pub fn bounds(span: &KeyRange) -> Range<Vec<u8>> {
     let start = encode(span.start());
     let end = if span.end().is_empty() { AFTER_ALL.to_vec() } else { encode(span.end()) };
     start..end
+}
+
+/// Key of a row of `lock`.
+pub(crate) fn lock(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(user_key.len() + 2 + suffix.len());
+    encode_into(user_key, &mut out);
+    out.extend_from_slice(suffix);
+    out
 }
 
 /// Key of the version of `encoded` (an encoded user key) that starts at `start`. Newer versions

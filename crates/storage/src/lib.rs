@@ -23,9 +23,9 @@ mod metrics;
 pub mod sizes;
 
 pub use data::{
-    Checksum, DataBatch, DataEngine, DataOptions, DataSnapshot, Garbage, InMemory, MvccScan,
-    Overlay, Row, RowBuffer, RowCount, Scanned, SnapshotCf, SnapshotExport, SnapshotFile,
-    VerifyPosition, Visited,
+    Checksum, DataBatch, DataEngine, DataOptions, DataSnapshot, DeadlineChange, Garbage, InMemory,
+    LockRow, MvccScan, Overlay, Row, RowBuffer, RowCount, Scanned, SnapshotCf, SnapshotExport,
+    SnapshotFile, VerifyPosition, Visited,
 };
 pub use dir::{Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space};
 pub use error::{Result, StorageError};

@@ -28,14 +28,14 @@ pub(crate) const POLICY_BYTES_MAX: usize = CATALOG_BYTES_MAX + 6 * CATALOG_VALUE
 
 /// An encoded key: each byte can take two, and two more end it.
 const ENCODED_KEY: usize = 2 * KEY_BYTES_MAX + 2;
-const ROW: usize = 14 + VALUE_BYTES_MAX;
+const ROW: usize = 23 + VALUE_BYTES_MAX;
 
 /// Name, largest size in bytes and its reason.
 pub const LAYOUTS: &[(&str, usize, &str)] = &[
     ("key in live", ENCODED_KEY, "a key (`node/src/service/convert.rs`), whose bytes 0 take two"),
-    ("row in live", ROW, "14 bytes and a value (`node/src/service/convert.rs`)"),
+    ("row in live", ROW, "14 bytes, 9 for a deadline, and a value (`node/src/service/convert.rs`)"),
     ("key in history", ENCODED_KEY + 8, "a key and a timestamp"),
-    ("row in history", ROW, "14 bytes and a value"),
+    ("row in history", ROW, "14 bytes, 9 for a deadline, and a value"),
     ("key in local", local_key_bytes(&LARGEST_LOCAL_KEY), "numbers: `LocalKey`"),
     ("key of a record in raft", 18, "numbers; a record of the node has a fixed name"),
     ("key of an entry in raft", 25, "numbers"),

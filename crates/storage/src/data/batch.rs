@@ -2,8 +2,9 @@
 
 use super::Garbage;
 use super::database::{AGG, Database, HISTORY, LIVE, LOCAL, LOCK};
-use crate::key::{LocalKey, bounds};
+use crate::key::{self, LocalKey, bounds};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
+use std::collections::BTreeMap;
 
 /// Bytes that RocksDB adds to a row in a batch: its kind, its column family, and two lengths.
 const ROW_HEAD_BYTES: usize = 8;
@@ -12,6 +13,9 @@ const ROW_HEAD_BYTES: usize = 8;
 #[derive(Debug, Default)]
 pub struct DataBatch {
     ops: Vec<Op>,
+    /// The last change of each row of `lock`; `None`: it is deleted. An intent is often resolved before its batch is
+    /// written, and its value then never reaches the engine.
+    locks: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     bytes: usize,
     garbage: Garbage,
 }
@@ -53,6 +57,24 @@ impl DataBatch {
         self.put(HISTORY, key, row);
     }
 
+    /// Sets a row of `lock`. It belongs to the span of `user_key`; `suffix` distinguishes the rows of one key.
+    pub fn put_lock(&mut self, user_key: &[u8], suffix: &[u8], value: Vec<u8>) {
+        self.change_lock(key::lock(user_key, suffix), Some(value));
+    }
+
+    /// Removes a row of `lock`.
+    pub fn delete_lock(&mut self, user_key: &[u8], suffix: &[u8]) {
+        self.change_lock(key::lock(user_key, suffix), None);
+    }
+
+    fn change_lock(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
+        let key_bytes = key.len();
+        self.bytes += key_bytes + value.as_ref().map_or(0, Vec::len);
+        if let Some(replaced) = self.locks.insert(key, value) {
+            self.bytes -= key_bytes + replaced.as_ref().map_or(0, Vec::len);
+        }
+    }
+
     /// Sets a `local` row.
     pub fn put_local(&mut self, key: &LocalKey, value: &[u8]) {
         self.put(LOCAL, key.encode(), value.to_vec());
@@ -77,9 +99,11 @@ impl DataBatch {
         self.ops.push(Op::DeleteRange(LOCAL, first, end));
     }
 
-    /// Removes all user rows of a span.
+    /// Removes all user rows of a span, and its rows of `lock`.
     pub fn delete_span(&mut self, span: &KeyRange) {
         let std::ops::Range { start, end } = bounds(span);
+        // They are written last, and would survive.
+        self.locks.retain(|key, _| *key < start || *key >= end);
         for cf in [LIVE, HISTORY, LOCK, AGG] {
             self.ops.push(Op::DeleteRange(cf, start.clone(), end.clone()));
         }
@@ -107,7 +131,7 @@ impl DataBatch {
 
     pub(super) fn into_rocksdb(self, db: &Database) -> rocksdb::WriteBatch {
         // Batches are large, and would be copied again and again while they grow.
-        let bytes = self.bytes + self.ops.len() * ROW_HEAD_BYTES;
+        let bytes = self.bytes + (self.ops.len() + self.locks.len()) * ROW_HEAD_BYTES;
         let mut batch = rocksdb::WriteBatch::with_capacity_bytes(bytes);
         for op in self.ops {
             match op {
@@ -116,6 +140,13 @@ impl DataBatch {
                 Op::DeleteRange(cf, start, end) => {
                     batch.delete_range_cf(db.cf(cf), start, end);
                 }
+            }
+        }
+        let lock = db.cf(LOCK);
+        for (key, value) in self.locks {
+            match value {
+                Some(value) => batch.put_cf(lock, key, value),
+                None => batch.delete_cf(lock, key),
             }
         }
         batch

@@ -9,6 +9,10 @@
 //! the tombstone or version after it: a read that does not see a dropped tombstone does not see any version
 //! below it either, whether that was dropped or not.
 //!
+//! An expired value stays in `live` until a log entry deletes it, because indexes and checksums would miss a removal
+//! here. Its tombstone has the deadline as its timestamp, and can be below the safe point from the start. The rules
+//! above still hold, because they need only the order of the versions of one key.
+//!
 //! Filters ignore RocksDB snapshots: rows can vanish during a read from a snapshot. So every read at a past
 //! timestamp checks the safe point again afterwards (`rangestore/src/context/safe_point.rs`). A compaction uses
 //! the safe point at its start.

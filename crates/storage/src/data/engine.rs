@@ -22,6 +22,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 const MEMTABLES_PER_FAMILY: i32 = 4;
+/// A file of `lock` is compacted at once if it has so many deletions among twice as many consecutive rows.
+const LOCK_DELETIONS: usize = 1024;
 /// What a file adds to a row: its sequence number, lengths, and a share of the filter and the index.
 const ROW_OVERHEAD_BYTES: u64 = 16;
 
@@ -39,7 +41,7 @@ pub struct DataOptions {
 }
 
 impl DataOptions {
-    /// Most memtables of full size: three column families have them.
+    /// Most memtables of full size: `live` and `history` have them, `local` and `lock` those of half the size.
     pub const MEMTABLES: usize = 3 * MEMTABLES_PER_FAMILY as usize;
 }
 
@@ -67,7 +69,8 @@ pub struct DataEngine {
 /// Position at which the next call of [`DataEngine::verify`] continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyPosition {
-    is_history: bool,
+    /// Position of the column family among those that snapshots contain.
+    family: usize,
     key: Vec<u8>,
 }
 
@@ -78,8 +81,12 @@ fn cf_options(
     safe_point: &Arc<AtomicU64>,
 ) -> Options {
     let mut cf = Options::default();
-    let small = name == LOCK || name == AGG;
-    cf.set_write_buffer_size(if small { 1 << 20 } else { options.write_buffer_bytes });
+    // One full memtable flushes all column families, so none that is in use may be much smaller than the others.
+    cf.set_write_buffer_size(match name {
+        AGG => 1 << 20,
+        LOCAL | LOCK => options.write_buffer_bytes / 2,
+        _ => options.write_buffer_bytes,
+    });
     cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
     cf.set_target_file_size_base(64 << 20);
     cf.set_level_compaction_dynamic_level_bytes(true);
@@ -97,6 +104,10 @@ fn cf_options(
         // Each write reads the old row, which is hardly ever in a memtable if there are many keys.
         cf.set_memtable_whole_key_filtering(true);
         cf.set_memtable_prefix_bloom_ratio(0.01);
+    }
+    if name == LOCK {
+        // Its files consist mostly of deletions, which every start, snapshot and checksum would have to skip.
+        cf.add_compact_on_deletion_collector_factory(2 * LOCK_DELETIONS, LOCK_DELETIONS, 0.0);
     }
     let family = match name {
         LIVE => Some(Family::Live),
@@ -275,10 +286,10 @@ impl DataEngine {
     pub fn ingest(&self, files: &[SnapshotFile]) -> Result<()> {
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
-        for (cf, name) in [(SnapshotCf::Live, LIVE), (SnapshotCf::History, HISTORY)] {
+        for cf in SnapshotCf::ALL {
             let paths: Vec<_> = files.iter().filter(|f| f.cf == cf).map(|f| &f.path).collect();
             if !paths.is_empty() {
-                self.db.ingest_external_file_cf_opts(self.cf(name), &options, paths)?;
+                self.db.ingest_external_file_cf_opts(self.cf(cf.name()), &options, paths)?;
             }
         }
         Ok(())
@@ -378,11 +389,11 @@ impl DataEngine {
     ) -> Result<(u64, Option<VerifyPosition>)> {
         let std::ops::Range { start, end } = bounds(span);
         let (mut family, mut first) = match from {
-            Some(VerifyPosition { is_history, key }) => (usize::from(is_history), key),
+            Some(VerifyPosition { family, key }) => (family, key),
             None => (0, start.clone()),
         };
         let mut bytes = 0;
-        while let Some(name) = [LIVE, HISTORY].get(family) {
+        while let Some(name) = SnapshotCf::ALL.get(family).map(|cf| cf.name()) {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(end.clone());
             options.set_verify_checksums(true);
@@ -391,7 +402,7 @@ impl DataEngine {
             rows.seek(&first);
             while let Some((key, value)) = rows.item() {
                 if bytes >= bytes_max {
-                    let next = VerifyPosition { is_history: family == 1, key: key.to_vec() };
+                    let next = VerifyPosition { family, key: key.to_vec() };
                     return Ok((bytes, Some(next)));
                 }
                 bytes += (key.len() + value.len()) as u64;
@@ -414,7 +425,7 @@ impl DataEngine {
             end.pop();
             end.push(0);
         }
-        for name in [LIVE, HISTORY] {
+        for name in SnapshotCf::ALL.map(SnapshotCf::name) {
             self.db.delete_file_in_range_cf(self.cf(name), &start, &end)?;
         }
         Ok(())

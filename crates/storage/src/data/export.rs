@@ -1,6 +1,6 @@
 //! Exports a span as SST files, for a replica on another node.
 
-use super::database::{HISTORY, LIVE};
+use super::database::{HISTORY, LIVE, LOCK};
 use super::raw_snapshot::RawSnapshot;
 use super::tables;
 use crate::Result;
@@ -18,14 +18,29 @@ pub enum SnapshotCf {
     Live = 0,
     /// Older versions.
     History = 1,
+    /// Intents and records of transactions. A column family without rows gets no file, and only ranges at
+    /// `ClusterVersion::TRANSACTIONS` have such rows: older nodes never receive this number.
+    Lock = 2,
 }
 
 impl SnapshotCf {
+    /// All of them, in the order in which they are exported.
+    pub(super) const ALL: [Self; 3] = [Self::Live, Self::History, Self::Lock];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Live => LIVE,
+            Self::History => HISTORY,
+            Self::Lock => LOCK,
+        }
+    }
+
     /// Converts from the number in messages.
     pub fn from_u8(number: u8) -> Option<Self> {
         match number {
             0 => Some(Self::Live),
             1 => Some(Self::History),
+            2 => Some(Self::Lock),
             _ => None,
         }
     }
@@ -57,13 +72,13 @@ impl<'a> SnapshotExport<'a> {
         dir: &Path,
         file_bytes_max: u64,
     ) -> Self {
-        let part = |cf, name| {
-            let mut it = snapshot.iterate(name, bounds(span));
+        let part = |cf: SnapshotCf| {
+            let mut it = snapshot.iterate(cf.name(), bounds(span));
             it.seek_to_first();
             (cf, it)
         };
         // Processed from the end: `live` first.
-        let parts = vec![part(SnapshotCf::History, HISTORY), part(SnapshotCf::Live, LIVE)];
+        let parts = SnapshotCf::ALL.into_iter().rev().map(part).collect();
         Self { parts, dir: dir.to_owned(), file_bytes_max, number: 0 }
     }
 
@@ -79,11 +94,7 @@ impl<'a> SnapshotExport<'a> {
             self.number += 1;
             let mut options = Options::default();
             options.set_compression_type(DBCompressionType::Lz4);
-            let family = match cf {
-                SnapshotCf::Live => LIVE,
-                SnapshotCf::History => HISTORY,
-            };
-            options.set_block_based_table_factory(&tables::layout(family));
+            options.set_block_based_table_factory(&tables::layout(cf.name()));
             let mut writer = SstFileWriter::create(&options);
             writer.open(&path)?;
             let mut bytes = 0;

@@ -7,8 +7,14 @@ use isotherm_types::{RangeId, Timestamp};
 
 #[test]
 fn damaged_row_is_refused_or_encoded_to_the_same_bytes() {
-    let row = |kind, value| RawRow { kind, ts: Timestamp(1 << 40), index: 7, value }.encode();
-    fuzz("row", [row(Kind::Value, b"a value"), row(Kind::Tombstone, b"")], |input| {
+    let ts = Timestamp(1 << 40);
+    let row = |kind, expires_at, value| RawRow { kind, ts, index: 7, expires_at, value }.encode();
+    let samples = [
+        row(Kind::Value, None, b"a value"),
+        row(Kind::Tombstone, None, b""),
+        row(Kind::Value, Some(Timestamp(1 << 41)), b"a value"),
+    ];
+    fuzz("row", samples, |input| {
         if let Ok(row) = RawRow::decode(input) {
             assert_eq!(row.encode(), input);
         }

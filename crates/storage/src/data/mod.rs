@@ -5,7 +5,8 @@
 //! | `live` | enc(user key) → newest version, or its tombstone (`row.rs`) |
 //! | `history` | enc(user key) ‖ inverted start ts → older versions with their end |
 //! | `local` | per-range rows: descriptor, applied state, number of rows, deduplication ([`crate::LocalKey`]) |
-//! | `lock`, `agg` | empty; keyed by enc(user key), reserved for transactions and aggregates |
+//! | `lock` | enc(user key) ‖ suffix → intents and records of transactions |
+//! | `agg` | empty; keyed by enc(user key), reserved for aggregates |
 //!
 //! The WAL is disabled, and flushes are atomic over all column families: after a crash the engine has
 //! exactly the state of the last flush, and each range replays its log from the applied state in it.
@@ -13,7 +14,7 @@
 //! A read of key `k` at `T` returns the `live` row if its ts ≤ T; else the `history` row of `k` with the
 //! largest start ≤ T, if its end is above T; else nothing. Every key with history has a live row (a value
 //! or a tombstone) for as long as that history may be read. Compactions drop rows that no read can need any
-//! more (`collector.rs`).
+//! more (`collector.rs`). A value with a deadline is visible only at timestamps below it.
 
 mod batch;
 mod collector;
@@ -48,11 +49,11 @@ pub use batch::DataBatch;
 pub use engine::{DataEngine, DataOptions, VerifyPosition};
 pub use export::{SnapshotCf, SnapshotExport, SnapshotFile};
 pub use garbage::Garbage;
-pub use overlay::{InMemory, Overlay};
+pub use overlay::{DeadlineChange, InMemory, Overlay};
 pub use read_only::{ReadOnlyData, StoredRow};
 pub use row::Row;
 pub use row_buffer::RowBuffer;
 pub use row_count::RowCount;
 pub use scan::{MvccScan, Scanned};
-pub use snapshot::{Checksum, DataSnapshot};
+pub use snapshot::{Checksum, DataSnapshot, LockRow};
 pub use visit::Visited;

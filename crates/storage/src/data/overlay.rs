@@ -24,6 +24,9 @@ const MUCH_SMALLER: usize = 8;
 /// `history`; overwriting a tombstone or deleting an absent key writes no history row; only the final
 /// version of each key is written.
 ///
+/// Timestamps never fall for one key, but they can from one key to the next. A write first deletes an expired value
+/// at its deadline, so no version in `history` ends after its deadline (`expiry_tests.rs`).
+///
 /// Newest versions that were read or written stay in memory afterwards, as far as the node has memory for them:
 /// most keys that are written are written again soon, and a lookup in the engine costs more than everything else
 /// that a write needs. They match the engine as long as there is no other writer of these keys.
@@ -44,8 +47,21 @@ pub struct Overlay {
     share: RowMemory,
     /// Changes of rows since they were last taken; `None`: they are not recorded.
     changes: Option<Vec<RowChange>>,
+    /// Changes of deadlines since they were last taken.
+    deadline_changes: Vec<DeadlineChange>,
     /// `None` until the state of the range is known.
     count: Option<RowCount>,
+}
+
+/// A row got a deadline, lost it, or has another one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadlineChange {
+    /// Key of the row. It can be a part of a much larger message: copy it to keep it.
+    pub key: Key,
+    /// The deadline before; `None` also if there was no row.
+    pub old: Option<Timestamp>,
+    /// The deadline afterwards; `None` also if the row was deleted.
+    pub new: Option<Timestamp>,
 }
 
 struct KeyState {
@@ -55,6 +71,10 @@ struct KeyState {
 }
 
 impl KeyState {
+    fn deadline(&self) -> Option<Timestamp> {
+        self.current.as_ref()?.expires_at
+    }
+
     fn memory(&self, key: &[u8]) -> usize {
         key.len() + self.current.as_ref().map_or(0, |version| version.value.len()) + ROW_BYTES
     }
@@ -65,6 +85,7 @@ struct Version {
     kind: Kind,
     ts: Timestamp,
     index: u32,
+    expires_at: Option<Timestamp>,
     value: Bytes,
 }
 
@@ -72,11 +93,12 @@ impl Version {
     fn decode(bytes: &[u8]) -> Result<Self> {
         let raw = RawRow::decode(bytes)?;
         let value = Bytes::copy_from_slice(raw.value);
-        Ok(Self { kind: raw.kind, ts: raw.ts, index: raw.index, value })
+        Ok(Self { kind: raw.kind, ts: raw.ts, index: raw.index, expires_at: raw.expires_at, value })
     }
 
     fn encode(&self, ts: Timestamp) -> Vec<u8> {
-        RawRow { kind: self.kind, ts, index: self.index, value: &self.value }.encode()
+        let Self { kind, index, expires_at, .. } = *self;
+        RawRow { kind, ts, index, expires_at, value: &self.value }.encode()
     }
 
     fn visible(&self) -> Option<Row> {
@@ -84,6 +106,7 @@ impl Version {
             value: self.value.clone(),
             ts: self.ts,
             index: self.index,
+            expires_at: self.expires_at,
         })
     }
 }
@@ -112,6 +135,7 @@ impl Overlay {
             memory: (0, 0),
             share: engine.row_memory(),
             changes: None,
+            deadline_changes: Vec::new(),
             count: None,
         }
     }
@@ -136,6 +160,12 @@ impl Overlay {
     /// Takes the recorded changes, in their order.
     pub fn take_changes(&mut self) -> Vec<RowChange> {
         self.changes.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Takes the changes of deadlines, in their order. They are always recorded.
+    #[inline]
+    pub fn take_deadline_changes(&mut self) -> Vec<DeadlineChange> {
+        std::mem::take(&mut self.deadline_changes)
     }
 
     /// Reads many keys at once into memory, for later reads.
@@ -185,12 +215,32 @@ impl Overlay {
         Ok(self.rows.get_mut(user_key).expect("inserted above"))
     }
 
-    /// The newest version, pending writes included; `None` for a tombstone.
+    /// The newest version, pending writes included, whatever its deadline; `None` for a tombstone.
     pub fn get(&mut self, user_key: &[u8]) -> Result<Option<Row>> {
         Ok(self.key_state(user_key)?.current.as_ref().and_then(Version::visible))
     }
 
-    /// What is known without the engine about a key at `at`, or about its newest version.
+    /// The newest version as a write at `ts` finds it: an expired one is deleted first, as by [`Overlay::expire`].
+    pub fn get_at_write(&mut self, user_key: &Key, ts: Timestamp) -> Result<Option<Row>> {
+        let key_state = self.key_state(user_key)?;
+        if key_state.deadline().is_some_and(|deadline| deadline <= ts) {
+            return self.expire(user_key, ts).map(|_| None);
+        }
+        Ok(key_state.current.as_ref().and_then(Version::visible))
+    }
+
+    /// Deletes a row at its deadline, if that is at or below `now`. Returns whether it did. The key must not be
+    /// written below that deadline afterwards.
+    pub fn expire(&mut self, user_key: &Key, now: Timestamp) -> Result<bool> {
+        match self.key_state(user_key)?.deadline() {
+            Some(deadline) if deadline <= now => {
+                self.set(user_key, None, deadline, 0).map(|()| true)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// What is known without the engine about a key at `at`, or about its newest version, whatever its deadline.
     pub fn in_memory(&self, user_key: &[u8], at: Option<Timestamp>) -> InMemory {
         let Some(key_state) = self.rows.get(user_key) else { return InMemory::InEngine };
         match &key_state.current {
@@ -198,6 +248,9 @@ impl Overlay {
                 true => InMemory::Pending,
                 false => InMemory::InEngine,
             },
+            Some(Version { expires_at: Some(deadline), .. }) if at >= Some(*deadline) => {
+                InMemory::Known(None)
+            }
             newest => InMemory::Known(newest.as_ref().and_then(Version::visible)),
         }
     }
@@ -208,7 +261,8 @@ impl Overlay {
         Ok(current.filter(|v| v.kind == Kind::Value).map_or(0, |v| v.value.len() as u64))
     }
 
-    /// Sets a value, or removes it (`None`).
+    /// Sets a value without a deadline, or removes it (`None`).
+    #[inline]
     pub fn set(
         &mut self,
         user_key: &Key,
@@ -216,8 +270,42 @@ impl Overlay {
         ts: Timestamp,
         index: u32,
     ) -> Result<()> {
+        self.replace(user_key, value, None, ts, index)
+    }
+
+    /// Sets a value and its deadline. With a deadline at or below `ts`, it removes the value at `ts` instead.
+    #[inline]
+    pub fn set_expiring(
+        &mut self,
+        user_key: &Key,
+        value: Bytes,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<()> {
+        match expires_at {
+            Some(deadline) if deadline <= ts => self.set(user_key, None, ts, index),
+            _ => self.replace(user_key, Some(value), expires_at, ts, index),
+        }
+    }
+
+    /// Every change of a row passes through here. Only a value has a deadline, which is above `ts`.
+    fn replace(
+        &mut self,
+        user_key: &Key,
+        value: Option<Bytes>,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<()> {
         let is_recording = self.changes.is_some();
         let key_state = self.key_state(user_key)?;
+        let old_deadline = key_state.deadline();
+        // A write exactly at the deadline ends the old version there by itself.
+        if let Some(deadline) = old_deadline.filter(|deadline| *deadline < ts) {
+            self.replace(user_key, None, None, deadline, 0)?;
+            return self.replace(user_key, value, expires_at, ts, index);
+        }
         let old = key_state.current.take_if(|old| old.kind == Kind::Value);
         if value.is_none() && old.is_none() {
             return Ok(());
@@ -230,7 +318,7 @@ impl Overlay {
         });
         let added = i64::from(value.is_some()) - i64::from(old.is_some());
         let kind = if value.is_some() { Kind::Value } else { Kind::Tombstone };
-        let version = Version { kind, ts, index, value: value.unwrap_or_default() };
+        let version = Version { kind, ts, index, expires_at, value: value.unwrap_or_default() };
         let (new_len, old_len) = (version.value.len(), old.as_ref().map_or(0, |v| v.value.len()));
         key_state.current = Some(version);
         let is_first = !std::mem::replace(&mut key_state.changed, true);
@@ -249,6 +337,10 @@ impl Overlay {
         }
         if let Some(changes) = &mut self.changes {
             changes.extend(change);
+        }
+        if old_deadline != expires_at {
+            let key = user_key.clone();
+            self.deadline_changes.push(DeadlineChange { key, old: old_deadline, new: expires_at });
         }
         if let Some(count) = &mut self.count {
             count.change(ts, added);

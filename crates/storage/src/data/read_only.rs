@@ -3,6 +3,7 @@
 use super::database::LIVE;
 use super::engine::{DataEngine, DataOptions};
 use super::row::{Kind, RawRow};
+use super::snapshot::LockRow;
 use crate::Result;
 use crate::key::{LocalKey, bounds, decode_whole};
 use bytes::Bytes;
@@ -25,6 +26,8 @@ pub struct StoredRow {
     pub ts: Timestamp,
     /// Value that was written; `None` for a tombstone.
     pub value: Option<Bytes>,
+    /// Deadline of the value.
+    pub expires_at: Option<Timestamp>,
 }
 
 impl ReadOnlyData {
@@ -46,6 +49,12 @@ impl ReadOnlyData {
     /// Reads a `local` row.
     pub fn local(&self, key: &LocalKey) -> Result<Option<Vec<u8>>> {
         self.0.local(key)
+    }
+
+    /// The first `count` rows of `lock` in `span`.
+    pub fn first_locks(&self, span: &KeyRange, count: usize) -> Result<Vec<LockRow>> {
+        let snapshot = self.0.snapshot();
+        snapshot.lock_rows(span).take(count).collect()
     }
 
     /// The rows of `span` in key order, tombstones included, read one at a time.
@@ -75,8 +84,8 @@ impl ReadOnlyData {
 
 impl StoredRow {
     fn decode(key: &[u8], row: &[u8]) -> Result<Self> {
-        let RawRow { kind, ts, value, .. } = RawRow::decode(row)?;
+        let RawRow { kind, ts, value, expires_at, .. } = RawRow::decode(row)?;
         let value = (kind == Kind::Value).then(|| Bytes::copy_from_slice(value));
-        Ok(Self { key: decode_whole(key)?.into(), ts, value })
+        Ok(Self { key: decode_whole(key)?.into(), ts, value, expires_at })
     }
 }

@@ -10,7 +10,7 @@ const CHANGES_MAX: usize = 50_000;
 
 /// The number of rows of a range, now and at the timestamps of the last seconds.
 ///
-/// Everything that changes a row reports it here, in the order of the timestamps. The number itself is unknown until
+/// Everything that changes a row reports it here, in any order of the timestamps. The number itself is unknown until
 /// the rows were counted once.
 #[derive(Debug, Default)]
 pub struct RowCount {
@@ -18,7 +18,7 @@ pub struct RowCount {
     rows: Option<u64>,
     /// Sum of the changes since [`RowCount::begin`], while the rows are being counted.
     changed: Option<i64>,
-    /// The changes after `since`, one for each timestamp.
+    /// The changes after `since`, one for each timestamp, ascending.
     changes: VecDeque<(Timestamp, i64)>,
     /// The lowest timestamp that can be answered.
     since: Timestamp,
@@ -42,8 +42,18 @@ impl RowCount {
         }
         self.rows = self.rows.and_then(|rows| rows.checked_add_signed(difference));
         self.changed = self.changed.map(|changed| changed + difference);
+        if ts <= self.since {
+            // Every timestamp that can be answered includes it.
+            return;
+        }
         match self.changes.back_mut() {
             Some((last, sum)) if *last == ts => *sum += difference,
+            Some((last, _)) if *last > ts => {
+                match self.changes.binary_search_by_key(&ts, |change| change.0) {
+                    Ok(at) => self.changes[at].1 += difference,
+                    Err(at) => self.changes.insert(at, (ts, difference)),
+                }
+            }
             _ => self.changes.push_back((ts, difference)),
         }
         while let Some(&(oldest, _)) = self.changes.front()
@@ -123,6 +133,29 @@ mod tests {
         count.forget_changes();
         assert_eq!([at(&count, 7_000), at(&count, 7_001)], [None, Some(9)]);
         assert!(count.changes.capacity() == 0);
+    }
+
+    #[test]
+    fn late_changes_count_from_their_own_timestamps_on() {
+        for seed in 0..50 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let (mut count, mut all) = (RowCount::new(Some(1_000), ts(10_000)), Vec::new());
+            for now in 100..250_u64 {
+                let late = if rng.bool() { rng.u64(..80) } else { 0 };
+                let (written, difference) = (ts((now - late) * 100), rng.i64(-2..=2));
+                let since = count.since;
+                count.change(written, difference);
+                all.push((written, difference));
+                if rng.u8(..100) == 0 {
+                    count.forget_changes();
+                }
+                assert!((since..=ts(now * 100)).contains(&count.since), "seed {seed}");
+                let at = ts((now - rng.u64(..60)) * 100);
+                let sum: i64 = all.iter().filter(|c| c.0 <= at).map(|c| c.1).sum();
+                let expected = (at >= count.since).then_some((1_000 + sum) as u64);
+                assert_eq!(count.at(at), expected, "seed {seed} at {at}");
+            }
+        }
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub struct MvccScan<'a> {
     snapshot: &'a RawSnapshot,
     span: KeyRange,
     at: Timestamp,
+    /// Rows with a deadline up to this are not visible.
+    expired_upto: Timestamp,
     reverse: bool,
     keys_only: bool,
     live: DBRawIterator<'a>,
@@ -39,6 +41,7 @@ impl<'a> MvccScan<'a> {
         snapshot: &'a RawSnapshot,
         span: &KeyRange,
         at: Timestamp,
+        expired_upto: Timestamp,
         reverse: bool,
         keys_only: bool,
     ) -> Self {
@@ -48,7 +51,8 @@ impl<'a> MvccScan<'a> {
         } else {
             live.seek_to_first();
         }
-        Self { snapshot, span: span.clone(), at, reverse, keys_only, live, history: None }
+        let span = span.clone();
+        Self { snapshot, span, at, expired_upto, reverse, keys_only, live, history: None }
     }
 
     fn step(&mut self) {
@@ -69,7 +73,9 @@ impl<'a> MvccScan<'a> {
             let live = RawRow::decode(value)?;
             let has_sought = live.ts > self.at;
             let read = value.len();
-            let row = if live.ts <= self.at {
+            let row = if live.is_expired(self.expired_upto) {
+                None
+            } else if live.ts <= self.at {
                 let value = if self.keys_only { &[][..] } else { live.value };
                 RawRow { value, ..live }.visible()
             } else {

@@ -1,6 +1,6 @@
 //! Consistent snapshots of the data engine, with MVCC reads.
 
-use super::database::{Database, HISTORY, LIVE, LOCAL};
+use super::database::{Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::export::SnapshotExport;
 use super::raw_snapshot::RawSnapshot;
 use super::row::{Kind, RawRow, Row};
@@ -8,31 +8,47 @@ use super::scan::MvccScan;
 use super::versions::version_at;
 use crate::key::{self, LocalKey, bounds};
 use crate::{Result, StorageError};
-use isotherm_types::{KeyRange, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::path::Path;
 use xxhash_rust::xxh3::Xxh3;
 
-/// A hash over the newest values of a span.
+/// A hash over the newest values of a span, expired or not, and over its intents and transaction records.
 ///
 /// Excludes older versions and tombstones: each node drops them at a different time, and there is no safe
 /// point that every replica has certainly not passed when it computes the checksum. The newest values must
 /// be equal on all replicas at the same applied index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Checksum {
-    /// xxh3 over the raw keys and rows of the values in `live`, in order.
+    /// xxh3 over the raw keys and rows of the values in `live`, and then of `lock`, in order.
     pub hash: u64,
-    /// Number of rows in the hash.
+    /// Number of values in the hash, without the rows of `lock`.
     pub rows: u64,
 }
+
+/// A row of `lock`: the user key, the bytes after it, and the value.
+pub type LockRow = (Key, Vec<u8>, Vec<u8>);
 
 /// A consistent snapshot of the engine. It owns its data, so it can be sent to other threads and kept.
 pub struct DataSnapshot {
     pub(super) raw: RawSnapshot,
+    shows_expired: bool,
 }
 
 impl DataSnapshot {
     pub(super) fn new(db: Database) -> Self {
-        Self { raw: RawSnapshot::new(db) }
+        Self { raw: RawSnapshot::new(db), shows_expired: false }
+    }
+
+    /// Makes reads ignore deadlines, so that a row is visible until its deletion is written. Indexes and the number of
+    /// rows need that, because they subtract the row only then.
+    pub fn with_expired(mut self) -> Self {
+        self.shows_expired = true;
+        self
+    }
+
+    /// The highest deadline that hides a row from a read at `at`.
+    pub(super) fn expired_upto(&self, at: Timestamp) -> Timestamp {
+        if self.shows_expired { Timestamp::ZERO } else { at }
     }
 
     /// Approximate size of a span on disk in bytes.
@@ -40,7 +56,7 @@ impl DataSnapshot {
         self.raw.approximate_size(span)
     }
 
-    /// Reads `key` at `at`, or its newest version.
+    /// Reads `key` at `at`, or its newest version, whatever its deadline.
     pub fn get(&self, key: &[u8], at: Option<Timestamp>) -> Result<Option<Row>> {
         key::with_encoded(key, |encoded| self.get_encoded(encoded, at))
     }
@@ -54,6 +70,7 @@ impl DataSnapshot {
                 let bounds = key::history(encoded, at)..key::history_end(encoded);
                 version_at(&mut self.raw.iterate(HISTORY, bounds), encoded, at)
             }
+            Some(at) if live.is_expired(self.expired_upto(at)) => Ok(None),
             _ => Ok(live.visible()),
         }
     }
@@ -66,7 +83,23 @@ impl DataSnapshot {
         reverse: bool,
         keys_only: bool,
     ) -> MvccScan<'_> {
-        MvccScan::new(&self.raw, span, at, reverse, keys_only)
+        MvccScan::new(&self.raw, span, at, self.expired_upto(at), reverse, keys_only)
+    }
+
+    /// The rows of `lock` in a span, ascending by user key and then by suffix.
+    pub fn locks(&self, span: &KeyRange) -> Result<Vec<LockRow>> {
+        self.lock_rows(span).collect()
+    }
+
+    pub(super) fn lock_rows(
+        &self,
+        span: &KeyRange,
+    ) -> impl Iterator<Item = Result<LockRow>> + use<'_> {
+        self.raw.rows(LOCK, bounds(span)).map(|row| {
+            let (encoded, value) = row?;
+            let (user_key, len) = key::decode(&encoded)?;
+            Ok((Key::from(user_key), encoded[len..].to_vec(), value.into_vec()))
+        })
     }
 
     /// Reads a `local` row.
@@ -92,20 +125,28 @@ impl DataSnapshot {
     /// Computes the checksum of a span.
     pub fn checksum(&self, span: &KeyRange) -> Result<Checksum> {
         let mut hash = Xxh3::new();
+        let mut add = |key: &[u8], value: &[u8]| {
+            hash.update(&(key.len() as u32).to_be_bytes());
+            hash.update(key);
+            hash.update(&(value.len() as u32).to_be_bytes());
+            hash.update(value);
+        };
         let mut rows = 0;
         let mut it = self.raw.iterate(LIVE, bounds(span));
         it.seek_to_first();
         while let Some((key, value)) = it.item() {
             if RawRow::decode(value)?.kind == Kind::Value {
-                hash.update(&(key.len() as u32).to_be_bytes());
-                hash.update(key);
-                hash.update(&(value.len() as u32).to_be_bytes());
-                hash.update(value);
+                add(key, value);
                 rows += 1;
             }
             it.next();
         }
         it.status()?;
+        // Without a separator, so that a span without such rows has the same checksum in every release.
+        for row in self.raw.rows(LOCK, bounds(span)) {
+            let (key, value) = row?;
+            add(&key, &value);
+        }
         Ok(Checksum { hash: hash.digest(), rows })
     }
 

@@ -20,7 +20,9 @@ fn open(dir: &Path) -> DataEngine {
 
 /// Rows with the even numbers as their keys.
 fn rows() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let row = RawRow { kind: Kind::Value, ts: Timestamp(1), index: 0, value: b"1" }.encode();
+    let row =
+        RawRow { kind: Kind::Value, ts: Timestamp(1), index: 0, expires_at: None, value: b"1" }
+            .encode();
     (0..ROWS).map(move |n| (key::encode(&(2 * n).to_be_bytes()), row.clone()))
 }
 

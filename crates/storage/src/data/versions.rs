@@ -16,7 +16,8 @@ pub(super) fn cost(bytes: usize, has_sought: bool) -> u64 {
     ROW_COST + bytes as u64 + if has_sought { SEEK_COST } else { 0 }
 }
 
-/// The version of `encoded` at `at`, from an iterator over `history`.
+/// The version of `encoded` at `at`, from an iterator over `history`. Its deadline needs no check, because no version
+/// ends after it.
 pub(super) fn version_at(
     history: &mut DBRawIterator<'_>,
     encoded: &[u8],

@@ -17,6 +17,8 @@ pub struct Visited<'a> {
     pub key: &'a [u8],
     /// Value at the timestamp of the visit; `None` if the row is not visible.
     pub value: Option<&'a [u8]>,
+    /// Deadline of that value.
+    pub expires_at: Option<Timestamp>,
     /// Cost of examining the row, in units of one byte read.
     pub cost: u64,
 }
@@ -30,6 +32,27 @@ impl DataSnapshot {
         span: &KeyRange,
         at: Timestamp,
         is_large: bool,
+        see: impl FnMut(Visited<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>> {
+        self.visit_versions(span, at, self.expired_upto(at), is_large, see)
+    }
+
+    /// Like a large [`Self::visit`] of the newest versions, expired or not, to find their [`Visited::expires_at`].
+    /// Rows without a deadline are visited too, so that `see` can count their cost.
+    pub fn deadlines(
+        &self,
+        span: &KeyRange,
+        see: impl FnMut(Visited<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>> {
+        self.visit_versions(span, Timestamp::MAX, Timestamp::ZERO, true, see)
+    }
+
+    fn visit_versions(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        expired_upto: Timestamp,
+        is_large: bool,
         mut see: impl FnMut(Visited<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>> {
         let mut live = self.raw.iterate_with(LIVE, bounds(span), options(is_large));
@@ -38,20 +61,23 @@ impl DataSnapshot {
         let mut unescaped = Vec::new();
         while let Some((encoded, bytes)) = live.item() {
             let row = RawRow::decode(bytes)?;
-            let visible = |row: RawRow<'_>| row.kind == Kind::Value;
+            let visible =
+                |row: RawRow<'_>| row.kind == Kind::Value && !row.is_expired(expired_upto);
             let step = if row.ts <= at {
                 let value = visible(row).then_some(row.value);
+                let expires_at = value.and(row.expires_at);
                 let key = key::borrow(encoded, &mut unescaped)?;
-                see(Visited { key, value, cost: cost(bytes.len(), false) })
+                see(Visited { key, value, expires_at, cost: cost(bytes.len(), false) })
             } else {
                 let history = history.get_or_insert_with(|| {
                     self.raw.iterate_with(HISTORY, bounds(span), options(is_large))
                 });
-                let row = raw_version_at(history, encoded, at)?;
-                let value = row.filter(|row| visible(*row)).map(|row| row.value);
+                let row = raw_version_at(history, encoded, at)?.filter(|row| visible(*row));
+                let value = row.map(|row| row.value);
+                let expires_at = row.and_then(|row| row.expires_at);
                 let read = bytes.len() + value.map_or(0, <[u8]>::len);
                 let key = key::borrow(encoded, &mut unescaped)?;
-                see(Visited { key, value, cost: cost(read, true) })
+                see(Visited { key, value, expires_at, cost: cost(read, true) })
             };
             if step.is_break() {
                 return Ok(Some(Key::copy_from_slice(key::borrow(encoded, &mut unescaped)?)));

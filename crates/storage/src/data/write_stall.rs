@@ -1,7 +1,7 @@
 //! Whether RocksDB makes writers wait for its flushes and compactions.
 
 use super::DataEngine;
-use super::database::{HISTORY, LIVE, LOCAL};
+use super::database::{HISTORY, LIVE, LOCAL, LOCK};
 
 /// RocksDB delays writes from three full memtables of a column family on …
 const FULL_MEMTABLES: u64 = 2;
@@ -20,7 +20,7 @@ impl DataEngine {
         };
         int(LIVE, "rocksdb.is-write-stopped") > 0
             || int(LIVE, "rocksdb.actual-delayed-write-rate") > 0
-            || [LIVE, HISTORY, LOCAL].into_iter().any(|family| {
+            || [LIVE, HISTORY, LOCAL, LOCK].into_iter().any(|family| {
                 int(family, "rocksdb.num-immutable-mem-table") >= FULL_MEMTABLES
                     || int(family, "rocksdb.num-files-at-level0") >= LEVEL_0_FILES
             })
@@ -36,18 +36,23 @@ mod tests {
 
     #[test]
     fn files_that_pile_up_in_level_0_announce_a_write_stall() {
+        pile_up(LOCAL, |batch| batch.put_local(&LocalKey::Applied(RangeId(1)), b"1"));
+        pile_up(LOCK, |batch| batch.put_lock(b"k", b"", vec![1]));
+    }
+
+    fn pile_up(family: &str, write: impl Fn(&mut DataBatch)) {
         let tmp = tempfile::tempdir().unwrap();
         let data = DataEngine::open(tmp.path(), &DataOptions::default()).unwrap();
-        data.db.set_options_cf(data.cf(LOCAL), &[("disable_auto_compactions", "true")]).unwrap();
+        data.db.set_options_cf(data.cf(family), &[("disable_auto_compactions", "true")]).unwrap();
         for _ in 0..LEVEL_0_FILES {
             assert!(!data.is_near_write_stall());
             let mut batch = DataBatch::new();
-            batch.put_local(&LocalKey::Applied(RangeId(1)), b"1");
+            write(&mut batch);
             data.write(batch).unwrap();
             data.flush().unwrap();
         }
         assert!(data.is_near_write_stall());
-        data.db.compact_range_cf(data.cf(LOCAL), None::<&[u8]>, None::<&[u8]>);
+        data.db.compact_range_cf(data.cf(family), None::<&[u8]>, None::<&[u8]>);
         assert!(!data.is_near_write_stall());
     }
 }
