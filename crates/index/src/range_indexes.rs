@@ -242,17 +242,19 @@ impl RangeIndexes {
         self.indexes.iter_mut().for_each(RangeIndex::abandon_build);
     }
 
-    /// The next leaf whose result is unknown. The caller reads its rows again.
+    /// The next leaf whose result is unknown. The caller reads its rows again, from a snapshot that has all changes
+    /// which were applied until now, and no others.
     pub fn next_repair(&self) -> Option<Repair> {
         self.indexes.iter().find_map(|index| {
             let State::Ready(ready) = &index.state else { return None };
             let (leaf, span) = ready.leaf_to_repair()?;
-            Some(Repair { definition: index.definition.clone(), built: ready.number, leaf, span })
+            let (built, arrived) = (ready.number, ready.arrived());
+            Some(Repair { definition: index.definition.clone(), built, leaf, arrived, span })
         })
     }
 
     /// Ends a repair, for which the rows were read at the timestamp `at`. Returns whether the leaf is repaired: not if the
-    /// changes since `at` are forgotten. Then the next reader that needs the leaf requests another repair.
+    /// changes since then are forgotten. Then the next reader that needs the leaf requests another repair.
     pub fn finish_repair(
         &mut self,
         repair: &Repair,
@@ -261,7 +263,7 @@ impl RangeIndexes {
     ) -> bool {
         let mut all = self.indexes.iter_mut().filter_map(RangeIndex::usable);
         let index = all.find(|index| index.number == repair.built);
-        index.is_some_and(|index| index.repair(repair.leaf, aggregate, at))
+        index.is_some_and(|index| index.repair(repair.leaf, aggregate, at, repair.arrived))
     }
 
     /// A random answer of one of the indexes. `now` is the timestamp of the last applied entry. `None`: the chosen part

@@ -12,6 +12,8 @@ pub struct Repair {
     /// Number of the build of the index.
     pub(crate) built: u64,
     pub(crate) leaf: usize,
+    /// Arrival number of the last change that the rows include.
+    pub(crate) arrived: u64,
     /// Keys of the leaf.
     pub span: KeyRange,
 }

@@ -149,7 +149,7 @@ impl SpanIndex {
     }
 
     /// Applies a change of a row inside of the span. Changes must arrive in the order in which they were applied to the
-    /// rows.
+    /// rows. Their timestamps can fall from one row to the next.
     pub fn apply(&mut self, change: ItemChange) {
         let ItemChange { key, ts, old, new } = change;
         let leaf = self.leaf_for(&key, old.is_none());
@@ -330,12 +330,11 @@ impl SpanIndex {
 
     /// The changes after `at`, taken back, for those of the leaves `inside` that have some. `None`: there are too many.
     fn undone(&self, inside: &Range<usize>, at: Timestamp) -> Option<BTreeMap<usize, Undone>> {
-        let changes = self.changes.after(at);
-        if changes.len() > UNDONE_MAX {
+        if self.changes.back_to(at).nth(UNDONE_MAX).is_some() {
             return None;
         }
         let mut all = BTreeMap::<usize, Undone>::new();
-        for change in changes.rev().filter(|change| inside.contains(&change.leaf)) {
+        for change in self.changes.back_to(at).filter(|change| inside.contains(&change.leaf)) {
             if let Some(aggregate) = &self.leaves[change.leaf].aggregate {
                 let undone = all.entry(change.leaf).or_default();
                 aggregate.undo(undone, change.old.as_ref(), change.new.as_ref());
@@ -355,15 +354,28 @@ impl SpanIndex {
         Some((number, span_of(&self.leaves[number].start, self.end_of(number))))
     }
 
-    /// Replaces a leaf by the aggregate of its rows at the timestamp `at`. Returns whether that was possible.
-    pub fn repair(&mut self, leaf: usize, mut aggregate: LiveAggregate, at: Timestamp) -> bool {
+    /// Arrival number of the last change.
+    pub(crate) fn arrived(&self) -> u64 {
+        self.changes.arrived()
+    }
+
+    /// Replaces a leaf by the aggregate of its rows, which were read at the timestamp `at` with the changes up to the
+    /// arrival number `arrived`. Later changes can be below `at`. Returns whether that was possible.
+    pub fn repair(
+        &mut self,
+        leaf: usize,
+        mut aggregate: LiveAggregate,
+        at: Timestamp,
+        arrived: u64,
+    ) -> bool {
         self.unknown.remove(&leaf);
-        if at < self.changes.since() {
+        let missed = self.changes.arrived_after(arrived, leaf);
+        let Some(missed) = missed.filter(|_| at >= self.changes.since()) else {
             // The leaf of groups is the whole span, and another read of it is no faster. A build keeps its own changes.
             self.is_build_due |= self.query.is_grouped();
             return false;
-        }
-        for change in self.changes.after(at).filter(|change| change.leaf == leaf) {
+        };
+        for change in missed {
             change.old.iter().for_each(|old| aggregate.remove(old));
             change.new.iter().for_each(|new| aggregate.add(new));
         }
@@ -383,8 +395,10 @@ impl SpanIndex {
         };
         let last = first + rng.choice(0..self.leaves[first..].iter().take_while(fits).count())?;
         let span = span_of(&self.leaves[first].start, self.end_of(last));
-        let change = rng.choice(self.changes.after(self.changes.since()).rev().take(UNDONE_MAX));
-        let at = change.filter(|_| rng.bool()).map_or(now, |change| Timestamp(change.ts.get() - 1));
+        let changes = self.changes.back_to(self.changes.since()).take(UNDONE_MAX);
+        let changed: Vec<_> = changes.map(|change| change.ts).collect();
+        let at =
+            rng.choice(changed).filter(|_| rng.bool()).map_or(now, |ts| Timestamp(ts.get() - 1));
         let query = self.query.clone();
         // An error, such as too many groups, is that of a reader as well.
         let known = self.read(&span, at, &query).ok()?.ok()?.known;
