@@ -30,6 +30,8 @@ mod builder;
 mod change_ring;
 mod definition;
 mod item_change;
+#[cfg(test)]
+mod late_tests;
 mod leaf;
 mod limits;
 mod no_answer;

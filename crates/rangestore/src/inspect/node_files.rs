@@ -28,6 +28,8 @@ pub struct StoredValue {
     pub ts: Timestamp,
     /// Value that was written; `None` for a tombstone.
     pub value: Option<Preview>,
+    /// Deadline of the value.
+    pub expires_at: Option<Timestamp>,
 }
 
 impl NodeFiles {
@@ -95,10 +97,11 @@ impl NodeFiles {
         count: usize,
     ) -> Result<Vec<StoredValue>, StorageError> {
         let Some(data) = &self.data else { return Ok(Vec::new()) };
-        let short = |StoredRow { key, ts, value }: StoredRow| StoredValue {
+        let short = |StoredRow { key, ts, value, expires_at }: StoredRow| StoredValue {
             key,
             ts,
             value: value.map(|value| Preview::of(&value)),
+            expires_at,
         };
         data.rows(span).take(count).map(|row| row.map(short)).collect()
     }

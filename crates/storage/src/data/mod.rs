@@ -20,10 +20,14 @@ mod batch;
 mod collector;
 mod database;
 mod engine;
+#[cfg(test)]
+mod expiry_tests;
 mod export;
 #[cfg(test)]
 mod fuzz_tests;
 mod garbage;
+#[cfg(test)]
+mod lock_tests;
 mod overlay;
 mod raw_snapshot;
 mod read_only;

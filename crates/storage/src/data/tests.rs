@@ -8,19 +8,19 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-fn open(dir: &std::path::Path) -> DataEngine {
+pub(super) fn open(dir: &std::path::Path) -> DataEngine {
     let options = DataOptions { write_buffer_bytes: 1 << 20, ..DataOptions::default() };
     DataEngine::open(dir, &options).expect("opens")
 }
 
 /// Writes the content of the overlay to the engine.
-fn write(engine: &DataEngine, overlay: &mut Overlay) {
+pub(super) fn write(engine: &DataEngine, overlay: &mut Overlay) {
     let mut batch = DataBatch::new();
     overlay.drain_into(&mut batch);
     engine.write(batch).expect("in memory");
 }
 
-fn apply(engine: &DataEngine, writes: &[(&str, Option<&str>, u64)]) {
+pub(super) fn apply(engine: &DataEngine, writes: &[(&str, Option<&str>, u64)]) {
     let mut overlay = Overlay::new(engine);
     for (index, (key, value, ts)) in (0..).zip(writes) {
         let value = value.map(|v| Bytes::copy_from_slice(v.as_bytes()));
@@ -30,11 +30,11 @@ fn apply(engine: &DataEngine, writes: &[(&str, Option<&str>, u64)]) {
     write(engine, &mut overlay);
 }
 
-fn history_rows(engine: &DataEngine) -> usize {
+pub(super) fn history_rows(engine: &DataEngine) -> usize {
     engine.db.iterator_cf(engine.cf(database::HISTORY), rocksdb::IteratorMode::Start).count()
 }
 
-fn value_at(engine: &DataEngine, key: &str, at: u64) -> Option<String> {
+pub(super) fn value_at(engine: &DataEngine, key: &str, at: u64) -> Option<String> {
     let row = engine.snapshot().get(key.as_bytes(), Some(Timestamp(at))).expect("readable")?;
     Some(String::from_utf8(row.value.to_vec()).expect("text"))
 }
@@ -46,7 +46,7 @@ fn scan_at(engine: &DataEngine, span: &KeyRange, at: u64) -> Vec<(Key, Row)> {
 }
 
 /// Raises the safe point and compacts, so that all garbage below it is dropped.
-fn collect(engine: &DataEngine, safe_point: u64) {
+pub(super) fn collect(engine: &DataEngine, safe_point: u64) {
     engine.flush().expect("on disk");
     engine.raise_safe_point(Timestamp(safe_point));
     engine.collect_history(&KeyRange::all());
