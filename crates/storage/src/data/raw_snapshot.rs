@@ -54,7 +54,7 @@ impl RawSnapshot {
     }
 }
 
-fn within(bounds: Range<Vec<u8>>, mut options: ReadOptions) -> ReadOptions {
+pub(super) fn within(bounds: Range<Vec<u8>>, mut options: ReadOptions) -> ReadOptions {
     options.set_iterate_lower_bound(bounds.start);
     options.set_iterate_upper_bound(bounds.end);
     options

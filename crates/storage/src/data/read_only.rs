@@ -1,14 +1,15 @@
 //! The data engine's files without their process.
 
-use super::database::LIVE;
+use super::database::{LIVE, LOCK};
 use super::engine::{DataEngine, DataOptions};
+use super::raw_snapshot::within;
 use super::row::{Kind, RawRow};
-use super::snapshot::LockRow;
+use super::snapshot::{LockRow, decode_locks};
 use crate::Result;
 use crate::key::{LocalKey, bounds, decode_whole};
 use bytes::Bytes;
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
-use rocksdb::ReadOptions;
+use rocksdb::{IteratorMode, ReadOptions};
 use std::path::Path;
 
 /// Few blocks are read, and each only once.
@@ -53,8 +54,9 @@ impl ReadOnlyData {
 
     /// The first `count` rows of `lock` in `span`.
     pub fn first_locks(&self, span: &KeyRange, count: usize) -> Result<Vec<LockRow>> {
-        let snapshot = self.0.snapshot();
-        snapshot.lock_rows(span).take(count).collect()
+        let options = within(bounds(span), ReadOptions::default());
+        let rows = self.0.db.iterator_cf_opt(self.0.cf(LOCK), options, IteratorMode::Start);
+        decode_locks(rows).take(count).collect()
     }
 
     /// The rows of `span` in key order, tombstones included, read one at a time.

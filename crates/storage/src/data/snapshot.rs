@@ -9,6 +9,7 @@ use super::versions::version_at;
 use crate::key::{self, LocalKey, bounds};
 use crate::{Result, StorageError};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
+use rocksdb::DBIterator;
 use std::path::Path;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -27,6 +28,15 @@ pub struct Checksum {
 
 /// A row of `lock`: the user key, the bytes after it, and the value.
 pub type LockRow = (Key, Vec<u8>, Vec<u8>);
+
+/// Decodes the rows of an iterator over `lock`.
+pub(super) fn decode_locks(rows: DBIterator<'_>) -> impl Iterator<Item = Result<LockRow>> {
+    rows.map(|row| {
+        let (encoded, value) = row?;
+        let (user_key, len) = key::decode(&encoded)?;
+        Ok((Key::from(user_key), encoded[len..].to_vec(), value.into_vec()))
+    })
+}
 
 /// A consistent snapshot of the engine. It owns its data, so it can be sent to other threads and kept.
 pub struct DataSnapshot {
@@ -88,18 +98,7 @@ impl DataSnapshot {
 
     /// The rows of `lock` in a span, ascending by user key and then by suffix.
     pub fn locks(&self, span: &KeyRange) -> Result<Vec<LockRow>> {
-        self.lock_rows(span).collect()
-    }
-
-    pub(super) fn lock_rows(
-        &self,
-        span: &KeyRange,
-    ) -> impl Iterator<Item = Result<LockRow>> + use<'_> {
-        self.raw.rows(LOCK, bounds(span)).map(|row| {
-            let (encoded, value) = row?;
-            let (user_key, len) = key::decode(&encoded)?;
-            Ok((Key::from(user_key), encoded[len..].to_vec(), value.into_vec()))
-        })
+        decode_locks(self.raw.rows(LOCK, bounds(span))).collect()
     }
 
     /// Reads a `local` row.
