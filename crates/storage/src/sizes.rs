@@ -36,6 +36,7 @@ pub const LAYOUTS: &[(&str, usize, &str)] = &[
     ("row in live", ROW, "14 bytes, 9 for a deadline, and a value (`node/src/service/convert.rs`)"),
     ("key in history", ENCODED_KEY + 8, "a key and a timestamp"),
     ("row in history", ROW, "14 bytes, 9 for a deadline, and a value"),
+    ("key in lock", ENCODED_KEY + 17, "a key, and the kind and id of an `Intent` or a `TxnRecord`"),
     ("key in local", local_key_bytes(&LARGEST_LOCAL_KEY), "numbers: `LocalKey`"),
     ("key of a record in raft", 18, "numbers; a record of the node has a fixed name"),
     ("key of an entry in raft", 25, "numbers"),

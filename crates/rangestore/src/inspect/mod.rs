@@ -5,11 +5,13 @@
 //! directories are what it is for.
 
 mod entry;
+mod lock;
 mod node_files;
 mod preview;
 mod replica;
 
 pub use entry::{EntryId, StoredEntry, StoredOp};
+pub use lock::StoredLock;
 pub use node_files::{NodeFiles, StoredValue};
 pub use preview::Preview;
 pub use replica::{StoredReplica, StoredVote};

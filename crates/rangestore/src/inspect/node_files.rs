@@ -1,6 +1,7 @@
 //! The replicas in the data directory of a node.
 
 use super::entry::StoredEntry;
+use super::lock::StoredLock;
 use super::preview::Preview;
 use super::replica::StoredReplica;
 use crate::context::SAFE_POINT_RECORD;
@@ -88,6 +89,16 @@ impl NodeFiles {
         let from = (last + 1).saturating_sub(count as u64);
         let found = entries(log, key, from).take(count);
         found.map(|found| found.map(|(entry, bytes)| StoredEntry::of(entry, bytes))).collect()
+    }
+
+    /// The first `count` intents and records of transactions in `span`.
+    pub fn first_locks(
+        &self,
+        span: &KeyRange,
+        count: usize,
+    ) -> Result<Vec<StoredLock>, StorageError> {
+        let Some(data) = &self.data else { return Ok(Vec::new()) };
+        Ok(data.first_locks(span, count)?.into_iter().map(StoredLock::of).collect())
     }
 
     /// The first `count` rows of `span`, tombstones included.
