@@ -163,6 +163,8 @@ pub enum LocalKey {
     },
     /// The number of the last flush.
     LastFlush,
+    /// A lower bound of the deadlines of a range.
+    EarliestDeadline(RangeId),
 }
 
 impl LocalKey {
@@ -171,6 +173,7 @@ impl LocalKey {
     const DEDUP: u8 = 3;
     const LAST_FLUSH: u8 = 4;
     const ROW_COUNT: u8 = 5;
+    const EARLIEST_DEADLINE: u8 = 6;
 
     /// Encodes the key; the order is preserved.
     pub fn encode(&self) -> Vec<u8> {
@@ -178,6 +181,7 @@ impl LocalKey {
             Self::Descriptor(range) => (Self::DESCRIPTOR, range),
             Self::Applied(range) => (Self::APPLIED, range),
             Self::RowCount(range) => (Self::ROW_COUNT, range),
+            Self::EarliestDeadline(range) => (Self::EARLIEST_DEADLINE, range),
             Self::Dedup { origin, .. } => (Self::DEDUP, origin),
             Self::LastFlush => return vec![Self::LAST_FLUSH],
         };
@@ -203,6 +207,7 @@ impl LocalKey {
             (Self::DESCRIPTOR, []) => Ok(Self::Descriptor(range)),
             (Self::APPLIED, []) => Ok(Self::Applied(range)),
             (Self::ROW_COUNT, []) => Ok(Self::RowCount(range)),
+            (Self::EARLIEST_DEADLINE, []) => Ok(Self::EarliestDeadline(range)),
             (Self::DEDUP, rest) => {
                 let ts: [u8; 8] = rest.try_into().map_err(|_| refuse())?;
                 Ok(Self::Dedup { origin: range, ts: Timestamp(u64::from_be_bytes(ts)) })
@@ -307,10 +312,11 @@ mod tests {
         fn local_keys_keep_their_order(
             a in any::<(u8, u64, u64)>(), b in any::<(u8, u64, u64)>(),
         ) {
-            let make = |(kind, range, ts): (u8, u64, u64)| match kind % 4 {
+            let make = |(kind, range, ts): (u8, u64, u64)| match kind % 5 {
                 0 => LocalKey::Descriptor(RangeId(range)),
                 1 => LocalKey::Applied(RangeId(range)),
                 2 => LocalKey::Dedup { origin: RangeId(range), ts: Timestamp(ts) },
+                3 => LocalKey::EarliestDeadline(RangeId(range)),
                 _ => LocalKey::LastFlush,
             };
             let (a, b) = (make(a), make(b));

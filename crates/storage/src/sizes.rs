@@ -81,6 +81,7 @@ pub const fn local_record(key: &LocalKey) -> &'static str {
         LocalKey::Descriptor(_) => "RangeDescriptor",
         LocalKey::Applied(_) => "AppliedState",
         LocalKey::RowCount(_) => "CountedRows",
+        LocalKey::EarliestDeadline(_) => "EarliestDeadline",
         LocalKey::Dedup { .. } => "DedupRow",
         LocalKey::LastFlush => "u64",
     }
@@ -107,7 +108,10 @@ const LARGEST_LOCAL_KEY: LocalKey = LocalKey::Dedup {
 
 const fn local_key_bytes(key: &LocalKey) -> usize {
     match key {
-        LocalKey::Descriptor(_) | LocalKey::Applied(_) | LocalKey::RowCount(_) => 9,
+        LocalKey::Descriptor(_)
+        | LocalKey::Applied(_)
+        | LocalKey::RowCount(_)
+        | LocalKey::EarliestDeadline(_) => 9,
         LocalKey::Dedup { .. } => 17,
         LocalKey::LastFlush => 1,
     }

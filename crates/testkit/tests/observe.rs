@@ -110,6 +110,7 @@ async fn directories_of_killed_processes_are_shown_and_stay_unchanged() {
     let entries = one["entries"].as_array().unwrap();
     let rows = one["rows"].as_array().unwrap();
     assert!(entries.len() == 5 && rows.len() == 5, "{one}");
+    assert_eq!(one["locks"], Value::Array(Vec::new()), "{one}");
     assert_eq!((&rows[0]["key"], &rows[0]["value"]), (&"k00".into(), &"value 0".into()), "{one}");
     assert!(entries.iter().any(|entry| entry["first_ops"][0]["kind"] == "put"), "{one}");
     let missing = script.run(&["debug", "dump", node.to_str().unwrap(), "--range", "r99"]);

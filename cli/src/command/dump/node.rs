@@ -6,7 +6,7 @@ use crate::command::admin::parse_id;
 use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
 use crate::output::{self, Format, digits};
 use isotherm_rangestore::inspect::{
-    NodeFiles, Preview, StoredEntry, StoredOp, StoredReplica, StoredValue,
+    NodeFiles, Preview, StoredEntry, StoredLock, StoredOp, StoredReplica, StoredValue,
 };
 use isotherm_storage::inspect::ReadOnlyDir;
 use isotherm_types::RangeId;
@@ -73,7 +73,7 @@ fn range_id(text: &str) -> Result<RangeId, Failure> {
     parse_id(text).ok_or_else(wrong)
 }
 
-/// Adds the last log entries and the first rows of a replica to `object`, or prints them.
+/// Adds the last log entries and the first rows, intents and transaction records of a replica to `object`, or prints them.
 fn content(
     global: &Global,
     args: &Dump,
@@ -88,12 +88,16 @@ fn content(
     let span = replica.descriptor.as_ref().map(|descriptor| &descriptor.span);
     let rows = span.map_or(Ok(Vec::new()), |span| files.first_rows(span, args.limit));
     let rows = rows.map_err(|error| unreadable(&error))?;
+    let locks = span.map_or(Ok(Vec::new()), |span| files.first_locks(span, args.limit));
+    let locks = locks.map_err(|error| unreadable(&error))?;
     match global.format() {
         Format::Json => {
             let entries = entries.iter().map(|entry| entry_json(global, args, entry));
             object.insert("entries".to_owned(), entries.collect());
             let rows = rows.iter().map(|row| value_json(global, args, row));
             object.insert("rows".to_owned(), rows.collect());
+            let locks = locks.iter().map(|lock| lock_json(global, lock));
+            object.insert("locks".to_owned(), locks.collect());
             Ok(())
         }
         Format::Table => {
@@ -102,12 +106,48 @@ fn content(
             let entries = entries.iter().map(|entry| entry_row(global, args, entry));
             output::table(&header, entries.collect())?;
             output::line("")?;
-            let header = ["KEY", "TIMESTAMP", "BYTES", "VALUE"];
             let columns = if args.values { 4 } else { 3 };
-            let rows = rows.iter().map(|row| value_row(global, row)[..columns].to_vec());
-            output::table(&header[..columns], rows.collect())
+            let mut header = ["KEY", "TIMESTAMP", "BYTES", "VALUE"][..columns].to_vec();
+            let has_deadlines = rows.iter().any(|row| row.expires_at.is_some());
+            header.extend(has_deadlines.then_some("EXPIRES"));
+            let rows = rows.iter().map(|row| {
+                let mut cells = value_row(global, row)[..columns].to_vec();
+                cells.extend(has_deadlines.then(|| or_dash(row.expires_at)));
+                cells
+            });
+            output::table(&header, rows.collect())?;
+            print_locks(global, &locks)
         }
     }
+}
+
+fn print_locks(global: &Global, locks: &[StoredLock]) -> Result<(), Failure> {
+    if locks.is_empty() {
+        return Ok(());
+    }
+    let row = |lock: &StoredLock| {
+        vec![
+            global.encoding().show(&lock.key),
+            lock.kind.to_owned(),
+            or_dash(lock.ts),
+            or_dash(lock.attempt.as_ref()),
+            or_dash(lock.home.as_ref().map(|home| global.encoding().show(home))),
+        ]
+    };
+    output::line("")?;
+    output::table(&["KEY", "KIND", "TIMESTAMP", "ATTEMPT", "HOME"], locks.iter().map(row).collect())
+}
+
+fn lock_json(global: &Global, lock: &StoredLock) -> Value {
+    let mut object = Object::new();
+    global.encoding().field(&mut object, "key", &lock.key);
+    object.insert("kind".to_owned(), lock.kind.into());
+    object.insert("ts".to_owned(), lock.ts.map(|ts| digits(ts.get())).into());
+    object.insert("attempt".to_owned(), lock.attempt.clone().into());
+    if let Some(home) = &lock.home {
+        global.encoding().field(&mut object, "home", home);
+    }
+    object.into()
 }
 
 fn or_dash(value: Option<impl ToString>) -> String {
@@ -253,6 +293,9 @@ fn value_json(global: &Global, args: &Dump, row: &StoredValue) -> Value {
     global.encoding().field(&mut object, "key", &row.key);
     object.insert("ts".to_owned(), digits(row.ts.get()));
     object.insert("is_deleted".to_owned(), row.value.is_none().into());
+    if let Some(deadline) = row.expires_at {
+        object.insert("expires_at".to_owned(), digits(deadline.get()));
+    }
     if let Some(value) = &row.value {
         add_value(global, args, &mut object, value);
     }

@@ -87,8 +87,12 @@ impl DataBatch {
 
     /// Removes the `local` rows of a range, except for the results that its children may need.
     pub fn delete_range(&mut self, range: RangeId) {
-        let rows =
-            [LocalKey::Descriptor(range), LocalKey::Applied(range), LocalKey::RowCount(range)];
+        let rows = [
+            LocalKey::Descriptor(range),
+            LocalKey::Applied(range),
+            LocalKey::RowCount(range),
+            LocalKey::EarliestDeadline(range),
+        ];
         rows.iter().for_each(|row| self.delete_local(row));
     }
 
