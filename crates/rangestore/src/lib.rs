@@ -29,13 +29,15 @@ mod store;
 mod testing;
 
 pub use context::{
-    DiskRoom, OracleError, RangeError, SpanOverlap, StoreError, StoreEvent, StoreOptions,
-    StoreTuning, TimestampSource,
+    DiskRoom, OracleError, Progress, RangeError, SpanOverlap, StoreError, StoreEvent, StoreOptions,
+    StoreTuning, TimestampSource, Wait,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
 pub use isotherm_rangestate::ops::Op;
 pub use isotherm_rangestate::state::{AppliedEntry, observe_applied_entries};
-pub use replica::{Page, PageRead, PointRead, ReplicaStatus, StatusVersion};
+pub use replica::{
+    Page, PageRead, PointRead, RangeWaits, ReplicaStatus, StatusVersion, Unfinished,
+};
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
     ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates, Store, StoreSnapshot,

@@ -1,12 +1,13 @@
 //! Errors of ranges and of the store.
 
+use crate::metrics as names;
 use isotherm_rangestate::command::TooLarge;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId, Timestamp};
 use std::time::Duration;
 use thiserror::Error;
 
-/// Error of a request to a range. Every variant except [`RangeError::Indeterminate`] guarantees that this
-/// attempt did not change the range.
+/// Error of a request to a range. Every variant except [`RangeError::Indeterminate`] and
+/// [`RangeError::ResultPending`] guarantees that this attempt did not change the range.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RangeError {
     /// This replica is not the leader.
@@ -33,6 +34,12 @@ pub enum RangeError {
     /// The timestamp oracle is known to be unavailable: requests that need a timestamp are refused.
     #[error("the meta service gives no timestamps now: writes wait for it, try again later")]
     NoTimestamps,
+    /// The request cannot wait any longer.
+    #[error(transparent)]
+    Waiting(Wait),
+    /// The write is committed, but not executed yet. A repetition gets its result.
+    #[error("the write is queued behind an unfinished transaction: its result is not known yet")]
+    ResultPending,
     /// The disk of the node is nearly full. Reads are still served.
     #[error("the disk of this node is nearly full: it takes no writes until space is freed")]
     DiskFull,
@@ -75,7 +82,44 @@ pub enum RangeError {
     Internal(String),
 }
 
+/// What a request could not wait for. It names no key, because the caller may have no right to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum Wait {
+    /// The decision of a transaction.
+    #[error(
+        "a key is held by an unfinished transaction: try again, and see `isotherm status` if this lasts"
+    )]
+    Transaction,
+    /// Room among the intents or the waiting requests of the range.
+    #[error("too many requests wait for unfinished transactions in this range: try again later")]
+    TooMany,
+    /// A timestamp for a read.
+    #[error(
+        "the meta service gives no timestamps now, which a read needs if its key expires or is in a \
+         transaction: try again later"
+    )]
+    Timestamp,
+}
+
+impl Wait {
+    /// Counts a request that gives up, and returns its error.
+    pub(crate) fn error(self) -> RangeError {
+        let reason = match self {
+            Self::Transaction => "timeout",
+            Self::TooMany => "full",
+            Self::Timestamp => "oracle",
+        };
+        metrics::counter!(names::TRANSACTION_WAITS_FAILED, "reason" => reason).increment(1);
+        RangeError::Waiting(self)
+    }
+}
+
 impl RangeError {
+    /// A read whose timeout has passed.
+    pub(crate) fn unconfirmed_read() -> Self {
+        Self::Unavailable("no quorum confirmed the read in time".into())
+    }
+
     /// A precondition of an admin request that does not hold.
     pub(crate) fn condition(reason: impl Into<String>) -> Self {
         Self::Condition(reason.into())

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `store_context.rs` | the services, one field each |
 //! | `options.rs`, `error.rs` | options of a store; errors of ranges and of the store |
+//! | `progress.rs` | requests that wait without holding up their group |
 //! | `oracle_client.rs` | timestamps of the meta service |
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
@@ -30,6 +31,7 @@ mod liveness;
 mod options;
 mod oracle_client;
 mod payload;
+mod progress;
 mod rate_limiter;
 mod safe_point;
 mod scan_pool;
@@ -43,12 +45,13 @@ mod write_stall;
 pub use claims::{Claim, Claims};
 pub use clock::Clock;
 pub use data_flushes::DataFlushes;
-pub use error::{RangeError, StoreError};
+pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};
 pub use liveness::{Liveness, LivenessChange, Ping};
 pub use options::{DiskRoom, StoreOptions, StoreTuning};
 pub use oracle_client::{OracleClient, OracleError, TimestampSource};
 pub use payload::{Payload, PayloadForm, decode_message, decode_payload};
+pub use progress::Progress;
 pub use rate_limiter::RateLimiter;
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};
 pub use scan_pool::ScanPool;

@@ -57,6 +57,11 @@ impl OracleClient {
         }
     }
 
+    /// The newest timestamp that this store has received.
+    pub fn newest(&self) -> Timestamp {
+        Timestamp(self.newest.load(Ordering::Acquire))
+    }
+
     /// Whether the oracle is known to be unavailable.
     pub fn is_down(&self) -> bool {
         self.source.is_down()

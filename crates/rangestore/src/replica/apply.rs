@@ -8,8 +8,10 @@
 
 use super::Replica;
 use super::publish::{publish_absorbed, publish_own, publish_split};
-use isotherm_rangestate::command::RangeReply;
-use isotherm_rangestate::state::{ApplyRules, ReplicaState, Step, Structural, lacks_frozen_range};
+use isotherm_rangestate::command::{RangeReply, WriteRequest};
+use isotherm_rangestate::state::{
+    ApplyRules, ReplicaState, Step, Structural, TxnFaults, lacks_frozen_range,
+};
 use isotherm_storage::{LocalKey, RowBuffer};
 use isotherm_types::{Fault, RangeId, fault};
 use std::io;
@@ -32,6 +34,7 @@ fn rules(replica: &Replica) -> ApplyRules {
         no_span_check: replica.ctx.faults.is_on(Fault::NoSpanCheck),
         no_result_bound: replica.ctx.faults.is_on(Fault::NoResultBound),
         use_expired_results: fault!(UseExpiredResults),
+        txn_faults: TxnFaults::of(&replica.ctx.faults),
         suite: replica.ctx.faults.is_on(Fault::Suite)
             || replica.ctx.faults.is_on(Fault::NoGenerations),
     }
@@ -91,7 +94,9 @@ pub fn apply_plain(
 /// Number of write operations in `work`, and their bytes.
 fn written(work: &[Step]) -> (u64, u64) {
     let writes = work.iter().flat_map(|step| step.work.writes());
-    let sizes = writes.map(|write| (write.ops.len() as u64, write.size_bytes() as u64));
+    let ops =
+        |write: &WriteRequest| write.as_step().map_or(write.ops.len(), |step| step.ops().len());
+    let sizes = writes.map(|write| (ops(write) as u64, write.size_bytes() as u64));
     sizes.fold((0, 0), |(ops, bytes), (o, b)| (ops + o, bytes + b))
 }
 

@@ -12,6 +12,8 @@
 //! | `proposer/` | the task that assigns timestamps to writes and proposes them |
 //! | `pending.rs` | writes that are not applied yet, for reads |
 //! | `read.rs`, `read_index.rs`, `split_gate.rs` | reads, and what they wait for |
+//! | `read_points.rs` | point reads that meet an intent or a deadline |
+//! | `intent_waits.rs`, `watchers.rs`, `transactions.rs` | waits for transactions; what a range reports about them |
 //! | `vote_quorum.rs` | confirms a sleeping leader without waking it |
 //! | `rows.rs` | the rows, of which the last changes wait in memory |
 //! | `read_slice.rs`, `index.rs` | reads for the executor of queries; the indexes that shorten them |
@@ -33,6 +35,7 @@ mod host;
 mod index;
 mod index_check;
 mod index_work;
+mod intent_waits;
 mod leadership;
 mod lossy;
 mod membership_change;
@@ -42,6 +45,7 @@ mod proposer;
 mod publish;
 mod read;
 mod read_index;
+mod read_points;
 mod read_slice;
 mod request_span;
 mod requests;
@@ -60,8 +64,10 @@ mod tail;
 #[cfg(test)]
 mod test_access;
 mod tombstone;
+mod transactions;
 mod vote_quorum;
 mod wake;
+mod watchers;
 
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use hibernation::{Hibernation, Phase, WakeReason};
@@ -85,24 +91,27 @@ pub use status::{ReplicaStatus, StatusVersion};
 #[cfg(test)]
 pub use test_access::elect;
 pub use tombstone::{DestroyPhase, Tombstone, clear_away, delete_log, has_tombstone};
+pub use transactions::{RangeWaits, Unfinished};
 
 use crate::context::{RangeError, StoreContext};
 use crate::load::LoadCounters;
 use arc_swap::{ArcSwap, ArcSwapOption};
+use intent_waits::IntentWaits;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::CommittedLeaderId;
+use isotherm_rangestate::locks::Locks;
 use isotherm_rangestate::state::{Frozen, ReplicaState, ValueSizes};
 use isotherm_storage::{Checksum, ReplicaKey};
-use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, ReplicaId};
+use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
-use proposer::InflightEntries;
+use proposer::{InflightEntries, Parking};
 use read_index::ReadIndex;
 use rows::Rows;
 use split_gate::SplitGate;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{RwLock, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -150,6 +159,12 @@ pub struct Replica {
     /// Number of remembered results of writes, as of the last applied entries.
     remembered: AtomicUsize,
     pending: Pending,
+    /// The intents and records of `state`, readable without its lock.
+    locks: Arc<Locks>,
+    waits: IntentWaits,
+    parking: Mutex<Parking>,
+    /// The newest known timestamp and when it was first seen, for the age of transactions.
+    newest_seen: Mutex<(Timestamp, Instant)>,
     load: LoadCounters,
     read_index: ReadIndex,
     hibernation: Hibernation,
@@ -208,6 +223,10 @@ impl Replica {
             remembered: AtomicUsize::new(state.sessions.count()),
             indexes: state.indexes.clone(),
             value_sizes: state.value_sizes.clone(),
+            locks: state.locks.clone(),
+            waits: IntentWaits::default(),
+            parking: Mutex::default(),
+            newest_seen: Mutex::new((Timestamp::ZERO, Instant::now())),
             applied_leadership: Mutex::new(None),
             state: Mutex::new(state),
             applied,

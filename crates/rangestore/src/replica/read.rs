@@ -6,6 +6,7 @@
 //! when the snapshot was taken (then the snapshot is current), or the check sees it. Reads at a timestamp
 //! check the safe point before and after (`context/safe_point.rs`).
 
+use super::intent_waits::WAIT_MAX;
 use super::{BatchNumber, Replica};
 use crate::context::RangeError;
 use crate::load::ScannedRows;
@@ -15,6 +16,7 @@ use isotherm_storage::{DataSnapshot, Row, Scanned};
 use isotherm_types::{Fault, Key, KeyRange, Timestamp, limits};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 /// Point reads end after this many bytes of values.
 const RESPONSE_BYTES: usize = 1 << 20;
@@ -58,6 +60,23 @@ pub struct Page {
     pub rows: Vec<(Key, Row)>,
 }
 
+/// What point reads found, before any wait for transactions or for a timestamp (`read_points.rs`).
+pub struct FirstLook {
+    /// The rows of the first reads.
+    pub rows: Vec<Option<Row>>,
+    /// Positions of the reads whose row an intent may still change, ascending.
+    pub written: Vec<usize>,
+    /// Whether a read of the newest value found a deadline.
+    has_deadlines: bool,
+}
+
+impl FirstLook {
+    /// Whether the rows are the results.
+    pub fn is_final(&self) -> bool {
+        self.written.is_empty() && !self.has_deadlines
+    }
+}
+
 /// What a read does to a sleeping range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhenAsleep {
@@ -70,12 +89,12 @@ pub enum WhenAsleep {
 impl Replica {
     /// Reads several keys, each at its newest value or at its own timestamp. Returns only the first results,
     /// at least one, if all of them would be more than `RESPONSE_BYTES` or `RESPONSE_ROWS`.
-    pub async fn read_many(
+    pub(crate) async fn read_many(
         self: &Arc<Self>,
         version: u64,
         reads: &[PointRead],
         timer: Option<&StageTimer>,
-    ) -> Result<Vec<Option<Row>>, RangeError> {
+    ) -> Result<FirstLook, RangeError> {
         let reads = &reads[..reads.len().min(RESPONSE_ROWS)];
         for read in reads {
             match read.at {
@@ -97,16 +116,25 @@ impl Replica {
             WhenAsleep::Wake,
             |span| reads.iter().all(|r| span.contains(&r.key)),
             || reads.iter().map(|r| KeyRange::point(&r.key)).collect(),
-            || self.rows.read(reads.iter().map(|r| (&r.key[..], r.at))),
+            // Intents first: one that is gone by then has written its row.
+            || {
+                (
+                    self.written_by_intents(reads),
+                    self.rows.read(reads.iter().map(|r| (&r.key[..], r.at))),
+                )
+            },
         );
-        let mut found = found.await?.map_err(|error| self.rows_failed(error))?;
+        let (written, found) = found.await?;
+        let mut found = found.map_err(|error| self.rows_failed(error))?;
         if let Some(timer) = timer {
             timer.end(Stage::Leadership);
         }
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let (mut rows, mut bytes, mut has_deadlines) = (Vec::new(), 0, false);
         for (position, read) in reads.iter().enumerate() {
             let row = found.get(position, &read.key, read.at).map_err(|e| self.read_failed(e))?;
             bytes += row.as_ref().map_or(0, |row: &Row| row.value.len());
+            has_deadlines |=
+                read.at.is_none() && row.as_ref().is_some_and(|row| row.expires_at.is_some());
             rows.push(row);
             if bytes >= RESPONSE_BYTES {
                 break;
@@ -115,7 +143,17 @@ impl Replica {
         let reads = &reads[..rows.len()];
         reads.iter().filter_map(|r| r.at).try_for_each(|at| self.ctx.safe_point.check(at))?;
         self.load.note_reads(reads.iter().map(|read| &read.key), bytes);
-        Ok(rows)
+        Ok(FirstLook { rows, written, has_deadlines })
+    }
+
+    /// Positions of the `reads` whose row an intent may still change.
+    fn written_by_intents(&self, reads: &[PointRead]) -> Vec<usize> {
+        if !self.reads_meet_intents() {
+            return Vec::new();
+        }
+        let is_written =
+            |read: &PointRead| self.may_be_written(&read.key, read.at.unwrap_or(Timestamp::MAX));
+        (0..reads.len()).filter(|position| is_written(&reads[*position])).collect()
     }
 
     /// Reads one page.
@@ -168,11 +206,12 @@ impl Replica {
         let span = self.descriptor().span.intersect(span);
         let Some(span) = span else { return Err(self.epoch_mismatch()) };
         self.wait_for_pending_until(before, at).await?;
-        let snapshot = self.read_checked(
+        let snapshot = self.read_resolved(
             version,
             when_asleep,
+            &span,
+            at,
             |owned| owned.covers(&span),
-            || vec![span.clone()],
             || self.rows.snapshot(),
         );
         let snapshot = snapshot.await?.map_err(|error| self.rows_failed(error))?;
@@ -201,6 +240,42 @@ impl Replica {
         self.ctx.safe_point.check(at)?;
         // After the timestamp was issued: a batch that begins later gets a higher one.
         self.wait_for_pending_until(self.pending.next_batch(), at).await
+    }
+
+    /// Like [`Self::read_checked`], but calls `take` only when no intent can change `span` at or below `at`. The caller
+    /// has waited for the pending writes up to `at`, so no further intent can get such a position.
+    pub(super) async fn read_resolved<T>(
+        self: &Arc<Self>,
+        version: u64,
+        when_asleep: WhenAsleep,
+        span: &KeyRange,
+        at: Timestamp,
+        covers: impl Fn(&KeyRange) -> bool,
+        take: impl Fn() -> T,
+    ) -> Result<T, RangeError> {
+        let mut until = None;
+        loop {
+            // Only after the leadership is confirmed: a new leader may not have applied the intents before.
+            let look = || {
+                let written = if self.reads_meet_intents() {
+                    self.locks.first_writer_until(span, at)
+                } else {
+                    None
+                };
+                match written {
+                    Some(key) => Err(key),
+                    None => Ok(take()),
+                }
+            };
+            let spans = || vec![span.clone()];
+            let key: Key =
+                match self.read_checked(version, when_asleep, &covers, spans, look).await? {
+                    Ok(taken) => return Ok(taken),
+                    Err(key) => key,
+                };
+            let until = *until.get_or_insert_with(|| Instant::now() + WAIT_MAX);
+            self.wait_for_writers(&key, at, until).await?;
+        }
     }
 
     /// Calls `take`, which takes a part of the current state. Returns its result if this replica, as the leader, may

@@ -22,6 +22,7 @@ impl Replica {
         let used = self.hibernation.used_ms.load(Ordering::SeqCst);
         self.ctx.clock.now_ms().saturating_sub(used) >= idle.as_millis() as u64
             && self.pending.is_empty()
+            && self.locks.is_empty()
             && !self.read_index.is_running()
             && !self.is_transferring()
             && !self.changing.load(Ordering::Acquire)

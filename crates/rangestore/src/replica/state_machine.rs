@@ -75,7 +75,11 @@ impl RangeStateMachine {
         }
         let replica = self.replica.clone();
         let generation = self.generation;
-        let ops: usize = work.iter().flat_map(|step| step.work.writes()).map(|w| w.ops.len()).sum();
+        let ops: usize = work
+            .iter()
+            .flat_map(|step| step.work.writes())
+            .map(|w| w.as_step().map_or(w.ops.len(), |step| step.keys().count()))
+            .sum();
         let ctx = &self.replica.ctx;
         let is_slow = bytes >= LARGE_BYTES || ops >= LARGE_OPS || ctx.write_stall.is_near();
         let replies = if structural {

@@ -9,6 +9,7 @@
 //! | `destroy.rs`, `stop.rs` | how they end |
 //! | `force.rs` | how a recovery replaces those without a quorum |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
+//! | `transactions.rs` | unfinished transactions, for their recovery and for operators |
 //! | `admission/` | makes bulk writes yield to other clients |
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
 //! | `hold.rs`, `leader_search.rs` | requests that wait for an election |
@@ -105,6 +106,9 @@ mod status;
 mod stop;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transaction_tests;
+mod transactions;
 #[cfg(test)]
 mod version_tests;
 mod wait_until;

@@ -1,17 +1,22 @@
 //! Reads with a timeout.
 
 use super::Store;
-use crate::context::RangeError;
-use crate::replica::{Page, PageRead, PointRead};
+use crate::context::{Progress, RangeError, Wait};
+use crate::replica::{Page, PageRead, PointRead, Replica};
 use crate::stage_timer::StageTimer;
 use isotherm_query::{Indexed, Part, RowSource, ScanReason, Slice, SliceBudget, SliceResult};
 use isotherm_storage::Row;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::Instrument;
 
-fn timed_out<T>(_: T) -> RangeError {
-    RangeError::Unavailable("no quorum confirmed the read in time".into())
+/// The error of a read of a span whose timeout has passed.
+fn timed_out(replica: &Replica) -> RangeError {
+    if replica.has_waiting_reads() {
+        Wait::Transaction.error()
+    } else {
+        RangeError::unconfirmed_read()
+    }
 }
 
 impl Store {
@@ -24,6 +29,27 @@ impl Store {
         reads: Vec<PointRead>,
         timeout: Duration,
     ) -> Result<Vec<Option<Row>>, RangeError> {
+        let started = self.start_reads(range, version, reads, timeout).await?;
+        let mut rows = Vec::with_capacity(started.len());
+        for read in started {
+            // Its size was not known when the response was limited.
+            let is_last = matches!(read, Progress::Waiting(_));
+            rows.push(read.finish().await?);
+            if is_last {
+                break;
+            }
+        }
+        Ok(rows)
+    }
+
+    /// The same, but a read that has to wait for a transaction neither holds up nor fails the others.
+    pub async fn start_reads(
+        &self,
+        range: RangeId,
+        version: u64,
+        reads: Vec<PointRead>,
+        timeout: Duration,
+    ) -> Result<Vec<Progress<Option<Row>>>, RangeError> {
         self.read_points(range, version, &reads, timeout, None).await
     }
 
@@ -34,11 +60,20 @@ impl Store {
         reads: &[PointRead],
         timeout: Duration,
         timer: Option<&StageTimer>,
-    ) -> Result<Vec<Option<Row>>, RangeError> {
+    ) -> Result<Vec<Progress<Option<Row>>>, RangeError> {
         let replica = self.replicas.find(range)?;
-        let read = tokio::time::timeout(timeout, replica.read_many(version, reads, timer));
+        let deadline = tokio::time::Instant::now() + timeout;
+        let read = tokio::time::timeout_at(deadline, replica.read_many(version, reads, timer));
         let read = read.instrument(replica.request_span("read")).await;
-        read.map_err(timed_out)?.map_err(|e| self.with_neighbours(e))
+        let look = read
+            .map_err(|_| RangeError::unconfirmed_read())?
+            .map_err(|e| self.with_neighbours(e))?;
+        if look.is_final() {
+            return Ok(look.rows.into_iter().map(|row| Progress::Done(Ok(row))).collect());
+        }
+        let left = deadline.saturating_duration_since(tokio::time::Instant::now());
+        // Boxed, so that other reads do not pay for its size.
+        Ok(Box::pin(replica.settle_reads(version, reads, look, Instant::now() + left)).await)
     }
 
     /// Reads one key.
@@ -62,7 +97,8 @@ impl Store {
         timer: Option<&StageTimer>,
     ) -> Result<Option<Row>, RangeError> {
         let mut rows = self.read_points(range, version, &[read], timeout, timer).await?;
-        Ok(rows.pop().flatten())
+        let Some(row) = rows.pop() else { return Ok(None) };
+        row.finish().await
     }
 
     /// Reads one page of a span.
@@ -76,7 +112,7 @@ impl Store {
         let replica = self.replicas.find(range)?;
         let page = tokio::time::timeout(timeout, replica.read_page(version, read));
         let page = page.instrument(replica.request_span("scan")).await;
-        page.map_err(timed_out)?.map_err(|e| self.with_neighbours(e))
+        page.map_err(|_| timed_out(&replica))?.map_err(|e| self.with_neighbours(e))
     }
 
     /// A key that divides `span` into about equal halves; `None` if it has at most `least_bytes` on disk.
@@ -122,13 +158,13 @@ impl RowSource for Store {
         let replica = self.replicas.find(part.range)?;
         let read = tokio::time::timeout(timeout, replica.read_index(part, at, aggregate));
         let read = read.instrument(replica.request_span("index")).await;
-        read.map_err(timed_out)?.map_err(|e| self.with_neighbours(e))
+        read.map_err(|_| timed_out(&replica))?.map_err(|e| self.with_neighbours(e))
     }
 
     async fn read_slice(&self, slice: Slice, timeout: Duration) -> Result<SliceResult, RangeError> {
         let replica = self.replicas.find(slice.part.range)?;
         let read = tokio::time::timeout(timeout, replica.read_slice(slice));
         let read = read.instrument(replica.request_span("aggregate")).await;
-        read.map_err(timed_out)?.map_err(|e| self.with_neighbours(e))
+        read.map_err(|_| timed_out(&replica))?.map_err(|e| self.with_neighbours(e))
     }
 }

@@ -2,7 +2,7 @@
 //! applied.
 
 use super::Store;
-use crate::context::{DiskRoom, RangeError};
+use crate::context::{DiskRoom, Progress, RangeError};
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use tracing::Instrument;
 
 impl Store {
-    /// Writes `request` to `range`. On any error except [`RangeError::Indeterminate`], this attempt was not
-    /// applied.
+    /// Writes `request` to `range`. On any error except [`RangeError::Indeterminate`] and
+    /// [`RangeError::ResultPending`], this attempt was not applied.
     pub async fn write(
         &self,
         range: RangeId,
@@ -34,8 +34,9 @@ impl Store {
         timeout: Duration,
         timer: Option<Arc<StageTimer>>,
     ) -> Result<WriteOutcome, RangeError> {
-        let mut results = self.write_group(range, version, vec![request], timeout, timer).await?;
-        results.pop().unwrap_or(Err(RangeError::Indeterminate))
+        let mut results = self.start_writes(range, version, vec![request], timeout, timer).await?;
+        let result = results.pop().ok_or(RangeError::Indeterminate)?;
+        result.finish().await
     }
 
     /// Writes independent `requests` with one place in the queue, one timer and one wake-up. Returns one result for each,
@@ -49,6 +50,23 @@ impl Store {
         timeout: Duration,
         timer: Option<Arc<StageTimer>>,
     ) -> Result<Vec<Result<WriteOutcome, RangeError>>, RangeError> {
+        let started = self.start_writes(range, version, requests, timeout, timer).await?;
+        let mut results = Vec::with_capacity(started.len());
+        for write in started {
+            results.push(write.finish().await);
+        }
+        Ok(results)
+    }
+
+    /// The same, but returns as soon as the entry is applied, also if some writes still wait for transactions.
+    pub async fn start_writes(
+        &self,
+        range: RangeId,
+        version: u64,
+        requests: Vec<WriteRequest>,
+        timeout: Duration,
+        timer: Option<Arc<StageTimer>>,
+    ) -> Result<Vec<Progress<WriteOutcome>>, RangeError> {
         let replica = self.replicas.find(range)?;
         let is_accepted = match self.ctx.disk_room() {
             DiskRoom::Enough => true,
@@ -69,8 +87,13 @@ impl Store {
         let outcome = replica.queue_writes(version, requests, Instant::now() + timeout, timer)?;
         let outcome = tokio::time::timeout(timeout, outcome);
         match outcome.instrument(replica.request_span("write")).await {
-            Ok(Ok(Ok(results))) => {
-                Ok(results.into_iter().map(|r| r.map_err(|e| self.with_neighbours(e))).collect())
+            Ok(Ok(Ok(mut results))) => {
+                for result in &mut results {
+                    if let Progress::Done(Err(error)) = result {
+                        *error = self.with_neighbours(error.clone());
+                    }
+                }
+                Ok(results)
             }
             Ok(Ok(Err(error))) => Err(self.with_neighbours(error)),
             // The proposer stopped, or the timeout has passed: the batch may have been proposed.

@@ -2,21 +2,41 @@
 
 use crate::context::RangeError;
 use isotherm_codec::Record;
-use isotherm_rangestate::command::{Envelope, WriteOp, WriteRequest};
+use isotherm_rangestate::command::{Envelope, WriteRequest};
 use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::state::ORIGINS_MAX;
+use isotherm_rangestate::txn::TxnStep;
 
 /// Weight of an operation that may meet a value of any size. All values that an entry meets are in memory together
 /// while it is applied: 64 of 1 MiB take as much as 512 small ones.
 const UNKNOWN_VALUE_WEIGHT: usize = 8;
 
+/// Deleting so many records weighs as much as one small write.
+const RECORDS_PER_WEIGHT: usize = 8;
+
 /// What `request` takes of the operations that an entry may have.
 pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
-    let of = |op: &WriteOp| match op.write {
-        Op::Put(_) | Op::Incr(_) if has_small_values => 1,
+    let light = if has_small_values { 1 } else { UNKNOWN_VALUE_WEIGHT };
+    let of = |op: &Op| match op {
+        Op::Put(_)
+        | Op::Incr(_)
+        | Op::PutExpiring(_)
+        | Op::IncrExpiring(_)
+        | Op::Add(_)
+        | Op::Check(_) => light,
         _ => UNKNOWN_VALUE_WEIGHT,
     };
-    request.ops.iter().map(of).sum()
+    let Some(step) = request.as_step() else {
+        return request.ops.iter().map(|op| of(&op.write)).sum();
+    };
+    let weight: usize = match step {
+        // The limit on intents covers the values that a Resolve replaces.
+        TxnStep::Resolve { keys, results, .. } => keys.len().max(results.len() * light),
+        TxnStep::Sweep { keys } => keys.len() * light,
+        TxnStep::Forget { records } => records.len() / RECORDS_PER_WEIGHT,
+        _ => step.ops().iter().map(|op| of(&op.op)).sum(),
+    };
+    weight.max(1)
 }
 
 /// Largest encoded size of a record, in bytes (`sizes.rs`).

@@ -10,6 +10,8 @@
 //! |---|---|
 //! | `proposal.rs` | requests to the proposer, and queueing them |
 //! | `writes.rs` | client writes: one entry for many |
+//! | `parking.rs`, `queued.rs` | writes that a transaction blocks; results of those that are queued behind one |
+//! | `waiting.rs` | moves on the reads and writes that wait for transactions |
 //! | `changes.rs` | splits, steps of a merge, raises and checksums: one entry each |
 //! | `limits.rs` | checks before an entry is proposed |
 //! | `in_flight.rs` | when the next entry may begin |
@@ -19,11 +21,17 @@ mod changes;
 mod completions;
 mod in_flight;
 mod limits;
+mod parking;
+#[cfg(test)]
+mod parking_tests;
 mod proposal;
+mod queued;
+mod waiting;
 mod writes;
 
 pub use in_flight::InflightEntries;
 pub use limits::{check_entry, check_origins};
+pub use parking::Parking;
 pub use proposal::{Proposal, ProposalQueue};
 
 use super::{BatchNumber, Instance, Replica};
@@ -32,7 +40,7 @@ use crate::stage_timer::{StageTimer, time_commit};
 use completions::Completions;
 use isotherm_raft::consensus::{ProposeError, ProposedEntry};
 use isotherm_raft::types::{Command, CommittedLeaderId};
-use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply};
+use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply, WriteRequest};
 use isotherm_types::{ClusterVersion, Fault, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,8 +83,11 @@ impl Proposer {
     /// Runs until the replica stops.
     pub async fn run(self) {
         let (sender, arriving) = tokio::sync::mpsc::unbounded_channel();
-        // Completions first: the end of an entry lets the next one begin in the same poll.
-        futures::future::join(completions::run(arriving), self.propose_all(sender)).await;
+        let replica = self.replica.clone();
+        // Completions first: the end of an entry frees parked writes and lets the next one begin in the same poll.
+        let (completions, waits) = (completions::run(arriving), waiting::run(&replica));
+        futures::future::join3(completions, waits, self.propose_all(sender)).await;
+        waiting::close(&replica);
     }
 
     async fn propose_all(mut self, completions: Completions) {
@@ -177,14 +188,25 @@ impl Proposer {
     /// is certain (nothing was appended, or it has no effect), unless it is [`RangeError::Indeterminate`].
     async fn propose(
         &mut self,
+        context: ProposalContext,
+        version: u64,
+        body: Body,
+    ) -> Result<impl Future<Output = Applied> + Send + use<>, RangeError> {
+        self.propose_keeping(context, version, body, &mut Vec::new()).await
+    }
+
+    /// The same, and moves the writes of `body` to `kept` once they are encoded.
+    async fn propose_keeping(
+        &mut self,
         mut context: ProposalContext,
         version: u64,
         body: Body,
+        kept: &mut Vec<WriteRequest>,
     ) -> Result<impl Future<Output = Applied> + Send + use<>, RangeError> {
         let timers = std::mem::take(&mut context.timers);
         // Subscribed before the entry exists, so that no sync is missed.
         let flushed = (!timers.is_empty()).then(|| context.instance.log.flushed());
-        let mut entry = match self.append(&context, version, body, flushed.is_some()).await {
+        let mut entry = match self.append(&context, version, body, kept, flushed.is_some()).await {
             Ok(entry) => entry,
             Err(error) => {
                 if matches!(error, RangeError::Indeterminate) {
@@ -230,6 +252,7 @@ impl Proposer {
         context: &ProposalContext,
         version: u64,
         body: Body,
+        kept: &mut Vec<WriteRequest>,
         reports_commit: bool,
     ) -> Result<ProposedEntry, RangeError> {
         let (since, rules) = (body.since(), self.replica.version());
@@ -249,6 +272,9 @@ impl Proposer {
             body,
         };
         let command = Command(envelope.encode());
+        if let Body::Writes(entry) = envelope.body {
+            *kept = entry.writes;
+        }
         check_entry(command.0.len())?;
         let leadership = match self.replica.ctx.faults.get(Fault::AnyLeadership) {
             0 => context.leadership,

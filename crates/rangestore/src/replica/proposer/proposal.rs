@@ -1,11 +1,12 @@
 //! Requests to the proposer of a replica, and queueing them.
 
 use super::in_flight::QueuedGuard;
-use crate::context::RangeError;
+use crate::context::{Progress, RangeError};
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
 use isotherm_rangestate::command::{Body, Split, WriteOutcome, WriteRequest};
+use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::{ClusterVersion, RangeDescriptor};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ pub type ProposalQueue = mpsc::Receiver<Proposal>;
 pub type Response<T> = oneshot::Sender<Result<T, RangeError>>;
 
 /// One result per request of a [`WriteGroup`], in order.
-pub type WriteResults = Vec<Result<WriteOutcome, RangeError>>;
+pub type WriteResults = Vec<Progress<WriteOutcome>>;
 
 /// Independent requests that arrived together. They go into the same entry.
 pub struct WriteGroup {
@@ -31,7 +32,27 @@ pub struct WriteGroup {
     pub(super) response: Response<WriteResults>,
     /// Notes the stages of the writes, if their client asks for them.
     pub(super) timer: Option<Arc<StageTimer>>,
+    /// The place of a parked write that is proposed again.
+    pub(super) ticket: Option<u64>,
     _queued: QueuedGuard,
+}
+
+/// What a write was sent with.
+#[derive(Debug, Clone, Copy)]
+pub struct Sent {
+    /// Version of the range that it was routed by.
+    pub version: u64,
+    /// The end of its timeout.
+    pub deadline: Instant,
+    /// Its place, if it is parked and was proposed again.
+    pub ticket: Option<u64>,
+}
+
+/// A parked write that is to be proposed again.
+pub struct Retry {
+    pub request: WriteRequest,
+    pub sent: Sent,
+    pub response: Response<WriteResults>,
 }
 
 /// A request to the proposer.
@@ -93,7 +114,15 @@ impl Replica {
         let queued = self.in_flight.queue(count, self.ctx.tuning.queue_writes_max);
         let queued = queued.ok_or_else(|| self.refuse_as_busy(count))?;
         let (response, outcome) = oneshot::channel();
-        let group = WriteGroup { version, requests, deadline, response, timer, _queued: queued };
+        let group = WriteGroup {
+            version,
+            requests,
+            deadline,
+            response,
+            timer,
+            ticket: None,
+            _queued: queued,
+        };
         match self.proposals.try_send(Proposal::Write(group)) {
             Ok(()) => {
                 self.in_flight.note_queued(self.queued_writes());
@@ -102,6 +131,37 @@ impl Replica {
             Err(TrySendError::Full(_)) => Err(self.refuse_as_busy(count)),
             Err(TrySendError::Closed(_)) => Err(RangeError::NotLeader { leader: None }),
         }
+    }
+
+    /// Writes a step that this replica has made itself.
+    pub(crate) async fn write_step(
+        &self,
+        version: u64,
+        step: TxnStep,
+        timeout: Duration,
+    ) -> Result<WriteOutcome, RangeError> {
+        let requests = vec![WriteRequest::step(step)];
+        let results = self.queue_writes(version, requests, Instant::now() + timeout, None)?;
+        let Ok(Ok(results)) = tokio::time::timeout(timeout, results).await else {
+            return Err(RangeError::Indeterminate);
+        };
+        let result = results?.pop().ok_or(RangeError::Indeterminate)?;
+        result.finish().await
+    }
+
+    /// Queues a parked write again.
+    pub(super) fn queue_retry(&self, Retry { request, sent, response }: Retry) {
+        let queued = self.in_flight.queue(1, usize::MAX);
+        let (Some(queued), Ok(place)) = (queued, self.proposals.try_reserve()) else {
+            let _ = response.send(Err(self.refuse_as_busy(1)));
+            return;
+        };
+        let Sent { version, deadline, ticket } = sent;
+        let (requests, timer) = (vec![request], None);
+        let group =
+            WriteGroup { version, requests, deadline, response, timer, ticket, _queued: queued };
+        place.send(Proposal::Write(group));
+        self.in_flight.note_queued(self.queued_writes());
     }
 
     /// Counts `writes` that found the queue full, and returns their error.

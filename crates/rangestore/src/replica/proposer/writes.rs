@@ -2,21 +2,24 @@
 
 use super::completions::Completions;
 use super::limits::weight;
-use super::proposal::{Response, WriteGroup, WriteResults};
+use super::proposal::{Response, Sent, WriteGroup, WriteResults};
+use super::queued;
 use super::{Applied, Proposal, Proposer};
-use crate::context::RangeError;
+use crate::context::{Progress, RangeError, Wait};
 use crate::replica::Replica;
+use crate::replica::intent_waits::end_of_wait;
 use crate::stage_timer::{Stage, StageTimer};
 use isotherm_rangestate::command::{
     Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
 };
-use isotherm_types::RangeDescriptor;
+use isotherm_rangestate::txn::{Conflict, TxnStep};
+use isotherm_types::{Key, RangeDescriptor};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tracing::Instrument;
 
-/// Numbered writes are refused while a range remembers this many times the results that it may. This can
+/// Numbered writes and new transactions are refused while a range remembers this many times the results that it may. This can
 /// happen because the results of the newest seconds are always kept.
 const REMEMBERED_FACTOR_MAX: usize = 8;
 
@@ -34,16 +37,17 @@ struct Waiter {
     /// Number of its requests in the entry.
     proposed: usize,
     /// The others, by their positions in the group, ascending.
-    refused: Vec<(usize, RangeError)>,
+    others: Vec<(usize, Progress<WriteOutcome>)>,
+    sent: Sent,
 }
 
 impl Waiter {
     /// Responds with its share of `results`, which are those of the entry.
-    fn respond(self, results: impl Iterator<Item = Result<WriteOutcome, RangeError>>) {
+    fn respond(self, results: impl Iterator<Item = Progress<WriteOutcome>>) {
         let mut all: WriteResults = results.take(self.proposed).collect();
-        all.resize(self.proposed, Err(RangeError::Indeterminate));
-        for (position, error) in self.refused {
-            all.insert(position, Err(error));
+        all.resize_with(self.proposed, || Progress::Done(Err(RangeError::Indeterminate)));
+        for (position, other) in self.others {
+            all.insert(position, other);
         }
         // The client may have given up.
         let _ = self.response.send(Ok(all));
@@ -59,8 +63,9 @@ impl Proposer {
         }
         timers.iter().for_each(|timer| timer.end(Stage::Queue));
         let in_flight = self.replica.in_flight.begin(writes.len());
-        let keys: Vec<_> = writes.iter().flat_map(|w| &w.ops).map(|op| op.key()).collect();
+        let (mut keys, written) = keys_of(&writes);
         self.replica.load.note_proposed(keys.iter().copied());
+        keys.truncate(written);
         let mut context = match self.prepare(keys.iter().map(|key| &key[..])).await {
             Ok(context) => context,
             Err(error) => return refuse_all(&error, waiters),
@@ -68,14 +73,17 @@ impl Proposer {
         timers.iter().for_each(|timer| timer.end(Stage::Timestamp));
         context.timers = timers;
         let body = Body::Writes(WriteEntry { writes });
-        let applied = match self.propose(context, version, body).await {
+        let mut writes = Vec::new();
+        let applied = match self.propose_keeping(context, version, body, &mut writes).await {
             Ok(applied) => applied,
             Err(error) => return refuse_all(&error, waiters),
         };
+        let replica = self.replica.clone();
         let finish = async move {
             let applied = applied.await;
             drop(in_flight);
-            send_results(applied, waiters);
+            send_results(&replica, applied, writes, waiters);
+            replica.waits.note_applied();
         };
         // The receiver outlives the proposer.
         let _ = completions.send(Box::pin(finish.instrument(self.replica.request_span("entry"))));
@@ -138,14 +146,18 @@ impl Proposer {
 
     /// Adds the requests of `group` that can be served to `batch`. Returns whether there were any.
     fn add(&self, group: WriteGroup, descriptor: &RangeDescriptor, batch: &mut Batch) -> bool {
-        let mut waiter = Waiter { response: group.response, proposed: 0, refused: Vec::new() };
+        let sent = Sent { version: group.version, deadline: group.deadline, ticket: group.ticket };
+        let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
         for (position, request) in group.requests.into_iter().enumerate() {
             match self.check_write(&request, descriptor) {
+                Ok(()) if sent.ticket.is_none() && self.is_held(&request) => {
+                    waiter.others.push((position, park(&self.replica, request, sent, None)));
+                }
                 Ok(()) => {
                     waiter.proposed += 1;
                     batch.writes.push(request);
                 }
-                Err(error) => waiter.refused.push((position, error)),
+                Err(error) => waiter.others.push((position, Progress::Done(Err(error)))),
             }
         }
         if waiter.proposed == 0 {
@@ -157,6 +169,11 @@ impl Proposer {
         true
     }
 
+    /// Whether `request` has to stay behind a parked write.
+    fn is_held(&self, request: &WriteRequest) -> bool {
+        request.as_step().is_some_and(|step| self.replica.parking.lock().holds(step))
+    }
+
     /// Refuses a request for reasons that do not concern the rest of its group.
     fn check_write(
         &self,
@@ -164,11 +181,15 @@ impl Proposer {
         descriptor: &RangeDescriptor,
     ) -> Result<(), RangeError> {
         let rules = self.replica.version();
-        if !request.ops.iter().all(|op| descriptor.span.contains(op.key())) {
+        if !request.is_well_formed() {
+            let why =
+                "guards and gets need a transaction, and a transaction must be within its limits";
+            Err(RangeError::Invalid(why.into()))
+        } else if !request.keys().all(|key| descriptor.span.contains(key)) {
             Err(self.replica.epoch_mismatch())
         } else if request.since() > rules {
             Err(self.unsupported(request.since(), rules))
-        } else if request.is_numbered() && self.remembers_too_much() {
+        } else if adds_many_results(request) && self.remembers_too_much() {
             // The newest results are always kept, so writes that add many of them have to wait.
             Err(RangeError::Busy { retry_after: Duration::from_secs(1) })
         } else {
@@ -183,25 +204,70 @@ impl Proposer {
     }
 }
 
-fn refuse_all(error: &RangeError, waiters: Vec<Waiter>) {
-    for waiter in waiters {
-        waiter.respond(std::iter::repeat_with(|| Err(error.clone())));
+/// Steps that end a transaction do not count: refusing them would keep its keys locked.
+fn adds_many_results(request: &WriteRequest) -> bool {
+    match request.as_step() {
+        Some(step) => matches!(step, TxnStep::Prepare { .. } | TxnStep::Commit { .. }),
+        None => request.is_numbered(),
     }
 }
 
-fn send_results(applied: Applied, waiters: Vec<Waiter>) {
+/// The keys of the operations of `writes`, and how many of the first ones may be written at the entry's timestamp. Only
+/// those are pending: a Prepare commits later, and reads see the intent of a Resolve and the deadline of a Sweep.
+fn keys_of(writes: &[WriteRequest]) -> (Vec<&Key>, usize) {
+    let (mut keys, mut prepared) = (Vec::with_capacity(writes.len()), Vec::new());
+    for write in writes {
+        match write.as_step() {
+            None => keys.extend(write.ops.iter().map(|op| op.key())),
+            Some(TxnStep::Commit { ops, .. }) => keys.extend(ops.iter().map(|op| op.op.key())),
+            Some(TxnStep::Prepare { ops, .. }) => prepared.extend(ops.iter().map(|op| op.op.key())),
+            Some(_) => {}
+        }
+    }
+    let written = keys.len();
+    keys.append(&mut prepared);
+    (keys, written)
+}
+
+fn park(
+    replica: &Replica,
+    request: WriteRequest,
+    sent: Sent,
+    conflict: Option<Conflict>,
+) -> Progress<WriteOutcome> {
+    let parked = replica.parking.lock().park(request, sent, conflict, end_of_wait(sent.deadline));
+    replica.waits.activate();
+    parked
+}
+
+fn refuse_all(error: &RangeError, waiters: Vec<Waiter>) {
+    for waiter in waiters {
+        waiter.respond(std::iter::repeat_with(|| Progress::Done(Err(error.clone()))));
+    }
+}
+
+fn send_results(
+    replica: &Arc<Replica>,
+    applied: Applied,
+    writes: Vec<WriteRequest>,
+    waiters: Vec<Waiter>,
+) {
     let replies = match applied {
         Ok((_, RangeReply::Writes(replies))) => replies,
         Ok(_) => return refuse_all(&RangeError::Indeterminate, waiters),
         Err(error) => return refuse_all(&error, waiters),
     };
-    let mut results = replies.into_iter().map(|reply| match reply {
-        WriteReply::Done(outcome) => Ok(outcome),
-        WriteReply::Stale => Err(RangeError::Stale),
-        WriteReply::Expired => Err(RangeError::Expired),
-        WriteReply::TooLarge(why) => Err(RangeError::TooLarge(why)),
-    });
+    let mut replies = replies.into_iter().zip(writes);
+    let failed = |error| Progress::Done(Err(error));
     for waiter in waiters {
-        waiter.respond(&mut results);
+        let sent = waiter.sent;
+        waiter.respond(replies.by_ref().map(|(reply, request)| match reply {
+            WriteReply::Done(outcome) => queued::complete(replica, request, outcome, sent),
+            WriteReply::Blocked(conflict) => park(replica, request, sent, Some(conflict)),
+            WriteReply::Busy => failed(Wait::TooMany.error()),
+            WriteReply::Stale => failed(RangeError::Stale),
+            WriteReply::Expired => failed(RangeError::Expired),
+            WriteReply::TooLarge(why) => failed(RangeError::TooLarge(why)),
+        }));
     }
 }

@@ -14,7 +14,7 @@ mod window;
 
 use super::Store;
 use super::replica_table::ReplicaTable;
-use crate::context::{RangeError, StoreContext};
+use crate::context::{Progress, RangeError, StoreContext};
 use crate::metrics as names;
 use bytes::Bytes;
 use contention::Contention;
@@ -126,10 +126,18 @@ impl Store {
         }
         let (admission, arrived) = (&self.admission, Instant::now());
         let bytes = ENTRY_COST + request.ops.len() * ROW_COST + request.size_bytes();
-        let _grant = admission.admit(bytes, timeout / WAIT_PART).await;
+        let grant = admission.admit(bytes, timeout / WAIT_PART).await;
         let (began, is_contended) = (Instant::now(), self.is_contended());
         let left = timeout.saturating_sub(began - arrived);
-        let outcome = self.write(range, version, request, left).await?;
+        let mut started = self.start_writes(range, version, vec![request], left, None).await?;
+        let outcome = match started.pop().ok_or(RangeError::Indeterminate)? {
+            Progress::Done(outcome) => outcome?,
+            Progress::Waiting(outcome) => {
+                // A wait for a transaction says nothing about the disk, and must not stop other bulk writes.
+                drop(grant);
+                return outcome.await;
+            }
+        };
         if is_contended {
             metrics::counter!(names::BULK_WRITES_PACED).increment(1);
             let is_near_stall = admission.contention.is_near_stall();

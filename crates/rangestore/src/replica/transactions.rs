@@ -1,0 +1,110 @@
+//! What a range reports about its transactions: to their recovery, and to operators.
+
+use super::Replica;
+use isotherm_rangestate::txn::{Attempt, AttemptId, Position};
+use isotherm_types::{Key, RangeId, Timestamp};
+use std::time::Instant;
+
+/// Age at which the coordinator of an undecided intent is presumed dead …
+const UNDECIDED_MS: u64 = 1000;
+/// … and that of a committed record.
+const COMMITTED_MS: u64 = 2000;
+/// Most transactions of each kind that a range reports at once.
+const REPORTED_MAX: usize = 4000;
+
+/// Transactions that their coordinators should have ended by now.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Unfinished {
+    /// Attempts with undecided intents, and the keys of these in one range.
+    pub undecided: Vec<(Attempt, Vec<Key>)>,
+    /// Committed records: home, attempt, position and prepared keys.
+    pub committed: Vec<(Key, AttemptId, Position, Vec<Key>)>,
+    /// Home and attempt of aborted records that are probably past their time limit.
+    pub aborted: Vec<(Key, AttemptId)>,
+}
+
+/// The unfinished transactions of a range, and what waits for them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RangeWaits {
+    /// The range.
+    pub range: RangeId,
+    /// Number of intents, decided ones included.
+    pub intents: u64,
+    /// Number of records.
+    pub records: u64,
+    /// Writes that are blocked, or that wait for their result.
+    pub parked_writes: u64,
+    /// Reads that wait for an intent.
+    pub waiting_reads: u64,
+    /// Estimated age of the oldest undecided intent; 0 without one.
+    pub oldest_ms: u64,
+    /// Its key; empty without one.
+    pub key: Key,
+    /// The home of its transaction; empty without one.
+    pub home: Key,
+    /// Most intents of one key.
+    pub longest_queue: u64,
+}
+
+impl Replica {
+    /// Whether the range has intents or records.
+    pub(crate) fn has_transactions(&self) -> bool {
+        !self.locks.is_empty()
+    }
+
+    /// The oracle's time, estimated without a request: the newest known timestamp, and the time since a call first saw it.
+    fn estimated_now(&self) -> Timestamp {
+        let applied = self.state.try_lock().map_or(Timestamp::ZERO, |state| state.applied.last_ts);
+        let newest = applied.max(self.ctx.oracle.newest());
+        let mut seen = self.newest_seen.lock();
+        if newest > seen.0 {
+            *seen = (newest, Instant::now());
+        }
+        Timestamp::from_physical_ms(seen.0.physical_ms() + seen.1.elapsed().as_millis() as u64)
+    }
+
+    /// Adds the overdue transactions of the range, if this replica leads it.
+    pub(crate) fn add_unfinished(&self, all: &mut Unfinished) {
+        // Also on followers, so that a new leader does not count the time anew.
+        let now = self.estimated_now();
+        if self.leadership().is_none() {
+            return;
+        }
+        let undecided = self.locks.undecided(now.minus_ms(UNDECIDED_MS), REPORTED_MAX);
+        all.undecided.extend(undecided.into_iter().map(|found| (found.attempt, found.keys)));
+        // Separate limits, so that records that wait for a lost range do not hide the aborted ones.
+        let old = now.minus_ms(COMMITTED_MS);
+        let committed = self.locks.records(
+            |r| r.commit.is_some() && r.decided_at <= old && r.keep_until <= now,
+            REPORTED_MAX,
+        );
+        let aborted =
+            self.locks.records(|r| r.commit.is_none() && r.keep_until <= now, REPORTED_MAX);
+        for record in committed.into_iter().chain(aborted) {
+            match record.commit {
+                Some(at) => all.committed.push((record.home, record.attempt, at, record.others)),
+                None => all.aborted.push((record.home, record.attempt)),
+            }
+        }
+    }
+
+    /// What waits in the range.
+    pub(crate) fn transaction_waits(&self) -> RangeWaits {
+        let (summary, now) = (self.locks.summary(), self.estimated_now());
+        let (since, key, home) = summary.oldest.unwrap_or((now, Key::new(), Key::new()));
+        let parked = self.parking.lock().count();
+        let queued = self.waits.results.lock().count();
+        let reads = self.waits.reads.lock().count();
+        RangeWaits {
+            range: self.range,
+            intents: summary.intents,
+            records: summary.records,
+            parked_writes: (parked + queued) as u64,
+            waiting_reads: reads as u64,
+            oldest_ms: now.physical_ms().saturating_sub(since.physical_ms()),
+            key,
+            home,
+            longest_queue: summary.longest_queue,
+        }
+    }
+}
