@@ -28,6 +28,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".")
         // Rarely present, and large compared with the rest of a response.
         .boxed(".isotherm.internal.v1.RangeResponse.times")
+        // Rare, and would enlarge every write.
+        .boxed(".isotherm.internal.v1.WriteOp.kind.cas_expiring")
         .compile_fds(descriptors)?;
     // Replaces the code of the public API: a codec can only be chosen for all services of a run.
     let public = protox::compile(["isotherm/v1/kv.proto"], ["proto"])?;

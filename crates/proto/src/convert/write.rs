@@ -2,7 +2,7 @@
 
 use super::ConvertError;
 use crate::{internal, v1};
-use isotherm_types::Timestamp;
+use isotherm_types::{Expiry, Timestamp};
 use isotherm_types::request::Write;
 
 impl From<&Write> for internal::WriteOp {
@@ -24,7 +24,7 @@ impl From<&Write> for internal::WriteOp {
     }
 }
 
-/// Fails for a kind of write that this version does not know.
+/// Fails for a kind of write that this version does not know, or that [`Write`] cannot express.
 impl TryFrom<internal::WriteOp> for Write {
     type Error = ConvertError;
     fn try_from(op: internal::WriteOp) -> Result<Self, ConvertError> {
@@ -37,6 +37,39 @@ impl TryFrom<internal::WriteOp> for Write {
             Kind::Incr(by) => Self::Incr { key, by },
             Kind::CasRemove(internal::CasRemove { expected }) => Self::CasRemove { key, expected },
             Kind::RemoveVersion(ts) => Self::RemoveVersion { key, ts: Timestamp(ts) },
+            Kind::PutExpiring(_)
+            | Kind::CasExpiring(_)
+            | Kind::IncrExpiring(_)
+            | Kind::Expire(_)
+            | Kind::Persist(_)
+            | Kind::Get(_)
+            | Kind::CheckAbsent(_)
+            | Kind::CheckWrittenAt(_)
+            | Kind::CheckValue(_)
+            | Kind::Add(_) => return Err(ConvertError::Missing("kind")),
+        })
+    }
+}
+
+impl From<Expiry> for internal::Expiry {
+    fn from(expiry: Expiry) -> Self {
+        use internal::expiry::Kind;
+        let kind = match expiry {
+            Expiry::AfterMs(ms) => Kind::AfterMs(ms),
+            Expiry::At(at) => Kind::At(at.get()),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+/// Does not check the limits of a time to live.
+impl TryFrom<internal::Expiry> for Expiry {
+    type Error = ConvertError;
+    fn try_from(expiry: internal::Expiry) -> Result<Self, ConvertError> {
+        use internal::expiry::Kind;
+        Ok(match expiry.kind.ok_or(ConvertError::Missing("expiry"))? {
+            Kind::AfterMs(ms) => Self::AfterMs(ms),
+            Kind::At(at) => Self::At(Timestamp(at)),
         })
     }
 }
