@@ -53,7 +53,7 @@ pub(crate) struct Connection {
     pub budget: Budget,
     /// The node in whose process this client runs, if any.
     pub local: OnceLock<Arc<dyn LocalNode>>,
-    links: Mutex<BTreeMap<NodeId, Arc<NodeLink>>>,
+    links: Mutex<BTreeMap<(NodeId, Traffic), Arc<NodeLink>>>,
     /// Nodes that did not respond, and the time of the last failure.
     silent: Mutex<HashMap<NodeId, Instant>>,
     /// Nodes whose last request failed without a response, and the reason.
@@ -63,6 +63,14 @@ pub(crate) struct Connection {
     newest_ts: AtomicU64,
     /// Milliseconds by which the timeout of each operation is reduced.
     spent_ms: AtomicU64,
+}
+
+/// What a stream carries. Queues, flow control and a node's limit of operations are per stream; if steps shared one with
+/// transactions, those could fill it while they wait for steps.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Traffic {
+    Requests,
+    Steps,
 }
 
 /// The error of one attempt.
@@ -170,10 +178,14 @@ impl Connection {
         }
     }
 
-    /// The stream to `node`.
-    fn link(&self, node: NodeId) -> Result<Arc<NodeLink>, String> {
+    /// The stream to `node` that carries requests like `body`.
+    fn link(&self, node: NodeId, body: &range_request::Body) -> Result<Arc<NodeLink>, String> {
+        let traffic = match body {
+            range_request::Body::Step(_) => Traffic::Steps,
+            _ => Traffic::Requests,
+        };
         let mut links = self.links.lock();
-        if let Some(link) = links.get(&node)
+        if let Some(link) = links.get(&(node, traffic))
             && !link.is_down()
             && self.router.is_address(node, &link.address)
         {
@@ -189,8 +201,8 @@ impl Connection {
         };
         let link = Arc::new(NodeLink::start(address, self.router.cluster(), via));
         // Drop the links of removed nodes.
-        links.retain(|node, _| self.router.address(*node).is_some());
-        links.insert(node, link.clone());
+        links.retain(|(node, _), _| self.router.address(*node).is_some());
+        links.insert((node, traffic), link.clone());
         Ok(link)
     }
 
@@ -230,7 +242,7 @@ impl Connection {
         let timeout = attempts.left().min(self.options.attempt_timeout);
         let d = &route.descriptor;
         let timed = attempts.tracer.is_some();
-        let sent = match self.link(node) {
+        let sent = match self.link(node, &body) {
             Ok(link) => link.send(d.id.get(), d.epoch.version, timeout, timed, body).await,
             Err(why) => Err(NoResponse::new(why)),
         };
@@ -260,7 +272,10 @@ impl Connection {
                 route.served_by(node);
                 self.budget.succeeded();
                 if let Some(tracer) = attempts.tracer {
-                    let is_write = matches!(body, range_response::Body::Write(_));
+                    let is_write = matches!(
+                        body,
+                        range_response::Body::Write(_) | range_response::Body::Transact(_)
+                    );
                     tracer.mark_response(is_write, times.map(|times| *times));
                 }
                 Ok(body)
@@ -483,5 +498,25 @@ impl Connection {
         let session = Session::new(SessionId { issuer, number });
         self.session.store(Some(Arc::new(session)));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use isotherm_proto::internal::{NodeAddress, Transact};
+
+    #[tokio::test]
+    async fn steps_do_not_share_a_stream_with_transactions() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let options = ClientOptions { meta: vec![address.clone()], ..ClientOptions::default() };
+        let connection = Connection::new(options, Credentials::plain());
+        connection.router.note_addresses(&[NodeAddress { id: 1, address, incarnation: 0 }], true);
+        let link = |body: range_request::Body| connection.link(NodeId(1), &body).unwrap();
+        let steps = link(range_request::Body::Step("one".into()));
+        assert!(!Arc::ptr_eq(&steps, &link(range_request::Body::Transact(Transact::default()))));
+        assert!(Arc::ptr_eq(&steps, &link(range_request::Body::Step("two".into()))));
     }
 }

@@ -59,8 +59,8 @@ pub struct ClientError {
     /// The leader that a process named when it refused the request because it does not lead: a node for a
     /// range, a member for the meta service.
     pub leader: Option<NodeId>,
-    /// Of [`ErrorKind::TooLarge`]: the limit, if this client checked it. The cluster names other limits in
-    /// the message.
+    /// Of [`ErrorKind::TooLarge`]: the limit, if this client checked it. The message names other limits: those
+    /// of transactions, and those that the cluster checks.
     pub limit: Option<SizeLimit>,
     pub(crate) source: Option<Arc<dyn Error + Send + Sync>>,
 }

@@ -19,10 +19,11 @@
 //! | `counters` | increments by many tasks |
 //! | `live_totals` | exact totals and filters while rows are written |
 //! | `leaderboard` | totals by group, now and in the past |
+//! | `ledger` | transactions with a minimum balance, and a key that expires |
 //!
 //! | module | content |
 //! |---|---|
-//! | `request` | reads, writes, batches, scans, aggregates: one file each |
+//! | `request` | reads, writes, batches, transactions, expiry, scans, aggregates: one file each |
 //! | `admin` | administration of a cluster: one file per subject |
 //! | `client` | the handle, which `request` and `admin` extend by their operations |
 //! | `connection` | what all operations share, and single attempts |
@@ -30,7 +31,7 @@
 //! | `route` | the node for the next request to one range |
 //! | `router` | cache of range descriptors, leaders and node addresses |
 //! | `call_error` | errors of single requests |
-//! | `node_link` | one long-lived stream per node |
+//! | `node_link` | long-lived streams to nodes |
 //! | `local_node` | the node in whose process a client runs |
 //! | `session` | identities of writes, for deduplication |
 //! | `shared_lookup` | lookups shared by concurrent callers |
@@ -87,9 +88,10 @@ pub use isotherm_net::{CertificateError, Grant, Right, secure};
 pub use local_node::LocalNode;
 pub use options::ClientOptions;
 pub use request::{
-    AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups, BulkPace, CasOutcome,
-    Deleted, Holding, Incremented, ProtectedTimestamp, RangeWork, RequestId, Row, Scan,
-    ScanOptions, ScanPage, WriteResult,
+    Action, ActionResult, AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups,
+    BulkPace, CasOutcome, Deleted, Entry, EntryPage, FailedGuard, GuardReason, Holding,
+    Incremented, ProtectedTimestamp, RangeWork, RequestId, Row, Scan, ScanOptions, ScanPage,
+    TransactOptions, TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};

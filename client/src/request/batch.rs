@@ -1,8 +1,10 @@
 //! Batches of writes, which are atomic on each range.
 
+use super::action::Action;
 use super::bulk::BulkPace;
-use super::types::{RequestId, WriteResult};
-use super::write::{Named, Sent, check};
+use super::operation::{Operation, check, write_results};
+use super::types::{ActionResult, RequestId, WriteResult};
+use super::write::{Named, Sent};
 use crate::client::Client;
 use crate::retry::Attempts;
 use crate::{ClientError, ErrorKind};
@@ -16,7 +18,7 @@ use std::time::Instant;
 const REGROUPS_MAX: usize = 32;
 
 /// The outcome of one write.
-type Outcome = Result<WriteResult, ClientError>;
+type Outcome<T> = Result<T, ClientError>;
 
 /// The atomicity of a batch.
 #[derive(Clone, Copy)]
@@ -53,14 +55,31 @@ impl Client {
         self.apply(writes, Atomic::Bulk(pace)).await
     }
 
-    async fn apply(
-        &self,
+    /// As [`Client::write_bulk`], for actions that are neither gets nor guards.
+    pub fn execute_bulk<'a>(
+        &'a self,
+        actions: Vec<Action>,
+        pace: &'a BulkPace,
+    ) -> BoxFuture<'a, Result<Vec<ActionResult>, ClientError>> {
+        Box::pin(self.all_results(actions, Atomic::Bulk(pace)))
+    }
+
+    fn apply<'a>(
+        &'a self,
         writes: Vec<Write>,
+        atomic: Atomic<'a>,
+    ) -> BoxFuture<'a, Result<Vec<WriteResult>, ClientError>> {
+        Box::pin(self.all_results(writes, atomic))
+    }
+
+    async fn all_results<O: Operation>(
+        &self,
+        writes: Vec<O>,
         atomic: Atomic<'_>,
-    ) -> Result<Vec<WriteResult>, ClientError> {
+    ) -> Result<Vec<O::Output>, ClientError> {
         check(&writes)?;
         let mut results = vec![None; writes.len()];
-        let done = self.batch_rounds(&writes, None, &mut results, atomic).await;
+        let done = self.send_rounds(&writes, None, &mut results, atomic).await;
         let applied: Vec<_> = results.into_iter().flatten().flatten().collect();
         match done {
             Ok(()) => Ok(applied),
@@ -78,13 +97,38 @@ impl Client {
         writes: Vec<Write>,
         request: Option<RequestId>,
     ) -> Result<Vec<Result<WriteResult, ClientError>>, ClientError> {
+        self.write_outcomes(writes, request).await
+    }
+
+    /// As [`Client::batch_outcomes`], for actions that are neither gets nor guards.
+    pub fn execute_batch(
+        &self,
+        actions: Vec<Action>,
+        request: Option<RequestId>,
+    ) -> BoxFuture<'_, Result<Vec<Outcome<ActionResult>>, ClientError>> {
+        Box::pin(self.outcomes(actions, request))
+    }
+
+    fn write_outcomes(
+        &self,
+        writes: Vec<Write>,
+        request: Option<RequestId>,
+    ) -> BoxFuture<'_, Result<Vec<Outcome<WriteResult>>, ClientError>> {
+        Box::pin(self.outcomes(writes, request))
+    }
+
+    async fn outcomes<O: Operation>(
+        &self,
+        writes: Vec<O>,
+        request: Option<RequestId>,
+    ) -> Result<Vec<Outcome<O::Output>>, ClientError> {
         check(&writes)?;
         let mut results = vec![None; writes.len()];
-        let done = self.batch_rounds(&writes, request, &mut results, Atomic::PerRange).await;
+        let done = self.send_rounds(&writes, request, &mut results, Atomic::PerRange).await;
         let Err(error) = done else {
             return Ok(results.into_iter().flatten().collect());
         };
-        let is_definite = |result: &Option<Outcome>| match result {
+        let is_definite = |result: &Option<Outcome<O::Output>>| match result {
             Some(Ok(_)) => false,
             Some(Err(error)) => error.is_definite(),
             None => true,
@@ -105,21 +149,11 @@ impl Client {
     }
 
     /// Groups the writes without a result by range and sends them, until every write has a result.
-    fn batch_rounds<'a>(
-        &'a self,
-        writes: &'a [Write],
-        request: Option<RequestId>,
-        results: &'a mut [Option<Outcome>],
-        atomic: Atomic<'a>,
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
-        Box::pin(self.send_rounds(writes, request, results, atomic))
-    }
-
-    async fn send_rounds(
+    async fn send_rounds<O: Operation>(
         &self,
-        writes: &[Write],
+        writes: &[O],
         request: Option<RequestId>,
-        results: &mut [Option<Outcome>],
+        results: &mut [Option<Outcome<O::Output>>],
         atomic: Atomic<'_>,
     ) -> Result<(), ClientError> {
         let attempts = self.connection.attempts();
@@ -165,9 +199,9 @@ impl Client {
     }
 
     /// Groups the writes at `positions` by range, each group in the given order.
-    async fn group(
+    async fn group<O: Operation>(
         &self,
-        writes: &[Write],
+        writes: &[O],
         positions: &[usize],
         mut attempts: Attempts<'_>,
     ) -> Result<Vec<Vec<usize>>, ClientError> {
@@ -191,15 +225,15 @@ impl Client {
 }
 
 /// A batch that is sent in rounds.
-struct Batch<'a> {
-    writes: &'a [Write],
+struct Batch<'a, O: Operation> {
+    writes: &'a [O],
     request: Option<RequestId>,
     atomic: Atomic<'a>,
     /// The same in all rounds: a write that an earlier round may have applied must keep its identity.
     issued_at: Timestamp,
     deadline: Instant,
     /// The outcome of each write, if it was sent.
-    results: &'a mut [Option<Outcome>],
+    results: &'a mut [Option<Outcome<O::Output>>],
     /// Positions of the writes for the next round.
     left: Vec<usize>,
     /// Most writes to one range in one request.
@@ -207,9 +241,9 @@ struct Batch<'a> {
 }
 
 /// Positions of writes that were sent together, and their outcome.
-type Piece = (Vec<usize>, Result<Sent, ClientError>);
+type Piece<T> = (Vec<usize>, Result<Sent<Vec<T>>, ClientError>);
 
-impl Batch<'_> {
+impl<O: Operation> Batch<'_, O> {
     /// The attempts of one step. Bulk writes are slowed on purpose, so they fail only if they make no progress.
     fn attempts<'c>(&self, client: &'c Client) -> Attempts<'c> {
         match self.atomic {
@@ -219,7 +253,7 @@ impl Batch<'_> {
     }
 
     /// Sends the writes at `positions`, which are in one range, in pieces and in order.
-    async fn send(&self, client: &Client, positions: Vec<usize>) -> Vec<Piece> {
+    async fn send(&self, client: &Client, positions: Vec<usize>) -> Vec<Piece<O::Output>> {
         let mut sent = Vec::new();
         let mut rest = &positions[..];
         while !rest.is_empty() {
@@ -229,13 +263,14 @@ impl Batch<'_> {
             };
             let (piece, later) = rest.split_at(len.min(self.piece_max));
             rest = later;
-            let group: Vec<Write> = piece.iter().map(|at| self.writes[*at].clone()).collect();
+            let group: Vec<O> = piece.iter().map(|at| self.writes[*at].clone()).collect();
             let issued_at = self.issued_at;
             let batch = |request| Named::Batch { request, positions: piece, issued_at };
             let named = self.request.map_or(by_client, batch);
             let unknown = piece.iter().any(|at| self.results[*at].is_some());
             let attempts = self.attempts(client);
-            let done = client.send_group(&group, named, unknown, attempts).await;
+            let read = |response| write_results(&group, response);
+            let done = client.send_group(&group, named, unknown, attempts, read).await;
             let goes_on = matches!(done, Ok(Sent::Done(_)));
             sent.push((piece.to_vec(), done));
             if !goes_on {
@@ -254,7 +289,7 @@ impl Batch<'_> {
     fn record(
         &mut self,
         positions: Vec<usize>,
-        sent: Result<Sent, ClientError>,
+        sent: Result<Sent<Vec<O::Output>>, ClientError>,
     ) -> Result<(), ClientError> {
         match sent {
             Ok(Sent::Done(done)) => {

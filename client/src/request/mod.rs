@@ -1,22 +1,33 @@
 //! The data operations of a client, one file per kind.
 
+mod action;
 mod aggregate;
 mod batch;
 mod bulk;
 mod coordinator;
+mod expiry;
 mod identity;
+mod operation;
+mod own_writes;
 mod partials;
 mod protected_timestamp;
 mod read;
 mod scan;
+mod step;
+mod transact;
+mod transaction;
 mod types;
 mod write;
 
+pub use action::Action;
 pub use aggregate::{AggregateOptions, Aggregated, AggregatedGroups};
 pub use bulk::BulkPace;
+pub use expiry::Ttl;
 pub use protected_timestamp::{Holding, ProtectedTimestamp};
 pub use scan::Scan;
+pub use transact::{FailedGuard, GuardReason, TransactOptions, TransactOutcome};
+pub use transaction::{Transacted, Transaction};
 pub use types::{
-    AggregateProgress, CasOutcome, Deleted, Incremented, RangeWork, RequestId, Row, ScanOptions,
-    ScanPage, WriteResult,
+    ActionResult, AggregateProgress, CasOutcome, Deleted, Entry, EntryPage, Incremented, RangeWork,
+    RequestId, Row, ScanOptions, ScanPage, WriteResult,
 };

@@ -1,6 +1,6 @@
 //! Reading one key. Every attempt can be repeated, since a read changes nothing.
 
-use super::types::Row;
+use super::types::{Entry, Row};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};
 use crate::limits::check_key;
@@ -14,7 +14,7 @@ use isotherm_types::{Key, Timestamp};
 impl Client {
     /// The newest value of `key`.
     pub async fn get(&self, key: impl Into<Key>) -> Result<Option<Row>, ClientError> {
-        self.read(key.into(), None).await
+        Ok(self.read(key.into(), None).await?.map(Entry::into_row))
     }
 
     /// The value of `key` as of `at`.
@@ -23,18 +23,31 @@ impl Client {
         key: impl Into<Key>,
         at: Timestamp,
     ) -> Result<Option<Row>, ClientError> {
-        self.read(key.into(), Some(at)).await
+        Ok(self.read(key.into(), Some(at)).await?.map(Entry::into_row))
+    }
+
+    /// The value of `key` with its deadline, as of `at`; `None`: the newest.
+    pub async fn get_entry(
+        &self,
+        key: impl Into<Key>,
+        at: Option<Timestamp>,
+    ) -> Result<Option<Entry>, ClientError> {
+        self.read(key.into(), at).await
     }
 
     fn read(
         &self,
         key: Key,
         at: Option<Timestamp>,
-    ) -> BoxFuture<'_, Result<Option<Row>, ClientError>> {
+    ) -> BoxFuture<'_, Result<Option<Entry>, ClientError>> {
         Box::pin(self.read_row(key, at))
     }
 
-    async fn read_row(&self, key: Key, at: Option<Timestamp>) -> Result<Option<Row>, ClientError> {
+    async fn read_row(
+        &self,
+        key: Key,
+        at: Option<Timestamp>,
+    ) -> Result<Option<Entry>, ClientError> {
         check_key(&key)?;
         check_at(at)?;
         let connection = &self.connection;
@@ -63,10 +76,11 @@ impl Client {
     }
 }
 
-fn row(connection: &Connection, found: PointResult) -> Option<Row> {
+fn row(connection: &Connection, found: PointResult) -> Option<Entry> {
     let ts = Timestamp(found.ts);
     connection.observe_ts(ts);
-    found.found.then_some(Row { value: found.value, ts })
+    let expires_at = found.expires_at.map(Timestamp);
+    found.found.then_some(Entry { value: found.value, ts, expires_at })
 }
 
 /// Refuses timestamp 0, which means "now" in internal messages.

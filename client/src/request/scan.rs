@@ -6,11 +6,11 @@
 
 use super::protected_timestamp::Keeper;
 use super::read::{check_at, retry_read, retry_routing, unexpected_response};
-use super::types::{Row, ScanOptions, ScanPage};
+use super::types::{Entry, EntryPage, Row, ScanOptions, ScanPage};
 use crate::ClientError;
 use crate::client::Client;
 use futures::future::BoxFuture;
-use isotherm_proto::internal::{PageResult, ReadPage, range_request, range_response};
+use isotherm_proto::internal::{self as pb, PageResult, ReadPage, range_request, range_response};
 use isotherm_types::limits::SCAN_PAGE_KEYS_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
 
@@ -47,10 +47,26 @@ impl Scan {
 
     /// The next page; `None` after the last. A page can be empty.
     pub fn next_page(&mut self) -> BoxFuture<'_, Result<Option<ScanPage>, ClientError>> {
-        Box::pin(self.read_page())
+        Box::pin(async move {
+            let row = |row: pb::Row| (row.key, Row { value: row.value, ts: Timestamp(row.ts) });
+            let Some((at, rows)) = self.read_page().await? else { return Ok(None) };
+            Ok(Some(ScanPage { at, rows: rows.into_iter().map(row).collect() }))
+        })
     }
 
-    async fn read_page(&mut self) -> Result<Option<ScanPage>, ClientError> {
+    /// As [`Scan::next_page`], with the deadlines of the rows.
+    pub fn next_entries(&mut self) -> BoxFuture<'_, Result<Option<EntryPage>, ClientError>> {
+        Box::pin(async move {
+            let entry = |row: pb::Row| {
+                let (ts, expires_at) = (Timestamp(row.ts), row.expires_at.map(Timestamp));
+                (row.key, Entry { value: row.value, ts, expires_at })
+            };
+            let Some((at, rows)) = self.read_page().await? else { return Ok(None) };
+            Ok(Some(EntryPage { at, entries: rows.into_iter().map(entry).collect() }))
+        })
+    }
+
+    async fn read_page(&mut self) -> Result<Option<(Timestamp, Vec<pb::Row>)>, ClientError> {
         let rows_left = self.options.limit.map(|limit| limit.saturating_sub(self.returned));
         let Some(span) = self.left.clone().filter(|_| rows_left != Some(0)) else {
             self.keeper.release().await;
@@ -78,16 +94,12 @@ impl Scan {
         self.left = left;
         self.options.at = Some(at);
         self.client.connection.observe_ts(at);
-        let mut rows: Vec<(Key, Row)> = page
-            .rows
-            .into_iter()
-            .map(|row| (row.key, Row { value: row.value, ts: Timestamp(row.ts) }))
-            .collect();
+        let mut rows = page.rows;
         if let Some(rows_left) = rows_left {
             rows.truncate(usize::try_from(rows_left).unwrap_or(usize::MAX));
         }
         self.returned += rows.len() as u64;
-        Ok(Some(ScanPage { at, rows }))
+        Ok(Some((at, rows)))
     }
 
     async fn fetch(&self, span: &KeyRange, max_keys: u64) -> Result<PageResult, ClientError> {

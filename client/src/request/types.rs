@@ -13,6 +13,24 @@ pub struct Row {
     pub ts: Timestamp,
 }
 
+/// A value with the timestamp of its write and its deadline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// Value as it was written.
+    pub value: Bytes,
+    /// Timestamp of the write, or of the last change of the deadline.
+    pub ts: Timestamp,
+    /// The first timestamp at which the key is absent; `None`: it does not expire.
+    pub expires_at: Option<Timestamp>,
+}
+
+impl Entry {
+    pub(super) fn into_row(self) -> Row {
+        Row { value: self.value, ts: self.ts }
+    }
+}
+
 /// The identity of a write. All attempts of one write must have the same, also through different clients;
 /// then the write is applied only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +62,29 @@ pub enum WriteResult {
         /// Description for humans.
         reason: String,
     },
+}
+
+/// The result of an [`crate::Action`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ActionResult {
+    /// Result of a write. That of an add is [`WriteResult::Incremented`].
+    Written(WriteResult),
+    /// Result of a get; `None`: the key does not exist.
+    Got(Option<Bytes>),
+    /// The check holds.
+    Checked,
+    /// Result of setting or removing a deadline.
+    ExpirySet {
+        /// Timestamp of the evaluation.
+        ts: Timestamp,
+        /// Whether the key existed. If not, nothing changed.
+        existed: bool,
+        /// Whether it had a deadline before.
+        had_expiry: bool,
+    },
+    /// The action was applied, but its result was not requested, or was too large to keep for a retry.
+    Forgotten,
 }
 
 /// The result of a delete.
@@ -102,6 +143,16 @@ pub struct ScanPage {
     pub at: Timestamp,
     /// Rows in the order of the scan.
     pub rows: Vec<(Key, Row)>,
+}
+
+/// A page of a scan, with the deadlines of its rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EntryPage {
+    /// The timestamp of all pages of the scan.
+    pub at: Timestamp,
+    /// Rows in the order of the scan.
+    pub entries: Vec<(Key, Entry)>,
 }
 
 /// The progress of an aggregate.

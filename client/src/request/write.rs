@@ -4,17 +4,17 @@
 //! with an unknown outcome only the same identity may be sent again; the range then returns the result of the
 //! attempt that was applied. An outcome that stays unknown is reported as `Indeterminate`, never as failed.
 
+use super::action::Action;
 use super::bulk::BulkPace;
 use super::identity::Identity;
+use super::operation::{Operation, check, write_results};
 use super::read::{not_applied, retry_routing, unexpected_response};
-use super::types::{CasOutcome, Deleted, Incremented, RequestId, WriteResult};
+use super::types::{ActionResult, CasOutcome, Deleted, Incremented, RequestId, WriteResult};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};
-use crate::limits::{check_batch, check_key};
 use crate::retry::{Attempts, Next};
 use crate::route::Route;
 use crate::session::Ticket;
-use crate::size_limit::SizeLimit;
 use crate::tracer::TracePart;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
@@ -22,17 +22,16 @@ use futures::future::BoxFuture;
 use isotherm_proto::Retry;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
-    self as pb, NumberedBatch, WriteBatch, WriteBatchResult, op_result, range_request,
-    range_response,
+    NumberedBatch, Transact, WriteBatch, range_request, range_response,
 };
 use isotherm_types::request::Write;
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, TRANSACTION_SEQ, Timestamp};
 use std::sync::Arc;
 
 /// The outcome of a group of writes.
-pub(super) enum Sent {
-    /// Applied; one result per write.
-    Done(Vec<WriteResult>),
+pub(super) enum Sent<T> {
+    /// Evaluated, with this result.
+    Done(T),
     /// Not applied by the last attempt: the keys are not (or no longer) all in one range.
     Regroup {
         /// Whether an earlier attempt may have been applied. Only for `Named::Batch`, whose writes are
@@ -58,6 +57,8 @@ pub(super) enum Named<'a> {
         /// A timestamp from before the first attempt of the batch.
         issued_at: Timestamp,
     },
+    /// A transaction, with an id from the caller or else the next sequence number. Only its first key must be in the range.
+    Transaction { request: Option<RequestId>, skip_results: bool },
 }
 
 impl Named<'_> {
@@ -65,6 +66,7 @@ impl Named<'_> {
         match self {
             Self::ByClient | Self::Bulk(_) => None,
             Self::Write(request) | Self::Batch { request, .. } => Some(request),
+            Self::Transaction { request, .. } => request,
         }
     }
 }
@@ -127,18 +129,38 @@ impl Client {
         Box::pin(self.write_one(write, request))
     }
 
-    async fn write_one(
+    /// As [`Client::write_as`], for an action that is neither a get nor a guard.
+    ///
+    /// ```no_run
+    /// # use isotherm_client::{Action, Client, ClientError};
+    /// # use std::time::Duration;
+    /// # async fn example(client: Client) -> Result<(), ClientError> {
+    /// client.execute(Action::incr("logins/ada", 1).ttl(Duration::from_secs(60)), None).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn execute(
         &self,
-        write: Write,
+        action: Action,
         request: Option<RequestId>,
-    ) -> Result<WriteResult, ClientError> {
-        check(std::slice::from_ref(&write))?;
+    ) -> BoxFuture<'_, Result<ActionResult, ClientError>> {
+        Box::pin(self.write_one(action, request))
+    }
+
+    async fn write_one<O: Operation>(
+        &self,
+        write: O,
+        request: Option<RequestId>,
+    ) -> Result<O::Output, ClientError> {
+        let writes = std::slice::from_ref(&write);
+        check(writes)?;
         let attempts = self.attempts();
         if let Some(since) = request.and_then(|request| request.since) {
             self.check_since(since, &attempts).await?;
         }
         let named = request.map_or(Named::ByClient, Named::Write);
-        match self.send_group(std::slice::from_ref(&write), named, false, attempts).await? {
+        let read = |response| write_results(writes, response);
+        match self.send_group(writes, named, false, attempts, read).await? {
             Sent::Done(mut results) => results.pop().ok_or_else(unexpected_response),
             Sent::Regroup { .. } => Err(unexpected_response()),
         }
@@ -181,13 +203,15 @@ impl Client {
 
     /// Sends writes to one range, until an attempt succeeds, is refused for good, or the time limit expires.
     /// `unknown`: an earlier attempt of one of the writes may have been, or may still be, applied.
-    pub(super) async fn send_group(
+    /// `read` converts the response.
+    pub(super) async fn send_group<O: Operation, T>(
         &self,
-        writes: &[Write],
+        writes: &[O],
         named: Named<'_>,
         unknown: bool,
         mut attempts: Attempts<'_>,
-    ) -> Result<Sent, ClientError> {
+        read: impl FnOnce(range_response::Body) -> Result<T, ClientError>,
+    ) -> Result<Sent<T>, ClientError> {
         let connection = &*self.connection;
         let identity = match named.request() {
             Some(request) => Identity::Request(request),
@@ -195,7 +219,9 @@ impl Client {
         };
         let issued_at = match named {
             Named::Batch { issued_at, .. } => issued_at,
-            Named::ByClient | Named::Bulk(_) | Named::Write(_) => connection.newest_ts(),
+            Named::ByClient | Named::Bulk(_) | Named::Write(_) | Named::Transaction { .. } => {
+                connection.newest_ts()
+            }
         };
         let mut sending = RangeWrites {
             connection,
@@ -212,7 +238,12 @@ impl Client {
                 Ok(route) => {
                     let request = sending.next_request();
                     match connection.attempt(&route, &attempts, request).await {
-                        Ok(response) => return sending.results(response),
+                        Ok(response) => {
+                            sending.observe(&response);
+                            // The writes were applied, even if their results are malformed.
+                            let done = read(response).map_err(|e| mark_indeterminate(e, true));
+                            return done.map(Sent::Done);
+                        }
                         Err(failed) => sending.retry(failed)?,
                     }
                 }
@@ -228,9 +259,9 @@ impl Client {
 }
 
 /// Writes that are being sent to one range, and what their attempts have shown.
-struct RangeWrites<'a> {
+struct RangeWrites<'a, O> {
     connection: &'a Connection,
-    writes: &'a [Write],
+    writes: &'a [O],
     named: Named<'a>,
     /// The same for all attempts.
     identity: Identity,
@@ -243,7 +274,7 @@ struct RangeWrites<'a> {
     unknown: bool,
 }
 
-impl RangeWrites<'_> {
+impl<O: Operation> RangeWrites<'_, O> {
     /// The route of the first key. Gets a newer timestamp first if `issued_at` is too old.
     async fn locate(&self, attempts: &Attempts<'_>) -> Result<Arc<Route>, ClientError> {
         if self.is_expired {
@@ -252,13 +283,14 @@ impl RangeWrites<'_> {
         self.connection.locate(attempts, self.writes[0].key()).await
     }
 
-    /// Whether the range has the keys of all writes.
+    /// Whether the range has all keys that it must have.
     fn is_inside(&self, route: &Route) -> bool {
-        self.writes.iter().all(|write| route.descriptor.span.contains(write.key()))
+        matches!(self.named, Named::Transaction { .. })
+            || self.writes.iter().all(|write| route.descriptor.span.contains(write.key()))
     }
 
     /// The outcome when the keys are not in one range.
-    fn regroup(&self) -> Result<Sent, ClientError> {
+    fn regroup<T>(&self) -> Result<Sent<T>, ClientError> {
         if self.unknown && !matches!(self.named, Named::Batch { .. }) {
             let message = "the range was split while the outcome of a batch was unknown";
             return Err(ClientError::new(ErrorKind::Indeterminate, message));
@@ -279,7 +311,7 @@ impl RangeWrites<'_> {
             seq: id.seq,
             lowest_outstanding_seq: id.lowest_outstanding_seq,
             issued_at: id.issued_at.get(),
-            ops: self.writes.iter().map(Into::into).collect(),
+            ops: self.writes.iter().map(O::to_wire).collect(),
             txn: 0,
             bulk: matches!(self.named, Named::Bulk(_)),
         };
@@ -288,24 +320,27 @@ impl RangeWrites<'_> {
                 let numbers = positions.iter().map(|at| *at as u32).collect();
                 range_request::Body::NumberedWrite(NumberedBatch { batch: Some(batch), numbers })
             }
+            Named::Transaction { request, skip_results } => {
+                let seq = if request.is_some() { TRANSACTION_SEQ } else { id.seq };
+                let batch = Some(WriteBatch { seq, ..batch });
+                range_request::Body::Transact(Transact { batch, skip_results })
+            }
             Named::ByClient | Named::Bulk(_) | Named::Write(_) => range_request::Body::Write(batch),
         }
     }
 
-    /// The outcome after a response without an error: the writes were applied, even if their results are
-    /// malformed.
-    fn results(&self, response: range_response::Body) -> Result<Sent, ClientError> {
-        let results = match response {
+    /// Notes what a response tells beside the results.
+    fn observe(&self, response: &range_response::Body) {
+        match response {
             range_response::Body::Write(done) => {
                 self.connection.observe_ts(Timestamp(done.ts));
                 if let Named::Bulk(pace) = self.named {
                     pace.note(done.is_contended);
                 }
-                results(self.writes, done)
             }
-            _ => Err(unexpected_response()),
-        };
-        results.map(Sent::Done).map_err(|error| mark_indeterminate(error, true))
+            range_response::Body::Transact(done) => self.connection.observe_ts(Timestamp(done.ts)),
+            _ => {}
+        }
     }
 
     /// Decides about a failed attempt: returns its error with the time of the next attempt, or fails if the
@@ -327,7 +362,7 @@ impl RangeWrites<'_> {
             Retry::AsNewWrite if !self.unknown => Err(expired(error.into())),
             _ => {
                 let unknown = self.unknown || is_outcome_unknown(error.code());
-                Err(mark_indeterminate(error.into(), unknown))
+                Err(mark_indeterminate(with_upgrade_advice(error.into()), unknown))
             }
         }
     }
@@ -352,29 +387,16 @@ fn mark_indeterminate(error: ClientError, unknown: bool) -> ClientError {
     if unknown { ClientError { kind: ErrorKind::Indeterminate, ..error } } else { error }
 }
 
-pub(super) fn check(writes: &[Write]) -> Result<(), ClientError> {
-    for write in writes {
-        check_key(write.key())?;
-        SizeLimit::ValueBytes.check(write.value().map_or(0, Bytes::len))?;
+/// Adds what to do if a node does not know the request. Older nodes have no error code for that, only this text.
+fn with_upgrade_advice(mut error: ClientError) -> ClientError {
+    if error.kind == ErrorKind::Invalid
+        && error.message.contains("this version does not support the")
+    {
+        error.message = format!(
+            "a node is too old for transactions and expiry ({}): upgrade all nodes, then run \
+             `isotherm upgrade finalize`",
+            error.message
+        );
     }
-    check_batch(writes.len(), writes.iter().map(Write::size_bytes).sum())
-}
-
-fn results(writes: &[Write], done: WriteBatchResult) -> Result<Vec<WriteResult>, ClientError> {
-    if done.results.len() != writes.len() {
-        return Err(unexpected_response());
-    }
-    let result = |result: pb::OpResult| {
-        let ts = Timestamp(result.ts.unwrap_or(done.ts));
-        Ok(match result.kind.ok_or_else(unexpected_response)? {
-            op_result::Kind::Put(pb::Unit {}) => WriteResult::Put { ts },
-            op_result::Kind::Existed(existed) => WriteResult::Deleted(Deleted { ts, existed }),
-            op_result::Kind::Cas(pb::CasResult { applied, current, current_forgotten }) => {
-                WriteResult::Cas(CasOutcome { ts, applied, current, current_forgotten })
-            }
-            op_result::Kind::Value(value) => WriteResult::Incremented(Incremented { ts, value }),
-            op_result::Kind::Refused(reason) => WriteResult::Refused { reason },
-        })
-    };
-    done.results.into_iter().map(result).collect()
+    error
 }

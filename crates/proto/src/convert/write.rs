@@ -2,8 +2,8 @@
 
 use super::ConvertError;
 use crate::{internal, v1};
-use isotherm_types::{Expiry, Timestamp};
 use isotherm_types::request::Write;
+use isotherm_types::{Expiry, Timestamp};
 
 impl From<&Write> for internal::WriteOp {
     fn from(write: &Write) -> Self {

@@ -1,0 +1,222 @@
+//! Transactions in one request. It goes to the leader of the first key, which coordinates the other ranges; retries are
+//! those of a write.
+
+use super::action::Action;
+use super::operation::results;
+use super::read::unexpected_response;
+use super::types::{ActionResult, RequestId};
+use super::write::{Named, Sent};
+use crate::client::Client;
+use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
+use isotherm_proto::internal::failed_guard::Reason;
+use isotherm_proto::internal::{self as pb, range_response};
+use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX};
+use isotherm_types::{Key, Timestamp};
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// Options of [`Client::transact_with`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TransactOptions {
+    /// Lets the caller repeat the call with the same actions: the first outcome stands, also a failed guard.
+    pub request: Option<RequestId>,
+    /// Return as soon as the transaction is committed, with [`ActionResult::Forgotten`] for every action. Saves a round
+    /// of replication if the keys are in several ranges.
+    pub skip_results: bool,
+}
+
+impl TransactOptions {
+    /// Sets [`Self::request`].
+    pub fn with_request(self, request: impl Into<Option<RequestId>>) -> Self {
+        Self { request: request.into(), ..self }
+    }
+
+    /// Sets [`Self::skip_results`].
+    pub fn without_results(self) -> Self {
+        Self { skip_results: true, ..self }
+    }
+}
+
+/// How a transaction ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TransactOutcome {
+    /// All actions were applied.
+    Committed {
+        /// The timestamp of all of them.
+        ts: Timestamp,
+        /// One result per action, in their order.
+        results: Vec<ActionResult>,
+    },
+    /// Nothing was written.
+    GuardFailed(FailedGuard),
+}
+
+/// A guard that cancelled its transaction. If several do not hold, it can be any of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailedGuard {
+    /// Its position among the actions, from 0.
+    pub position: usize,
+    /// Its key.
+    pub key: Key,
+    /// Why it failed.
+    pub reason: GuardReason,
+}
+
+impl fmt::Display for FailedGuard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the guard on {:?} failed: {}", String::from_utf8_lossy(&self.key), self.reason)
+    }
+}
+
+impl std::error::Error for FailedGuard {}
+
+/// Why a guard failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum GuardReason {
+    /// The key exists, but should not.
+    Exists,
+    /// The key does not exist, but should.
+    Absent,
+    /// The key has another value or timestamp.
+    Changed,
+    /// The value is not a decimal integer.
+    NotANumber,
+    /// The sum does not fit into 64 bits.
+    Overflow,
+    /// The sum would be below the minimum.
+    BelowMin,
+    /// The sum would be above the maximum.
+    AboveMax,
+    /// A reason that only newer clients know.
+    Unknown,
+}
+
+impl fmt::Display for GuardReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Exists => "the key exists",
+            Self::Absent => "the key does not exist",
+            Self::Changed => "the key has changed",
+            Self::NotANumber => "the value is not an integer",
+            Self::Overflow => "the sum does not fit into 64 bits",
+            Self::BelowMin => "the sum would be below the minimum",
+            Self::AboveMax => "the sum would be above the maximum",
+            Self::Unknown => "this client does not know the reason",
+        })
+    }
+}
+
+impl Client {
+    /// Applies all `actions` in order at one timestamp, or none if a guard fails. The keys may be in any ranges, and
+    /// transactions are strictly serializable. Name the most contended key first: its range decides, and does not hold it
+    /// while the others prepare.
+    ///
+    /// The limits are 2,000 actions, 1,000 keys and 2 MiB. After every error except [`ErrorKind::Indeterminate`] this call
+    /// has written nothing.
+    ///
+    /// ```no_run
+    /// # use isotherm_client::{Action, Client, ClientError, TransactOutcome};
+    /// # async fn example(client: Client) -> Result<(), ClientError> {
+    /// let transfer = vec![Action::add("balance/ada", -30).min(0), Action::add("balance/bob", 30)];
+    /// if let TransactOutcome::GuardFailed(guard) = client.transact(transfer).await? {
+    ///     println!("nothing was moved: {guard}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn transact(
+        &self,
+        actions: Vec<Action>,
+    ) -> BoxFuture<'_, Result<TransactOutcome, ClientError>> {
+        self.transact_with(actions, TransactOptions::default())
+    }
+
+    /// As [`Client::transact`], with options.
+    pub fn transact_with(
+        &self,
+        actions: Vec<Action>,
+        options: TransactOptions,
+    ) -> BoxFuture<'_, Result<TransactOutcome, ClientError>> {
+        Box::pin(self.send_transaction(actions, options))
+    }
+
+    async fn send_transaction(
+        &self,
+        actions: Vec<Action>,
+        options: TransactOptions,
+    ) -> Result<TransactOutcome, ClientError> {
+        check(&actions)?;
+        let TransactOptions { request, skip_results } = options;
+        let attempts = self.attempts();
+        if let Some(since) = request.and_then(|request| request.since) {
+            self.check_since(since, &attempts).await?;
+        }
+        let named = Named::Transaction { request, skip_results };
+        let read = |response| outcome(&actions, skip_results, response);
+        match self.send_group(&actions, named, false, attempts, read).await? {
+            Sent::Done(outcome) => Ok(outcome),
+            Sent::Regroup { .. } => Err(unexpected_response()),
+        }
+    }
+}
+
+fn check(actions: &[Action]) -> Result<(), ClientError> {
+    if actions.is_empty() {
+        let message = "the transaction is empty: give at least one operation";
+        return Err(ClientError::new(ErrorKind::Invalid, message));
+    }
+    check_size(actions.len(), "operations", TRANSACTION_OPS_MAX)?;
+    actions.iter().try_for_each(Action::validate)?;
+    if actions.len() > TRANSACTION_KEYS_MAX {
+        let keys: BTreeSet<&[u8]> = actions.iter().map(|action| &action.key()[..]).collect();
+        check_size(keys.len(), "keys", TRANSACTION_KEYS_MAX)?;
+    }
+    check_size(actions.iter().map(Action::size_bytes).sum(), "bytes", TRANSACTION_BYTES_MAX)
+}
+
+/// These limits are not in `SizeLimit`, which programs may match without a wildcard arm.
+fn check_size(size: usize, unit: &str, max: usize) -> Result<(), ClientError> {
+    if size <= max {
+        return Ok(());
+    }
+    let message = format!("the transaction has {size} {unit}, the limit is {max}");
+    Err(ClientError::new(ErrorKind::TooLarge, message))
+}
+
+fn outcome(
+    actions: &[Action],
+    skip_results: bool,
+    response: range_response::Body,
+) -> Result<TransactOutcome, ClientError> {
+    let range_response::Body::Transact(done) = response else { return Err(unexpected_response()) };
+    if let Some(guard) = done.failed_guard {
+        return failed_guard(actions, guard).map(TransactOutcome::GuardFailed);
+    }
+    let results = if skip_results {
+        vec![ActionResult::Forgotten; actions.len()]
+    } else {
+        results(actions, done.ts, done.results)?
+    };
+    Ok(TransactOutcome::Committed { ts: Timestamp(done.ts), results })
+}
+
+fn failed_guard(actions: &[Action], guard: pb::FailedGuard) -> Result<FailedGuard, ClientError> {
+    let position = guard.number as usize;
+    let key = actions.get(position).ok_or_else(unexpected_response)?.key().clone();
+    let reason = match guard.reason() {
+        Reason::Exists => GuardReason::Exists,
+        Reason::Absent => GuardReason::Absent,
+        Reason::Changed => GuardReason::Changed,
+        Reason::NotANumber => GuardReason::NotANumber,
+        Reason::Overflow => GuardReason::Overflow,
+        Reason::BelowMin => GuardReason::BelowMin,
+        Reason::AboveMax => GuardReason::AboveMax,
+        Reason::Unspecified => GuardReason::Unknown,
+    };
+    Ok(FailedGuard { position, key, reason })
+}
