@@ -16,5 +16,6 @@ mod routing;
 mod scans;
 mod scripted;
 mod splits;
+mod transactions;
 mod unknown_outcomes;
 mod writes;

@@ -93,14 +93,19 @@ pub fn done(received: &Received, ts: u64) -> Reply {
 
 pub fn found(value: &'static str, ts: u64) -> Reply {
     let value = value.as_bytes().into();
-    let result = pb::PointResult { found: true, value, ts, index: 0 };
+    let result = pb::PointResult { found: true, value, ts, index: 0, expires_at: None };
     Reply::Body(range_response::Body::Read(result))
 }
 
 /// A page with one row per key.
 pub fn page(at: u64, start: &str, end: &str, keys: &[&str]) -> Reply {
     let span = KeyRange::new(start.to_owned(), end.to_owned()).unwrap();
-    let row = |key: &&str| pb::Row { key: (*key).to_owned().into(), value: "v".into(), ts: 1 };
+    let row = |key: &&str| pb::Row {
+        key: (*key).to_owned().into(),
+        value: "v".into(),
+        ts: 1,
+        expires_at: None,
+    };
     let rows = keys.iter().map(row).collect();
     let page = pb::PageResult { at, covered: Some((&span).into()), rows };
     Reply::Body(range_response::Body::Scan(page))

@@ -9,7 +9,7 @@ use isotherm_types::limits::{
     PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
     RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX,
     ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX,
-    VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
+    TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -97,6 +97,42 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.OpResult.refused",
         Bytes(WORD + 32),
         "crates/rangestate/src/command/write.rs",
+    ),
+    (
+        "isotherm.internal.v1.WriteOp.check_value",
+        Bytes(VALUE_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.PutExpiring.value",
+        Bytes(VALUE_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.CasExpiring.expected",
+        Bytes(REQUEST_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.CasExpiring.value",
+        Bytes(VALUE_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    ("isotherm.internal.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
+    (
+        "isotherm.internal.v1.TransactResult.results",
+        Items(TRANSACTION_OPS_MAX),
+        "one per operation",
+    ),
+    (
+        "isotherm.internal.v1.RangeRequest.step",
+        Bytes(REQUEST_BYTES_MAX),
+        "a part of a transaction, or 1,000 keys",
+    ),
+    (
+        "isotherm.internal.v1.RangeResponse.step",
+        Bytes(RANGE_RESPONSE_BYTES_MAX),
+        "node/src/service/range_stream.rs",
     ),
     ("isotherm.internal.v1.CasResult.current", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     (
@@ -205,6 +241,16 @@ pub(super) const WHOLE: &[MessageLimit] = &[
         "isotherm.internal.v1.WriteBatchResult",
         RANGE_RESPONSE_BYTES_MAX,
         "refused beyond it: node/src/service/range_stream.rs; from cluster version 3 on at most 4 MiB of values: crates/rangestate/src/state/bounds.rs",
+    ),
+    (
+        "isotherm.internal.v1.CasExpiring",
+        ONE_WRITE,
+        "it is a part of a request: node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.TransactResult",
+        RANGE_RESPONSE_BYTES_MAX,
+        "refused beyond it: node/src/service/range_stream.rs",
     ),
     (
         "isotherm.internal.v1.PageResult",
