@@ -144,7 +144,7 @@ impl Action {
         self.expiring(after(ttl))
     }
 
-    /// As [`Action::ttl`], with a deadline such as [`Timestamp::from_physical_ms`]. One in the past removes the key.
+    /// As [`Action::ttl`], with a deadline, of which only the millisecond counts. One in the past removes the key.
     pub fn expires_at(self, at: Timestamp) -> Self {
         self.expiring(Expiry::At(at))
     }

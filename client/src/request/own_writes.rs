@@ -19,7 +19,7 @@ pub(super) fn overwrites(action: &Action) -> bool {
 pub(super) fn apply(row: Option<Entry>, action: &Action, now: Timestamp) -> Option<Entry> {
     let deadline = action.expiry.map(|expiry| match expiry {
         Expiry::AfterMs(_) => LATER,
-        Expiry::At(at) => at,
+        Expiry::At(_) => expiry.deadline(now),
     });
     let written = |value: Bytes, expires_at: Option<Timestamp>| {
         expires_at.is_none_or(|at| now < at).then_some(Entry { value, ts: LATER, expires_at })

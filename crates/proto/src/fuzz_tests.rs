@@ -12,7 +12,7 @@ fn damaged_message_is_refused_or_converted_to_the_same_value_again() {
     let descriptor = RangeDescriptor::first(RangeId(1), KeyRange::prefix(b"k"), &nodes);
     let expected = Some("old".into());
     let cas = Write::Cas { key: "k".into(), expected, value: "new".into() };
-    let increment = v1::IncrementWrite { key: "k".into(), amount: -3 };
+    let increment = v1::IncrementWrite { key: "k".into(), amount: -3, ttl_ms: None };
     let kind = Some(v1::batch_write::Kind::Increment(increment));
     let samples = [
         internal::Descriptor::from(&descriptor).encode_to_vec(),

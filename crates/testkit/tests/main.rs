@@ -8,6 +8,7 @@ mod backup;
 mod bounds;
 mod clean_stop;
 mod clear_damage;
+mod client_transactions;
 mod clocks;
 mod command;
 mod common;

@@ -83,9 +83,10 @@ impl From<v1::DeleteWrite> for Write {
     }
 }
 
+/// A [`Write`] has no deadline: the caller must handle `ttl_ms`.
 impl From<v1::CompareAndSetWrite> for Write {
     fn from(write: v1::CompareAndSetWrite) -> Self {
-        let v1::CompareAndSetWrite { key, expected, value } = write;
+        let v1::CompareAndSetWrite { key, expected, value, .. } = write;
         match value {
             Some(value) => Self::Cas { key, expected, value },
             None => Self::CasRemove { key, expected },
@@ -93,16 +94,18 @@ impl From<v1::CompareAndSetWrite> for Write {
     }
 }
 
-/// Fails for a kind of write that this version does not know.
+/// Fails for a kind of write that this version does not know. The caller must handle `ttl_ms`.
 impl TryFrom<v1::BatchWrite> for Write {
     type Error = ConvertError;
     fn try_from(write: v1::BatchWrite) -> Result<Self, ConvertError> {
         use v1::batch_write::Kind;
         Ok(match write.kind.ok_or(ConvertError::Missing("kind"))? {
-            Kind::Put(v1::PutWrite { key, value }) => Self::Put { key, value },
+            Kind::Put(v1::PutWrite { key, value, .. }) => Self::Put { key, value },
             Kind::Remove(delete) => delete.into(),
             Kind::CompareAndSet(cas) => cas.into(),
-            Kind::Increment(v1::IncrementWrite { key, amount }) => Self::Incr { key, by: amount },
+            Kind::Increment(v1::IncrementWrite { key, amount, .. }) => {
+                Self::Incr { key, by: amount }
+            }
         })
     }
 }
