@@ -1,0 +1,86 @@
+//! Routes and sends the steps of transactions. For the client inside of a node; not a stable API.
+//!
+//! Every step may be repeated. The coordinator only has to know whether a copy got no response.
+
+use crate::call_error::CallError;
+use crate::client::Client;
+use crate::connection::Failed;
+use crate::retry::{Attempts, Next};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use isotherm_proto::internal::error::Code;
+use isotherm_proto::internal::{range_request, range_response};
+use isotherm_proto::{Retry, WireError};
+use isotherm_types::KeyRange;
+use std::time::Duration;
+
+/// The encoded reply, or `None` if the keys are not in one range; and whether the outcome of some copy is unknown.
+type StepResponse = (Result<Option<Bytes>, WireError>, bool);
+
+impl Client {
+    /// The last known span of the range that has `key`.
+    #[doc(hidden)]
+    pub async fn span_of(&self, key: &[u8], timeout: Duration) -> Result<KeyRange, WireError> {
+        let attempts = Attempts::new(&self.connection.budget, timeout);
+        match self.connection.locate(&attempts, key).await {
+            Ok(route) => Ok(route.descriptor.span.clone()),
+            Err(error) => Err(WireError::new(Code::Unavailable, error.message)),
+        }
+    }
+
+    /// Sends an encoded `step` to the range that has its `lowest` and its `highest` key, until it has a reply, is refused
+    /// for good, or `timeout` has passed.
+    #[doc(hidden)]
+    pub fn send_step<'a>(
+        &'a self,
+        lowest: &'a [u8],
+        highest: &'a [u8],
+        step: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'a, StepResponse> {
+        Box::pin(async move {
+            let connection = &*self.connection;
+            connection.meta.refresh_members_soon();
+            let mut attempts = Attempts::new(&connection.budget, timeout);
+            let mut is_in_doubt = false;
+            loop {
+                let (error, next) = match connection.locate(&attempts, lowest).await {
+                    Ok(route) if !route.descriptor.span.contains(highest) => {
+                        return (Ok(None), is_in_doubt);
+                    }
+                    Ok(route) => {
+                        let body = range_request::Body::Step(step.clone());
+                        match connection.attempt(&route, &attempts, body).await {
+                            Ok(range_response::Body::Step(reply)) => {
+                                return (Ok(Some(reply)), is_in_doubt);
+                            }
+                            Ok(_) => {
+                                let why = "a step has a response of the wrong kind";
+                                (WireError::new(Code::Internal, why), Next::PAUSE)
+                            }
+                            Err(Failed::Definite { error, next }) => (without_routes(error), next),
+                            Err(Failed::Unknown(error)) => {
+                                (WireError::new(Code::Indeterminate, error.message), Next::PAUSE)
+                            }
+                        }
+                    }
+                    Err(error) => (WireError::new(Code::Unavailable, error.message), Next::PAUSE),
+                };
+                is_in_doubt |=
+                    matches!(error.code(), Code::Indeterminate | Code::Internal | Code::Unspecified);
+                let is_final = matches!(error.retry(), Retry::AsNewWrite | Retry::Never);
+                if is_final || !attempts.again(next).await {
+                    return (Err(error), is_in_doubt);
+                }
+            }
+        })
+    }
+}
+
+/// The caller of the transaction would take a redirect for one of its own range.
+fn without_routes(error: CallError) -> WireError {
+    match error {
+        CallError::Returned(error) if error.retry() != Retry::Reroute => error,
+        other => WireError::new(Code::Unavailable, other.message()),
+    }
+}

@@ -1,0 +1,210 @@
+//! One attempt of a transaction, up to its decision.
+
+use crate::ranges::{Ranges, Sent, StepError, error_of};
+use crate::steps::{Steps, keys_of};
+use crate::transaction::Transaction;
+use isotherm_proto::internal::error::Code;
+use isotherm_proto::{Retry, WireError};
+use isotherm_rangestate::ops::{Op, OpResult};
+use isotherm_rangestate::txn::{
+    Attempt, AttemptId, GuardFailure, Outcome, Position, StepReply, TxnOp, TxnStep,
+};
+use isotherm_types::{Fault, Key, KeyRange, Timestamp};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Most time at the end of a request in which no Prepare or Commit runs.
+const RESERVE_MAX: Duration = Duration::from_millis(400);
+
+/// The deadlines of a request. Both precede that of its caller, to whom a missing response is an unknown outcome.
+#[derive(Clone, Copy)]
+pub struct Deadlines {
+    /// For Prepare and Commit.
+    pub commit: Instant,
+    /// For learning the outcome and the results.
+    pub response: Instant,
+}
+
+impl Deadlines {
+    pub fn new(began: Instant, timeout: Duration) -> Self {
+        let reserve = (timeout / 5).min(RESERVE_MAX);
+        Self { commit: began + (timeout - reserve), response: began + (timeout - reserve / 4) }
+    }
+}
+
+/// Why an attempt is followed by another one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Setback {
+    /// It gave way to an older transaction.
+    Conflict,
+    /// A split took keys from the home.
+    Split,
+    /// The home aborted it: it was too slow, or a guarded row expired.
+    Aborted,
+}
+
+/// How an attempt ended.
+pub enum Verdict {
+    /// The request is committed, `by` this attempt or by another one.
+    Committed { by: AttemptId, at: Position, results: Vec<(u32, OpResult)> },
+    GuardFailed(GuardFailure),
+    Again(Setback),
+    Error(WireError),
+}
+
+impl Verdict {
+    fn of(reply: Result<StepReply, StepError>) -> Self {
+        match reply {
+            Ok(StepReply::Decided { outcome, results }) => match outcome {
+                Outcome::Committed { attempt, at } => Self::Committed { by: attempt, at, results },
+                Outcome::Failed(failure) => Self::GuardFailed(failure),
+                Outcome::Aborted => Self::Again(Setback::Aborted),
+            },
+            Ok(StepReply::GuardFailed(failure)) => Self::GuardFailed(failure),
+            Ok(StepReply::Yield(_)) => Self::Again(Setback::Conflict),
+            Err(StepError::Regroup) => Self::Again(Setback::Split),
+            other => Self::Error(error_of(other)),
+        }
+    }
+
+    /// Of several Prepares that did not succeed, the one with the lowest rank counts.
+    fn rank(&self) -> (u8, u32) {
+        match self {
+            Self::GuardFailed(failure) => (0, failure.number),
+            Self::Error(error) => (1, u32::from(error.retry() != Retry::Never)),
+            Self::Again(_) | Self::Committed { .. } => (2, 0),
+        }
+    }
+}
+
+/// The numbered operations inside of `home`, and the others.
+fn divide(ops: &[Op], home: &KeyRange) -> (Vec<TxnOp>, Vec<TxnOp>) {
+    let numbered = (0..).zip(ops).map(|(number, op)| TxnOp { number, op: op.clone() });
+    numbered.partition(|op| home.contains(op.op.key()))
+}
+
+/// An attempt in progress.
+pub struct Attempting<'a, R> {
+    pub steps: &'a Steps<R>,
+    pub transaction: &'a Transaction,
+    pub deadlines: Deadlines,
+    pub attempt: Attempt,
+    /// Keys that may have intents. Unless this attempt is the committed one, the verdict permits to remove them.
+    pub prepared: Vec<Key>,
+    /// Whether a Commit may have taken effect, or may still, although the verdict does not say so.
+    pub is_in_doubt: bool,
+}
+
+impl<R: Ranges> Attempting<'_, R> {
+    /// Runs the attempt until its outcome is known, or cannot be learned in time.
+    pub async fn decide(&mut self) -> Verdict {
+        let (own, others) = match self.steps.locate(&self.attempt.home, self.deadlines.commit).await {
+            Ok(home) => divide(&self.transaction.ops, &home),
+            Err(error) => return Verdict::Error(error),
+        };
+        if others.is_empty() {
+            return Verdict::of(self.commit(own, None).await);
+        }
+        let before = match self.prepare(others).await {
+            Ok(before) => before,
+            Err(verdict) => return self.settle(verdict).await,
+        };
+        let reply = self.commit(own, before).await;
+        let is_decided = matches!(reply, Ok(StepReply::Decided { .. }));
+        let verdict = Verdict::of(reply);
+        if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutHome) {
+            self.is_in_doubt = false;
+            return verdict;
+        }
+        self.withdraw(verdict).await
+    }
+
+    /// Prepares `ops`. Returns the earliest deadline of their guarded rows.
+    async fn prepare(&mut self, ops: Vec<TxnOp>) -> Result<Option<Timestamp>, Verdict> {
+        let (attempt, prepared) = (&self.attempt, &mut self.prepared);
+        let mut earliest: Option<Timestamp> = None;
+        let mut obstacles = Vec::new();
+        let preparing = self.steps.scatter(
+            ops,
+            self.deadlines.commit,
+            |ops| TxnStep::Prepare { attempt: attempt.clone(), ops: ops.to_vec() },
+            |ops, Sent { reply, is_in_doubt }| {
+                if is_in_doubt || matches!(reply, Ok(StepReply::Prepared { .. })) {
+                    prepared.extend(keys_of(&ops));
+                }
+                match reply {
+                    Ok(StepReply::Prepared { before }) => {
+                        earliest = earliest.into_iter().chain(before).min();
+                    }
+                    other => obstacles.push(Verdict::of(other)),
+                }
+            },
+        );
+        preparing.await;
+        obstacles.into_iter().min_by_key(Verdict::rank).map_or(Ok(earliest), Err)
+    }
+
+    async fn commit(
+        &mut self,
+        ops: Vec<TxnOp>,
+        before: Option<Timestamp>,
+    ) -> Result<StepReply, StepError> {
+        let step = TxnStep::Commit {
+            attempt: self.attempt.clone(),
+            request: self.transaction.request,
+            ops,
+            others: keys_of(&self.prepared),
+            before,
+            // With intents elsewhere the decision must not wait for queued results: two transactions could each be
+            // queued behind an intent that the other has yet to resolve.
+            wants_results: self.transaction.wants_results && self.prepared.is_empty(),
+        };
+        let sent = self.steps.send(step, self.deadlines.commit).await;
+        self.is_in_doubt = sent.is_in_doubt;
+        sent.reply
+    }
+
+    /// Aborts the attempt at the home, unless the request has an outcome already.
+    async fn abort(&self, failure: Option<GuardFailure>) -> Verdict {
+        let request = Some(self.transaction.request);
+        let step = TxnStep::Abort { attempt: self.attempt.clone(), request, failure };
+        match self.steps.send(step, self.deadlines.response).await.reply {
+            decided @ Ok(StepReply::Decided { .. }) => Verdict::of(decided),
+            other => Verdict::Error(error_of(other)),
+        }
+    }
+
+    /// After a Prepare that did not succeed. The cause may be that an earlier attempt has committed, so only the home
+    /// can make a failure final.
+    async fn settle(&self, verdict: Verdict) -> Verdict {
+        if self.steps.shared.faults.is_on(Fault::UnsettledFailure) {
+            return verdict;
+        }
+        match verdict {
+            Verdict::GuardFailed(failure) => self.abort(Some(failure)).await,
+            Verdict::Error(error) if error.retry() == Retry::Never => match self.abort(None).await {
+                Verdict::Again(_) | Verdict::Error(_) => Verdict::Error(error),
+                outcome => outcome,
+            },
+            other => other,
+        }
+    }
+
+    /// After a Commit without a decision. A copy of it could still succeed, so only the home can abort.
+    async fn withdraw(&mut self, verdict: Verdict) -> Verdict {
+        match self.abort(None).await {
+            Verdict::Again(_) => {
+                self.is_in_doubt = false;
+                verdict
+            }
+            // No Commit can succeed any more. If one did, its record is deleted, and so all its intents are decided.
+            Verdict::Error(error) if error.code() == Code::Expired => Verdict::Error(error),
+            Verdict::Error(error) => {
+                // The leaders of these keys ask the home themselves.
+                self.prepared.clear();
+                if matches!(verdict, Verdict::Error(_)) { verdict } else { Verdict::Error(error) }
+            }
+            outcome => outcome,
+        }
+    }
+}

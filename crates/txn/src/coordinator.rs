@@ -1,0 +1,81 @@
+//! Admits transactions, and runs each in a task.
+
+use crate::attempt::Deadlines;
+use crate::metrics as names;
+use crate::ranges::{Ranges, busy};
+use crate::resolver::{self, Abandoned};
+use crate::run::Run;
+use crate::shared::Shared;
+use crate::steps::Steps;
+use crate::transaction::{Finished, Transaction};
+use isotherm_proto::WireError;
+use isotherm_proto::internal::error::Code;
+use isotherm_types::FaultSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::Instant;
+
+/// Approximate memory of a transaction and of each operation, without keys and values.
+const TRANSACTION_BYTES: usize = 6 << 10;
+const OP_BYTES: usize = 1 << 10;
+
+/// The coordinator of the transactions of one node.
+pub struct Coordinator<R> {
+    shared: Arc<Shared<R>>,
+    memory: Arc<Semaphore>,
+    bytes_max: usize,
+}
+
+impl<R: Ranges> Coordinator<R> {
+    /// Transactions in progress get `bytes_max` of memory; a single one may be larger.
+    pub fn new(ranges: R, bytes_max: usize) -> Self {
+        let bytes_max = bytes_max.clamp(1, u32::MAX as usize);
+        let memory = Arc::new(Semaphore::new(bytes_max));
+        Self { shared: Arc::new(Shared::new(ranges)), memory, bytes_max }
+    }
+
+    /// The fault switches of this coordinator.
+    pub fn faults(&self) -> &FaultSet {
+        &self.shared.faults
+    }
+
+    /// Executes `transaction` within `timeout`. After an error other than `Indeterminate` this call has written nothing.
+    ///
+    /// The work runs in a task, so that a slow caller holds no keys. If this future is dropped, the current attempt is
+    /// finished and cleaned up, and no other one begins.
+    pub async fn transact(
+        &self,
+        transaction: Transaction,
+        timeout: Duration,
+    ) -> Result<Finished, WireError> {
+        if transaction.ops.is_empty() {
+            return Err(WireError::new(Code::Invalid, "a transaction has no operations"));
+        }
+        // Keys and values exist once more in the encoded steps.
+        let bytes: usize = transaction.ops.iter().map(|op| OP_BYTES + 2 * op.size_bytes()).sum();
+        let bytes = (TRANSACTION_BYTES + bytes).min(self.bytes_max);
+        let Ok(held) = self.memory.clone().try_acquire_many_owned(bytes as u32) else {
+            metrics::counter!(names::TRANSACTIONS, "outcome" => "overloaded").increment(1);
+            return Err(busy("this node coordinates too many transactions: try again later"));
+        };
+        let steps = Steps::of_transaction(self.shared.clone(), transaction.ops.len());
+        let began = Instant::now();
+        let run = Run { steps, transaction, began, deadlines: Deadlines::new(began, timeout) };
+        let (caller, response) = oneshot::channel();
+        tokio::spawn(async move {
+            run.execute(caller).await;
+            drop(held);
+        });
+        response.await.unwrap_or_else(|_| {
+            let why = "the coordinator of the transaction ended: its outcome is unknown";
+            Err(WireError::new(Code::Indeterminate, why))
+        })
+    }
+
+    /// Finishes what `find` returns, and deletes the records of finished transactions. Calls `find` five times a second,
+    /// and never returns.
+    pub async fn run_resolver(&self, find: impl FnMut() -> Abandoned + Send) {
+        resolver::run(&Steps::of_resolver(self.shared.clone()), find).await;
+    }
+}

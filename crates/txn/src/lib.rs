@@ -1,0 +1,37 @@
+//! Coordinates transactions, and finishes those whose coordinator is gone.
+//!
+//! The range of the first key, the *home*, decides a transaction. All durable state is in the ranges
+//! (`isotherm_rangestate`), so a coordinator may end between any two steps.
+//!
+//! | module | what |
+//! |---|---|
+//! | `coordinator` | admits transactions, and runs each in a task |
+//! | `resolver` | finishes abandoned transactions, and deletes records in batches |
+//! | `run` | one transaction: retries, the response, and what follows it |
+//! | `attempt` | one attempt, up to its decision |
+//! | `results` | the results of a committed transaction |
+//! | `steps` | sends steps to all ranges that have some of their keys |
+//! | `shared` | what the transactions of a node share |
+//! | `transaction` | requests and their outcomes |
+//! | `ranges` | the trait through which steps reach ranges |
+//! | `metrics` | names of the metrics |
+//!
+//! Imports run one way, from the top of this table to the bottom.
+
+mod attempt;
+mod coordinator;
+mod metrics;
+mod ranges;
+mod resolver;
+mod results;
+mod run;
+mod shared;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod transaction;
+
+pub use coordinator::Coordinator;
+pub use ranges::{Ranges, Sent, StepError};
+pub use resolver::Abandoned;
+pub use transaction::{Finished, Transaction};

@@ -1,0 +1,59 @@
+//! The trait through which steps reach ranges.
+
+use isotherm_proto::WireError;
+use isotherm_proto::internal::error::Code;
+use isotherm_rangestate::txn::{StepReply, TxnStep};
+use isotherm_types::{Key, KeyRange, Timestamp};
+use std::time::Duration;
+
+/// The ranges of a cluster. Errors reach the caller of a transaction, so they must not redirect it.
+pub trait Ranges: Send + Sync + 'static {
+    /// The span of the range that has `key`. It may be outdated until a step has returned [`StepError::Regroup`].
+    fn locate(
+        &self,
+        key: &Key,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<KeyRange, WireError>> + Send;
+
+    /// Sends `step` to the range of its keys. Repeats it within `timeout`, as long as that can help.
+    fn send(&self, step: &TxnStep, timeout: Duration) -> impl Future<Output = Sent> + Send;
+
+    /// A new timestamp of the oracle.
+    fn timestamp(&self) -> impl Future<Output = Result<Timestamp, WireError>> + Send;
+}
+
+/// What became of a step.
+#[derive(Debug)]
+pub struct Sent {
+    /// The response to its last copy.
+    pub reply: Result<StepReply, StepError>,
+    /// Whether the outcome of some copy is unknown: it may have been applied, or may still be.
+    pub is_in_doubt: bool,
+}
+
+/// Why a step has no reply.
+#[derive(Debug)]
+pub enum StepError {
+    /// Its keys are not in one range any more.
+    Regroup,
+    /// It was refused for good, or the time is up.
+    Failed(WireError),
+}
+
+/// The error to report for a reply with which a transaction cannot go on.
+pub(crate) fn error_of(reply: Result<StepReply, StepError>) -> WireError {
+    match reply {
+        Err(StepError::Failed(error)) => error,
+        Err(StepError::Regroup) => {
+            WireError::new(Code::Unavailable, "the ranges of the transaction keep changing")
+        }
+        Ok(_) => WireError::new(Code::Internal, "a step has a reply of the wrong kind"),
+    }
+}
+
+/// The error of a transaction that was not applied, and is worth sending again.
+pub(crate) fn busy(why: &str) -> WireError {
+    let mut error = WireError::new(Code::Busy, why);
+    error.0.retry_after_ms = 20;
+    error
+}

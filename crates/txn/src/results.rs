@@ -1,0 +1,99 @@
+//! The results of a committed transaction.
+
+use crate::ranges::{Ranges, error_of};
+use crate::steps::{Steps, keys_of};
+use isotherm_proto::WireError;
+use isotherm_rangestate::ops::{Op, OpResult};
+use isotherm_rangestate::txn::{AttemptId, Position, StepReply, TxnStep};
+use isotherm_types::Key;
+use isotherm_types::limits::REQUEST_BYTES_MAX;
+use tokio::time::Instant;
+
+/// Most bytes of values in a response. Each range limits only its own part, and the sum is known only after the commit.
+const VALUE_BYTES_MAX: usize = REQUEST_BYTES_MAX;
+
+/// The results that are known so far.
+pub struct Results<'a> {
+    ops: &'a [Op],
+    known: Vec<Option<OpResult>>,
+    value_bytes: usize,
+}
+
+impl<'a> Results<'a> {
+    /// Starts with the results that follow from the commit alone.
+    pub fn new(ops: &'a [Op]) -> Self {
+        let implied = |op: &Op| match op {
+            Op::Put(_) | Op::PutExpiring(_) => Some(OpResult::Put),
+            Op::Check(_) => Some(OpResult::Checked),
+            _ => None,
+        };
+        Self { ops, known: ops.iter().map(implied).collect(), value_bytes: 0 }
+    }
+
+    /// Adds results by the numbers of their operations.
+    pub fn add(&mut self, results: Vec<(u32, OpResult)>) {
+        for (number, result) in results {
+            let slot = self.known.get_mut(number as usize).filter(|slot| slot.is_none());
+            let Some(slot) = slot else { continue };
+            let (bytes, without_value) = match &result {
+                OpResult::Queued => continue,
+                OpResult::Got { value: Some(value), .. } => (value.len(), OpResult::Forgotten),
+                OpResult::Cas { current: Some(value), .. } => (value.len(), OpResult::CasLost),
+                _ => (0, OpResult::Forgotten),
+            };
+            if self.value_bytes + bytes > VALUE_BYTES_MAX {
+                *slot = Some(without_value);
+            } else {
+                self.value_bytes += bytes;
+                *slot = Some(result);
+            }
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.known.iter().all(Option::is_some)
+    }
+
+    /// The `undecided` keys, and the keys and numbers of the operations without a result.
+    fn open(&self, undecided: &[Key]) -> Vec<(Key, Option<u32>)> {
+        let mut open: Vec<_> = undecided.iter().map(|key| (key.clone(), None)).collect();
+        for (number, (op, known)) in (0..).zip(self.ops.iter().zip(&self.known)) {
+            if known.is_none() {
+                open.push((op.key().clone(), Some(number)));
+            }
+        }
+        open
+    }
+
+    /// Asks for the missing results, and resolves the `undecided` keys by the same steps. Succeeds if all ranges have
+    /// confirmed that.
+    pub async fn fetch<R: Ranges>(
+        &mut self,
+        steps: &Steps<R>,
+        attempt: AttemptId,
+        at: Position,
+        undecided: &[Key],
+        until: Instant,
+    ) -> Result<(), WireError> {
+        let (open, mut confirmed) = (self.open(undecided), Ok(()));
+        let asked = steps.scatter(
+            open,
+            until,
+            |open| {
+                let results = open.iter().filter_map(|(_, number)| *number).collect();
+                TxnStep::Resolve { attempt, commit: Some(at), keys: keys_of(open), results }
+            },
+            |_, sent| match sent.reply {
+                Ok(StepReply::Resolved { results }) => self.add(results),
+                other => confirmed = Err(error_of(other)),
+            },
+        );
+        asked.await;
+        confirmed
+    }
+
+    /// One result for each operation.
+    pub fn finish(self) -> Vec<OpResult> {
+        self.known.into_iter().map(|known| known.unwrap_or(OpResult::Forgotten)).collect()
+    }
+}

@@ -1,0 +1,77 @@
+//! What the transactions of a node share.
+
+use crate::metrics as names;
+use crate::ranges::{Ranges, busy};
+use isotherm_proto::WireError;
+use isotherm_rangestate::txn::AttemptId;
+use isotherm_types::{FaultSet, Key, Timestamp};
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// How long the time is estimated from one timestamp.
+const ESTIMATE_FOR: Duration = Duration::from_secs(1);
+/// Most bytes of records that wait for their deletion. The leaders of their homes find further ones later.
+const FINISHED_BYTES_MAX: usize = 4 << 20;
+
+/// The home key and the attempt of a record.
+pub type RecordName = (Key, AttemptId);
+
+pub struct Shared<R> {
+    pub ranges: R,
+    pub faults: FaultSet,
+    pub commits: metrics::Counter,
+    pub seconds: metrics::Histogram,
+    /// The last timestamp, and when it arrived.
+    clock: Mutex<Option<(Timestamp, Instant)>>,
+    /// Records that are not needed any more, and their bytes.
+    finished: Mutex<(Vec<RecordName>, usize)>,
+}
+
+impl<R: Ranges> Shared<R> {
+    pub fn new(ranges: R) -> Self {
+        Self {
+            ranges,
+            faults: FaultSet::from_env(),
+            commits: metrics::counter!(names::TRANSACTIONS, "outcome" => "committed"),
+            seconds: metrics::histogram!(names::TRANSACTION_SECONDS),
+            clock: Mutex::default(),
+            finished: Mutex::default(),
+        }
+    }
+
+    /// An estimate of the oracle's time, for ages and time limits. A wrong one only aborts attempts.
+    pub async fn now(&self, until: Instant) -> Result<Timestamp, WireError> {
+        let known = *self.clock.lock();
+        if let Some((ts, age)) = known.map(|(ts, at)| (ts, at.elapsed()))
+            && age < ESTIMATE_FOR
+        {
+            return Ok(Timestamp::from_physical_ms(ts.physical_ms() + age.as_millis() as u64));
+        }
+        let ts = timeout_at(until, self.ranges.timestamp()).await;
+        let ts = ts.map_err(|_| busy("the meta service gave no timestamp in time"))??;
+        *self.clock.lock() = Some((ts, Instant::now()));
+        Ok(ts)
+    }
+
+    /// Drops the estimate, because the oracle's time may have jumped.
+    pub fn reset_clock(&self) {
+        *self.clock.lock() = None;
+    }
+
+    /// Adds a record to the next batch of deletions.
+    pub fn forget(&self, home: &[u8], attempt: AttemptId) {
+        // A copy, because the key would keep the whole message of its request in memory.
+        let record = (Key::copy_from_slice(home), attempt);
+        let mut finished = self.finished.lock();
+        if finished.1 < FINISHED_BYTES_MAX {
+            finished.1 += home.len() + size_of::<RecordName>();
+            finished.0.push(record);
+        }
+    }
+
+    /// The next batch of deletions.
+    pub fn take_finished(&self) -> Vec<RecordName> {
+        std::mem::take(&mut *self.finished.lock()).0
+    }
+}

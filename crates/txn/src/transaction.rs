@@ -1,0 +1,30 @@
+//! Requests and their outcomes.
+
+use isotherm_rangestate::ops::{Op, OpResult};
+use isotherm_rangestate::txn::{GuardFailure, Position};
+use isotherm_types::WriteId;
+
+/// A transaction whose limits were checked.
+#[derive(Debug, Clone)]
+pub struct Transaction {
+    /// The same in all repetitions, of which one takes effect.
+    pub request: WriteId,
+    /// The first one names the home.
+    pub ops: Vec<Op>,
+    /// Without results the response follows the commit at once.
+    pub wants_results: bool,
+}
+
+/// The outcome of a transaction, which is the same for all repetitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Finished {
+    /// All operations take effect.
+    Committed {
+        /// Its place in the order of all writes.
+        at: Position,
+        /// One for each operation; empty if none were wanted.
+        results: Vec<OpResult>,
+    },
+    /// Nothing was written.
+    GuardFailed(GuardFailure),
+}
