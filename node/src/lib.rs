@@ -6,6 +6,7 @@
 //! | `registration` | the identity of the node and the incarnation of this start, with or without the meta service |
 //! | `log_check` | the position of the log, by which the meta service detects lost log entries |
 //! | `oracle` | timestamps: requests are batched, never prefetched |
+//! | `step_sender` | the way from the coordinator of transactions to the ranges |
 //! | `heartbeat` | reports to the meta service, and what it returns |
 //! | `catalog` | the copy of the users, tokens and indexes of the cluster |
 //! | `meta_members` | the stored members of the meta service |
@@ -35,6 +36,7 @@ mod registration;
 mod reports;
 mod run;
 mod service;
+mod step_sender;
 mod witness;
 
 pub use config::{NodeConfig, NodeTuning};

@@ -66,8 +66,10 @@ impl Client {
                     }
                     Err(error) => (WireError::new(Code::Unavailable, error.message), Next::PAUSE),
                 };
-                is_in_doubt |=
-                    matches!(error.code(), Code::Indeterminate | Code::Internal | Code::Unspecified);
+                is_in_doubt |= matches!(
+                    error.code(),
+                    Code::Indeterminate | Code::Internal | Code::Unspecified
+                );
                 let is_final = matches!(error.retry(), Retry::AsNewWrite | Retry::Never);
                 if is_final || !attempts.again(next).await {
                     return (Err(error), is_in_doubt);

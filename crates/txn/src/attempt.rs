@@ -46,7 +46,11 @@ pub enum Setback {
 /// How an attempt ended.
 pub enum Verdict {
     /// The request is committed, `by` this attempt or by another one.
-    Committed { by: AttemptId, at: Position, results: Vec<(u32, OpResult)> },
+    Committed {
+        by: AttemptId,
+        at: Position,
+        results: Vec<(u32, OpResult)>,
+    },
     GuardFailed(GuardFailure),
     Again(Setback),
     Error(WireError),
@@ -98,7 +102,8 @@ pub struct Attempting<'a, R> {
 impl<R: Ranges> Attempting<'_, R> {
     /// Runs the attempt until its outcome is known, or cannot be learned in time.
     pub async fn decide(&mut self) -> Verdict {
-        let (own, others) = match self.steps.locate(&self.attempt.home, self.deadlines.commit).await {
+        let (own, others) = match self.steps.locate(&self.attempt.home, self.deadlines.commit).await
+        {
             Ok(home) => divide(&self.transaction.ops, &home),
             Err(error) => return Verdict::Error(error),
         };
@@ -155,9 +160,7 @@ impl<R: Ranges> Attempting<'_, R> {
             ops,
             others: keys_of(&self.prepared),
             before,
-            // With intents elsewhere the decision must not wait for queued results: two transactions could each be
-            // queued behind an intent that the other has yet to resolve.
-            wants_results: self.transaction.wants_results && self.prepared.is_empty(),
+            wants_results: self.transaction.wants_results,
         };
         let sent = self.steps.send(step, self.deadlines.commit).await;
         self.is_in_doubt = sent.is_in_doubt;
@@ -182,10 +185,12 @@ impl<R: Ranges> Attempting<'_, R> {
         }
         match verdict {
             Verdict::GuardFailed(failure) => self.abort(Some(failure)).await,
-            Verdict::Error(error) if error.retry() == Retry::Never => match self.abort(None).await {
-                Verdict::Again(_) | Verdict::Error(_) => Verdict::Error(error),
-                outcome => outcome,
-            },
+            Verdict::Error(error) if error.retry() == Retry::Never => {
+                match self.abort(None).await {
+                    Verdict::Again(_) | Verdict::Error(_) => Verdict::Error(error),
+                    outcome => outcome,
+                }
+            }
             other => other,
         }
     }

@@ -16,6 +16,9 @@ pub trait Ranges: Send + Sync + 'static {
     ) -> impl Future<Output = Result<KeyRange, WireError>> + Send;
 
     /// Sends `step` to the range of its keys. Repeats it within `timeout`, as long as that can help.
+    ///
+    /// A Resolve waits for the results that it asks for. A Commit with `others` must not: two transactions could each be
+    /// queued behind an intent that the other has yet to resolve.
     fn send(&self, step: &TxnStep, timeout: Duration) -> impl Future<Output = Sent> + Send;
 
     /// A new timestamp of the oracle.

@@ -164,5 +164,7 @@ async fn decide<R: Ranges>(
 
 async fn forget<R: Ranges>(steps: &Steps<R>, records: Vec<RecordName>) {
     let until = Instant::now() + TIMEOUT;
-    steps.scatter(records, until, |part| TxnStep::Forget { records: part.to_vec() }, |_, _| {}).await;
+    steps
+        .scatter(records, until, |part| TxnStep::Forget { records: part.to_vec() }, |_, _| {})
+        .await;
 }

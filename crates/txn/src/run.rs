@@ -78,7 +78,8 @@ impl<R: Ranges> Run<R> {
                     let _ = self.steps.resolve(id, None, prepared, until).await;
                     let why = self.note(setback);
                     let jittered = pause.mul_f64(0.5 + fastrand::f64());
-                    if caller.is_closed() || Instant::now() + jittered * 2 >= self.deadlines.commit {
+                    if caller.is_closed() || Instant::now() + jittered * 2 >= self.deadlines.commit
+                    {
                         break busy(why);
                     }
                     sleep(jittered).await;
@@ -118,7 +119,9 @@ impl<R: Ranges> Run<R> {
     /// Counts a setback. Returns what to tell the caller if it is the last one.
     fn note(&self, setback: Setback) -> &'static str {
         let (reason, why) = match setback {
-            Setback::Conflict => ("conflict", "older transactions hold some of the keys: try again"),
+            Setback::Conflict => {
+                ("conflict", "older transactions hold some of the keys: try again")
+            }
             Setback::Split => ("split", "a range of the transaction was split: try again"),
             Setback::Aborted => {
                 self.steps.shared.reset_clock();

@@ -161,7 +161,10 @@ impl<R: Ranges> Steps<R> {
                         }
                     }
                     Err(error) => {
-                        each(Vec::new(), Sent { reply: Err(StepError::Failed(error)), is_in_doubt });
+                        each(
+                            Vec::new(),
+                            Sent { reply: Err(StepError::Failed(error)), is_in_doubt },
+                        );
                     }
                 }
             }

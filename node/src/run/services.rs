@@ -6,7 +6,10 @@ use crate::NodeError;
 use crate::exclusions::Exclusions;
 use crate::oracle::Oracle;
 use crate::registration::{NodeStart, Registrar, Registration};
-use crate::service::{MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, WitnessRpc};
+use crate::service::{
+    MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, Transactions, WitnessRpc,
+};
+use crate::step_sender::StepSender;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
 use isotherm_gateway::{Gateway, RequestMemory};
@@ -49,6 +52,8 @@ pub struct Services {
     range_rpc: RangeRpc,
     /// Executes the requests of the gateway, and reads the rows of backups.
     client: Client,
+    /// Sends the steps of transactions.
+    step_client: Client,
     memory: RequestMemory,
     stream_idle: Duration,
 }
@@ -75,8 +80,11 @@ impl Services {
             incarnations.learn(peer.node, peer.incarnation);
         }
         let (inbox, range_rpc) = (Inbox::default(), RangeRpc::default());
-        let client = connect_client(process, start)?;
-        client.embed_in(Arc::new(Loopback::new(identity.node, &range_rpc, stop.clone())));
+        let (client, step_client) =
+            (connect_client(process, start)?, connect_client(process, start)?);
+        for client in [&client, &step_client] {
+            client.embed_in(Arc::new(Loopback::new(identity.node, &range_rpc, stop.clone())));
+        }
         let raft = raft_server(
             Arc::new(inbox.clone()),
             cluster,
@@ -107,7 +115,19 @@ impl Services {
         let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
         let routes = routes.add_service(SurvivorRpc::server(&range_rpc, exclusions));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
-        Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
+        Ok((
+            Self {
+                peers,
+                incarnations,
+                inbox,
+                range_rpc,
+                client,
+                step_client,
+                memory,
+                stream_idle,
+            },
+            routes,
+        ))
     }
 
     /// From now on requests reach the replicas in `store`. `registered`: see [`Ready::registered`].
@@ -120,6 +140,12 @@ impl Services {
         registered: Arc<OnceLock<Incarnation>>,
     ) {
         self.inbox.open(store.clone());
+        let transactions = Transactions::start(
+            StepSender { client: self.step_client.clone(), oracle: oracle.clone() },
+            store.clone(),
+            process.config.tuning.request_memory_bytes,
+            process.servers.clone(),
+        );
         let ready = Ready {
             store: store.clone(),
             oracle: Arc::new(oracle),
@@ -131,6 +157,7 @@ impl Services {
             peers: self.peers.clone(),
             incarnations: self.incarnations.clone(),
             queries: Arc::new(Executor::new(store.clone())),
+            transactions,
             copies: PieceCopies::new(self.client.clone(), process.config.tuning.backup_page_bytes),
             stream_idle: self.stream_idle,
             memory: self.memory.clone(),
@@ -139,7 +166,7 @@ impl Services {
     }
 }
 
-/// The client inside of this node.
+/// A client inside of this node.
 fn connect_client(process: &Process, start: &NodeStart) -> Result<Client, NodeError> {
     let identity = start.registration.identity;
     let meta = process.config.meta.clone();

@@ -1,20 +1,26 @@
 //! Conversion between internal messages and the types of the store. Validates all input: the client
 //! validates it too, but a node does not rely on that.
 
+use bytes::Bytes;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
-use isotherm_proto::internal::{self as pb, op_result};
+use isotherm_proto::internal::{self as pb, failed_guard, op_result, write_op};
+use isotherm_rangestate::ops::{self, Expected, Op};
+use isotherm_rangestate::txn::{GuardFailure, GuardReason, TxnStep};
 use isotherm_rangestore::{
     OpResult, Page, PageRead, PointRead, RangeError, WriteOutcome, WriteRequest,
 };
 use isotherm_storage::Row;
-use isotherm_types::request::Write;
-use isotherm_types::{Key, KeyRange, Timestamp, limits};
+use isotherm_txn::{Finished, Transaction};
+use isotherm_types::{Expiry, Key, KeyRange, Timestamp, limits};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Status;
 
 /// The suggested pause before a retry while the timestamp oracle is unavailable.
 const NO_TIMESTAMPS_PAUSE: Duration = Duration::from_millis(100);
+/// The same after a request has waited for a transaction in vain.
+const WAITING_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) fn invalid(why: impl Into<String>) -> RangeError {
     RangeError::Invalid(why.into())
@@ -31,17 +37,17 @@ pub(super) fn check_key(key: &Key) -> Result<(), RangeError> {
     }
 }
 
-fn check_value(value: &[u8]) -> Result<(), RangeError> {
+fn checked_value(value: Bytes) -> Result<Bytes, RangeError> {
     let (n, max) = (value.len(), limits::VALUE_BYTES_MAX);
     if n > max {
         return Err(invalid(format!("a value has {n} bytes: the limit is {max}")));
     }
-    Ok(())
+    Ok(value)
 }
 
 pub(super) fn write_request(batch: pb::WriteBatch) -> Result<WriteRequest, RangeError> {
     if batch.txn != 0 {
-        return Err(invalid("this version does not support transactions"));
+        return Err(invalid("the field txn is reserved: send a transaction as one request"));
     }
     if batch.ops.is_empty() || batch.ops.len() > limits::BATCH_OPS_MAX {
         let (n, max) = (batch.ops.len(), limits::BATCH_OPS_MAX);
@@ -50,6 +56,9 @@ pub(super) fn write_request(batch: pb::WriteBatch) -> Result<WriteRequest, Range
     let id = batch.write_id();
     let writes = batch.ops.into_iter().map(checked_write).collect::<Result<Vec<_>, _>>()?;
     let request = WriteRequest::new(id, writes);
+    if !request.is_well_formed() {
+        return Err(invalid("get, check and add are allowed only in a transaction"));
+    }
     let (bytes, max) = (request.size_bytes(), limits::REQUEST_BYTES_MAX);
     if bytes > max {
         return Err(invalid(format!("a batch has {bytes} bytes: the limit is {max}")));
@@ -74,50 +83,172 @@ pub(super) fn numbered_request(batch: pb::NumberedBatch) -> Result<WriteRequest,
     Ok(request)
 }
 
-fn checked_write(op: pb::WriteOp) -> Result<Write, RangeError> {
-    check_key(&op.key)?;
-    let unsupported = |_| invalid("this version does not support the kind of an operation");
-    let write = Write::try_from(op).map_err(unsupported)?;
-    check_value(write.value().map_or(&[], |value| &value[..]))?;
-    Ok(write)
+pub(super) fn transaction(request: pb::Transact) -> Result<Transaction, RangeError> {
+    let batch = request.batch.filter(|batch| !batch.ops.is_empty());
+    let batch = batch.ok_or_else(|| invalid("a transaction has no operations"))?;
+    let check = |n: usize, unit: &str, max: usize| match n > max {
+        true => Err(invalid(format!("a transaction has {n} {unit}: the limit is {max}"))),
+        false => Ok(()),
+    };
+    check(batch.ops.len(), "operations", limits::TRANSACTION_OPS_MAX)?;
+    let id = batch.write_id();
+    let ops = batch.ops.into_iter().map(checked_write).collect::<Result<Vec<_>, _>>()?;
+    if ops.len() > limits::TRANSACTION_KEYS_MAX {
+        let keys: BTreeSet<&[u8]> = ops.iter().map(|op| &op.key()[..]).collect();
+        check(keys.len(), "keys", limits::TRANSACTION_KEYS_MAX)?;
+    }
+    check(ops.iter().map(Op::size_bytes).sum(), "bytes", limits::TRANSACTION_BYTES_MAX)?;
+    Ok(Transaction { request: id, ops, wants_results: !request.skip_results })
+}
+
+pub(super) fn step_request(encoded: &[u8]) -> Result<WriteRequest, RangeError> {
+    let step: TxnStep = isotherm_codec::decode(encoded).map_err(|e| invalid(e.to_string()))?;
+    if !step.is_within_limits() {
+        return Err(invalid("a step exceeds the limits of a transaction"));
+    }
+    check_key(step.key())?;
+    step.keys().try_for_each(check_key)?;
+    Ok(WriteRequest::step(step))
+}
+
+fn checked_expiry(expiry: Option<pb::Expiry>) -> Result<Expiry, RangeError> {
+    let max = limits::TTL_MS_MAX;
+    match expiry.and_then(|expiry| Expiry::try_from(expiry).ok()) {
+        Some(Expiry::AfterMs(ms)) if !(1..=max).contains(&ms) => {
+            Err(invalid(format!("a time to live is {ms} ms: 1 to {max} are allowed")))
+        }
+        Some(expiry) => Ok(expiry),
+        None => Err(invalid("an expiry has neither a time to live nor a deadline")),
+    }
+}
+
+fn checked_write(op: pb::WriteOp) -> Result<Op, RangeError> {
+    use write_op::Kind;
+    let pb::WriteOp { key, kind } = op;
+    check_key(&key)?;
+    let unsupported = || invalid("this version does not support the kind of an operation");
+    let check = |key, expected| Op::Check(ops::Check { key, expected });
+    Ok(match kind.ok_or_else(unsupported)? {
+        Kind::Put(value) => Op::Put(ops::Put { key, value: checked_value(value)? }),
+        Kind::Delete(_) => Op::Delete(ops::Delete { key }),
+        Kind::Cas(pb::Cas { expected, value }) => {
+            Op::Cas(ops::Cas { key, expected, value: checked_value(value)? })
+        }
+        Kind::Incr(by) => Op::Incr(ops::Incr { key, by }),
+        Kind::CasRemove(pb::CasRemove { expected }) => {
+            Op::CasRemove(ops::CasRemove { key, expected })
+        }
+        Kind::RemoveVersion(ts) => Op::RemoveVersion(ops::RemoveVersion { key, ts: Timestamp(ts) }),
+        Kind::PutExpiring(pb::PutExpiring { value, expiry }) => {
+            let (value, expiry) = (checked_value(value)?, checked_expiry(expiry)?);
+            Op::PutExpiring(ops::PutExpiring { key, value, expiry })
+        }
+        Kind::CasExpiring(cas) => {
+            let pb::CasExpiring { expected, value, expiry } = *cas;
+            let (value, expiry) = (checked_value(value)?, checked_expiry(expiry)?);
+            Op::CasExpiring(ops::CasExpiring { key, expected, value, expiry })
+        }
+        Kind::IncrExpiring(pb::IncrExpiring { by, expiry }) => {
+            Op::IncrExpiring(ops::IncrExpiring { key, by, expiry: checked_expiry(expiry)? })
+        }
+        Kind::Expire(expiry) => {
+            Op::SetExpiry(ops::SetExpiry { key, expiry: Some(checked_expiry(Some(expiry))?) })
+        }
+        Kind::Persist(_) => Op::SetExpiry(ops::SetExpiry { key, expiry: None }),
+        Kind::Get(_) => Op::Get(ops::Get { key }),
+        Kind::CheckAbsent(_) => check(key, Expected::Absent),
+        Kind::CheckWrittenAt(ts) => check(key, Expected::WrittenAt(Timestamp(ts))),
+        Kind::CheckValue(value) => check(key, Expected::Value(checked_value(value)?)),
+        Kind::Add(pb::Add { min: Some(min), max: Some(max), .. }) if min > max => {
+            return Err(invalid(format!("the minimum {min} of an add is above its maximum {max}")));
+        }
+        Kind::Add(pb::Add { by, min, max, expiry }) => {
+            let expiry = expiry.map(|expiry| checked_expiry(Some(expiry))).transpose()?;
+            Op::Add(ops::Add { key, by, min, max, expiry })
+        }
+    })
+}
+
+fn result_of_op(result: OpResult) -> pb::OpResult {
+    let (result, ts) = match result {
+        OpResult::Earlier { ts, result } => (*result, Some(ts.get())),
+        result => (result, None),
+    };
+    let kind = match result {
+        // Unreachable: `Earlier` is never nested, and the others are not results of a client's operations.
+        OpResult::Earlier { .. } | OpResult::Txn(_) | OpResult::Settled(_) => {
+            return pb::OpResult::default();
+        }
+        OpResult::Put => op_result::Kind::Put(pb::Unit {}),
+        OpResult::Deleted { existed } => op_result::Kind::Existed(existed),
+        OpResult::Cas { applied, current } => {
+            let current_forgotten = false;
+            op_result::Kind::Cas(pb::CasResult { applied, current, current_forgotten })
+        }
+        OpResult::CasLost => op_result::Kind::Cas(pb::CasResult {
+            applied: false,
+            current: None,
+            current_forgotten: true,
+        }),
+        OpResult::Incr { value } => op_result::Kind::Value(value),
+        OpResult::Refused { reason } => op_result::Kind::Refused(reason.to_string()),
+        OpResult::Got { value, expires_at } => op_result::Kind::Got(pb::GetResult {
+            value,
+            expires_at: expires_at.map(Timestamp::get),
+        }),
+        OpResult::Checked => op_result::Kind::Checked(pb::Unit {}),
+        OpResult::ExpirySet { existed, had_expiry } => {
+            op_result::Kind::ExpirySet(pb::ExpiryResult { existed, had_expiry })
+        }
+        // Older clients do not know this kind, and report the write as indeterminate.
+        OpResult::Queued | OpResult::Forgotten => op_result::Kind::Forgotten(pb::Unit {}),
+    };
+    pb::OpResult { kind: Some(kind), ts }
 }
 
 pub(super) fn write_result(outcome: WriteOutcome) -> pb::WriteBatchResult {
-    let result = |result| {
-        let (result, ts) = match result {
-            OpResult::Earlier { ts, result } => (*result, Some(ts.get())),
-            result => (result, None),
-        };
-        let kind = match result {
-            // Unreachable: `Earlier` is never nested.
-            OpResult::Earlier { .. } => return pb::OpResult::default(),
-            OpResult::Put => op_result::Kind::Put(pb::Unit {}),
-            OpResult::Deleted { existed } => op_result::Kind::Existed(existed),
-            OpResult::Cas { applied, current } => {
-                let current_forgotten = false;
-                op_result::Kind::Cas(pb::CasResult { applied, current, current_forgotten })
-            }
-            OpResult::CasLost => op_result::Kind::Cas(pb::CasResult {
-                applied: false,
-                current: None,
-                current_forgotten: true,
-            }),
-            OpResult::Incr { value } => op_result::Kind::Value(value),
-            OpResult::Refused { reason } => op_result::Kind::Refused(reason.to_string()),
-        };
-        pb::OpResult { kind: Some(kind), ts }
-    };
     pb::WriteBatchResult {
         ts: outcome.ts.get(),
         index: outcome.index,
         is_contended: false,
-        results: outcome.results.into_iter().map(result).collect(),
+        results: outcome.results.into_iter().map(result_of_op).collect(),
+    }
+}
+
+/// The response to a write or to a step.
+pub(super) fn write_body(outcome: WriteOutcome) -> pb::range_response::Body {
+    if let [OpResult::Txn(reply)] = &outcome.results[..] {
+        return pb::range_response::Body::Step(isotherm_codec::encode(&**reply).into());
+    }
+    pb::range_response::Body::Write(write_result(outcome))
+}
+
+pub(super) fn transact_result(finished: Finished) -> pb::TransactResult {
+    use failed_guard::Reason;
+    match finished {
+        Finished::Committed { at, results } => {
+            let results = results.into_iter().map(result_of_op).collect();
+            pb::TransactResult { ts: at.ts.get(), results, failed_guard: None }
+        }
+        Finished::GuardFailed(GuardFailure { number, reason }) => {
+            let reason = match reason {
+                GuardReason::Exists => Reason::Exists,
+                GuardReason::Absent => Reason::Absent,
+                GuardReason::Changed => Reason::Changed,
+                GuardReason::NotANumber => Reason::NotANumber,
+                GuardReason::Overflow => Reason::Overflow,
+                GuardReason::BelowMin => Reason::BelowMin,
+                GuardReason::AboveMax => Reason::AboveMax,
+            };
+            let failed_guard = Some(pb::FailedGuard { number, reason: reason.into() });
+            pb::TransactResult { failed_guard, ..pb::TransactResult::default() }
+        }
     }
 }
 
 pub(super) fn point_read(read: pb::ReadPoint) -> Result<PointRead, RangeError> {
     if read.txn != 0 {
-        return Err(invalid("this version does not support transactions"));
+        return Err(invalid("the field txn is reserved: send a transaction as one request"));
     }
     check_key(&read.key)?;
     Ok(PointRead { key: read.key, at: read.at.map(Timestamp) })
@@ -125,9 +256,13 @@ pub(super) fn point_read(read: pb::ReadPoint) -> Result<PointRead, RangeError> {
 
 pub(super) fn point_result(row: Option<Row>) -> pb::PointResult {
     match row {
-        Some(row) => {
-            pb::PointResult { found: true, value: row.value, ts: row.ts.get(), index: row.index }
-        }
+        Some(row) => pb::PointResult {
+            found: true,
+            value: row.value,
+            ts: row.ts.get(),
+            index: row.index,
+            expires_at: row.expires_at.map(Timestamp::get),
+        },
         None => pb::PointResult::default(),
     }
 }
@@ -144,7 +279,7 @@ pub(super) fn key_range(span: Option<pb::KeyRange>) -> Result<KeyRange, RangeErr
 
 pub(super) fn page_read(read: pb::ReadPage) -> Result<PageRead, RangeError> {
     if read.txn != 0 {
-        return Err(invalid("this version does not support transactions"));
+        return Err(invalid("the field txn is reserved: send a transaction as one request"));
     }
     Ok(PageRead {
         span: key_range(read.span)?,
@@ -157,7 +292,12 @@ pub(super) fn page_read(read: pb::ReadPage) -> Result<PageRead, RangeError> {
 }
 
 pub(super) fn page_result(page: Page) -> pb::PageResult {
-    let row = |(key, row): (Key, Row)| pb::Row { key, value: row.value, ts: row.ts.get() };
+    let row = |(key, row): (Key, Row)| pb::Row {
+        key,
+        value: row.value,
+        ts: row.ts.get(),
+        expires_at: row.expires_at.map(Timestamp::get),
+    };
     pb::PageResult {
         at: page.at.get(),
         covered: Some((&page.covered).into()),
@@ -176,11 +316,11 @@ pub(super) fn wire_error(error: RangeError) -> WireError {
         RangeError::NotLeader { .. } => Code::NotLeader,
         RangeError::EpochMismatch { .. } => Code::EpochMismatch,
         RangeError::RangeNotFound(_) => Code::RangeNotFound,
-        RangeError::Busy { .. } | RangeError::NoTimestamps => Code::Busy,
+        RangeError::Busy { .. } | RangeError::NoTimestamps | RangeError::Waiting(_) => Code::Busy,
         RangeError::DiskFull => Code::DiskFull,
         RangeError::Invalid(_) => Code::Invalid,
         RangeError::TooLarge(_) => Code::TooLarge,
-        RangeError::Indeterminate => Code::Indeterminate,
+        RangeError::Indeterminate | RangeError::ResultPending => Code::Indeterminate,
         RangeError::Stale => Code::Stale,
         RangeError::Expired => Code::Expired,
         RangeError::SnapshotTooOld { .. } => Code::SnapshotTooOld,
@@ -197,6 +337,7 @@ pub(super) fn wire_error(error: RangeError) -> WireError {
         }
         RangeError::Busy { retry_after } => wire.0.retry_after_ms = millis(retry_after),
         RangeError::NoTimestamps => wire.0.retry_after_ms = millis(NO_TIMESTAMPS_PAUSE),
+        RangeError::Waiting(_) => wire.0.retry_after_ms = millis(WAITING_PAUSE),
         RangeError::SnapshotTooOld { safe_point } => wire.0.safe_point = safe_point.get(),
         _ => {}
     }

@@ -1,6 +1,6 @@
 //! Damaged requests to a range.
 
-use super::convert::{numbered_request, page_read, point_read, write_request};
+use super::convert::{numbered_request, page_read, point_read, transaction, write_request};
 use isotherm_fuzz::fuzz;
 use isotherm_proto::internal as pb;
 use isotherm_rangestore::{Op, WriteRequest};
@@ -34,7 +34,10 @@ fn check_request(request: &WriteRequest, batch: &pb::WriteBatch) {
     assert!((1..=limits::BATCH_OPS_MAX).contains(&request.ops.len()));
     for (op, sent) in request.ops.iter().zip(&batch.ops) {
         assert!((1..=limits::KEY_BYTES_MAX).contains(&op.write.key().len()));
-        assert_eq!(Write::try_from(sent.clone()).ok().map(Op::from).as_ref(), Some(&op.write));
+        match Write::try_from(sent.clone()) {
+            Ok(write) => assert_eq!(Op::from(write), op.write),
+            Err(_) => assert!(op.write.expiry().is_some() || matches!(op.write, Op::SetExpiry(_))),
+        }
     }
 }
 
@@ -48,6 +51,13 @@ fn damaged_batch_is_refused_or_keeps_the_limits() {
         {
             check_request(&request, &sent);
             assert!(!request.is_numbered());
+        }
+        if let Ok(sent) = pb::WriteBatch::decode(input)
+            && let Ok(request) =
+                transaction(pb::Transact { batch: Some(sent.clone()), skip_results: false })
+        {
+            assert!((1..=limits::TRANSACTION_OPS_MAX).contains(&request.ops.len()));
+            assert!(request.ops.iter().map(Op::key).eq(sent.ops.iter().map(|op| &op.key)));
         }
         if let Ok(sent) = pb::NumberedBatch::decode(input)
             && let Ok(request) = numbered_request(sent.clone())

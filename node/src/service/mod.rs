@@ -2,6 +2,7 @@
 //!
 //! * `range`, `range_stream`: requests of clients that route, sent to the leader of a range;
 //! * `write_groups`: the small writes of one message, by range;
+//! * `transactions`: transactions, which `isotherm_txn` coordinates, and their steps;
 //! * `routes`: descriptors, leaders and addresses of the ranges that this node hosts;
 //! * `aggregate`: aggregates over the ranges that this node leads, which `isotherm_query` computes;
 //! * `replica`: membership changes, requested from the leader by the meta service;
@@ -28,6 +29,7 @@ mod routes;
 #[cfg(test)]
 mod size_tests;
 mod survivor;
+mod transactions;
 mod witness;
 mod write_groups;
 
@@ -37,4 +39,5 @@ pub use range::RangeRpc;
 pub use ready::Ready;
 pub use replica::ReplicaRpc;
 pub use survivor::SurvivorRpc;
+pub use transactions::Transactions;
 pub use witness::WitnessRpc;

@@ -49,7 +49,16 @@ impl RangeRpc {
         let (store, memory) = (ready.store.clone(), ready.memory.stream());
         let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
-        tokio::spawn(range_stream::serve(store, memory, sender, ready.cluster, requests, outbound));
+        let (transactions, cluster) = (ready.transactions.clone(), ready.cluster);
+        tokio::spawn(range_stream::serve(
+            store,
+            transactions,
+            memory,
+            sender,
+            cluster,
+            requests,
+            outbound,
+        ));
         Ok(responses)
     }
 }

@@ -12,13 +12,17 @@
 //! does not fit into the budget is refused as `Busy`, and so is a read whose response does not fit. A write
 //! whose response does not fit is already applied: it is reported as `Indeterminate`, and its retry gets
 //! the result that the range has recorded.
+//!
+//! A read or write that waits for a transaction leaves its group: the transaction may need the response to another
+//! request of that group.
 
 use super::convert::{
-    numbered_request, page_read, page_result, point_read, point_result, wire_error, write_request,
-    write_result,
+    numbered_request, page_read, page_result, point_read, point_result, transaction, wire_error,
+    write_body, write_request, write_result,
 };
 use super::ready::other_cluster;
 use super::request_times::add_times;
+use super::transactions::{Transactions, check_sender, is_node, is_step};
 use super::write_groups::{WriteGroup, WriteGroups};
 use crate::metrics as names;
 use futures::future::BoxFuture;
@@ -31,9 +35,11 @@ use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
 use isotherm_rangestore::{
-    HeldRequests, PointRead, RangeError, Stage, StageTimer, Store, WriteRequest,
+    HeldRequests, Op, PointRead, Progress, RangeError, Stage, StageTimer, Store, WriteOutcome,
+    WriteRequest,
 };
 use isotherm_transport::{ByteBudget, BytesHeld, Coalescer, Principal};
+use isotherm_txn::Transaction;
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
 use isotherm_types::{ClusterId, RangeId};
 use prost::Message;
@@ -66,8 +72,8 @@ struct Completed {
     responses: Vec<RangeResponse>,
     /// The memory budget that they take.
     held: Option<BytesHeld>,
-    /// The operation for the remaining requests. Started once these responses were sent.
-    rest: Option<Operation>,
+    /// The operations for the remaining requests. Started once these responses were sent.
+    rest: Vec<Operation>,
 }
 
 /// State shared by the operations of one message.
@@ -76,9 +82,8 @@ struct Context {
     store: Arc<Store>,
     /// The budget of this stream.
     memory: ByteBudget,
-    /// The rights of the client.
     /// The memory of the message, released with its last operation.
-    _message: Arc<BytesHeld>,
+    message: Arc<BytesHeld>,
 }
 
 impl Context {
@@ -95,16 +100,16 @@ impl Context {
     fn account_all(&self, responses: Vec<RangeResponse>, refused: &RangeError) -> Completed {
         let (bytes, free) = (bytes_of(&responses), responses.len() * RESPONSE_BYTES_FREE);
         if bytes <= free {
-            return Completed { responses, held: None, rest: None };
+            return Completed { responses, held: None, rest: Vec::new() };
         }
         let held = self.memory.try_take(bytes);
         if held.is_some() {
-            return Completed { responses, held, rest: None };
+            return Completed { responses, held, rest: Vec::new() };
         }
         metrics::counter!(names::ANSWERS_REFUSED).increment(responses.len() as u64);
         let refuse = |r: RangeResponse| response(r.id, Err(refused.clone()));
         let responses = responses.into_iter().map(refuse).collect();
-        Completed { responses, held: None, rest: None }
+        Completed { responses, held: None, rest: Vec::new() }
     }
 }
 
@@ -125,7 +130,7 @@ impl Running {
         coalescer: &mut Coalescer,
     ) -> (Vec<RangeResponse>, Option<BytesHeld>, Vec<Operation>) {
         let mut bytes = bytes_of(&first.responses);
-        let (mut responses, mut rest) = (first.responses, Vec::from_iter(first.rest));
+        let (mut responses, mut rest) = (first.responses, first.rest);
         let mut held = first.held;
         let mut before_pause = None;
         while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
@@ -206,6 +211,7 @@ type Reads = HashMap<(RangeId, u64), PointReads>;
 /// Serves one stream until the client closes it.
 pub async fn serve(
     store: Arc<Store>,
+    transactions: Arc<Transactions>,
     memory: ByteBudget,
     sender: Principal,
     cluster: ClusterId,
@@ -226,7 +232,7 @@ pub async fn serve(
                         other if other != 0 && other != cluster.get() => {
                             refuse_all(message, &other_cluster(cluster, ClusterId(other)))
                         }
-                        _ => start(&store, &memory, &sender, message, &mut running),
+                        _ => start(&store, &transactions, &memory, &sender, message, &mut running),
                     };
                     if refused.is_empty() {
                         continue;
@@ -248,7 +254,7 @@ pub async fn serve(
                         sender.clip_error(error);
                     }
                 }
-                if !send(&outbound, responses, held).await {
+                if !responses.is_empty() && !send(&outbound, responses, held).await {
                     return;
                 }
                 running.operations.extend(rest);
@@ -296,6 +302,7 @@ fn refuse_all(message: RangeRequests, error: &WireError) -> Vec<RangeResponse> {
 /// Starts the operations of a message; returns the responses to requests that are refused at once.
 fn start(
     store: &Arc<Store>,
+    transactions: &Arc<Transactions>,
     memory: &ByteBudget,
     sender: &Principal,
     message: RangeRequests,
@@ -311,27 +318,36 @@ fn start(
     let bytes = message.encoded_len()
         + message.requests.len() * OPERATION_BYTES
         + numbered.sum::<usize>() * NUMBER_BYTES;
-    let Some(held) = memory.try_take(bytes) else {
+    let are_steps = message.requests.iter().all(is_step) && is_node(sender);
+    let budget = if are_steps { &transactions.step_memory } else { memory };
+    let Some(held) = budget.try_take(bytes) else {
         metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory")
             .increment(message.requests.len() as u64);
         let refused = message.requests.into_iter().map(|request| response(request.id, Err(busy())));
         return refused.collect();
     };
     let (store, memory) = (store.clone(), memory.clone());
-    let context = Context { store, memory, _message: Arc::new(held) };
+    let context = Context { store, memory, message: Arc::new(held) };
     let mut refused = Vec::new();
     let mut reads: Reads = HashMap::new();
     let mut writes = WriteGroups::default();
     for request in message.requests {
         let id = request.id;
-        if running.unanswered >= OPERATIONS_MAX {
+        // Otherwise steps that wait for keys could keep out those that free them.
+        if running.unanswered >= OPERATIONS_MAX && !are_steps {
             refused.push(response(id, Err(busy())));
+            continue;
+        }
+        if let Err(error) = check_sender(&request, sender) {
+            refused.push(response(id, Err(error)));
             continue;
         }
         let request =
             Authorized::new(request, sender).map_err(|e| RangeError::Condition(e.to_string()));
         let scans = &running.scans;
-        match request.and_then(|r| operation(&context, r, &mut reads, &mut writes, scans)) {
+        match request
+            .and_then(|r| operation(&context, transactions, r, &mut reads, &mut writes, scans))
+        {
             Ok(operation) => {
                 running.unanswered += 1;
                 running.operations.extend(operation);
@@ -360,7 +376,7 @@ fn read_points(
         let timeout = until.saturating_duration_since(Instant::now());
         let held = held_reads(left.len(), left.iter().map(|(_, read)| read.key.len()).sum());
         let timeout = context.store.hold(range, held, timeout).await;
-        let rows = match context.store.read_many(range, version, reads, timeout).await {
+        let rows = match context.store.start_reads(range, version, reads, timeout).await {
             Ok(rows) if !rows.is_empty() => rows,
             failed => {
                 let none =
@@ -370,12 +386,23 @@ fn read_points(
                 return context.account_all(left.drain(..).map(refused).collect(), &error);
             }
         };
-        let done = left.drain(..rows.len()).zip(rows);
-        let read = |row| Ok(range_response::Body::Read(point_result(row)));
-        let responses = done.map(|((id, _), row)| response(id, read(row))).collect();
-        let is_done = left.is_empty();
+        let (mut responses, mut rest) = (Vec::with_capacity(rows.len()), Vec::new());
+        let body = |row| range_response::Body::Read(point_result(row));
+        for ((id, _), row) in left.drain(..rows.len()).zip(rows) {
+            match row {
+                Progress::Done(row) => responses.push(response(id, row.map(body))),
+                Progress::Waiting(row) => {
+                    let context = context.clone();
+                    rest.push(
+                        row.map(move |row| context.account(id, row.map(body), busy())).boxed(),
+                    );
+                }
+            }
+        }
         let accounted = context.account_all(responses, &busy());
-        let rest = (!is_done).then(|| read_points(context, range, version, left, until));
+        if !left.is_empty() {
+            rest.push(read_points(context, range, version, left, until));
+        }
         Completed { rest, ..accounted }
     }
     .boxed()
@@ -413,27 +440,68 @@ async fn spawned(
     id: u64,
     operation: impl Future<Output = Completed> + Send + 'static,
 ) -> Completed {
-    let task = AbortOnDropHandle::new(tokio::spawn(operation));
+    joined(id, AbortOnDropHandle::new(tokio::spawn(operation))).await
+}
+
+async fn joined(id: u64, task: AbortOnDropHandle<Completed>) -> Completed {
     task.await.unwrap_or_else(|_| Completed {
         responses: vec![response(id, Err(RangeError::Indeterminate))],
         held: None,
-        rest: None,
+        rest: Vec::new(),
     })
 }
 
 /// The operation of a group of small writes.
 fn write_group(context: Context, group: WriteGroup) -> Operation {
-    let WriteGroup { range, version, ids, writes, timeout } = group;
+    let WriteGroup { range, version, ids, writes, timeout, .. } = group;
     async move {
         let timeout = context.store.hold(range, held_writes(&writes), timeout).await;
-        let results = context.store.write_group(range, version, writes, timeout, None).await;
-        let results = results.unwrap_or_else(|error| vec![Err(error); ids.len()]);
-        let responses = ids.into_iter().zip(results).map(|(id, result)| {
-            response(id, result.map(|o| range_response::Body::Write(write_result(o))))
+        let started = context.store.start_writes(range, version, writes, timeout, None).await;
+        let started = started.unwrap_or_else(|error| {
+            ids.iter().map(|_| Progress::Done(Err(error.clone()))).collect()
         });
-        context.account_all(responses.collect(), &RangeError::Indeterminate)
+        let (mut responses, mut rest) = (Vec::with_capacity(ids.len()), Vec::new());
+        for (id, progress) in ids.into_iter().zip(started) {
+            match progress {
+                Progress::Done(outcome) => responses.push(response(id, outcome.map(write_body))),
+                Progress::Waiting(outcome) => {
+                    rest.push(waiting_write(context.clone(), id, outcome))
+                }
+            }
+        }
+        Completed { rest, ..context.account_all(responses, &RangeError::Indeterminate) }
     }
     .boxed()
+}
+
+/// The operation of a write that has left its group. It runs at once in its own task, because writes of other streams
+/// can wait behind it.
+fn waiting_write(
+    context: Context,
+    id: u64,
+    outcome: BoxFuture<'static, Result<WriteOutcome, RangeError>>,
+) -> Operation {
+    let done = outcome.map(move |outcome| {
+        context.account(id, outcome.map(write_body), RangeError::Indeterminate)
+    });
+    joined(id, AbortOnDropHandle::new(tokio::spawn(done))).boxed()
+}
+
+/// The operation of a transaction that this node is to coordinate.
+fn transact_operation(
+    context: Context,
+    transactions: Arc<Transactions>,
+    id: u64,
+    home: (RangeId, u64),
+    transaction: Transaction,
+    timeout: Duration,
+) -> Operation {
+    let may_be_large = transaction.ops.iter().any(Op::may_return_value);
+    let operation = async move {
+        let body = transactions.transact(&context.store, home, transaction, timeout).await;
+        context.account(id, Ok(body), RangeError::Indeterminate)
+    };
+    if may_be_large { spawned(id, operation).boxed() } else { operation.boxed() }
 }
 
 /// The operation of a write that is in no group.
@@ -451,7 +519,7 @@ fn write_operation(
         let timeout = context.store.hold(range, held, timeout).await;
         let outcome =
             context.store.write_timed(range, version, write, timeout, timer.clone()).await;
-        let body = outcome.map(|o| range_response::Body::Write(write_result(o)));
+        let body = outcome.map(write_body);
         let mut done = context.account(id, body, RangeError::Indeterminate);
         add_times(&mut done.responses, timer.as_deref(), Stage::Apply);
         done
@@ -463,6 +531,7 @@ fn write_operation(
 /// writes to `writes`.
 fn operation(
     context: &Context,
+    transactions: &Arc<Transactions>,
     request: Authorized<RangeRequest>,
     reads: &mut Reads,
     writes: &mut WriteGroups,
@@ -512,6 +581,18 @@ fn operation(
         Some(range_request::Body::NumberedWrite(batch)) => {
             let write = numbered_request(batch)?;
             Ok(Some(write_operation(context, id, (range, version), write, timeout, timer)))
+        }
+        Some(range_request::Body::Transact(request)) => {
+            let (home, request) = ((range, version), transaction(request)?);
+            Ok(Some(transact_operation(context, transactions.clone(), id, home, request, timeout)))
+        }
+        Some(range_request::Body::Step(step)) => {
+            let write = transactions.admit(&step, context.message.bytes())?;
+            if WriteGroups::accepts(&write) {
+                writes.add(id, (range, version), write, timeout);
+                return Ok(None);
+            }
+            Ok(Some(write_operation(context, id, (range, version), write, timeout, None)))
         }
         Some(range_request::Body::Scan(read)) => {
             let (read, scans) = (page_read(read)?, scans.clone());

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use isotherm_proto::internal::{self as pb, write_op::Kind};
 use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, TEXT_BYTES_MAX,
-    VALUE_BYTES_MAX,
+    TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX,
 };
 use prost::Message;
 
@@ -102,6 +102,43 @@ fn oversized_write_is_refused() {
         let refused = bytes(&bad).unwrap_err().to_string();
         assert!(refused.contains(limit), "{bad_bytes} bytes: {refused}");
     }
+}
+
+#[test]
+fn transaction_beyond_a_limit_is_refused() {
+    let keys = |count: usize| -> Vec<_> {
+        (0..count).map(|n| pb::WriteOp { key: n.to_string().into(), ..put(1, 1) }).collect()
+    };
+    let bytes = |less: usize| vec![put(1, VALUE_BYTES_MAX), put(1, VALUE_BYTES_MAX - less)];
+    let expire = |ms| {
+        let kind = Some(Kind::Expire(isotherm_types::Expiry::AfterMs(ms).into()));
+        vec![pb::WriteOp { key: text(1), kind }]
+    };
+    let check =
+        |ops| convert::transaction(pb::Transact { batch: Some(batch(ops)), skip_results: false });
+    for (good, bad, limit) in [
+        (keys(1), keys(0), "no operations"),
+        (keys(TRANSACTION_KEYS_MAX), keys(TRANSACTION_KEYS_MAX + 1), "1001 keys"),
+        (
+            vec![put(1, 1); TRANSACTION_OPS_MAX],
+            vec![put(1, 1); TRANSACTION_OPS_MAX + 1],
+            "2001 operations",
+        ),
+        (bytes(2), bytes(1), "2097153 bytes"),
+        (expire(1), expire(0), "time to live"),
+        (expire(TTL_MS_MAX), expire(TTL_MS_MAX + 1), "time to live"),
+    ] {
+        assert_eq!(check(good).err(), None, "{limit}");
+        let refused = check(bad).map(drop).unwrap_err().to_string();
+        assert!(refused.contains(limit), "{refused}");
+    }
+}
+
+#[test]
+fn guard_outside_of_a_transaction_is_refused() {
+    let guard = pb::WriteOp { key: text(1), kind: Some(Kind::CheckAbsent(pb::Unit {})) };
+    let refused = convert::write_request(batch(vec![put(1, 1), guard])).unwrap_err().to_string();
+    assert!(refused.contains("only in a transaction"), "{refused}");
 }
 
 #[test]

@@ -9,6 +9,8 @@ use std::time::Duration;
 const WRITES_MAX: usize = 64;
 /// Largest write in a group, in bytes, for the same reason.
 const WRITE_BYTES_MAX: usize = 2 << 10;
+/// Most keys of a step in a group. Each counts as a write.
+const STEP_KEYS_MAX: usize = 8;
 
 /// Writes to one version of a range.
 pub(super) struct WriteGroup {
@@ -19,6 +21,8 @@ pub(super) struct WriteGroup {
     pub writes: Vec<WriteRequest>,
     /// The shortest timeout of the requests.
     pub timeout: Duration,
+    /// Number of keys of all writes.
+    keys: usize,
 }
 
 /// What the writes of a group have in common: range, version, rounded timeout, and whether a nearly full disk accepts them.
@@ -34,8 +38,14 @@ pub(super) struct WriteGroups {
 impl WriteGroups {
     /// Whether `write` and its response are small enough for a group.
     pub fn accepts(write: &WriteRequest) -> bool {
-        matches!(&write.ops[..], [op] if !op.write.may_return_value())
-            && write.size_bytes() <= WRITE_BYTES_MAX
+        let is_simple = match write.as_step() {
+            Some(step) => {
+                step.keys().count() <= STEP_KEYS_MAX
+                    && !step.ops().iter().any(|op| op.op.may_return_value())
+            }
+            None => matches!(&write.ops[..], [op] if !op.write.may_return_value()),
+        };
+        is_simple && write.size_bytes() <= WRITE_BYTES_MAX
     }
 
     /// Adds the write of the request `id`.
@@ -47,14 +57,17 @@ impl WriteGroups {
         timeout: Duration,
     ) {
         let common = (range, version, rounded_ms(timeout), write.frees_disk_space());
-        let new = || WriteGroup { range, version, ids: Vec::new(), writes: Vec::new(), timeout };
+        let new =
+            || WriteGroup { range, version, ids: Vec::new(), writes: Vec::new(), timeout, keys: 0 };
         let group = self.open.entry(common).or_insert_with(new);
+        let keys = write.as_step().map_or(1, |step| step.keys().count());
+        if group.keys + keys > WRITES_MAX {
+            self.full.push(std::mem::replace(group, new()));
+        }
+        group.keys += keys;
         group.ids.push(id);
         group.writes.push(write);
         group.timeout = timeout.min(group.timeout);
-        if group.writes.len() == WRITES_MAX {
-            self.full.extend(self.open.remove(&common));
-        }
     }
 
     /// All groups.

@@ -2,11 +2,20 @@
 
 use super::call::read_between;
 use crate::request::{Access, UsesData};
-use isotherm_proto::internal::{self, range_request::Body};
+use isotherm_proto::internal::{self, range_request::Body, write_op::Kind};
 use isotherm_types::KeyRange;
 
 fn read_of(span: Option<&internal::KeyRange>) -> (Access, KeyRange) {
     span.map_or((Access::Read, KeyRange::all()), |span| read_between(&span.start, &span.end))
+}
+
+fn access_of(op: &internal::WriteOp) -> Access {
+    match op.kind {
+        Some(
+            Kind::Get(_) | Kind::CheckAbsent(_) | Kind::CheckWrittenAt(_) | Kind::CheckValue(_),
+        ) => Access::Read,
+        _ => Access::Write,
+    }
 }
 
 impl UsesData for internal::AggregateRequest {
@@ -24,11 +33,33 @@ impl UsesData for internal::RangeRequest {
             Some(Body::NumberedWrite(numbered)) => {
                 numbered.batch.as_ref().map_or(&[][..], |batch| &batch.ops)
             }
-            None => &[],
+            Some(Body::Transact(transact)) => {
+                transact.batch.as_ref().map_or(&[][..], |batch| &batch.ops)
+            }
+            // The node refuses a step from every sender but another node.
+            Some(Body::Step(_)) | None => &[],
         };
         match ops {
             [] => vec![(Access::Write, KeyRange::all())],
-            ops => ops.iter().map(|op| (Access::Write, KeyRange::point(&op.key))).collect(),
+            ops => ops.iter().map(|op| (access_of(op), KeyRange::point(&op.key))).collect(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn routed_transaction_uses_the_keys_of_its_guards_too() {
+        let ops = [("a", Kind::CheckWrittenAt(1)), ("b", Kind::Add(internal::Add::default()))]
+            .map(|(key, kind)| internal::WriteOp { key: key.into(), kind: Some(kind) });
+        let batch = Some(internal::WriteBatch { ops: ops.into(), ..Default::default() });
+        let body = Some(Body::Transact(internal::Transact { batch, skip_results: false }));
+        let uses = internal::RangeRequest { body, ..Default::default() }.uses();
+        assert_eq!(
+            uses,
+            [(Access::Read, KeyRange::point(b"a")), (Access::Write, KeyRange::point(b"b"))]
+        );
     }
 }

@@ -1,0 +1,123 @@
+//! Transactions that this node coordinates, and the admission of the steps that it receives.
+//!
+//! Steps have a memory budget of their own, because requests that wait for them can fill the common one.
+
+use super::convert::{step_request, transact_result, wire_error};
+use crate::metrics as names;
+use crate::step_sender::StepSender;
+use isotherm_gateway::BUSY_PAUSE;
+use isotherm_net::{AuditKind, Role};
+use isotherm_proto::internal::{RangeRequest, range_request, range_response};
+use isotherm_rangestore::{HeldRequests, Op, RangeError, Store, Unfinished, WriteRequest};
+use isotherm_transport::{ByteBudget, Principal};
+use isotherm_txn::{Abandoned, Coordinator, Transaction};
+use isotherm_types::RangeId;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// The coordinator and the steps each get the memory of requests divided by this, in addition to it.
+const MEMORY_PART: usize = 8;
+
+/// The part of a node in transactions.
+pub struct Transactions {
+    coordinator: Coordinator<StepSender>,
+    pub(super) step_memory: ByteBudget,
+}
+
+impl Transactions {
+    /// Also starts the resolver for the ranges that `store` leads, which runs until `stop`.
+    pub fn start(
+        sender: StepSender,
+        store: Arc<Store>,
+        request_memory_bytes: usize,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        let bytes_max = request_memory_bytes / MEMORY_PART;
+        let coordinator = Coordinator::new(sender, bytes_max);
+        let transactions = Arc::new(Self { coordinator, step_memory: ByteBudget::new(bytes_max) });
+        let find = move || {
+            let Unfinished { undecided, committed, aborted } = store.unfinished_transactions();
+            Abandoned { undecided, committed, aborted }
+        };
+        let own = transactions.clone();
+        tokio::spawn(isotherm_task::until("resolver of transactions", stop.clone(), async move {
+            stop.run_until_cancelled(own.coordinator.run_resolver(find)).await
+        }));
+        transactions
+    }
+
+    /// Coordinates `transaction`, if this node leads its home `range`.
+    pub(super) async fn transact(
+        &self,
+        store: &Store,
+        (range, version): (RangeId, u64),
+        transaction: Transaction,
+        timeout: Duration,
+    ) -> range_response::Body {
+        let bytes = transaction.ops.iter().map(Op::size_bytes).sum();
+        let held = HeldRequests { count: 1, bytes, are_writes: true };
+        let timeout = store.hold(range, held, timeout).await;
+        let finished = match store.check_coordinator(range, version) {
+            Ok(()) => self.coordinator.transact(transaction, timeout).await,
+            Err(error) => Err(wire_error(error)),
+        };
+        match finished {
+            Ok(finished) => range_response::Body::Transact(transact_result(finished)),
+            Err(error) => range_response::Body::Error(error.into()),
+        }
+    }
+
+    /// The write of a step whose message takes `message_bytes`. Half of the memory is kept for steps that free keys.
+    pub(super) fn admit(
+        &self,
+        step: &[u8],
+        message_bytes: usize,
+    ) -> Result<WriteRequest, RangeError> {
+        let write = step_request(step)?;
+        let takes_keys = write.as_step().is_some_and(|step| !step.ops().is_empty());
+        let memory = &self.step_memory;
+        if takes_keys && memory.used().saturating_sub(message_bytes) > memory.bytes_max() / 2 {
+            metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory").increment(1);
+            return Err(RangeError::Busy { retry_after: BUSY_PAUSE });
+        }
+        Ok(write)
+    }
+}
+
+pub(super) fn is_step(request: &RangeRequest) -> bool {
+    matches!(request.body, Some(range_request::Body::Step(_)))
+}
+
+/// Whether `sender` has the rights of a node. Without certificates every sender has.
+pub(super) fn is_node(sender: &Principal) -> bool {
+    sender.peer().is_none_or(|peer| peer.role == Role::Node)
+}
+
+/// Refuses a step unless a node sent it: a step can name any commit timestamp.
+pub(super) fn check_sender(request: &RangeRequest, sender: &Principal) -> Result<(), RangeError> {
+    if !is_step(request) || is_node(sender) {
+        return Ok(());
+    }
+    let why = "only nodes may send the steps of a transaction";
+    metrics::counter!(names::REQUESTS_REFUSED, "reason" => "rights").increment(1);
+    sender.audit(AuditKind::Refusal, &[("why", why)]);
+    Err(RangeError::Condition(why.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use isotherm_net::Peer;
+
+    #[test]
+    fn only_nodes_may_send_steps() {
+        let body = Some(range_request::Body::Step("step".into()));
+        let step = RangeRequest { body, ..RangeRequest::default() };
+        let may = [Role::Client, Role::Admin, Role::Node].map(|role| {
+            let peer = Peer { role, name: "sender".into(), grants: None };
+            check_sender(&step, &Principal::new(peer, ([127, 0, 0, 1], 1).into())).is_ok()
+        });
+        assert_eq!(may, [false, false, true]);
+    }
+}
