@@ -12,7 +12,6 @@ use std::time::Duration;
 
 /// The ranges of the cluster, as the coordinator of this node reaches them.
 pub struct StepSender {
-    /// Used only for steps. In the streams of the gateway they would queue behind the requests that wait for them.
     pub client: Client,
     pub oracle: Oracle,
 }

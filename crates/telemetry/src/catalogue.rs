@@ -197,6 +197,14 @@ const REQUESTS: &[Metric] = &[
     ),
     (Counter, "isotherm_scanned_rows_total", "Rows read by aggregates"),
     (Counter, "isotherm_scanned_bytes_total", "Bytes of keys and values read by aggregates"),
+    (Counter, "isotherm_transactions_total", "Transactions that this node coordinated, by outcome"),
+    (Histogram, "isotherm_transaction_seconds", "Time that coordinated transactions took"),
+    (Counter, "isotherm_transaction_retries_total", "Aborted attempts of transactions, by reason"),
+    (
+        Counter,
+        "isotherm_transaction_recoveries_total",
+        "Tries to finish a transaction without its coordinator, by outcome",
+    ),
     (Counter, "isotherm_timestamp_requests_total", "Requests for timestamps to the meta service"),
     (Counter, "isotherm_timestamps_total", "Timestamps requested"),
     (

@@ -57,6 +57,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-copier", &["backup", "client", "net", "task", "types"]),
     // Asks the processes directly, and works without routes.
     ("isotherm-recovery", &["proto", "transport", "types"]),
+    // Sends steps through a trait, which the node implements. Of `proto` it uses only errors.
+    ("isotherm-txn", &["proto", "rangestate", "types"]),
     // Shows what the client reads.
     ("isotherm-console", &["client", "types"]),
     // The gateway of a node is a client of its own cluster.
@@ -67,6 +69,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "aggregate",
             "backup",
             "client",
+            "codec",
             "console",
             "copier",
             "gateway",
@@ -74,12 +77,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "query",
             "raft-transport",
+            "rangestate",
             "rangestore",
             "recovery",
             "storage",
             "task",
             "transport",
             "telemetry",
+            "txn",
             "proto",
             "types",
         ],

@@ -12,6 +12,7 @@ use isotherm_rangestate::txn::{
 };
 use isotherm_types::request::Write;
 use isotherm_types::{Key, KeyRange, SessionId, Timestamp, WriteId};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -21,18 +22,21 @@ const AT: Position = Position { ts: Timestamp(9), index: 0 };
 
 type Call = (TxnStep, oneshot::Sender<Sent>);
 
-/// Each key is a range, for which the test responds.
-struct Scripted(mpsc::UnboundedSender<Call>);
+/// Ranges for which the test responds, and whether they were split. Until then, keys with the same first byte share one.
+struct Scripted(mpsc::UnboundedSender<Call>, AtomicBool);
 
 impl Ranges for Scripted {
     async fn locate(&self, key: &Key, _: Duration) -> Result<KeyRange, WireError> {
-        Ok(KeyRange::point(key))
+        let is_split = self.1.load(Ordering::Relaxed);
+        Ok(if is_split { KeyRange::point(key) } else { KeyRange::prefix(&key[..1]) })
     }
 
     async fn send(&self, step: &TxnStep, _: Duration) -> Sent {
         let (reply, replied) = oneshot::channel();
         let _ = self.0.send((step.clone(), reply));
-        replied.await.unwrap_or_else(|_| failure(Code::Indeterminate))
+        let sent = replied.await.unwrap_or_else(|_| failure(Code::Indeterminate));
+        self.1.fetch_or(matches!(sent.reply, Err(StepError::Regroup)), Ordering::Relaxed);
+        sent
     }
 
     async fn timestamp(&self) -> Result<Timestamp, WireError> {
@@ -86,7 +90,7 @@ impl Calls {
 /// A coordinator with memory for one transaction.
 fn scripted() -> (Coordinator<Scripted>, Calls) {
     let (sender, calls) = mpsc::unbounded_channel();
-    (Coordinator::new(Scripted(sender), 1), Calls(calls))
+    (Coordinator::new(Scripted(sender, AtomicBool::new(false)), 1), Calls(calls))
 }
 
 fn transfer() -> Transaction {
@@ -111,6 +115,23 @@ fn prepared() -> StepReply {
 
 fn conflict() -> StepReply {
     StepReply::Yield(Conflict { key: "a".into(), oldest: None })
+}
+
+#[tokio::test]
+async fn prepare_is_divided_after_a_split_and_commit_gets_the_earliest_deadline() {
+    let (coordinator, mut calls) = scripted();
+    let mut transaction = transfer();
+    transaction.ops.push(Write::incr("b2", 3).into());
+    tokio::spawn(async move { coordinator.transact(transaction, WAIT).await });
+    let split = Sent { reply: Err(StepError::Regroup), is_in_doubt: false };
+    assert_eq!(calls.respond("Prepare", split).await.ops().len(), 2);
+    for deadline in [20, 30] {
+        let reply = StepReply::Prepared { before: Some(Timestamp(deadline)) };
+        assert_eq!(calls.reply("Prepare", reply).await.ops().len(), 1);
+    }
+    let step = calls.reply("Commit", conflict()).await;
+    let TxnStep::Commit { others, before, .. } = &step else { panic!("{step:?}") };
+    assert_eq!((others.len(), *before), (2, Some(Timestamp(20))));
 }
 
 #[tokio::test]

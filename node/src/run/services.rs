@@ -50,10 +50,8 @@ pub struct Services {
     /// Receives the messages of replicas on other nodes.
     inbox: Inbox,
     range_rpc: RangeRpc,
-    /// Executes the requests of the gateway, and reads the rows of backups.
+    /// Executes the requests of the gateway, sends the steps of transactions, and reads the rows of backups.
     client: Client,
-    /// Sends the steps of transactions.
-    step_client: Client,
     memory: RequestMemory,
     stream_idle: Duration,
 }
@@ -80,11 +78,8 @@ impl Services {
             incarnations.learn(peer.node, peer.incarnation);
         }
         let (inbox, range_rpc) = (Inbox::default(), RangeRpc::default());
-        let (client, step_client) =
-            (connect_client(process, start)?, connect_client(process, start)?);
-        for client in [&client, &step_client] {
-            client.embed_in(Arc::new(Loopback::new(identity.node, &range_rpc, stop.clone())));
-        }
+        let client = connect_client(process, start)?;
+        client.embed_in(Arc::new(Loopback::new(identity.node, &range_rpc, stop.clone())));
         let raft = raft_server(
             Arc::new(inbox.clone()),
             cluster,
@@ -115,19 +110,7 @@ impl Services {
         let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
         let routes = routes.add_service(SurvivorRpc::server(&range_rpc, exclusions));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
-        Ok((
-            Self {
-                peers,
-                incarnations,
-                inbox,
-                range_rpc,
-                client,
-                step_client,
-                memory,
-                stream_idle,
-            },
-            routes,
-        ))
+        Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
     }
 
     /// From now on requests reach the replicas in `store`. `registered`: see [`Ready::registered`].
@@ -141,7 +124,7 @@ impl Services {
     ) {
         self.inbox.open(store.clone());
         let transactions = Transactions::start(
-            StepSender { client: self.step_client.clone(), oracle: oracle.clone() },
+            StepSender { client: self.client.clone(), oracle: oracle.clone() },
             store.clone(),
             process.config.tuning.request_memory_bytes,
             process.servers.clone(),
@@ -166,7 +149,7 @@ impl Services {
     }
 }
 
-/// A client inside of this node.
+/// The client inside of this node.
 fn connect_client(process: &Process, start: &NodeStart) -> Result<Client, NodeError> {
     let identity = start.registration.identity;
     let meta = process.config.meta.clone();

@@ -1,6 +1,7 @@
 //! The state that the services of a node share.
 
 use super::backup::PieceCopies;
+use super::transactions::Transactions;
 use isotherm_gateway::{RequestMemory, StreamLimits};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
@@ -28,6 +29,8 @@ pub struct Ready {
     pub incarnations: Incarnations,
     /// Computes aggregates over the ranges that this node leads.
     pub queries: Arc<Executor<Store>>,
+    /// Coordinates transactions, and admits their steps.
+    pub transactions: Arc<Transactions>,
     /// Copies pieces of backups.
     pub copies: PieceCopies,
     /// A response stream from which the client reads nothing for this long is ended.

@@ -32,6 +32,7 @@ mod campaign;
 #[cfg(test)]
 mod catch_up_tests;
 mod collect;
+mod coordinate;
 #[cfg(test)]
 mod crash_tests;
 mod create;
