@@ -7,7 +7,7 @@ use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, FUNCTIONS_MAX, GET_MANY_BYTES_MAX,
     GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, OUTCOME_BYTES_MAX,
     OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_KEYS_MAX,
-    SETTING_BYTES_MAX, VALUE_BYTES_MAX,
+    SETTING_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -53,6 +53,22 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.v1.BatchRequest.writes", Items(BATCH_OPS_MAX), "client/src/limits.rs"),
     ("isotherm.v1.BatchResponse.outcomes", Items(BATCH_OPS_MAX), "one per write"),
+("isotherm.v1.GetOperation.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.CheckOperation.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.AddOperation.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.ExpireOperation.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.PersistOperation.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.TtlRequest.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.ExpireRequest.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.PersistRequest.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.TransactRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
+("isotherm.v1.ExpireRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
+("isotherm.v1.PersistRequest.request_id", Bytes(16), "crates/gateway/src/grpc/kv_convert.rs"),
+("isotherm.v1.CheckOperation.value", Bytes(TRANSACTION_BYTES_MAX), "client/src/limits.rs"),
+("isotherm.v1.TransactRequest.operations", Items(TRANSACTION_OPS_MAX), "crates/gateway/src/grpc/transact.rs"),
+("isotherm.v1.TransactResponse.results", Items(TRANSACTION_OPS_MAX), "one per operation"),
+("isotherm.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
+("isotherm.v1.FailedGuard.key", Bytes(KEY_BYTES_MAX), "a key of the request"),
     (
         "isotherm.v1.WriteFailure.message",
         Bytes(OUTCOME_BYTES_MAX),
@@ -151,5 +167,7 @@ pub(super) const WHOLE: &[MessageLimit] = &[
         OUTCOMES_BYTES_MAX + BATCH_OPS_MAX * OP_FRAMING,
         "values and texts together, in results of 40 B: crates/gateway/src/grpc/kv_convert.rs",
     ),
+("isotherm.v1.TransactRequest", TRANSACTION_BYTES_MAX + TRANSACTION_OPS_MAX * 2 * OP_FRAMING, "keys and values together: client/src/limits.rs"),
+("isotherm.v1.TransactResponse", OUTCOMES_BYTES_MAX + TRANSACTION_OPS_MAX * (OP_FRAMING + OUTCOME_BYTES_MAX), "values together: crates/gateway/src/grpc/transact.rs"),
     ("isotherm.v1.ScanPage", PAGE, "pages are cut by bytes: crates/rangestore/src/replica/read.rs"),
 ];
