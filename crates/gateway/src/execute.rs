@@ -7,22 +7,23 @@
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::request::{
-    Batch, CreateIndex, DropIndex, Get, GetMany, Hold, ListIndexes, Now, Release, WriteOne,
+    Batch, CreateIndex, DropIndex, Get, GetMany, GetTtl, Hold, ListIndexes, Now, Release, SetTtl,
+    Transact, WriteOne, with_ttl,
 };
 use crate::responses::{ResponseStream, StreamLimits, response_channel};
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
-use crate::write_kind::Kind;
+use crate::write_kind::{Kind, other_result, written};
 use futures::stream::{self, StreamExt};
 use isotherm_aggregate::Query;
 use isotherm_client::{
-    AggregateOptions, Client, ClientError, ErrorKind, Holding, Index, RangeIndex, Row, ScanOptions,
-    WriteResult,
+    Action, ActionResult, AggregateOptions, Client, ClientError, Entry, ErrorKind, Holding, Index,
+    RangeIndex, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
 };
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
 use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Most messages that wait for a slow client, and their bytes; the scan stops at this limit.
@@ -36,6 +37,17 @@ const MANY_AT_ONCE: usize = 4;
 /// Memory reserved for one `GetMany`, and the time limit for getting it.
 const MANY_MEMORY: u32 = 1 << 20 << 2;
 const MANY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a change of a deadline found.
+#[derive(Debug, Clone, Copy)]
+pub struct TtlSet {
+    /// The timestamp of the change.
+    pub ts: Timestamp,
+    /// Whether the key existed; otherwise nothing was changed.
+    pub existed: bool,
+    /// Whether it had a deadline before.
+    pub had_deadline: bool,
+}
 
 /// Executes authorized requests. Its clones share their memory limits.
 #[derive(Clone)]
@@ -61,13 +73,19 @@ impl Gateway {
         }
     }
 
+    /// Reserves memory for the values of a response.
+    async fn reserve(&self, bytes: u32) -> Result<SemaphorePermit<'_>, GatewayError> {
+        let Ok(Ok(memory)) = timeout(MANY_TIMEOUT, self.memory.acquire_many(bytes)).await else {
+            let why = "too many reads of several keys on this node: try again later";
+            return Err(GatewayError::busy(why));
+        };
+        Ok(memory)
+    }
+
     /// The row of a key, if it has one.
-    pub async fn get(&self, request: Authorized<Get>) -> Result<Option<Row>, GatewayError> {
+    pub async fn get(&self, request: Authorized<Get>) -> Result<Option<Entry>, GatewayError> {
         let Get { key, at } = request.into_inner();
-        Ok(match at {
-            None => self.client.get(key).await?,
-            Some(at) => self.client.get_at(key, at).await?,
-        })
+        Ok(self.client.get_entry(key, at).await?)
     }
 
     /// The timestamp of the read, and the rows of as many of the first keys as fit into a response. `bytes_of` is the size of
@@ -75,15 +93,11 @@ impl Gateway {
     pub async fn get_many(
         &self,
         request: Authorized<GetMany>,
-        bytes_of: fn(&Option<Row>) -> usize,
-    ) -> Result<(Timestamp, Vec<Option<Row>>), GatewayError> {
+        bytes_of: fn(&Option<Entry>) -> usize,
+    ) -> Result<(Timestamp, Vec<Option<Entry>>), GatewayError> {
         let GetMany { keys, at } = request.into_inner();
         check_many(keys.len())?;
-        let memory = timeout(MANY_TIMEOUT, self.memory.acquire_many(MANY_MEMORY)).await;
-        let Ok(Ok(_memory)) = memory else {
-            let why = "too many reads of several keys on this node: try again later";
-            return Err(GatewayError::busy(why));
-        };
+        let _memory = self.reserve(MANY_MEMORY).await?;
         let at = match at {
             Some(at) => at,
             None => self.client.timestamp().await?,
@@ -93,8 +107,13 @@ impl Gateway {
 
     /// The result is of the kind of the write. A refused increment is an error.
     pub async fn write(&self, request: Authorized<WriteOne>) -> Result<WriteResult, GatewayError> {
-        let WriteOne { write, id } = request.into_inner();
-        match Kind::of(&write).checked(self.client.write_as(write, id).await)? {
+        let WriteOne { write, ttl, id } = request.into_inner();
+        let kind = Kind::of(&write);
+        let outcome = match ttl {
+            None => self.client.write_as(write, id).await,
+            Some(_) => self.client.execute(with_ttl(write, ttl), id).await.and_then(written),
+        };
+        match kind.checked(outcome)? {
             WriteResult::Refused { reason } => Err(GatewayError::new(ErrorKind::Condition, reason)),
             result => Ok(result),
         }
@@ -106,9 +125,50 @@ impl Gateway {
         request: Authorized<Batch>,
     ) -> Result<Vec<Result<WriteResult, ClientError>>, GatewayError> {
         let Batch { writes, id } = request.into_inner();
-        let kinds: Vec<_> = writes.iter().map(Kind::of).collect();
-        let outcomes = self.client.batch_outcomes(writes, id).await?;
+        let kinds: Vec<_> = writes.iter().map(|(write, _)| Kind::of(write)).collect();
+        let actions = writes.into_iter().map(|(write, ttl)| with_ttl(write, ttl)).collect();
+        let outcomes = self.client.execute_batch(actions, id).await?;
+        let outcomes = outcomes.into_iter().map(|outcome| outcome.and_then(written));
         Ok(kinds.into_iter().zip(outcomes).map(|(kind, outcome)| kind.checked(outcome)).collect())
+    }
+
+    /// A failed guard is an outcome, not an error.
+    pub async fn transact(
+        &self,
+        request: Authorized<Transact>,
+    ) -> Result<TransactOutcome, GatewayError> {
+        let Transact { actions, id, skip_results } = request.into_inner();
+        let mut options = TransactOptions::default().with_request(id);
+        if skip_results {
+            options = options.without_results();
+        }
+        // One value is no more than a `Get` returns. Transfers read none, and so do not wait here.
+        let reads = actions.iter().filter(|action| action.is_read_only()).count();
+        let _memory = match reads > 1 && !skip_results {
+            true => Some(self.reserve(limits::OUTCOMES_BYTES_MAX as u32).await?),
+            false => None,
+        };
+        Ok(self.client.transact_with(actions, options).await?)
+    }
+
+    /// When a key expires.
+    pub async fn ttl(&self, request: Authorized<GetTtl>) -> Result<Ttl, GatewayError> {
+        Ok(self.client.ttl(request.into_inner().0).await?)
+    }
+
+    /// An absent key is no error.
+    pub async fn set_ttl(&self, request: Authorized<SetTtl>) -> Result<TtlSet, GatewayError> {
+        let SetTtl { key, ttl, id } = request.into_inner();
+        let action = match ttl {
+            Some(ttl) => Action::expire(key, ttl),
+            None => Action::persist(key),
+        };
+        match self.client.execute(action, id).await? {
+            ActionResult::ExpirySet { ts, existed, had_expiry, .. } => {
+                Ok(TtlSet { ts, existed, had_deadline: had_expiry })
+            }
+            other => Err(other_result(&other).into()),
+        }
     }
 
     /// Starts a scan, which ends when the stream is dropped.
@@ -221,9 +281,9 @@ async fn get_many(
     client: &Client,
     keys: Vec<Key>,
     at: Timestamp,
-    bytes_of: fn(&Option<Row>) -> usize,
-) -> Result<Vec<Option<Row>>, ClientError> {
-    let read = |key: Key| async move { client.get_at(key, at).await };
+    bytes_of: fn(&Option<Entry>) -> usize,
+) -> Result<Vec<Option<Entry>>, ClientError> {
+    let read = |key: Key| async move { client.get_entry(key, Some(at)).await };
     let mut read = stream::iter(keys).map(read).buffered(MANY_AT_ONCE);
     let (mut values, mut bytes) = (Vec::new(), 0);
     while let Some(row) = read.next().await {

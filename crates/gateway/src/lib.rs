@@ -21,7 +21,7 @@ mod write_kind;
 
 pub use authorize::Authorized;
 pub use error::GatewayError;
-pub use execute::Gateway;
+pub use execute::{Gateway, TtlSet};
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
 pub use streams::{AggregateMessage, ScanMessage, StreamMessage};

@@ -1,8 +1,9 @@
 //! Typed requests, and the keys that they use. Scans and aggregates are the options of the client.
 
-use isotherm_client::{AggregateOptions, Index, RequestId, ScanOptions, Write};
+use isotherm_client::{Action, AggregateOptions, Index, RequestId, ScanOptions, Write};
 use isotherm_net::Role;
 use isotherm_types::{Key, KeyRange, Timestamp};
+use std::time::Duration;
 
 /// What a request does with keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +64,8 @@ impl UsesData for GetMany {
 pub struct WriteOne {
     /// The change.
     pub write: Write,
+    /// The time after which the key expires.
+    pub ttl: Option<Duration>,
     /// With it the request is applied once, at whichever nodes it is repeated.
     pub id: Option<RequestId>,
 }
@@ -76,15 +79,72 @@ impl UsesData for WriteOne {
 /// Changes several keys, atomically on each range.
 #[derive(Debug)]
 pub struct Batch {
-    /// The changes, in the order of the results.
-    pub writes: Vec<Write>,
+    /// The changes, each with its time to live, in the order of the results.
+    pub writes: Vec<(Write, Option<Duration>)>,
     /// As [`WriteOne::id`].
     pub id: Option<RequestId>,
 }
 
 impl UsesData for Batch {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
-        self.writes.iter().map(|write| (Access::Write, KeyRange::point(write.key()))).collect()
+        self.writes.iter().map(|(write, _)| (Access::Write, KeyRange::point(write.key()))).collect()
+    }
+}
+
+/// Executes actions on any keys: all of them or none.
+#[derive(Debug)]
+pub struct Transact {
+    /// The actions, in the order of the results.
+    pub actions: Vec<Action>,
+    /// As [`WriteOne::id`].
+    pub id: Option<RequestId>,
+    /// Whether the sender needs only the outcome.
+    pub skip_results: bool,
+}
+
+impl UsesData for Transact {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        let of = |action: &Action| {
+            let access = if action.is_read_only() { Access::Read } else { Access::Write };
+            (access, KeyRange::point(action.key()))
+        };
+        self.actions.iter().map(of).collect()
+    }
+}
+
+/// Asks when this key expires.
+#[derive(Debug)]
+pub struct GetTtl(pub Key);
+
+impl UsesData for GetTtl {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Read, KeyRange::point(&self.0))]
+    }
+}
+
+/// Changes the deadline of an existing key.
+#[derive(Debug)]
+pub struct SetTtl {
+    /// The key.
+    pub key: Key,
+    /// `None` removes the deadline.
+    pub ttl: Option<Duration>,
+    /// As [`WriteOne::id`].
+    pub id: Option<RequestId>,
+}
+
+impl UsesData for SetTtl {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Write, KeyRange::point(&self.key))]
+    }
+}
+
+/// The client refuses the result if the action takes no time to live, or if that is out of bounds.
+pub(crate) fn with_ttl(action: impl Into<Action>, ttl: Option<Duration>) -> Action {
+    let action: Action = action.into();
+    match ttl {
+        Some(ttl) => action.ttl(ttl),
+        None => action,
     }
 }
 

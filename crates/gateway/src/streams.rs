@@ -3,7 +3,7 @@
 use crate::error::GatewayError;
 use crate::responses::ResponseSender;
 use isotherm_client::{
-    AggregateOptions, AggregateProgress, AggregatedGroups, Client, ErrorKind, Row, Scan,
+    AggregateOptions, AggregateProgress, AggregatedGroups, Client, Entry, ErrorKind, Scan,
 };
 use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub trait StreamMessage: Sized + Send + 'static {
 /// A page of a scan.
 pub trait ScanMessage: StreamMessage {
     /// `resume_key` bounds what is left of the span; the last page has none.
-    fn page(at: Timestamp, rows: Vec<(Key, Row)>, resume_key: Option<Key>) -> Self;
+    fn page(at: Timestamp, rows: Vec<(Key, Entry)>, resume_key: Option<Key>) -> Self;
 }
 
 /// The messages of an aggregate, in their order.
@@ -50,7 +50,7 @@ pub(crate) async fn send_pages<M: ScanMessage>(
     let mut is_first = true;
     loop {
         let page = tokio::select! {
-            page = scan.next_page() => page,
+            page = scan.next_entries() => page,
             () = pages.closed() => return,
         };
         let page = match page {
@@ -63,11 +63,11 @@ pub(crate) async fn send_pages<M: ScanMessage>(
             key.clone()
         });
         // Skip empty pages, which come from stretches without visible rows.
-        if page.rows.is_empty() && !is_first && resume_key.is_some() {
+        if page.entries.is_empty() && !is_first && resume_key.is_some() {
             continue;
         }
         is_first = false;
-        let page = M::page(page.at, page.rows, resume_key);
+        let page = M::page(page.at, page.entries, resume_key);
         let bytes = page.bytes();
         if !pages.send(page, bytes).await {
             return;

@@ -1,6 +1,6 @@
 //! Detects a request id that was used for another write.
 
-use isotherm_client::{ClientError, ErrorKind, Write, WriteResult};
+use isotherm_client::{ActionResult, ClientError, ErrorKind, Write, WriteResult};
 
 /// The kind of a write, to check that a recorded result belongs to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +39,26 @@ impl Kind {
         } else {
             Err(ClientError::new(ErrorKind::Invalid, OTHER_REQUEST))
         }
+    }
+}
+
+/// The result of an action that was made from a [`Write`].
+pub(crate) fn written(result: ActionResult) -> Result<WriteResult, ClientError> {
+    match result {
+        ActionResult::Written(result) => Ok(result),
+        other => Err(other_result(&other)),
+    }
+}
+
+/// The error for a result that does not fit its action.
+pub(crate) fn other_result(result: &ActionResult) -> ClientError {
+    match result {
+        // Any other kind of error would claim that nothing was applied.
+        ActionResult::Forgotten => ClientError::new(
+            ErrorKind::Indeterminate,
+            "the result of the write is no longer stored",
+        ),
+        _ => ClientError::new(ErrorKind::Invalid, OTHER_REQUEST),
     }
 }
 

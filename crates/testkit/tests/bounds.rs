@@ -61,6 +61,7 @@ async fn small_batch_with_a_huge_response_is_refused_at_no_cost() {
             key: "large".into(),
             expected: Some("no".into()),
             value: Some("new".into()),
+            ttl_ms: None,
         };
         let write = BatchWrite { kind: Some(batch_write::Kind::CompareAndSet(failing)) };
         for request_id in [vec![], vec![count as u8; 16]] {

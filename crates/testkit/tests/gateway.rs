@@ -2,7 +2,7 @@
 
 use futures::TryStreamExt;
 use isotherm_client::{
-    Client, ClientOptions, Key, KeyRange, RequestId, Row, ScanOptions, Timestamp, Write,
+    Client, ClientOptions, Entry, Key, KeyRange, RequestId, ScanOptions, Timestamp, Write,
 };
 use isotherm_gateway::request::{Batch, WriteOne};
 use isotherm_gateway::{Authorized, Gateway, GatewayError, ScanMessage, StreamMessage};
@@ -23,8 +23,8 @@ impl StreamMessage for Lines {
 }
 
 impl ScanMessage for Lines {
-    fn page(_: Timestamp, rows: Vec<(Key, Row)>, _: Option<Key>) -> Self {
-        let line = |(key, row): (Key, Row)| {
+    fn page(_: Timestamp, rows: Vec<(Key, Entry)>, _: Option<Key>) -> Self {
+        let line = |(key, row): (Key, Entry)| {
             format!("{}={}\n", key.escape_ascii(), row.value.escape_ascii())
         };
         Self(rows.into_iter().map(line).collect())
@@ -42,10 +42,11 @@ async fn typed_requests_are_authorized_and_executed_without_protobuf() {
         .map(|(prefix, may_write)| Grant { prefix: prefix.into(), may_write });
     let peer = Peer { role: Role::Client, name: "shop".into(), grants: Some(grants.into()) };
     let shop = Principal::new(peer, ([127, 0, 0, 1], 1).into());
-    let write =
-        async |write, id| gateway.write(Authorized::new(WriteOne { write, id }, &shop)?).await;
+    let write = async |write, id| {
+        gateway.write(Authorized::new(WriteOne { write, ttl: None, id }, &shop)?).await
+    };
     let batch = async |keys: [&'static str; 2]| {
-        let writes = keys.map(|key| Write::put(key, "x")).into();
+        let writes = keys.map(|key| (Write::put(key, "x"), None)).into();
         gateway.batch(Authorized::new(Batch { writes, id: None }, &shop)?).await
     };
     let scan = async |sender: &Principal| {

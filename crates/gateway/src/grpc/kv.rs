@@ -4,17 +4,21 @@ use super::call::{Malformed, Reply, authorize, read_between};
 use super::kv_convert::{
     aggregate_options, batch_write, cas_response, request_id, scan_options, write_outcomes,
 };
-use super::refusal::invalid;
-use crate::execute::Gateway;
-use crate::request::{Access, Batch, Get, GetMany, Hold, Now, Release, UsesData, WriteOne};
+use super::refusal::{invalid, refused};
+use super::transact;
+use crate::execute::{Gateway, TtlSet};
+use crate::request::{
+    Access, Batch, Get, GetMany, GetTtl, Hold, Now, Release, SetTtl, UsesData, WriteOne,
+};
 use crate::responses::ResponseStream;
 use crate::streams::{ScanMessage, StreamMessage};
 use crate::write_kind::OTHER_REQUEST;
-use isotherm_client::{Deleted, Incremented, Row, Write, WriteResult};
+use isotherm_client::{Deleted, Entry, Incremented, Ttl, Write, WriteResult};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_server::Kv;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use prost::Message;
+use std::time::Duration;
 use tonic::{Request, Response, Status};
 
 /// The implementation of `isotherm.v1.Kv`.
@@ -40,8 +44,9 @@ impl Kv for KvGateway {
     }
 
     async fn put(&self, r: Request<pb::PutRequest>) -> Reply<pb::PutResponse> {
-        let request =
-            authorize(r, |r| one(Write::put(r.key, r.value), &r.request_id, r.request_since))?;
+        let request = authorize(r, |r| {
+            one(Write::put(r.key, r.value), r.ttl_ms, &r.request_id, r.request_since)
+        })?;
         match self.0.write(request).await? {
             WriteResult::Put { ts } => Ok(Response::new(pb::PutResponse { ts: ts.get() })),
             _ => Err(invalid(OTHER_REQUEST)),
@@ -52,6 +57,7 @@ impl Kv for KvGateway {
         let request = authorize(r, |r| {
             one(
                 pb::DeleteWrite { key: r.key, written_at: r.written_at },
+                None,
                 &r.request_id,
                 r.request_since,
             )
@@ -70,7 +76,13 @@ impl Kv for KvGateway {
     ) -> Reply<pb::CompareAndSetResponse> {
         let request = authorize(r, |r| {
             one(
-                pb::CompareAndSetWrite { key: r.key, expected: r.expected, value: r.value },
+                pb::CompareAndSetWrite {
+                    key: r.key,
+                    expected: r.expected,
+                    value: r.value,
+                    ttl_ms: None,
+                },
+                r.ttl_ms,
                 &r.request_id,
                 r.request_since,
             )
@@ -82,8 +94,9 @@ impl Kv for KvGateway {
     }
 
     async fn increment(&self, r: Request<pb::IncrementRequest>) -> Reply<pb::IncrementResponse> {
-        let request =
-            authorize(r, |r| one(Write::incr(r.key, r.amount), &r.request_id, r.request_since))?;
+        let request = authorize(r, |r| {
+            one(Write::incr(r.key, r.amount), r.ttl_ms, &r.request_id, r.request_since)
+        })?;
         match self.0.write(request).await? {
             WriteResult::Incremented(Incremented { ts, value }) => {
                 Ok(Response::new(pb::IncrementResponse { ts: ts.get(), value }))
@@ -96,6 +109,37 @@ impl Kv for KvGateway {
         let outcomes = self.0.batch(authorize(r, batch)?).await?;
         let complete = outcomes.iter().all(Result::is_ok);
         Ok(Response::new(pb::BatchResponse { outcomes: write_outcomes(outcomes), complete }))
+    }
+
+    async fn transact(&self, r: Request<pb::TransactRequest>) -> Reply<pb::TransactResponse> {
+        let skip_results = r.get_ref().skip_results;
+        let outcome = self.0.transact(authorize(r, transact::request)?).await?;
+        transact::response(outcome, skip_results).map(Response::new)
+    }
+
+    async fn ttl(&self, r: Request<pb::TtlRequest>) -> Reply<pb::TtlResponse> {
+        let request = authorize(r, |r| Ok(GetTtl(r.key)))?;
+        Ok(Response::new(match self.0.ttl(request).await? {
+            Ttl::Absent => pb::TtlResponse::default(),
+            Ttl::Never => pb::TtlResponse { found: true, ttl_ms: None, expires_at: None },
+            Ttl::Expires { at, remaining, .. } => pb::TtlResponse {
+                found: true,
+                ttl_ms: Some(u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX)),
+                expires_at: Some(at.get()),
+            },
+            _ => return Err(refused(pb::Reason::Internal, "a deadline of an unknown kind")),
+        }))
+    }
+
+    async fn expire(&self, r: Request<pb::ExpireRequest>) -> Reply<pb::ExpiryResponse> {
+        let request =
+            authorize(r, |r| set_ttl(r.key, Some(r.ttl_ms), &r.request_id, r.request_since))?;
+        Ok(Response::new(expiry_response(self.0.set_ttl(request).await?)))
+    }
+
+    async fn persist(&self, r: Request<pb::PersistRequest>) -> Reply<pb::ExpiryResponse> {
+        let request = authorize(r, |r| set_ttl(r.key, None, &r.request_id, r.request_since))?;
+        Ok(Response::new(expiry_response(self.0.set_ttl(request).await?)))
     }
 
     async fn scan(&self, r: Request<pb::ScanRequest>) -> Reply<Self::ScanStream> {
@@ -137,8 +181,14 @@ impl Kv for KvGateway {
     }
 }
 
-fn one(write: impl Into<Write>, id: &[u8], since: Option<u64>) -> Result<WriteOne, Malformed> {
-    let mut one = WriteOne { write: write.into(), id: None };
+fn one(
+    write: impl Into<Write>,
+    ttl_ms: Option<u64>,
+    id: &[u8],
+    since: Option<u64>,
+) -> Result<WriteOne, Malformed> {
+    let mut one =
+        WriteOne { write: write.into(), ttl: ttl_ms.map(Duration::from_millis), id: None };
     one.id = request_id(id, since).map_err(|why| Malformed { uses: one.uses(), why })?;
     Ok(one)
 }
@@ -147,7 +197,7 @@ fn batch(r: pb::BatchRequest) -> Result<Batch, Malformed> {
     let writes: Vec<_> = r.writes.into_iter().map(batch_write).collect();
     if let Some(Err(why)) = writes.iter().find(|write| write.is_err()) {
         let keys = writes.iter().map(|write| {
-            write.as_ref().map_or(KeyRange::all(), |write| KeyRange::point(write.key()))
+            write.as_ref().map_or(KeyRange::all(), |(write, _)| KeyRange::point(write.key()))
         });
         return Err(Malformed {
             uses: keys.map(|keys| (Access::Write, keys)).collect(),
@@ -160,9 +210,29 @@ fn batch(r: pb::BatchRequest) -> Result<Batch, Malformed> {
     Ok(batch)
 }
 
-fn get_response(row: Option<Row>) -> pb::GetResponse {
+fn set_ttl(
+    key: Key,
+    ttl_ms: Option<u64>,
+    id: &[u8],
+    since: Option<u64>,
+) -> Result<SetTtl, Malformed> {
+    let mut set = SetTtl { key, ttl: ttl_ms.map(Duration::from_millis), id: None };
+    set.id = request_id(id, since).map_err(|why| Malformed { uses: set.uses(), why })?;
+    Ok(set)
+}
+
+fn expiry_response(TtlSet { ts, existed, had_deadline }: TtlSet) -> pb::ExpiryResponse {
+    pb::ExpiryResponse { ts: ts.get(), existed, had_deadline }
+}
+
+fn get_response(row: Option<Entry>) -> pb::GetResponse {
     match row {
-        Some(row) => pb::GetResponse { found: true, value: row.value, ts: row.ts.get() },
+        Some(row) => pb::GetResponse {
+            found: true,
+            value: row.value,
+            ts: row.ts.get(),
+            expires_at: row.expires_at.map(Timestamp::get),
+        },
         None => pb::GetResponse::default(),
     }
 }
@@ -176,8 +246,13 @@ impl StreamMessage for pb::ScanPage {
 }
 
 impl ScanMessage for pb::ScanPage {
-    fn page(at: Timestamp, rows: Vec<(Key, Row)>, resume_key: Option<Key>) -> Self {
-        let row = |(key, row): (Key, Row)| pb::KeyValue { key, value: row.value, ts: row.ts.get() };
+    fn page(at: Timestamp, rows: Vec<(Key, Entry)>, resume_key: Option<Key>) -> Self {
+        let row = |(key, row): (Key, Entry)| pb::KeyValue {
+            key,
+            value: row.value,
+            ts: row.ts.get(),
+            expires_at: row.expires_at.map(Timestamp::get),
+        };
         Self { at: at.get(), rows: rows.into_iter().map(row).collect(), resume_key }
     }
 }

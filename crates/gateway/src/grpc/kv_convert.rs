@@ -10,6 +10,7 @@ use isotherm_client::{
 };
 use isotherm_proto::v1::{self as pb, write_outcome};
 use isotherm_types::{KeyRange, Timestamp, limits};
+use std::time::Duration;
 use tonic::Status;
 
 /// Validates `request_id` and `request_since` of a write. Both are optional.
@@ -28,9 +29,18 @@ pub(super) fn request_id(id: &[u8], since: Option<u64>) -> Result<Option<Request
     }
 }
 
-/// Fails for a kind of write that this version does not know.
-pub(super) fn batch_write(write: pb::BatchWrite) -> Result<Write, Status> {
-    write.try_into().map_err(|_| invalid("a write of the batch is of an unknown kind"))
+/// The write and its time to live. Fails for a kind of write that this version does not know.
+pub(super) fn batch_write(mut write: pb::BatchWrite) -> Result<(Write, Option<Duration>), Status> {
+    use pb::batch_write::Kind;
+    let ttl_ms = match &mut write.kind {
+        Some(Kind::Put(put)) => put.ttl_ms.take(),
+        Some(Kind::CompareAndSet(cas)) => cas.ttl_ms.take(),
+        Some(Kind::Increment(increment)) => increment.ttl_ms.take(),
+        Some(Kind::Remove(_)) | None => None,
+    };
+    let write = Write::try_from(write)
+        .map_err(|_| invalid("a write of the batch is of an unknown kind"))?;
+    Ok((write, ttl_ms.map(Duration::from_millis)))
 }
 
 pub(super) fn cas_response(outcome: CasOutcome) -> pb::CompareAndSetResponse {
@@ -67,7 +77,7 @@ pub(super) fn write_outcomes(
 }
 
 /// The outcome of one write of a batch.
-fn write_outcome(result: Result<WriteResult, ClientError>) -> pb::WriteOutcome {
+pub(super) fn write_outcome(result: Result<WriteResult, ClientError>) -> pb::WriteOutcome {
     let kind = match result {
         Ok(WriteResult::Put { ts }) => write_outcome::Kind::Put(pb::PutResponse { ts: ts.get() }),
         Ok(WriteResult::Deleted(Deleted { ts, existed })) => {

@@ -10,6 +10,7 @@ mod kv_convert;
 mod refusal;
 #[cfg(test)]
 mod size_tests;
+mod transact;
 
 pub use admission::Admitted;
 pub use indexes::IndexGateway;
