@@ -24,7 +24,14 @@ pub const PROCESS_VARIABLES: [&str; 10] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 15] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 21] = [
+    ("put", "ttl"),
+    ("cas", "ttl"),
+    ("incr", "ttl"),
+    ("import", "ttl"),
+    // With one id for all transactions, only the first would be applied.
+    ("txn", "request-id"),
+    ("txn", "request-since"),
     ("apply", "yes"),
     ("apply", "allow-empty"),
     ("restore", "from"),

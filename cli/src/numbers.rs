@@ -1,11 +1,12 @@
 //! Parsers for numbers and durations with bounds. The help of each flag names the same bounds.
 
+use isotherm_types::limits::TTL_MS_MAX;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Upper bound of all durations on the command line.
+/// Upper bound of most durations on the command line.
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Returns a parser for numbers within `bounds`.
@@ -34,6 +35,11 @@ pub fn duration(
             [bounds.start(), bounds.end()].map(|bound| humantime::format_duration(*bound));
         Err(format!("not from {least} to {most}; {example}"))
     }
+}
+
+/// Parses the time after which a key expires.
+pub fn time_to_live(typed: &str) -> Result<Duration, String> {
+    duration(Duration::from_millis(1)..=Duration::from_millis(TTL_MS_MAX))(typed)
 }
 
 /// Checks that the text has the form `HOST:PORT`, with a port above 0.

@@ -2,12 +2,13 @@
 
 use super::Span;
 use crate::failure::Failure;
-use crate::numbers::number;
+use crate::numbers::{number, time_to_live};
 use crate::text::{At, Encoding};
 use clap::{Args as ClapArgs, ValueEnum};
 use isotherm_tables::{self as tables, CellEncoding, Charset, KeyTemplate, Thousands};
 use isotherm_types::limits;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Format of an imported or exported file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -46,6 +47,9 @@ pub struct Import {
     /// Add this prefix to every key
     #[arg(long, default_value = "")]
     pub prefix: String,
+    /// Let each row expire this long after it is written, from 1ms to 100years
+    #[arg(long, value_parser = time_to_live, allow_hyphen_values = true)]
+    pub ttl: Option<Duration>,
     /// Split the keys into this many ranges first, from 1 to 10000, at bounds taken from a sample of the file
     #[arg(long, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]
     pub presplit: Option<usize>,

@@ -12,6 +12,7 @@ mod process;
 mod recover;
 mod recover_meta;
 mod span;
+mod txn;
 mod user;
 
 pub use admin::{
@@ -28,9 +29,10 @@ pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use recover::RecoverCommand;
 pub use recover_meta::RecoverMeta;
 pub use span::{Aggregate, Delete, Scan, Span, Top};
+pub use txn::Txn;
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
-use crate::numbers::{DAY, address, duration, number};
+use crate::numbers::{DAY, address, duration, number, time_to_live};
 use crate::output::Format;
 use crate::text::{At, Encoding};
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
@@ -155,6 +157,9 @@ pub enum Command {
         /// Read the value from a file
         #[arg(long)]
         file: Option<PathBuf>,
+        /// Let the key expire after this time, from 1ms to 100years
+        #[arg(long, value_parser = time_to_live, allow_hyphen_values = true)]
+        ttl: Option<Duration>,
         /// Print where the time went to stderr; in JSON as the field `trace`
         #[arg(long)]
         trace: bool,
@@ -185,6 +190,9 @@ pub enum Command {
         /// Set the key only if it does not exist
         #[arg(long)]
         absent: bool,
+        /// Let the key expire after this time, from 1ms to 100years
+        #[arg(long, value_parser = time_to_live, allow_hyphen_values = true)]
+        ttl: Option<Duration>,
     },
     /// Add to a decimal integer
     #[command(allow_negative_numbers = true)]
@@ -193,7 +201,23 @@ pub enum Command {
         /// Number to add; may be negative
         #[arg(default_value_t = 1)]
         by: i64,
+        /// Unless the key has a deadline, let it expire after this time, from 1ms to 100years
+        #[arg(long, value_parser = time_to_live, allow_hyphen_values = true)]
+        ttl: Option<Duration>,
     },
+    /// Run operations on several keys as one transaction: all or none
+    Txn(Txn),
+    /// Show the time until a key expires
+    Ttl { key: String },
+    /// Let an existing key expire
+    Expire {
+        key: String,
+        /// Time to live, from 1ms to 100years
+        #[arg(value_parser = time_to_live, allow_hyphen_values = true)]
+        ttl: Duration,
+    },
+    /// Keep a key from expiring
+    Persist { key: String },
     /// List keys and values in key order
     Scan(Scan),
     /// Compute count, sum, … over a span of keys, as of one timestamp

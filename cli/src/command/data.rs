@@ -3,23 +3,27 @@
 use super::at::ReadTime;
 use super::client;
 use super::delete_span::{Outcome, delete_span};
+use super::expiry::{other_result, write_with_ttl};
 use super::signals::stop_signal;
 use super::trace::Traced;
 use crate::args::{Delete, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, REFUSED, UNEXPECTED};
 use crate::output::{self, Format};
 use crate::text::At;
+use isotherm_client::{Write as KeyWrite, WriteResult};
 use isotherm_types::{KeyRange, limits};
 use serde_json::{Map, Value, json};
 use std::fs::File;
 use std::io::{BufRead, IsTerminal, Read, Write};
 use std::path::Path;
+use std::time::Duration;
 
 pub async fn put(
     global: &Global,
     key: &str,
     value: Option<&str>,
     file: Option<&Path>,
+    ttl: Option<Duration>,
     trace: bool,
 ) -> Result<(), Failure> {
     let encoding = global.encoding();
@@ -35,7 +39,10 @@ pub async fn put(
     };
     let key = encoding.parse(key)?;
     let traced = Traced::new(client(global)?, trace);
-    let ts = traced.client.put(key, value).await.inspect_err(|_| traced.print())?;
+    let written = write_with_ttl(&traced.client, KeyWrite::put(key, value), ttl).await;
+    let WriteResult::Put { ts } = written.inspect_err(|_| traced.print())? else {
+        return Err(other_result());
+    };
     match global.plain() {
         Format::Json => {
             let mut object = Map::new();
@@ -73,10 +80,7 @@ pub async fn get(
     let client = client(global)?;
     let read_time = ReadTime::resolve(&client, at).await?;
     let traced = Traced::new(client.clone(), trace);
-    let row = match read_time.at() {
-        None => traced.client.get(bytes.clone()).await,
-        Some(at) => traced.client.get_at(bytes.clone(), at).await,
-    };
+    let row = traced.client.get_entry(bytes.clone(), read_time.at()).await;
     let is_in_json = matches!(row, Ok(Some(_))) && out.is_none() && global.plain() == Format::Json;
     if !is_in_json {
         traced.print();
@@ -99,6 +103,9 @@ pub async fn get(
             encoding.field(&mut object, "key", &bytes);
             encoding.field(&mut object, "value", &row.value);
             object.insert("ts".to_owned(), output::digits(row.ts.get()));
+            object.extend(
+                row.expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))),
+            );
             object.extend(traced.json().map(|trace| ("trace".to_owned(), trace)));
             output::json(&Value::from(object))
         }
@@ -112,6 +119,7 @@ pub async fn cas(
     expected_or_new: &str,
     new: Option<&str>,
     absent: bool,
+    ttl: Option<Duration>,
 ) -> Result<(), Failure> {
     let encoding = global.encoding();
     let (expected, new) = match (absent, new) {
@@ -124,7 +132,10 @@ pub async fn cas(
             return Err(Failure::usage("cas takes KEY EXPECTED NEW, or KEY NEW --absent"));
         }
     };
-    let outcome = client(global)?.cas(encoding.parse(key)?, expected, encoding.parse(new)?).await?;
+    let write = KeyWrite::Cas { key: encoding.parse(key)?, expected, value: encoding.parse(new)? };
+    let WriteResult::Cas(outcome) = write_with_ttl(&client(global)?, write, ttl).await? else {
+        return Err(other_result());
+    };
     match global.plain() {
         Format::Json => {
             let mut object = Map::new();
@@ -162,8 +173,18 @@ pub async fn cas(
     }
 }
 
-pub async fn incr(global: &Global, key: &str, by: i64) -> Result<(), Failure> {
-    let done = client(global)?.incr(global.encoding().parse(key)?, by).await?;
+pub async fn incr(
+    global: &Global,
+    key: &str,
+    by: i64,
+    ttl: Option<Duration>,
+) -> Result<(), Failure> {
+    let write = KeyWrite::incr(global.encoding().parse(key)?, by);
+    let done = match write_with_ttl(&client(global)?, write, ttl).await? {
+        WriteResult::Incremented(done) => done,
+        WriteResult::Refused { reason } => return Err(Failure::new(CONDITION, reason)),
+        _ => return Err(other_result()),
+    };
     match global.plain() {
         Format::Json => {
             output::json(&json!({"value": done.value, "ts": output::digits(done.ts.get())}))

@@ -33,14 +33,21 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
     }
     rows.begin()?;
     let mut count = 0u64;
+    let mut has_warned = false;
     while let Some(scan) = &mut scan {
         limit_step(global, &client, started);
-        let page = match scan.next_page().await {
+        let page = match scan.next_entries().await {
             Ok(Some(page)) => page,
             Ok(None) => break,
             Err(error) => return Err(read_time.failure(&client, error).await),
         };
-        for (key, row) in page.rows {
+        for (key, row) in page.entries {
+            if row.expires_at.is_some() && !std::mem::replace(&mut has_warned, true) {
+                output::stderr_line(&format!(
+                    "warning: an export drops deadlines, such as that of {}: `isotherm backup create` keeps them",
+                    global.encoding().show(&key)
+                ));
+            }
             rows.row(&key, &row.value, row.ts.get())?;
             count += 1;
         }

@@ -12,6 +12,7 @@ mod console;
 mod data;
 mod delete_span;
 mod dump;
+mod expiry;
 mod export;
 mod healthcheck;
 mod heatmap;
@@ -29,6 +30,7 @@ mod scan;
 mod signals;
 mod top;
 mod trace;
+mod txn;
 mod upgrade;
 mod user;
 mod wait;
@@ -102,6 +104,8 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
     let code = match command {
         Command::Get { .. } | Command::Status | Command::Hot { once: true, .. } => UNREACHABLE,
         Command::Put { .. } | Command::Cas { .. } | Command::Incr { .. } => UNKNOWN,
+        Command::Ttl { .. } => UNREACHABLE,
+        Command::Expire { .. } | Command::Persist { .. } => UNKNOWN,
         Command::Delete(delete) => delete.key.as_ref().map(|_| UNKNOWN)?,
         Command::Range { command } => match command {
             RangeCommand::Move { wait: true, .. }
@@ -170,17 +174,21 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
             Some(command) => node::run(global, command).await,
             None => process::node(global, node.run).await,
         },
-        Command::Put { key, value, file, trace } => {
-            data::put(global, &key, value.as_deref(), file.as_deref(), trace).await
+        Command::Put { key, value, file, ttl, trace } => {
+            data::put(global, &key, value.as_deref(), file.as_deref(), ttl, trace).await
         }
         Command::Get { key, at, out, trace } => {
             data::get(global, &key, at, out.as_deref(), trace).await
         }
         Command::Delete(delete) => data::delete(global, delete).await,
-        Command::Cas { key, expected_or_new, new, absent } => {
-            data::cas(global, &key, &expected_or_new, new.as_deref(), absent).await
+        Command::Cas { key, expected_or_new, new, absent, ttl } => {
+            data::cas(global, &key, &expected_or_new, new.as_deref(), absent, ttl).await
         }
-        Command::Incr { key, by } => data::incr(global, &key, by).await,
+        Command::Incr { key, by, ttl } => data::incr(global, &key, by, ttl).await,
+        Command::Txn(args) => txn::run(global, args).await,
+        Command::Ttl { key } => expiry::show(global, &key).await,
+        Command::Expire { key, ttl } => expiry::set(global, &key, Some(ttl)).await,
+        Command::Persist { key } => expiry::set(global, &key, None).await,
         Command::Scan(scan) => scan::run(global, scan).await,
         Command::Aggregate(aggregate) => aggregate::run(global, aggregate).await,
         Command::Import(import) => import::run(global, import).await,

@@ -5,7 +5,7 @@ use super::{client, limit_step, span};
 use crate::args::{Global, Scan};
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use isotherm_client::{Row, ScanOptions};
+use isotherm_client::{Entry, ScanOptions};
 use serde_json::{Map, Value};
 use std::time::Instant;
 
@@ -25,18 +25,18 @@ pub async fn run(global: &Global, args: Scan) -> Result<(), Failure> {
     let mut scan = client.scan(options);
     loop {
         limit_step(global, &client, started);
-        let page = match scan.next_page().await {
+        let page = match scan.next_entries().await {
             Ok(Some(page)) => page,
             Ok(None) => return Ok(()),
             Err(error) => return Err(read_time.failure(&client, error).await),
         };
-        for (key, row) in page.rows {
+        for (key, row) in page.entries {
             print(global, &key, &row, args.keys_only)?;
         }
     }
 }
 
-fn print(global: &Global, key: &[u8], row: &Row, keys_only: bool) -> Result<(), Failure> {
+fn print(global: &Global, key: &[u8], row: &Entry, keys_only: bool) -> Result<(), Failure> {
     let encoding = global.encoding();
     match global.plain() {
         Format::Json => {
@@ -46,6 +46,9 @@ fn print(global: &Global, key: &[u8], row: &Row, keys_only: bool) -> Result<(), 
                 encoding.field(&mut object, "value", &row.value);
             }
             object.insert("ts".to_owned(), output::digits(row.ts.get()));
+            object.extend(
+                row.expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))),
+            );
             output::json(&Value::from(object))
         }
         Format::Table if keys_only => output::values(encoding, &[key]),

@@ -23,11 +23,25 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("node undrain", &["node undrain n2"]),
     ("node decommission", &["node decommission n4 --dry-run", "node decommission n4 --wait"]),
     ("node recommission", &["node recommission n4"]),
-    ("put", &["put greeting hello", "put images/logo --file logo.png"]),
+    (
+        "put",
+        &[
+            "put greeting hello",
+            "put images/logo --file logo.png",
+            "put logins/alice yes --ttl 30min",
+        ],
+    ),
     ("get", &["get greeting", "get greeting --at -30s"]),
     ("delete", &["delete greeting", "delete --prefix images/"]),
     ("cas", &["cas jobs/1 queued --absent", "cas jobs/1 queued running"]),
-    ("incr", &["incr visits", "incr stock/apples -3"]),
+    ("incr", &["incr visits", "incr stock/apples -3", "incr requests/alice --ttl 1min"]),
+    (
+        "txn",
+        &["txn transfer.txt", "txn transfer.txt --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6"],
+    ),
+    ("ttl", &["ttl logins/alice"]),
+    ("expire", &["expire logins/alice 30min"]),
+    ("persist", &["persist logins/alice"]),
     ("scan", &["scan --prefix orders/ --limit 10", "scan --from a --to n --keys-only"]),
     (
         "aggregate",

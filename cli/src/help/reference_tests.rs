@@ -25,7 +25,11 @@ fn row(arg: &Arg) -> Option<[String; 4]> {
     let text = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
     let (meaning, default) = match split_default(&text) {
         Some((meaning, default)) => (prose(&meaning), prose(default)),
-        None => (prose(&text), code(&default_of(arg).unwrap_or_default())),
+        None => {
+            // Indented lines are the items of a list.
+            let items: Vec<_> = text.split("\n  ").map(prose).collect();
+            (items.join("<br>"), code(&default_of(arg).unwrap_or_default()))
+        }
     };
     let mut lines = vec![meaning];
     lines.extend(values(arg).iter().map(|(name, meaning)| match meaning.is_empty() {

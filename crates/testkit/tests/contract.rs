@@ -3,6 +3,7 @@
 
 mod row;
 mod running;
+mod transactions;
 mod usage;
 
 use crate::common::script::{CommandOutput, Script};
@@ -15,10 +16,21 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
+use transactions::{EXPIRY, TRANSACTIONS};
 use usage::{NO_CLUSTER, USAGE};
 
-const TABLES: [&[Row]; 8] =
-    [USAGE, NO_CLUSTER, RUNNING, HISTORY, HANGING, UNHEALTHY, INTERRUPTED, LOCAL];
+const TABLES: [&[Row]; 10] = [
+    USAGE,
+    NO_CLUSTER,
+    RUNNING,
+    HISTORY,
+    HANGING,
+    UNHEALTHY,
+    INTERRUPTED,
+    LOCAL,
+    TRANSACTIONS,
+    EXPIRY,
+];
 /// Number of commands that run at the same time, for rows that do not depend on each other.
 const PARALLEL: usize = 8;
 
@@ -211,6 +223,19 @@ async fn commands_on_a_cluster_match_the_contract() {
     let unhealthy = script.until(&["status"], |output| output.code == 6);
     assert_eq!(unhealthy.code, 6, "{unhealthy:?}");
     run(UNHEALTHY);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_and_expiry_match_the_contract() {
+    let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
+    cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
+    let script = Script { meta: cluster.meta_addresses().join(",") };
+    let dir = cluster.dir();
+    std::fs::write(dir.join("transfer"), "\u{feff}# rent\r\nadd a -30 --min 0\r\nadd z 30\r\n")
+        .unwrap();
+    std::fs::write(dir.join("long"), "add a 1\n".repeat(2001)).unwrap();
+    tokio::task::block_in_place(|| check_in_order(&[TRANSACTIONS, EXPIRY].concat(), &script, dir));
 }
 
 /// Right after a split, some replicas of the new range are not reported yet; the merge must wait for them.

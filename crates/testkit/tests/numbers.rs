@@ -86,8 +86,9 @@ fn numbers_out_of_bounds_are_refused_and_the_help_names_the_bounds() {
         assert!(!flags.is_empty(), "{command:?}: {help}");
         for (flag, least, most) in flags {
             let is_duration = least.ends_with(char::is_alphabetic);
+            let too_long = if most == "100years" { "101years" } else { "2days" };
             let beyond = match is_duration {
-                true => vec!["0ns".to_owned(), "2days".to_owned(), "500000000000y".to_owned()],
+                true => vec!["0ns".to_owned(), too_long.to_owned(), "500000000000y".to_owned()],
                 false => {
                     let over = most.parse::<f64>().unwrap() + 1.0;
                     let under = least.parse::<f64>().unwrap() - 1.0;

@@ -6,7 +6,9 @@ use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
 use isotherm_copier::bulk::{self, Lanes, SendTimer, row_queue};
 use isotherm_tables::Line;
+use isotherm_types::Expiry;
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 /// Number of bad lines that are reported individually.
 const REPORTED_MAX: u64 = 20;
@@ -25,14 +27,22 @@ pub struct LineWriter {
     pub lanes: Lanes,
     /// Number of bad lines.
     pub bad: u64,
+    expiry: Option<Expiry>,
     bar: ProgressBar,
     send_timer: SendTimer,
 }
 
 impl LineWriter {
-    pub fn new(client: Client, speed: Speed) -> Self {
+    pub fn new(client: Client, speed: Speed, ttl: Option<Duration>) -> Self {
         let lanes = Lanes::new(client, speed.into());
-        Self { lanes, bad: 0, bar: super::bar(None, "rows"), send_timer: SendTimer::start() }
+        let expiry = ttl.map(|ttl| Expiry::AfterMs(ttl.as_millis() as u64));
+        Self {
+            lanes,
+            bad: 0,
+            expiry,
+            bar: super::bar(None, "rows"),
+            send_timer: SendTimer::start(),
+        }
     }
 
     /// Adds the lines of `first`, then those of `queue` until it ends. The last batches are not awaited. If
@@ -62,7 +72,9 @@ impl LineWriter {
 
     async fn add(&mut self, line: Line) -> Result<(), ClientError> {
         match line {
-            Line::Row(number, key, value) => self.lanes.push(number, key, value).await,
+            Line::Row(number, key, value) => {
+                self.lanes.push_expiring(number, key, value, self.expiry).await
+            }
             Line::Bad(number, why) => {
                 self.bad += 1;
                 if self.bad <= REPORTED_MAX {

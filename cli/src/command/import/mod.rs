@@ -100,8 +100,8 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         });
         presplit(&client, keys.collect(), pieces).await?;
     }
-    let written =
-        write_all(LineWriter::new(client, args.speed), sample, &mut queue, &shares_lines).await?;
+    let writer = LineWriter::new(client, args.speed, args.ttl);
+    let written = write_all(writer, sample, &mut queue, &shares_lines).await?;
     if let Some(line) = written.interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
         return Err(Failure::new(

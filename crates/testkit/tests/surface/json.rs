@@ -15,6 +15,11 @@ const CHANGES: &[&str] = &[
     "cas k2 2 --absent",
     "incr k3",
     "import rows.tsv",
+    "txn txn.txt",
+    "expire gone1 1h",
+    "ttl gone1",
+    "get gone1",
+    "persist gone1",
     "delete gone1",
     "delete --prefix gone --yes",
     "index create total --prefix k --fn count,sum --group-by prefix:2",
@@ -148,6 +153,8 @@ async fn json_fields_keep_their_places_and_types() {
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(TIMEOUT).await.unwrap();
     std::fs::write(cluster.dir().join("rows.tsv"), "gone1\t1\ngone2\t2\n").unwrap();
+    std::fs::write(cluster.dir().join("txn.txt"), "add gone1 1\nget gone2\ndelete gone3\n")
+        .unwrap();
     let (snapshot, mut lines) = (Snapshot::open("json-fields"), Lines::new());
     observe(&cluster, CHANGES, &mut lines).await;
     let deadline = Instant::now() + TIMEOUT;
