@@ -4,6 +4,7 @@
 //! software before cluster version 6: 40 imported rows, an overwritten and a deleted key, a counter, a
 //! split, a changed setting, and a write that was not flushed before the processes were stopped.
 
+mod gates;
 mod release;
 
 use crate::common::{client, eventually, ranges, replicas_are_equal};

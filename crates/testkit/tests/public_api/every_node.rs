@@ -66,7 +66,7 @@ async fn read_through_one_node_what_another_wrote(first: &mut Kv, last: &mut Kv)
 /// Deletes the key `5` and creates the counter `n`.
 async fn write_a_batch_of_several_ranges(first: &mut Kv, last: &mut Kv) {
     let incr = |key: &'static str, amount| {
-        batch_write::Kind::Increment(IncrementWrite { key: key.into(), amount })
+        batch_write::Kind::Increment(IncrementWrite { key: key.into(), amount, ttl_ms: None })
     };
     let remove = DeleteWrite { key: "5".into(), written_at: None };
     let writes = vec![incr("n", 2), incr("a", 1), batch_write::Kind::Remove(remove)];

@@ -1,8 +1,10 @@
 //! The public gRPC API of a node, as programs in any language use it.
 
 mod every_node;
+mod expiry;
 mod request_ids;
 mod requests;
+mod transactions;
 
 use crate::common::channel;
 use isotherm_proto::v1::kv_client::KvClient;

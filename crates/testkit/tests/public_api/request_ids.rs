@@ -18,6 +18,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
             amount,
             request_id: vec![7; 16].into(),
             request_since: since,
+            ttl_ms: None,
         };
         let once = |amount| IncrementRequest {
             request_id: [key.as_bytes(), &[7; 11]].concat().into(),
@@ -35,6 +36,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
             value: "v".into(),
             request_id: once(0).request_id,
             request_since: since,
+            ttl_ms: None,
         };
         let refused = nodes[2].put(put).await.unwrap_err();
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
@@ -47,6 +49,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
         amount: 1,
         request_id: id.to_vec().into(),
         request_since: since,
+        ttl_ms: None,
     };
     let expired = nodes[0].increment(late(&[1; 16], Some(1))).await.unwrap_err();
     assert_eq!(expired.code(), Code::Aborted);
@@ -71,7 +74,7 @@ async fn batch_with_a_request_id_is_applied_once_while_ranges_are_split() {
     let admin = Client::connect(options).unwrap();
     let key = |n: u32| format!("k{:03}", n * 7 % KEYS);
     let increments = |count: u32| {
-        let incr = |n| IncrementWrite { key: key(n).into(), amount: 1 };
+        let incr = |n| IncrementWrite { key: key(n).into(), amount: 1, ttl_ms: None };
         batch((0..count).map(|n| batch_write::Kind::Increment(incr(n))).collect())
     };
     for round in 0..4_u32 {
@@ -105,13 +108,14 @@ async fn batch_with_a_request_id_is_applied_once_while_ranges_are_split() {
         request_since: since,
         ..batch(vec![kind])
     };
-    let put = || batch_write::Kind::Put(PutWrite { key: key(0).into(), value: "v".into() });
+    let put =
+        || batch_write::Kind::Put(PutWrite { key: key(0).into(), value: "v".into(), ttl_ms: None });
     // Another batch with the same id: a write of another kind is refused, a new write is applied.
     let id = [&[9; 15][..], &[0]].concat();
     let mut other = increments(KEYS);
     (other.request_id, other.request_since) = (id.into(), Some(now));
     other.writes[0] = BatchWrite { kind: Some(put()) };
-    let beyond = IncrementWrite { key: "beyond".into(), amount: 1 };
+    let beyond = IncrementWrite { key: "beyond".into(), amount: 1, ttl_ms: None };
     other.writes.push(BatchWrite { kind: Some(batch_write::Kind::Increment(beyond)) });
     let response = nodes[0].batch(other).await.unwrap().into_inner();
     let Some(write_outcome::Kind::Failure(refused)) = &response.outcomes[0].kind else {

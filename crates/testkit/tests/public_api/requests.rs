@@ -56,8 +56,14 @@ async fn write_under_conditions(kv: &mut Kv) {
     assert!(!not_met.applied && not_met.current.unwrap() == "new");
     assert!(kv.compare_and_set(cas("new")).await.unwrap().into_inner().applied);
     assert!(!kv.get(GetRequest { key: "k".into(), at: None }).await.unwrap().into_inner().found);
-    let in_batch = CompareAndSetWrite { key: "k".into(), value: Some("v".into()), expected: None };
-    let set = batch_write::Kind::Put(PutWrite { key: "k2".into(), value: "v".into() });
+    let in_batch = CompareAndSetWrite {
+        key: "k".into(),
+        value: Some("v".into()),
+        expected: None,
+        ttl_ms: None,
+    };
+    let set =
+        batch_write::Kind::Put(PutWrite { key: "k2".into(), value: "v".into(), ttl_ms: None });
     let kinds = vec![batch_write::Kind::CompareAndSet(in_batch), set];
     assert!(kv.batch(batch(kinds)).await.unwrap().into_inner().complete);
 }
@@ -125,9 +131,10 @@ async fn protect_a_timestamp(kv: &mut Kv) {
 async fn partly_applied_batch_reports_the_outcome_of_each_write() {
     let (mut cluster, mut nodes) = start().await;
     // One invalid write makes the whole batch invalid.
-    let put =
-        |key: &'static str| batch_write::Kind::Put(PutWrite { key: key.into(), value: "v".into() });
-    let bad = batch_write::Kind::Put(PutWrite { key: "".into(), value: "v".into() });
+    let put = |key: &'static str| {
+        batch_write::Kind::Put(PutWrite { key: key.into(), value: "v".into(), ttl_ms: None })
+    };
+    let bad = batch_write::Kind::Put(PutWrite { key: "".into(), value: "v".into(), ttl_ms: None });
     let refused = nodes[0].batch(batch(vec![put("!"), bad])).await.unwrap_err();
     assert_eq!(error_info(&refused), ("INVALID".to_owned(), "no".to_owned()));
     let got = nodes[0].get(GetRequest { key: "!".into(), at: None }).await.unwrap();

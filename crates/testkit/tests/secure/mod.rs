@@ -3,6 +3,7 @@
 mod identities;
 mod policy;
 mod renewal;
+mod transactions;
 mod users;
 mod walk;
 
@@ -270,7 +271,7 @@ async fn use_everything(kv: &mut KvClient<Channel>, prefix: &str) -> Vec<(&'stat
         Kind::Put(v1::PutWrite { key: key(), ..Default::default() }),
         Kind::Remove(v1::DeleteWrite { key: key(), ..Default::default() }),
         Kind::CompareAndSet(v1::CompareAndSetWrite { key: key(), ..Default::default() }),
-        Kind::Increment(v1::IncrementWrite { key: key(), amount: 1 }),
+        Kind::Increment(v1::IncrementWrite { key: key(), amount: 1, ttl_ms: None }),
     ];
     let mut codes = Vec::new();
     macro_rules! call {
@@ -286,7 +287,8 @@ async fn use_everything(kv: &mut KvClient<Channel>, prefix: &str) -> Vec<(&'stat
     call!(compare_and_set, CompareAndSetRequest { key: key() });
     for kind in kinds {
         // Also beside a write that is allowed.
-        let allowed = Kind::Put(v1::PutWrite { key: "cart/x".into(), value: "v".into() });
+        let allowed =
+            Kind::Put(v1::PutWrite { key: "cart/x".into(), value: "v".into(), ttl_ms: None });
         call!(batch, BatchRequest { writes: vec![write(allowed), write(kind)] });
     }
     call!(get, GetRequest { key: key() });

@@ -140,5 +140,5 @@ async fn every_method_is_refused_without_the_right_for_it() {
         assert_eq!(refused[..3], [all, all, with_keys], "{name}");
         for_data += usize::from(refused[2..] == [all, 0]);
     }
-    assert_eq!(for_data, 11, "methods that only the owner of the keys may call");
+    assert_eq!(for_data, 15, "methods that only the owner of the keys may call");
 }

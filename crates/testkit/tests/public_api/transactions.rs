@@ -1,0 +1,106 @@
+//! `Transact`, on the keys `!` and `~`, which are in different ranges.
+
+use super::{error_info, start};
+use crate::common::{client, ranges};
+use bytes::Bytes;
+use isotherm_proto::v1 as pb;
+use isotherm_proto::v1::check_operation::Expected;
+use isotherm_proto::v1::kv_client::KvClient;
+use isotherm_proto::v1::transact_operation::Kind;
+use isotherm_proto::v1::transact_result::Kind as Done;
+use tonic::transport::Channel;
+
+fn request(kinds: Vec<Kind>) -> pb::TransactRequest {
+    let operations = kinds.into_iter().map(|kind| pb::TransactOperation { kind: Some(kind) });
+    pb::TransactRequest { operations: operations.collect(), ..Default::default() }
+}
+
+fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Kind {
+    Kind::Put(pb::PutWrite { key: key.into(), value: value.into(), ttl_ms: None })
+}
+
+fn add(key: &'static str, amount: i64) -> Kind {
+    Kind::Add(pb::AddOperation { key: key.into(), amount, min: Some(0), ..Default::default() })
+}
+
+fn check(key: &'static str, expected: Expected) -> Kind {
+    Kind::Check(pb::CheckOperation { key: key.into(), expected: Some(expected) })
+}
+
+async fn both(kv: &mut KvClient<Channel>, at: Option<u64>) -> Vec<Bytes> {
+    let read = kv.get_many(pb::GetManyRequest { keys: vec!["!".into(), "~".into()], at }).await;
+    read.unwrap().into_inner().values.into_iter().map(|row| row.value).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transaction_across_ranges_is_applied_at_one_timestamp_and_once() {
+    let (cluster, mut nodes) = start().await;
+    for range in ranges(&client(&cluster)).await {
+        let span = range.descriptor.span;
+        assert!(!(span.contains(b"!") && span.contains(b"~")), "{span:?}");
+    }
+    let open = request(vec![check("!", Expected::Absent(true)), put("!", "0"), put("~", "10")]);
+    let open = pb::TransactRequest { skip_results: true, ..open };
+    let opened = nodes[0].transact(open).await.unwrap().into_inner();
+    assert!(opened.committed && opened.results.is_empty(), "{opened:?}");
+
+    let transfer = |id: u8| pb::TransactRequest {
+        request_id: vec![id; 16].into(),
+        request_since: Some(opened.ts),
+        ..request(vec![add("!", 10), add("~", -10)])
+    };
+    let first = nodes[0].transact(transfer(1)).await.unwrap().into_inner();
+    let sum = |value| pb::TransactResult {
+        kind: Some(Done::Increment(pb::IncrementResponse { ts: first.ts, value })),
+    };
+    assert_eq!(first.results, [sum(10), sum(0)], "{first:?}");
+    for node in &mut nodes {
+        assert_eq!(node.transact(transfer(1)).await.unwrap().into_inner(), first);
+    }
+    assert_eq!(both(&mut nodes[1], Some(first.ts - 1)).await, ["0", "10"]);
+    assert_eq!(both(&mut nodes[1], Some(first.ts)).await, ["10", "0"]);
+
+    let failed = nodes[1].transact(transfer(2)).await.unwrap().into_inner();
+    let guard =
+        pb::FailedGuard { position: 1, key: "~".into(), reason: pb::GuardReason::BelowMin.into() };
+    assert_eq!(failed, pb::TransactResponse { failed_guard: Some(guard), ..Default::default() });
+    let get = Kind::Get(pb::GetOperation { key: "~".into() });
+    let refill = request(vec![check("!", Expected::WrittenAt(first.ts)), add("~", 50), get]);
+    let refilled = nodes[2].transact(refill).await.unwrap().into_inner();
+    assert!(refilled.committed, "{refilled:?}");
+    assert_eq!(
+        refilled.results[2].kind,
+        Some(Done::Get(pb::GetResult { found: true, value: "50".into() }))
+    );
+    // The failure is the outcome of that request, although its guard would hold now.
+    assert_eq!(nodes[2].transact(transfer(2)).await.unwrap().into_inner(), failed);
+    assert_eq!(both(&mut nodes[0], None).await, ["10", "50"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transaction_that_is_malformed_or_beyond_a_limit_writes_nothing() {
+    let (_cluster, mut nodes) = start().await;
+    let kv = &mut nodes[0];
+    let with = |more: Vec<Kind>| request([vec![put("!", "1"), put("~", "1")], more].concat());
+    let keys = |count: usize| (0..count).map(|n| put(format!("k{n}"), "")).collect::<Vec<_>>();
+    let no_time = Kind::Put(pb::PutWrite { key: "k".into(), value: "v".into(), ttl_ms: Some(0) });
+    let mut unknown = with(Vec::new());
+    unknown.operations.push(pb::TransactOperation { kind: None });
+    for (what, wrong, reason) in [
+        ("keys", with(keys(999)), "TOO_LARGE"),
+        ("operations", with(vec![add("n", 1); 1999]), "TOO_LARGE"),
+        ("bytes", with(vec![put("k", vec![0_u8; 1 << 20]); 2]), "TOO_LARGE"),
+        ("long key", with(vec![put("k".repeat(4097), "")]), "TOO_LARGE"),
+        ("empty key", with(vec![put("", "")]), "INVALID"),
+        ("time to live", with(vec![no_time]), "INVALID"),
+        ("empty check", with(vec![check("k", Expected::Absent(false))]), "INVALID"),
+        ("unknown kind", unknown, "INVALID"),
+        ("no operation", request(Vec::new()), "INVALID"),
+    ] {
+        let refused = kv.transact(wrong).await.expect_err(what);
+        assert_eq!(error_info(&refused), (reason.to_owned(), "no".to_owned()), "{what}: {refused}");
+        assert_eq!(both(kv, None).await, ["", ""], "{what}");
+    }
+    assert!(kv.transact(with(keys(998))).await.unwrap().into_inner().committed);
+    assert_eq!(both(kv, None).await, ["1", "1"]);
+}
