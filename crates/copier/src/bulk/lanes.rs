@@ -7,12 +7,13 @@
 
 use super::throttle::Throttle;
 use bytes::Bytes;
-use isotherm_client::{BulkPace, Client, ClientError, ErrorKind, Write};
-use isotherm_types::Key;
+use isotherm_client::{Action, BulkPace, Client, ClientError, ErrorKind};
+use isotherm_types::{Expiry, Key};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -45,31 +46,42 @@ const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
 /// Batches in flight while the nodes have other clients. More would only wait there.
 const CONTENDED_BATCHES: usize = 3;
 
+type Row = (Key, Bytes, Option<Expiry>);
+
+fn put((key, value, expiry): Row) -> Action {
+    let put = Action::put(key, value);
+    match expiry {
+        None => put,
+        Some(Expiry::AfterMs(ms)) => put.ttl(Duration::from_millis(ms)),
+        Some(Expiry::At(deadline)) => put.expires_at(deadline),
+    }
+}
+
 /// Rows of one request, in the order of their lines.
 #[derive(Default)]
 struct Batch {
-    rows: Vec<(Key, Bytes)>,
+    rows: Vec<Row>,
     bytes: usize,
     /// Number of the first line in the file.
     first_line: u64,
 }
 
 impl Batch {
-    fn push(&mut self, line: u64, key: Key, value: Bytes) {
+    fn push(&mut self, line: u64, key: Key, value: Bytes, expiry: Option<Expiry>) {
         if self.rows.is_empty() {
             self.first_line = line;
         }
         self.bytes += key.len() + value.len();
-        self.rows.push((key, value));
+        self.rows.push((key, value, expiry));
     }
 
     /// The last row of each key, in the order of the keys, in which nodes insert them faster.
-    fn into_writes(mut self) -> Vec<Write> {
+    fn into_rows(mut self) -> Vec<Row> {
         // The sort is stable, and the first of equal keys is kept.
         self.rows.reverse();
         self.rows.sort_by(|a, b| a.0.cmp(&b.0));
         self.rows.dedup_by(|a, b| a.0 == b.0);
-        self.rows.into_iter().map(|(key, value)| Write::Put { key, value }).collect()
+        self.rows
     }
 
     fn is_full(&self, pace: Pace) -> bool {
@@ -144,6 +156,17 @@ impl Lanes {
     /// Adds a row; waits while the next batch of its lane is full. If the future is dropped, the row was not
     /// added.
     pub async fn push(&mut self, line: u64, key: Key, value: Bytes) -> Result<(), ClientError> {
+        self.push_expiring(line, key, value, None).await
+    }
+
+    /// As [`Lanes::push`], for a row that may expire. A TTL counts from the time at which the row is written.
+    pub async fn push_expiring(
+        &mut self,
+        line: u64,
+        key: Key,
+        value: Bytes,
+        expiry: Option<Expiry>,
+    ) -> Result<(), ClientError> {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);
         let at = (hasher.finish() % self.pace.lanes as u64) as usize;
@@ -152,7 +175,7 @@ impl Lanes {
         }
         self.last_line = line;
         if let Some(lane) = self.lanes.get_mut(at) {
-            lane.next.push(line, key, value);
+            lane.next.push(line, key, value, expiry);
         }
         self.send(at, false);
         Ok(())
@@ -195,7 +218,8 @@ impl Lanes {
                 sleep_until(start).await;
             }
             let (lines, began) = (batch.rows.len(), Instant::now());
-            let outcome = client.write_bulk(batch.into_writes(), &admission).await.map(drop);
+            let puts = batch.into_rows().into_iter().map(put).collect();
+            let outcome = client.execute_bulk(puts, &admission).await.map(drop);
             Sent { lane: at, lines, time: began..Instant::now(), outcome }
         });
     }
@@ -253,10 +277,12 @@ mod tests {
     fn batch_has_the_last_row_of_each_key_in_the_order_of_the_keys() {
         let mut batch = Batch::default();
         for (line, key, value) in [(3, "b", "9"), (4, "a", "2"), (5, "b", "3"), (6, "c", "4")] {
-            batch.push(line, Key::from(key), Bytes::from(value));
+            batch.push(line, Key::from(key), Bytes::from(value), Some(Expiry::AfterMs(line)));
         }
         assert_eq!((batch.rows.len(), batch.first_line), (4, 3));
-        let expected = [Write::put("a", "2"), Write::put("b", "3"), Write::put("c", "4")];
-        assert_eq!(batch.into_writes(), expected);
+        let expected = [("a", "2", 4), ("b", "3", 5), ("c", "4", 6)].map(|(key, value, ms)| {
+            (Key::from(key), Bytes::from(value), Some(Expiry::AfterMs(ms)))
+        });
+        assert_eq!(batch.into_rows(), expected);
     }
 }
