@@ -1,20 +1,48 @@
 //! A checksum of rows that does not depend on their order, or on how they are divided.
 
+use isotherm_types::Timestamp;
 use std::fmt;
 use xxhash_rust::xxh3::xxh3_128;
+
+/// Set in the hashed length of the key if a type and a deadline follow it. No key is that long.
+const HAS_DEADLINE: u32 = 1 << 31;
+/// The only type of rows so far.
+const PLAIN: u8 = 0;
 
 /// The sum of the xxh3-128 hashes of all rows, modulo 2¹²⁸.
 ///
 /// The hash of a row covers the length of its key (4 bytes, big-endian), the key and the value. A sum, and not an
 /// exclusive or, so that two equal rows do not cancel each other. It finds accidents, not attacks.
+///
+/// For a row with a deadline the highest bit of the length is set, and the type of the row (1 byte, 0) and the deadline
+/// (8 bytes, big-endian) precede the key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Digest(pub u128);
 
 impl Digest {
     /// Adds a row. `buffer` is reused between calls.
     pub fn add(&mut self, key: &[u8], value: &[u8], buffer: &mut Vec<u8>) {
+        self.add_expiring(key, value, None, buffer);
+    }
+
+    /// Adds a row that may have a deadline.
+    pub fn add_expiring(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        expires_at: Option<Timestamp>,
+        buffer: &mut Vec<u8>,
+    ) {
         buffer.clear();
-        buffer.extend_from_slice(&(key.len() as u32).to_be_bytes());
+        let len = key.len() as u32;
+        match expires_at {
+            None => buffer.extend_from_slice(&len.to_be_bytes()),
+            Some(deadline) => {
+                buffer.extend_from_slice(&(len | HAS_DEADLINE).to_be_bytes());
+                buffer.push(PLAIN);
+                buffer.extend_from_slice(&deadline.get().to_be_bytes());
+            }
+        }
         buffer.extend_from_slice(key);
         buffer.extend_from_slice(value);
         self.merge(Self(xxh3_128(buffer)));
@@ -34,6 +62,7 @@ impl fmt::Display for Digest {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::{Figure, Fold, Partial, Query, QueryText};
 
     fn digest(functions: &str, parts: &[&[(&str, &str)]]) -> String {
@@ -76,5 +105,16 @@ mod tests {
         assert_ne!(digest("digest", &[&[("ka", "1"), ("kb", "2")]]), moved);
         let two = QueryText { functions: "digest,digest:1".into(), ..QueryText::default() };
         assert!(Query::parse(&two).is_err_and(|e| e.to_string().contains("one digest")));
+    }
+
+    #[test]
+    fn deadline_is_hashed_only_where_a_row_has_one() {
+        let of = |expires_at| {
+            let mut digest = Digest::default();
+            digest.add_expiring(b"k", b"v", expires_at, &mut Vec::new());
+            digest.0
+        };
+        assert_eq!(of(None), xxh3_128(b"\0\0\0\x01kv"));
+        assert_eq!(of(Some(Timestamp(7))), xxh3_128(b"\x80\0\0\x01\0\0\0\0\0\0\0\0\x07kv"));
     }
 }

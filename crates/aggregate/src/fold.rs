@@ -3,6 +3,7 @@
 use crate::numbers::Needs;
 use crate::row::Row;
 use crate::{Partial, Query, Result};
+use isotherm_types::Timestamp;
 
 /// Rows after which the growth of the `distinct` sketch is measured.
 const MEASURE_EVERY: u64 = 1024;
@@ -28,6 +29,17 @@ impl<'q> Fold<'q> {
     /// Adds a row.
     #[inline]
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        self.add_expiring(key, value, None)
+    }
+
+    /// Adds a row that may have a deadline, which only a digest depends on.
+    #[inline]
+    pub fn add_expiring(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        expires_at: Option<Timestamp>,
+    ) -> Result<()> {
         let query = self.query;
         let row = Row::new(&query.values, key, value);
         if let Some(filter) = &query.filter
@@ -40,7 +52,7 @@ impl<'q> Fold<'q> {
         group.rows += 1;
         if let Some(skipped) = self.needs.digest {
             let key = key.get(skipped as usize..).unwrap_or_default();
-            group.digest.add(key, value, &mut self.buffer);
+            group.digest.add_expiring(key, value, expires_at, &mut self.buffer);
         }
         if !self.needs.numbers && !self.needs.distinct {
             return Ok(());

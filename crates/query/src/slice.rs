@@ -48,10 +48,22 @@ impl SliceFold<'_, '_> {
     /// `cost`: of examining the row, in units of one byte read. Breaks when the slice must end.
     #[inline]
     pub fn see(&mut self, key: &[u8], value: Option<&[u8]>, cost: u64) -> ControlFlow<()> {
+        self.see_expiring(key, value, None, cost)
+    }
+
+    /// As [`Self::see`], with the deadline of the visible version, which digests cover.
+    #[inline]
+    pub fn see_expiring(
+        &mut self,
+        key: &[u8],
+        value: Option<&[u8]>,
+        expires_at: Option<Timestamp>,
+        cost: u64,
+    ) -> ControlFlow<()> {
         if let Some(value) = value {
             self.rows += 1;
             self.bytes += (key.len() + value.len()) as u64;
-            if let Err(error) = self.fold.add(key, value) {
+            if let Err(error) = self.fold.add_expiring(key, value, expires_at) {
                 self.error = Some(error);
                 return ControlFlow::Break(());
             }
