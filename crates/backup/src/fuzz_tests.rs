@@ -41,7 +41,7 @@ fn piece() -> Piece {
         sha256: "ab".repeat(32),
     };
     let objects = vec![object(0, "k", "km"), object(1, "km", "l")];
-    Piece { objects, rows: 4, bytes: 60, digest: "1234".to_owned() }
+    Piece { objects, rows: 4, bytes: 60, digest: "1234".to_owned(), has_deadlines: false }
 }
 
 fn manifest(base: Option<Base>) -> Manifest {
@@ -55,8 +55,9 @@ fn manifest(base: Option<Base>) -> Manifest {
 #[test]
 fn damaged_manifest_is_refused_or_read_the_same_again() {
     let (complete, based) = (manifest(None), manifest(Some(base())));
+    let expiring = Manifest { format: 3, ..based.clone() };
     // Changes get past the checksum only in the manifests that have none.
-    let samples = vec![json(&complete), json(&based), json(&complete.to_json())];
+    let samples = vec![json(&complete), json(&based), json(&expiring), json(&complete.to_json())];
     fuzz_file("backup_manifest", MANIFEST, samples, |place| {
         let Ok(manifest) = place.manifest() else { return };
         let span = manifest.span().expect("checked when it was read");
@@ -91,7 +92,7 @@ fn damaged_plan_is_refused_or_read_the_same_again() {
 #[test]
 fn damaged_piece_is_refused_or_added_to_a_manifest() {
     let (plan, before) = (plan(None), manifest(None));
-    let largest = Piece { rows: u64::MAX, bytes: u64::MAX, ..piece() };
+    let largest = Piece { rows: u64::MAX, bytes: u64::MAX, has_deadlines: true, ..piece() };
     let samples = vec![json(&piece()), json(&largest)];
     fuzz_file("backup_piece", &plan.piece_name(0), samples, |place| {
         let Ok(Some(piece)) = place.piece(&plan, 0) else { return };

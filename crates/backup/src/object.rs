@@ -7,6 +7,9 @@
 //! ```
 //! Numbers are big-endian. A row is never divided. The largest length of a value means that the row was removed since the
 //! backup that this one is based on.
+//!
+//! An object begins with "ISOROWS2" if one of its rows has a deadline. In such a row the highest bit of the length of the key
+//! is set, and the type of the row (u8, always 0) and the deadline (a timestamp, u64) precede the key.
 
 use crate::{BackupError, ObjectEntry, Result};
 use bytes::Bytes;
@@ -15,10 +18,17 @@ use isotherm_types::{Key, Timestamp};
 use sha2::{Digest, Sha256};
 
 const MAGIC: &[u8; 8] = b"ISOROWS1";
+const MAGIC_DEADLINES: &[u8; 8] = b"ISOROWS2";
+/// In the length of a key: a type and a deadline follow the header.
+const EXTENDED: u32 = 1 << 31;
+const EXTENSION_BYTES: usize = 9;
+/// The only type of rows so far.
+const PLAIN: u8 = 0;
 /// A block ends with the row that reaches this size.
 const BLOCK_BYTES: usize = 256 << 10;
 /// Largest accepted block before compression: the largest row, and a full block before it.
-const BLOCK_BYTES_MAX: usize = BLOCK_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX + ROW_HEADER_BYTES;
+const BLOCK_BYTES_MAX: usize =
+    BLOCK_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX + ROW_HEADER_BYTES + EXTENSION_BYTES;
 const ROW_HEADER_BYTES: usize = 16;
 /// Fast, and about as small as the levels above it for short rows.
 const LEVEL: i32 = 1;
@@ -34,6 +44,8 @@ pub struct Change {
     pub ts: Timestamp,
     /// Value of the row; `None`: it was removed.
     pub value: Option<Bytes>,
+    /// Its deadline.
+    pub expires_at: Option<Timestamp>,
 }
 
 /// Writes one object.
@@ -52,14 +64,26 @@ impl Default for ObjectWriter {
 
 impl ObjectWriter {
     /// Adds a row, whose key is above all earlier ones. `None` as value: it was removed.
-    pub fn push(&mut self, key: &[u8], ts: Timestamp, value: Option<&[u8]>) {
+    pub fn push(
+        &mut self,
+        key: &[u8],
+        ts: Timestamp,
+        value: Option<&[u8]>,
+        expires_at: Option<Timestamp>,
+    ) {
+        let key_len = key.len() as u32 | expires_at.map_or(0, |_| EXTENDED);
         let value_len = value.map_or(REMOVED, |value| value.len() as u32);
         let value = value.unwrap_or_default();
         self.rows += 1;
         self.bytes += (key.len() + value.len()) as u64;
-        self.block.extend_from_slice(&(key.len() as u32).to_be_bytes());
+        self.block.extend_from_slice(&key_len.to_be_bytes());
         self.block.extend_from_slice(&value_len.to_be_bytes());
         self.block.extend_from_slice(&ts.get().to_be_bytes());
+        if let Some(deadline) = expires_at {
+            self.out[..MAGIC.len()].copy_from_slice(MAGIC_DEADLINES);
+            self.block.push(PLAIN);
+            self.block.extend_from_slice(&deadline.get().to_be_bytes());
+        }
         self.block.extend_from_slice(key);
         self.block.extend_from_slice(value);
         if self.block.len() >= BLOCK_BYTES {
@@ -119,7 +143,7 @@ impl ObjectReader {
         if hex::encode(Sha256::digest(&file)) != entry.sha256 {
             return damaged("its SHA-256 is not that of the manifest");
         }
-        if !file.starts_with(MAGIC) {
+        if !file.starts_with(MAGIC) && !file.starts_with(MAGIC_DEADLINES) {
             return damaged("unknown format: newer software wrote it");
         }
         let file = Bytes::from(file).slice(MAGIC.len()..);
@@ -158,17 +182,25 @@ impl ObjectReader {
         let len = |at: usize| {
             u32::from_be_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
         };
-        let (key, is_removed) = (len(0) as usize, len(4) == REMOVED);
+        let extension = if len(0) & EXTENDED == 0 { 0 } else { EXTENSION_BYTES };
+        let (key, is_removed) = ((len(0) & !EXTENDED) as usize, len(4) == REMOVED);
         let value = if is_removed { 0 } else { len(4) as usize };
         let ts = u64::from_be_bytes(header[8..].try_into().expect("eight bytes"));
-        if self.block.len() - ROW_HEADER_BYTES < key + value {
+        if self.block.len() - ROW_HEADER_BYTES < extension + key + value {
             return Err("a row is cut");
         }
-        let _header = self.block.split_to(ROW_HEADER_BYTES);
+        let header = self.block.split_to(ROW_HEADER_BYTES + extension);
+        let expires_at = match header[ROW_HEADER_BYTES..].split_first() {
+            None => None,
+            Some((&PLAIN, deadline)) => {
+                Some(Timestamp(u64::from_be_bytes(deadline.try_into().expect("eight bytes"))))
+            }
+            Some(_) => return Err("a row has an unknown type: newer software wrote it"),
+        };
         let (key, value) = (self.block.split_to(key), self.block.split_to(value));
         self.left = self.left.checked_sub(1).ok_or("it has more rows than the manifest says")?;
         let value = (!is_removed).then_some(value);
-        Ok(Some(Change { key, ts: Timestamp(ts), value }))
+        Ok(Some(Change { key, ts: Timestamp(ts), value, expires_at }))
     }
 }
 
@@ -192,16 +224,18 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Rows with values of different lengths, and some removed ones.
+    /// Rows with values of different lengths, some with deadlines, and some removed ones.
     fn sample(count: u64) -> (Vec<Change>, Vec<u8>, ObjectEntry) {
         let row = |n: u64| Change {
             key: format!("p/{n:05}").into(),
             ts: Timestamp(n + 7),
             value: (n % 50 != 49).then(|| vec![n as u8; n as usize % 300].into()),
+            expires_at: (n % 10 == 3).then_some(Timestamp(n + 1000)),
         };
         let rows: Vec<_> = (0..count).map(row).collect();
         let mut writer = ObjectWriter::default();
-        rows.iter().for_each(|row| writer.push(&row.key, row.ts, row.value.as_deref()));
+        rows.iter()
+            .for_each(|row| writer.push(&row.key, row.ts, row.value.as_deref(), row.expires_at));
         let (file, entry) = writer.finish("a.rows".to_owned(), b"p/", b"p0");
         (rows, file, entry)
     }
@@ -231,5 +265,24 @@ mod tests {
             let read: Result<Vec<_>> = reader.collect();
             assert!(read.is_err() || read.is_ok_and(|read| read == rows));
         });
+    }
+
+    #[test]
+    fn object_has_the_first_format_unless_a_row_has_a_deadline() {
+        let mut writer = ObjectWriter::default();
+        writer.push(b"k", Timestamp(7), Some(b"v"), None);
+        assert_eq!(writer.block, b"\0\0\0\x01\0\0\0\x01\0\0\0\0\0\0\0\x07kv");
+        assert!(sample(3).1.starts_with(b"ISOROWS1"));
+        assert!(sample(4).1.starts_with(b"ISOROWS2"));
+    }
+
+    #[test]
+    fn row_of_an_unknown_type_is_refused() {
+        let mut writer = ObjectWriter::default();
+        writer.push(b"k", Timestamp(7), Some(b"v"), Some(Timestamp(9)));
+        writer.block[ROW_HEADER_BYTES] = 1;
+        let (file, entry) = writer.finish("a.rows".to_owned(), b"", b"");
+        let error = ObjectReader::new(&entry, file).unwrap().next().unwrap().unwrap_err();
+        assert!(error.to_string().contains("unknown type"), "{error}");
     }
 }

@@ -3,7 +3,7 @@
 use crate::object::{Change, ObjectReader};
 use crate::{Manifest, ObjectEntry, Place, Result};
 use bytes::Bytes;
-use isotherm_types::{Key, KeyRange};
+use isotherm_types::{Key, KeyRange, Timestamp};
 
 /// A row of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub struct StoredRow {
     pub key: Key,
     /// Value of the row.
     pub value: Bytes,
+    /// Its deadline, which may have passed since the backup.
+    pub expires_at: Option<Timestamp>,
 }
 
 /// Reads the rows of a span in key order: of each row the newest version in a chain of backups. Reading blocks the thread.
@@ -36,12 +38,12 @@ impl Rows {
             let mut newest = None;
             for layer in &mut self.layers {
                 if let Some(change) = layer.next.take_if(|change| change.key == key) {
-                    newest = newest.or(Some(change.value));
+                    newest = newest.or(Some((change.value, change.expires_at)));
                     layer.advance()?;
                 }
             }
-            if let Some(Some(value)) = newest {
-                return Ok(Some(StoredRow { key, value }));
+            if let Some((Some(value), expires_at)) = newest {
+                return Ok(Some(StoredRow { key, value, expires_at }));
             }
         }
     }
@@ -107,14 +109,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{ObjectWriter, Piece, Plan};
-    use isotherm_types::Timestamp;
 
     /// Writes a backup with one object.
     fn backup(place: &Place, base: Option<&Place>, changes: &[(&str, Option<&str>)]) {
         place.create().unwrap();
         let mut writer = ObjectWriter::default();
         for (key, value) in changes {
-            writer.push(key.as_bytes(), Timestamp(1), value.map(str::as_bytes));
+            writer.push(key.as_bytes(), Timestamp(1), value.map(str::as_bytes), None);
         }
         let (file, object) = writer.finish(Plan::object_name(1, 0, 0), b"", b"");
         place.write_object(&object.name, file).unwrap();
@@ -124,7 +125,13 @@ mod tests {
         let digest = crc32c::crc32c(object.sha256.as_bytes()).to_string();
         let mut manifest = Manifest { base, digest, ..Manifest::default() };
         manifest = manifest.of(Timestamp(1), &KeyRange::all(), b"");
-        manifest.add(Piece { objects: vec![object], rows, bytes, digest: String::new() });
+        manifest.add(Piece {
+            objects: vec![object],
+            rows,
+            bytes,
+            digest: String::new(),
+            has_deadlines: false,
+        });
         place.complete(&manifest).unwrap();
     }
 

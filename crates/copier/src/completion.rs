@@ -5,7 +5,7 @@ use isotherm_backup::{Manifest, Piece};
 use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_task::blocking;
-use isotherm_types::{HistoryProtection, KeyRange};
+use isotherm_types::{Expiry, HistoryProtection, KeyRange};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::{Duration, UNIX_EPOCH};
@@ -13,8 +13,13 @@ use std::time::{Duration, UNIX_EPOCH};
 /// The setting with the time of the rows in the newest backup of all keys (RFC 3339).
 pub const LAST_BACKUP: &str = "backup.last";
 /// Prefixes of the settings that are for one cluster only, and so are no part of a backup.
-const OF_CLUSTER: [&str; 3] =
-    [isotherm_net::Token::SETTING, HistoryProtection::SETTING, LAST_BACKUP];
+const OF_CLUSTER: [&str; 5] = [
+    isotherm_net::Token::SETTING,
+    HistoryProtection::SETTING,
+    LAST_BACKUP,
+    Expiry::IN_USE_SETTING,
+    Expiry::CONFIRMED_TIME_SETTING,
+];
 
 impl BegunBackup {
     /// Completes the backup, which consists of `pieces`. Fails if the cluster has other rows at its timestamp.

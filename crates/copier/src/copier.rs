@@ -2,7 +2,7 @@
 
 use crate::piece_writer::PieceWriter;
 use crate::{BegunBackup, CopyError, Result};
-use isotherm_backup::Piece;
+use isotherm_backup::{Piece, StoredRow};
 use isotherm_client::{Client, ScanOptions};
 use isotherm_task::blocking;
 use std::sync::Arc;
@@ -55,10 +55,13 @@ impl Copier {
         });
         loop {
             let begun = Instant::now();
-            let Some(page) = scan.next_page().await? else { break };
-            let rows = page.rows.len() as u64;
+            let Some(page) = scan.next_entries().await? else { break };
+            let rows = page.entries.len() as u64;
+            let entries = page.entries.into_iter().map(|(key, entry)| {
+                (StoredRow { key, value: entry.value, expires_at: entry.expires_at }, entry.ts)
+            });
             // Comparing, compressing and writing rows would delay other tasks.
-            writer = blocking(move || writer.add(&page.rows)).await??;
+            writer = blocking(move || writer.add(entries)).await??;
             if !on_page(rows) {
                 return Err(CopyError::Cancelled);
             }

@@ -15,12 +15,25 @@ pub async fn digest(
     at: Option<Timestamp>,
     prefix_len: usize,
 ) -> Result<(u64, Digest)> {
-    let (mut rows, mut sum) = (0, Digest::default());
+    let (rows, sum, _) = digest_with_timestamps(client, spans, at, prefix_len).await?;
+    Ok((rows, sum))
+}
+
+/// The same, and the timestamp at which each span was read.
+pub(crate) async fn digest_with_timestamps(
+    client: &Client,
+    spans: &[KeyRange],
+    at: Option<Timestamp>,
+    prefix_len: usize,
+) -> Result<(u64, Digest, Vec<Timestamp>)> {
+    let (mut rows, mut sum, mut read_at) = (0, Digest::default(), Vec::new());
     for span in spans {
         let functions = format!("digest:{prefix_len}");
         let query = QueryText { functions, ..QueryText::default() };
         let options = AggregateOptions { span: span.clone(), query, at, no_index: true };
-        let result = client.aggregate(options).await?.response;
+        let aggregated = client.aggregate(options).await?;
+        read_at.push(aggregated.at);
+        let result = aggregated.response;
         let digest = match result.groups.first().and_then(|group| group.figures.first()) {
             Some((_, Figure::Number(digits))) => digits.parse().ok(),
             _ => None,
@@ -29,5 +42,5 @@ pub async fn digest(
         sum.merge(Digest(digest.ok_or_else(missing)?));
         rows += result.rows;
     }
-    Ok((rows, sum))
+    Ok((rows, sum, read_at))
 }

@@ -2,7 +2,6 @@
 
 use crate::BegunBackup;
 use isotherm_backup::{ObjectEntry, ObjectWriter, Piece, Plan, Result, Rows, StoredRow};
-use isotherm_client::Row;
 use isotherm_client::aggregate::Digest;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::iter::Peekable;
@@ -28,6 +27,7 @@ pub struct PieceWriter {
     rows: u64,
     bytes: u64,
     digest: Digest,
+    has_deadlines: bool,
     buffer: Vec<u8>,
 }
 
@@ -44,30 +44,34 @@ impl PieceWriter {
             rows: 0,
             bytes: 0,
             digest: Digest::default(),
+            has_deadlines: false,
             buffer: Vec::new(),
             backup,
             span,
         })
     }
 
-    /// Adds the next rows of the cluster. Rows that the base has as well are counted, but not written.
-    pub fn add(mut self, rows: &[(Key, Row)]) -> Result<Self> {
+    /// Adds the next rows of the cluster, each with the timestamp of its last write. Rows that the base has with the same
+    /// value and deadline are counted, but not written.
+    pub fn add(mut self, rows: impl IntoIterator<Item = (StoredRow, Timestamp)>) -> Result<Self> {
         let prefix_len = self.backup.prefix_len();
-        for (key, row) in rows {
+        for (row, ts) in rows {
+            let key = &row.key;
+            self.has_deadlines |= row.expires_at.is_some();
             self.rows += 1;
             self.bytes += (key.len() + row.value.len()) as u64;
             let rest = key.get(prefix_len..).unwrap_or_default();
-            self.digest.add(rest, &row.value, &mut self.buffer);
+            self.digest.add_expiring(rest, &row.value, row.expires_at, &mut self.buffer);
             let mut before = None;
             while let Some(old) = self.next_old(Some(key))? {
                 if old.key == *key {
-                    before = Some(old.value);
+                    before = Some(old);
                 } else {
                     self.push(&old.key, self.backup.at, None)?;
                 }
             }
-            if before.is_none_or(|before| before != row.value) {
-                self.push(key, row.ts, Some(&row.value))?;
+            if before.is_none_or(|before| before != row) {
+                self.push(key, ts, Some(&row))?;
             }
         }
         Ok(self)
@@ -80,8 +84,8 @@ impl PieceWriter {
         }
         let end = self.span.end().clone();
         self.end_object(&end)?;
-        let Self { objects, rows, bytes, digest, .. } = self;
-        let piece = Piece { objects, rows, bytes, digest: digest.to_string() };
+        let Self { objects, rows, bytes, digest, has_deadlines, .. } = self;
+        let piece = Piece { objects, rows, bytes, digest: digest.to_string(), has_deadlines };
         self.backup.place.finish_piece(&self.backup.plan, self.number, &piece)?;
         Ok(piece)
     }
@@ -95,11 +99,16 @@ impl PieceWriter {
         self.old.next_if(is_next).transpose()
     }
 
-    fn push(&mut self, key: &Key, ts: Timestamp, value: Option<&[u8]>) -> Result<()> {
+    fn push(&mut self, key: &Key, ts: Timestamp, row: Option<&StoredRow>) -> Result<()> {
         if self.current.bytes() >= OBJECT_BYTES {
             self.end_object(key)?;
         }
-        self.current.push(key, ts, value);
+        self.current.push(
+            key,
+            ts,
+            row.map(|row| &row.value[..]),
+            row.and_then(|row| row.expires_at),
+        );
         Ok(())
     }
 
@@ -134,12 +143,15 @@ mod tests {
     fn write(backup: &Arc<BegunBackup>, rows: &[(&str, &str)]) -> Piece {
         let row = |(key, value): &(&str, &str)| {
             let value = value.as_bytes().to_vec().into();
-            (Key::copy_from_slice(key.as_bytes()), Row { value, ts: Timestamp(4) })
+            (
+                StoredRow { key: Key::copy_from_slice(key.as_bytes()), value, expires_at: None },
+                Timestamp(4),
+            )
         };
         let rows: Vec<_> = rows.iter().map(row).collect();
         let mut writer = PieceWriter::new(backup.clone(), 0, backup.spans[0].clone()).unwrap();
         for page in rows.chunks(2) {
-            writer = writer.add(page).unwrap();
+            writer = writer.add(page.iter().cloned()).unwrap();
         }
         writer.finish().unwrap()
     }

@@ -40,7 +40,8 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         manifest.digest = content.digest.to_string();
     }
     if args.dry_run {
-        return report(global, chosen, &manifest, true, started);
+        let expired = plan.expired_rows().await?;
+        return report(global, chosen, &manifest, expired, true, started);
     }
     if plan.has_rows() {
         let rows = match plan.prefix().is_empty() {
@@ -57,14 +58,14 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let stop = stop_signal()?;
     let mut shown = ProgressBar::hidden();
     let restored = plan.run(&stop, |event| show(event, &mut shown)).await;
-    restored.map_err(|error| {
+    let restored = restored.map_err(|error| {
         let failure = restore_failure::of_run(error, chosen, args.settings);
         match is_part {
             true => with_note(failure, "Keep --from and --to, or other rows are written over."),
             false => failure,
         }
     })?;
-    report(global, chosen, &manifest, false, started)
+    report(global, chosen, &manifest, restored.expired, false, started)
 }
 
 /// The keys that `--from` and `--to` select.
@@ -113,27 +114,34 @@ fn report(
     global: &Global,
     place: &Place,
     manifest: &Manifest,
+    expired: u64,
     is_dry: bool,
     started: Instant,
 ) -> Result<(), Failure> {
     let seconds = started.elapsed().as_secs_f64();
     let (rows, bytes) = (manifest.rows, output::bytes(manifest.bytes));
+    let note = match expired {
+        0 => String::new(),
+        _ => format!(", without {} that expired", output::count(expired as usize, "row")),
+    };
     match global.format() {
         Format::Json => output::json(&json!({
             "place": place.to_string(),
             "at": manifest.at,
             "time": manifest.time,
             "rows": rows,
+            "expired": expired,
             "bytes": manifest.bytes,
             "digest": manifest.digest,
             "restored": !is_dry,
             "seconds": seconds,
         })),
-        Format::Table if is_dry => {
-            output::line(&format!("{rows} rows as of {}, {bytes}, can be restored", manifest.time))
-        }
+        Format::Table if is_dry => output::line(&format!(
+            "{rows} rows as of {}, {bytes}, can be restored{note}",
+            manifest.time
+        )),
         Format::Table => output::line(&format!(
-            "{rows} rows as of {}, {bytes} in {seconds:.1} s; the cluster has computed the same digest",
+            "{rows} rows as of {}, {bytes} in {seconds:.1} s{note}; the cluster has computed the same digest",
             manifest.time
         )),
     }

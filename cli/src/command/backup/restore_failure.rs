@@ -44,6 +44,11 @@ impl From<RestoreError> for Failure {
                 );
                 Self::new(CONDITION, why)
             }
+            RestoreError::NeedsExpiry => {
+                let why =
+                    format!("{error}: upgrade the cluster, and run `isotherm upgrade finalize`");
+                Self::new(CONDITION, why)
+            }
             RestoreError::PolicyRefused => Self::new(CONDITION, error),
             RestoreError::UnreadableSpan | RestoreError::Differs { .. } => {
                 Self::new(UNHEALTHY, error)

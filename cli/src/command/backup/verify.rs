@@ -60,7 +60,12 @@ fn digest_of(chain: &[(Place, Manifest)]) -> isotherm_backup::Result<String> {
     let prefix_len = chain[0].1.prefix().len();
     for row in Rows::new(chain, &KeyRange::all())? {
         let row = row?;
-        digest.add(row.key.get(prefix_len..).unwrap_or_default(), &row.value, &mut buffer);
+        digest.add_expiring(
+            row.key.get(prefix_len..).unwrap_or_default(),
+            &row.value,
+            row.expires_at,
+            &mut buffer,
+        );
     }
     Ok(digest.to_string())
 }

@@ -4,8 +4,8 @@ use crate::CopyError;
 use crate::bulk::DeleteError;
 use isotherm_backup::BackupError;
 use isotherm_client::ClientError;
-use isotherm_types::Timestamp;
 use isotherm_types::limits::KEY_BYTES_MAX;
+use isotherm_types::{ClusterVersion, Timestamp};
 use thiserror::Error;
 use tokio::task::JoinError;
 
@@ -50,6 +50,12 @@ pub enum RestoreError {
         /// Whether the cluster has the higher limits of a finalized upgrade.
         has_catalog: bool,
     },
+    /// The backup has deadlines, and the version of the cluster has none.
+    #[error(
+        "nothing was restored, because the backup has rows that expire, which need cluster version {}",
+        ClusterVersion::EXPIRY
+    )]
+    NeedsExpiry,
     /// The cluster has refused a part of the policy.
     #[error("users or audited prefixes are missing")]
     PolicyRefused,

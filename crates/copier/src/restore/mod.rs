@@ -2,7 +2,7 @@
 //!
 //! The span must be empty, or is emptied first. It is divided into ranges as it was when the backup was made. Writing
 //! the same rows twice changes nothing, so an interrupted restore can simply be repeated. At the end the cluster
-//! computes the digest of the span, which must be that of the backup.
+//! computes the digest of the span, which must be that of the rows of the backup that have not expired by then.
 //!
 //! [`ChosenBackup::find`] reads the manifests, and [`RestorePlan::check`] checks all that can be checked without a change.
 //! Only [`RestorePlan::run`] writes, with the client and the options that were checked.
@@ -10,6 +10,7 @@
 mod chosen;
 mod error;
 mod event;
+mod expired;
 mod options;
 mod plan;
 mod run;

@@ -13,7 +13,7 @@ use isotherm_backup::{BackupError, Manifest, Place, Rows};
 use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ErrorKind, ScanOptions, Write};
 use isotherm_task::blocking;
-use isotherm_types::{Key, KeyRange, limits};
+use isotherm_types::{ClusterVersion, Key, KeyRange, Timestamp, limits};
 use tokio_util::sync::CancellationToken;
 
 /// Trial writes that are in flight at once. The response to each can contain a value.
@@ -53,6 +53,8 @@ pub struct Content {
     pub bytes: u64,
     /// Their digest.
     pub digest: Digest,
+    /// The earliest of their deadlines.
+    pub first_deadline: Option<Timestamp>,
 }
 
 /// A restore whose preconditions hold. They held at the time of the check, so it should be run soon.
@@ -98,6 +100,9 @@ impl RestorePlan {
         };
         // Trial writes prove a right only for a whole prefix, not for the keys between two bounds.
         check_writes(client, if is_admin { &target } else { &whole }, is_admin).await?;
+        if content.first_deadline.is_some() {
+            check_expiry(client, &target, is_admin).await?;
+        }
         // A bound need not be the key of a row, so it can become too long although all rows fit.
         let mut bounds: Vec<Key> =
             manifest.range_bounds().iter().map(|key| target.key(key)).collect();
@@ -185,6 +190,25 @@ async fn check_writes(
     Ok(())
 }
 
+/// Fails if the cluster would refuse rows with deadlines.
+async fn check_expiry(
+    client: &Client,
+    target: &Target,
+    is_admin: bool,
+) -> Result<(), RestoreError> {
+    if is_admin {
+        let version = client.admin().upgrade_status().await?.cluster_version;
+        return (version >= ClusterVersion::EXPIRY).then_some(()).ok_or(RestoreError::NeedsExpiry);
+    }
+    // Other clients may not ask for the version. This write needs the same one, and finds no row to change.
+    let absent = Key::from([&target.new[..], &rand::random::<u128>().to_be_bytes()[..]].concat());
+    client.persist(absent).await.map_err(|mut error| {
+error.message = format!("no row was changed, because the backup has rows that expire, and a trial of that failed: {error}");
+error
+})?;
+    Ok(())
+}
+
 /// The thread ends if the future is dropped.
 async fn check_rows_on_thread(
     backup: ChosenBackup,
@@ -213,11 +237,17 @@ fn check_rows(
             return Err(RestoreError::KeyLength(key.len()));
         }
         rows += 1;
-        sum.add(&key[target.new.len()..], &row.value, &mut buffer);
+        sum.add_expiring(&key[target.new.len()..], &row.value, row.expires_at, &mut buffer);
         if target.span.contains(&key) {
             content.rows += 1;
             content.bytes += (row.key.len() + row.value.len()) as u64;
-            content.digest.add(&key[target.new.len()..], &row.value, &mut buffer);
+            content.first_deadline = content.first_deadline.into_iter().chain(row.expires_at).min();
+            content.digest.add_expiring(
+                &key[target.new.len()..],
+                &row.value,
+                row.expires_at,
+                &mut buffer,
+            );
         }
     }
     let (place, manifest) = &chain[0];

@@ -7,12 +7,12 @@ use super::options::ExistingRows;
 use super::plan::{RestorePlan, Target};
 use super::settings;
 use crate::bulk::{Lanes, Speed, delete_span, presplit, row_queue};
-use crate::digest::digest;
+use crate::digest::digest_with_timestamps;
 use bytes::Bytes;
 use isotherm_backup::{Rows, StoredRow};
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
-use isotherm_types::{KeyRange, limits};
+use isotherm_types::{Expiry, KeyRange, Timestamp, limits};
 use tokio_util::sync::CancellationToken;
 
 /// The result of a restore.
@@ -20,10 +20,12 @@ use tokio_util::sync::CancellationToken;
 pub struct Restored {
     /// Number of rows in the target.
     pub rows: u64,
-    /// Their digest as the cluster has computed it, which is that of the backup.
+    /// Their digest as the cluster has computed it, which is that of the backup without the expired rows.
     pub digest: Digest,
     /// Number of rows that were removed first.
     pub removed: u64,
+    /// Number of rows of the backup that had expired when the digest was computed.
+    pub expired: u64,
 }
 
 impl RestorePlan {
@@ -73,15 +75,28 @@ async fn restore_rows(
         let one_by_one = target.span.split_at(bounds).filter(|_| options.speed != Speed::Fast);
         let spans = one_by_one.unwrap_or_else(|| vec![target.span.clone()]);
         on_event(Event::Writing(content.rows));
-        write(Lanes::new(client.clone(), options.speed), backup, target, on_event).await?;
-        Ok::<_, RestoreError>(digest(client, &spans, None, target.new.len()).await?)
+        // An expired row is written only where it may have to replace another one, which it then deletes.
+        let is_empty = !plan.has_rows || removed.is_some();
+        let skip_until = match content.first_deadline.is_some() && is_empty {
+            true => client.timestamp().await?,
+            false => Timestamp::ZERO,
+        };
+        write(Lanes::new(client.clone(), options.speed), backup, target, skip_until, on_event)
+            .await?;
+        let (rows, digest, read_at) =
+            digest_with_timestamps(client, &spans, None, target.new.len()).await?;
+        let expired = plan.expired_in(spans.into_iter().zip(read_at).collect()).await?;
+        Ok::<_, RestoreError>((rows, digest, expired))
     };
-    let (rows, digest) = step(stop, restored, Stage::Writing { removed }).await?;
-    if rows != content.rows || digest != content.digest {
-        let cause = RestoreError::Differs { found: rows, expected: content.rows };
+    let (rows, digest, (expired, mut whole)) =
+        step(stop, restored, Stage::Writing { removed }).await?;
+    whole.merge(digest);
+    let expected = content.rows.saturating_sub(expired);
+    if rows != expected || whole != content.digest {
+        let cause = RestoreError::Differs { found: rows, expected };
         return Err(RunError { cause, stage: Stage::Comparing });
     }
-    Ok(Restored { rows, digest, removed: removed.unwrap_or(0) })
+    Ok(Restored { rows, digest, removed: removed.unwrap_or(0), expired })
 }
 
 /// Runs a step until `stop`. If it does not succeed, `stage` says in which state the cluster is.
@@ -96,11 +111,12 @@ async fn step<T, E: Into<RestoreError>>(
     }
 }
 
-/// Writes all rows of a chain of backups.
+/// Writes the rows of a chain of backups, except for those with a deadline up to `skip_until`.
 async fn write(
     mut lanes: Lanes,
     backup: &ChosenBackup,
     target: &Target,
+    skip_until: Timestamp,
     on_event: &mut impl FnMut(Event),
 ) -> Result<(), RestoreError> {
     let (rows, mut queue) = row_queue::channel::<StoredRow>(|row| row.key.len() + row.value.len());
@@ -111,7 +127,7 @@ async fn write(
             // Copies, because a small row would keep its whole block in memory.
             let (key, value) =
                 (Bytes::copy_from_slice(&row.key), Bytes::copy_from_slice(&row.value));
-            if !rows.send(StoredRow { key, value }) {
+            if !rows.send(StoredRow { key, value, expires_at: row.expires_at }) {
                 break;
             }
         }
@@ -119,13 +135,15 @@ async fn write(
     });
     let mut number = 0;
     let added = async {
-        while let Some(StoredRow { key, value }) = queue.recv().await {
+        while let Some(StoredRow { key, value, expires_at }) = queue.recv().await {
             let key = target.key(&key);
-            if !target.span.contains(&key) {
+            if !target.span.contains(&key)
+                || expires_at.is_some_and(|deadline| deadline <= skip_until)
+            {
                 continue;
             }
             number += 1;
-            lanes.push(number, key, value).await?;
+            lanes.push_expiring(number, key, value, expires_at.map(Expiry::At)).await?;
             if number % 1000 == 0 {
                 on_event(Event::Progress(lanes.rows()));
             }
