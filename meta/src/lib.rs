@@ -65,4 +65,5 @@ mod upgrade;
 
 pub use config::{BootstrapConfig, MetaConfig};
 pub use error::MetaError;
+pub use oracle::WAITS_FOR_CLOCK;
 pub use process::{run, successors_of_removed};

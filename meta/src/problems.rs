@@ -235,6 +235,7 @@ impl Problems {
         let settings = Settings::parse(view.state.settings(), view.state.founding());
         let mut problems = Vec::new();
         problems.extend(view.outdated_state());
+        problems.extend(self.oracle.doubt());
         problems.extend(view.state.recoveries().problems());
         problems.extend(nodes.bootstrap_problem());
         problems.extend(unavailable_problem(ranges));
@@ -298,7 +299,7 @@ impl Problems {
     }
 
     fn clock_problem(&self) -> Option<String> {
-        let skew = self.oracle.skew_secs()?;
+        let skew = self.oracle.skew_secs().filter(|_| self.oracle.doubt().is_none())?;
         let (secs, where_) = (skew.unsigned_abs(), if skew < 0 { "behind" } else { "ahead of" });
         Some(format!(
             "timestamps are {secs} s {where_} the clock of meta member {}: a clock jumped; \

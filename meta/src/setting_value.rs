@@ -2,7 +2,7 @@
 
 use isotherm_types::HibernateAfter;
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// Scans rely on this minimum of the retention until they have protected their timestamp.
 const DURATION_MIN: Duration = Duration::from_secs(1);
@@ -47,6 +47,19 @@ pub fn number(value: &str, allowed: RangeInclusive<f64>) -> Result<f64, String> 
         return Ok(parsed);
     }
     Err(format!("{value:?} is not between {} and {}", allowed.start(), allowed.end()))
+}
+
+/// A [`duration`], or `off`.
+pub fn duration_or_off(value: &str) -> Result<Option<Duration>, String> {
+    (value != "off").then(|| duration(value)).transpose()
+}
+
+/// An RFC 3339 time in UTC, or nothing.
+pub fn time(value: &str) -> Result<Option<SystemTime>, String> {
+    let parsed = (!value.is_empty()).then(|| humantime::parse_rfc3339(value));
+    parsed
+        .transpose()
+        .map_err(|e| format!("{value:?} is not a time such as 2027-01-31T12:00:00Z: {e}"))
 }
 
 /// In bytes, at least 1 MiB.

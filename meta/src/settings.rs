@@ -3,8 +3,11 @@
 //! The replicated state stores only settings that were changed. If a later release changes a default, it
 //! therefore applies to all clusters that have not changed the setting.
 
+use crate::oracle::{DOWNTIME_DEFAULT, DOWNTIME_MAX};
 use crate::request_error::{Reason, RequestError};
-use crate::setting_value::{DURATION_MAX, boolean, duration, hibernation, millis, number, size};
+use crate::setting_value::{
+    DURATION_MAX, boolean, duration, duration_or_off, hibernation, millis, number, size, time,
+};
 use crate::state::{Founding, REPLICA_COUNT};
 use isotherm_copier::LAST_BACKUP;
 use isotherm_index::IndexDefinition;
@@ -13,7 +16,7 @@ use isotherm_types::limits::{
     CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, ORDINARY_SETTINGS_MAX, PROTECTIONS_MAX, TOKENS_MAX,
     USERS_MAX,
 };
-use isotherm_types::{HibernateAfter, HistoryProtection, ReadConfirm};
+use isotherm_types::{Expiry, HibernateAfter, HistoryProtection, ReadConfirm};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
@@ -65,6 +68,26 @@ const DEFINITIONS: &[Definition] = &[
         help: "Clients and administrators with these names in their certificates are refused: names \
                separated by commas.",
         apply: |_, _| Ok(()),
+    },
+    Definition {
+        name: Expiry::CONFIRMED_TIME_SETTING,
+        default: "",
+        help: "Confirms a clock that is further ahead than `expiry.downtime_max`: timestamps jump to it if it is within \
+               an hour of this time, and rows expire accordingly. An RFC 3339 time in UTC.",
+        apply: |_, value| time(value).map(drop),
+    },
+    Definition {
+        name: DOWNTIME_MAX,
+        default: DOWNTIME_DEFAULT,
+        help: "If `expiry.in_use` is true and the meta service starts with a clock that is further ahead of its last \
+               timestamp, it waits until the clock is corrected or confirmed; from 1s to 30d, or `off`.",
+        apply: |_, value| duration_or_off(value).map(drop),
+    },
+    Definition {
+        name: Expiry::IN_USE_SETTING,
+        default: "false",
+        help: "Whether rows may have deadlines. Nodes set it to `true` before they write the first one, and it stays so.",
+        apply: |_, value| boolean(value).map(drop),
     },
     Definition {
         name: HISTORY_RETENTION,
@@ -323,6 +346,11 @@ impl Settings {
         let current = self.changed.get(name).map_or("", String::as_str);
         if expected.is_some_and(|expected| expected != current) {
             return refused(format!("{name} was changed at the same time: try again"));
+        }
+        if name == Expiry::IN_USE_SETTING && current == "true" && value != current {
+            return refused(format!(
+                "rows may have deadlines: to trust every clock, run `isotherm config set {DOWNTIME_MAX} off`"
+            ));
         }
         let Some((kind, own)) = kind_of(name) else { return Ok(()) };
         if value.is_empty() {

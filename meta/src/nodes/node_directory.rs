@@ -125,6 +125,8 @@ impl NodeDirectory {
         if log_check == LogCheck::Pending {
             return Ok(None);
         }
+        // Otherwise every attempt would register a start, and then fail for lack of a timestamp.
+        self.oracle.check_clock()?;
         let command = Command::RegisterNode { node, details };
         let (node, incarnation) = match self.meta.propose(command, None).await? {
             Reply::Node { id, incarnation } => (id, incarnation),

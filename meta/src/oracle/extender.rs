@@ -1,5 +1,6 @@
 //! Extends the window of the leader in advance, and follows the clock of other leaders.
 
+use super::clock_guard::ClockGuard;
 use super::physical_clock::wall_us;
 use super::shared::Shared;
 use crate::state::LeaderId;
@@ -9,17 +10,21 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 const TICK: Duration = Duration::from_millis(100);
+/// The message about a doubtful clock is repeated, because the time in its command is valid only for a while.
+const LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// Runs until `stop`.
 pub(super) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
     let mut leadership = shared.group.leadership();
     let mut led_term = None;
+    let mut logged = None;
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         let now = *leadership.borrow_and_update();
         if now.is_leader {
             lead(&shared, now.term, &mut led_term).await;
+            log_doubt(&shared, &mut logged);
         } else {
             led_term = None;
             follow(&shared, now);
@@ -33,10 +38,27 @@ pub(super) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
     }
 }
 
+fn log_doubt(shared: &Shared, logged: &mut Option<Instant>) {
+    let doubt = shared.issuer.lock().clock.doubt();
+    if let Some(doubt) = doubt
+        && logged.is_none_or(|at| at.elapsed() >= LOG_EVERY)
+    {
+        tracing::error!("{}", doubt.problem(shared.me.get()));
+        *logged = Some(Instant::now());
+    }
+}
+
 fn follow(shared: &Shared, leadership: Leadership) {
-    if leadership.leader.is_some_and(|leader| leader != shared.me) {
-        let high = shared.group.state().read().window().high;
-        shared.issuer.lock().clock.follow(high.physical_ms(), Instant::now());
+    if let Some(member) = leadership.leader.filter(|leader| *leader != shared.me) {
+        let (window, guard) = {
+            let meta_state = shared.group.state().read();
+            (meta_state.window(), ClockGuard::of(meta_state.settings()))
+        };
+        // A leader without a window may be waiting for the operator. Its successor has to decide about the jump then.
+        let leader_id = LeaderId { term: leadership.term, member };
+        if !guard.is_on() || window.leader_id == leader_id {
+            shared.issuer.lock().clock.follow(window.high.physical_ms(), Instant::now());
+        }
     }
     // Wakes requests that wait for a window: they fail, because this member does not lead.
     shared.extended.send_modify(|count| *count += 1);
@@ -49,15 +71,16 @@ async fn lead(shared: &Shared, term: u64, led_term: &mut Option<u64>) {
             return;
         }
     }
-    let (founded, window) = {
+    let (founded, window, guard) = {
         let meta_state = shared.group.state().read();
-        (meta_state.cluster().is_some(), meta_state.window())
+        (meta_state.cluster().is_some(), meta_state.window(), ClockGuard::of(meta_state.settings()))
     };
     if !founded {
         return;
     }
     let command = {
         let mut issuer = shared.issuer.lock();
+        issuer.clock.guard = guard;
         let (now, wall_us) = (Instant::now(), wall_us());
         if *led_term != Some(term) {
             issuer.clock.take_over(window.high.physical_ms(), now, wall_us);

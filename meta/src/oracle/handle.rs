@@ -1,5 +1,6 @@
 //! The interface of the oracle within the process.
 
+use super::clock_guard::ClockGuard;
 use super::extender;
 use super::issuer::Issuer;
 use super::physical_clock::wall_us;
@@ -79,7 +80,22 @@ impl Oracle {
 
     /// Sets the clock to `to` at least, so that timestamps above it advance with the time.
     pub fn skip_to(&self, to: Timestamp) {
-        self.shared.issuer.lock().clock.restart(to.physical_ms(), Instant::now(), wall_us());
+        let guard = ClockGuard::of(self.shared.group.state().read().settings());
+        let mut issuer = self.shared.issuer.lock();
+        issuer.clock.guard = guard;
+        issuer.clock.restart(to.physical_ms(), Instant::now(), wall_us());
+    }
+
+    /// Fails while timestamps wait for the operator.
+    pub fn check_clock(&self) -> Result<(), Refusal> {
+        let is_waiting = self.shared.issuer.lock().clock.is_waiting();
+        if is_waiting { Err(Refusal::DOUBTFUL_CLOCK) } else { Ok(()) }
+    }
+
+    /// What the operator has to do about a wall clock that is not followed, because rows would expire.
+    pub fn doubt(&self) -> Option<String> {
+        let doubt = self.shared.issuer.lock().clock.doubt()?;
+        Some(doubt.problem(self.shared.me.get()))
     }
 
     #[cfg(test)]

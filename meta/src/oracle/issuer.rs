@@ -15,6 +15,8 @@ pub enum IssueError {
     NoWindow,
     /// A later leader has a window: this one must not issue timestamps any more.
     Deposed,
+    /// The wall clock must be corrected or confirmed first.
+    DoubtfulClock,
 }
 
 /// Issues timestamps from windows.
@@ -40,6 +42,9 @@ impl Issuer {
         now: Instant,
         wall_us: u64,
     ) -> Result<Timestamp, IssueError> {
+        if self.clock.is_waiting() {
+            return Err(IssueError::DoubtfulClock);
+        }
         if window.leader_id != leader_id {
             let is_deposed = window.leader_id > leader_id;
             return Err(if is_deposed { IssueError::Deposed } else { IssueError::NoWindow });
@@ -66,6 +71,9 @@ impl Issuer {
         wall_us: u64,
     ) -> Option<Command> {
         let physical_ms = self.clock.advance(now, wall_us);
+        if self.clock.is_waiting() {
+            return None;
+        }
         let end = |ahead_ms: u128| {
             let ahead_ms = u64::try_from(ahead_ms).unwrap_or(u64::MAX);
             let by_time = Timestamp::from_physical_ms(physical_ms.saturating_add(ahead_ms));

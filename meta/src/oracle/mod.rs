@@ -19,7 +19,7 @@
 //!   from an earlier one. However long the leader pauses after the round, the response is above all
 //!   timestamps returned before the request. No more than that is guaranteed.
 //!
-//! The physical part of timestamps is for operators and for the retention: see [`PhysicalClock`].
+//! The physical part of timestamps is for operators, the retention and deadlines: see [`PhysicalClock`].
 //!
 //! | task | what it does | ends |
 //! |---|---|---|
@@ -30,6 +30,7 @@
 //! [`Window`]: crate::state::Window
 //! [`PhysicalClock`]: physical_clock::PhysicalClock
 
+mod clock_guard;
 mod extender;
 mod handle;
 mod issuer;
@@ -38,5 +39,6 @@ mod refusal;
 mod rounds;
 mod shared;
 
+pub use clock_guard::{DOWNTIME_DEFAULT, DOWNTIME_MAX, WAITS_FOR_CLOCK};
 pub use handle::{COUNT_MAX, Oracle};
 pub use refusal::Refusal;

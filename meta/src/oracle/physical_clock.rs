@@ -1,5 +1,6 @@
 //! The clock of the physical part of timestamps.
 
+use super::clock_guard::{ClockGuard, Doubt, Verdict};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Largest jump to catch up with the wall clock when the whole group starts after it was down.
@@ -17,6 +18,9 @@ pub const WINDOW: Duration = Duration::from_secs(3);
 ///
 /// The only jump is at a cold start, when no member of the group was running: then only the wall clock
 /// tells how much time has passed.
+///
+/// Where rows can expire, a wall clock that the [`ClockGuard`] doubts is not followed at all: a running clock keeps its
+/// rate, and at a cold start the clock waits. Both jump when the operator confirms the wall clock.
 #[derive(Debug)]
 pub struct PhysicalClock {
     physical_us: u64,
@@ -27,6 +31,9 @@ pub struct PhysicalClock {
     is_cold: bool,
     /// End of the newest window that was seen, to detect new ones.
     seen_high_ms: u64,
+    /// Whether the jump of a cold start is still to be made.
+    is_waiting: bool,
+    pub guard: ClockGuard,
 }
 
 /// The wall clock, in microseconds since the Unix epoch.
@@ -41,12 +48,21 @@ fn micros(d: Duration) -> u64 {
 
 impl PhysicalClock {
     pub fn new(now: Instant) -> Self {
-        Self { physical_us: 0, updated: now, wall_us: 0, is_cold: true, seen_high_ms: 0 }
+        Self {
+            physical_us: 0,
+            updated: now,
+            wall_us: 0,
+            is_cold: true,
+            seen_high_ms: 0,
+            is_waiting: false,
+            guard: ClockGuard::default(),
+        }
     }
 
     /// Follows another leader, whose newest window ends at `high_ms`.
     pub fn follow(&mut self, high_ms: u64, now: Instant) {
         self.is_cold = false;
+        self.is_waiting = false;
         if high_ms > self.seen_high_ms {
             self.seen_high_ms = high_ms;
             // When it was allocated, the window ended three seconds ahead of the clock.
@@ -61,6 +77,9 @@ impl PhysicalClock {
         if self.is_cold {
             self.is_cold = false;
             let step = if high_ms == 0 { u64::MAX } else { micros(COLD_STEP_MAX) };
+            self.is_waiting =
+                high_ms > 0 && self.guard.judge(high_us, wall_us) != Verdict::Plausible;
+            let step = if self.is_waiting { 0 } else { step };
             self.physical_us = wall_us.clamp(high_us, high_us.saturating_add(step));
             self.updated = now;
         }
@@ -82,12 +101,33 @@ impl PhysicalClock {
         self.updated = self.updated.max(now);
         self.wall_us = wall_us;
         let expected = self.physical_us.saturating_add(elapsed);
-        self.physical_us = if wall_us >= expected {
-            expected + elapsed.min(wall_us - expected)
-        } else {
-            expected - (elapsed / 2).min(expected - wall_us)
+        let verdict = self.guard.judge(expected, wall_us);
+        self.physical_us = match verdict {
+            Verdict::Doubtful => expected,
+            Verdict::Confirmed => wall_us,
+            Verdict::Plausible if self.is_waiting => {
+                wall_us.clamp(expected, expected.saturating_add(micros(COLD_STEP_MAX)))
+            }
+            Verdict::Plausible if wall_us >= expected => expected + elapsed.min(wall_us - expected),
+            Verdict::Plausible => expected - (elapsed / 2).min(expected - wall_us),
         };
+        self.is_waiting &= verdict == Verdict::Doubtful;
         self.physical_us / 1000
+    }
+
+    /// Whether the time is unknown, so that no timestamp may be issued.
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
+    /// The wall clock of the last update, if it was not followed.
+    pub fn doubt(&self) -> Option<Doubt> {
+        let Self { physical_us, wall_us, is_waiting, .. } = *self;
+        (self.guard.judge(physical_us, wall_us) == Verdict::Doubtful).then_some(Doubt {
+            physical_us,
+            wall_us,
+            is_waiting,
+        })
     }
 
     /// Difference to the wall clock in seconds, if it is above [`SKEW_MAX`]. Negative: behind the wall
@@ -182,5 +222,56 @@ mod tests {
         clock.take_over(NOON_MS + 3000, now + ms(1000), us(NOON_MS + day));
         let physical = clock.advance(now + ms(1000), us(NOON_MS + day));
         assert!(physical <= NOON_MS + 3000, "{physical}");
+    }
+
+    const DAY_MS: u64 = 86_400_000;
+
+    fn guard(confirmed_ms: u64) -> ClockGuard {
+        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + ms(confirmed_ms)).to_string();
+        let settings = [("expiry.in_use", "true"), ("expiry.confirmed_time", time.as_str())];
+        ClockGuard::of(&settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+    }
+
+    #[test]
+    fn guarded_cold_start_jumps_only_to_a_plausible_or_confirmed_time() {
+        let now = Instant::now();
+        for (down_ms, confirmed_ms, waits) in [
+            (DAY_MS / 2, 0, false),
+            (DAY_MS, 0, true),
+            (DAY_MS, 9 * DAY_MS, true),
+            (90 * DAY_MS, 90 * DAY_MS, false),
+        ] {
+            let mut clock = PhysicalClock::new(now);
+            clock.guard = guard(NOON_MS + confirmed_ms);
+            clock.take_over(NOON_MS, now, us(NOON_MS + down_ms));
+            let jump = clock.advance(now, us(NOON_MS + down_ms)) - NOON_MS;
+            assert_eq!((clock.is_waiting(), jump), (waits, if waits { 0 } else { down_ms }));
+        }
+    }
+
+    #[test]
+    fn older_copy_waits_only_until_a_node_proves_a_recent_timestamp() {
+        let now = Instant::now();
+        let mut clock = PhysicalClock::new(now);
+        clock.guard = guard(0);
+        clock.take_over(NOON_MS - 9 * DAY_MS, now, us(NOON_MS));
+        clock.restart(NOON_MS - 5 * DAY_MS, now, us(NOON_MS));
+        assert!(clock.is_waiting());
+        clock.restart(NOON_MS - 1000, now, us(NOON_MS));
+        assert_eq!((clock.advance(now, us(NOON_MS)), clock.is_waiting()), (NOON_MS, false));
+    }
+
+    #[test]
+    fn new_leader_with_a_doubtful_wall_clock_keeps_the_rate_until_it_is_confirmed() {
+        let (now, wall_ms) = (Instant::now(), NOON_MS + 3 * DAY_MS);
+        let mut clock = PhysicalClock::new(now);
+        clock.follow(NOON_MS, now);
+        clock.guard = guard(0);
+        clock.take_over(NOON_MS, now, us(wall_ms));
+        assert_eq!(clock.advance(now + ms(5000), us(wall_ms)), NOON_MS + 5000);
+        assert!(clock.doubt().is_some_and(|doubt| !doubt.is_waiting));
+        clock.guard = guard(wall_ms);
+        assert_eq!(clock.advance(now + ms(5000), us(wall_ms)), wall_ms);
+        assert!(clock.doubt().is_none());
     }
 }

@@ -19,6 +19,12 @@ pub enum Refusal {
     Unavailable(&'static str),
 }
 
+impl Refusal {
+    pub(super) const DOUBTFUL_CLOCK: Self = Self::Unavailable(
+        "the meta service waits until its clock is corrected or confirmed: see `isotherm status`",
+    );
+}
+
 impl From<GroupError> for Refusal {
     fn from(error: GroupError) -> Self {
         match error {

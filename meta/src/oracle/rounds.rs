@@ -124,6 +124,7 @@ async fn issue(shared: &Shared, term: u64, count: u32) -> Result<Timestamp, Refu
             Err(IssueError::Deposed) => {
                 return Err(Refusal::NotLeader(shared.group.leadership().borrow().leader));
             }
+            Err(IssueError::DoubtfulClock) => return Err(Refusal::DOUBTFUL_CLOCK),
             Err(IssueError::NoWindow) => {}
         }
         shared.extension_requested.notify_one();

@@ -9,7 +9,7 @@ use super::recovery::RecoveryCommand;
 use super::replica_count::REPLICA_COUNT;
 use isotherm_codec as codec;
 use isotherm_types::{
-    ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
+    ClusterId, ClusterVersion, Expiry, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
     RangeDescriptor, RangeId, Timestamp,
 };
 use serde::{Deserialize, Serialize};
@@ -125,6 +125,9 @@ impl Command {
                 ClusterVersion::PROTECTED_HISTORY
             }
             Self::SetSetting { name, .. } if name == REPLICA_COUNT => ClusterVersion::REPLICA_COUNT,
+            Self::SetSetting { name, .. } if name == Expiry::IN_USE_SETTING => {
+                ClusterVersion::EXPIRY
+            }
             Self::Found { .. }
             | Self::Bootstrap { .. }
             | Self::SeedingDone

@@ -1,0 +1,101 @@
+//! Decides whether timestamps may follow a wall clock that is far ahead of them.
+//!
+//! Timestamps never go back, so rows that expire by a wrong clock are lost. A member cannot tell a wrong clock from a long
+//! downtime; the operator can.
+
+use crate::setting_value::{duration_or_off, time};
+use isotherm_types::Expiry;
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The setting with the largest lead of the wall clock that needs no confirmation.
+pub const DOWNTIME_MAX: &str = "expiry.downtime_max";
+/// Longer than a night, and shorter than the error of a wrong date.
+pub const DOWNTIME_DEFAULT: &str = "20h";
+/// A confirmation holds for a wall clock this close to it, so it does not cover a later error.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(3600);
+/// The end of the year 9999, after which RFC 3339 has no times.
+const SHOWN_SECS_MAX: u64 = 253_402_300_799;
+
+/// What to make of the wall clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// It is not far ahead, or no row can expire.
+    Plausible,
+    /// It is far ahead, and the operator says that it is right.
+    Confirmed,
+    /// It is far ahead.
+    Doubtful,
+}
+
+/// The limit that the settings put on the wall clock. The default is none.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ClockGuard {
+    lead_max: Option<Duration>,
+    /// Since the Unix epoch.
+    confirmed: Option<Duration>,
+}
+
+impl ClockGuard {
+    /// The guard of a cluster with these changed settings.
+    pub fn of(settings: &BTreeMap<String, String>) -> Self {
+        let get = |name: &str| settings.get(name).map_or("", String::as_str);
+        if get(Expiry::IN_USE_SETTING) != "true" {
+            return Self::default();
+        }
+        let lead_max =
+            duration_or_off(get(DOWNTIME_MAX)).or_else(|_| duration_or_off(DOWNTIME_DEFAULT));
+        let confirmed = time(get(Expiry::CONFIRMED_TIME_SETTING)).ok().flatten();
+        Self {
+            lead_max: lead_max.ok().flatten(),
+            confirmed: confirmed.and_then(|time| time.duration_since(UNIX_EPOCH).ok()),
+        }
+    }
+
+    pub fn is_on(&self) -> bool {
+        self.lead_max.is_some()
+    }
+
+    /// Compares the wall clock with the time of the timestamps.
+    pub fn judge(&self, physical_us: u64, wall_us: u64) -> Verdict {
+        let lead = Duration::from_micros(wall_us.saturating_sub(physical_us));
+        let is_near =
+            |time: Duration| time.abs_diff(Duration::from_micros(wall_us)) <= CONFIRMED_WITHIN;
+        if self.lead_max.is_none_or(|max| lead <= max) {
+            Verdict::Plausible
+        } else if self.confirmed.is_some_and(is_near) {
+            Verdict::Confirmed
+        } else {
+            Verdict::Doubtful
+        }
+    }
+}
+
+/// A wall clock that the oracle does not follow.
+#[derive(Debug, Clone, Copy)]
+pub struct Doubt {
+    pub physical_us: u64,
+    pub wall_us: u64,
+    /// Whether no timestamps are issued meanwhile.
+    pub is_waiting: bool,
+}
+
+/// How the problem in the status begins while the meta service waits for a confirmation of its clock.
+pub const WAITS_FOR_CLOCK: &str = "no timestamps are issued";
+
+impl Doubt {
+    /// The sentence for the log and the status.
+    pub fn problem(&self, member: u64) -> String {
+        let [last, wall] = [self.physical_us, self.wall_us].map(|us| {
+            let since = Duration::from_secs((us / 1_000_000).min(SHOWN_SECS_MAX));
+            humantime::format_rfc3339_seconds(UNIX_EPOCH + since)
+        });
+        let effect =
+            if self.is_waiting { WAITS_FOR_CLOCK } else { "timestamps do not follow the clock" };
+        format!(
+            "{effect}: the cluster is at {last}, but the clock of meta member {member} shows {wall}, and all rows with a \
+             deadline in between would expire. Correct that clock, or if it is right, run \
+             `isotherm config set expiry.confirmed_time {wall}`"
+        )
+    }
+}
