@@ -7,6 +7,7 @@
 //! | `log_check` | the position of the log, by which the meta service detects lost log entries |
 //! | `oracle` | timestamps: requests are batched, never prefetched |
 //! | `step_sender` | the way from the coordinator of transactions to the ranges |
+//! | `expiry_notice` | tells the meta service that rows have deadlines |
 //! | `heartbeat` | reports to the meta service, and what it returns |
 //! | `catalog` | the copy of the users, tokens and indexes of the cluster |
 //! | `meta_members` | the stored members of the meta service |
@@ -23,6 +24,7 @@ mod damage;
 mod disk;
 mod error;
 mod exclusions;
+mod expiry_notice;
 mod heartbeat;
 mod high_water;
 mod loads;

@@ -9,6 +9,7 @@
 //! refused at once instead of queueing, until a probe request of this task succeeds. During the first seconds the
 //! store holds writes before they become callers (`Store::hold`).
 
+use crate::expiry_notice::ExpiryNotice;
 use crate::high_water::HighWaterRecord;
 use crate::metrics as names;
 use futures::FutureExt;
@@ -50,6 +51,7 @@ type Caller = oneshot::Sender<Result<Timestamp, OracleError>>;
 #[derive(Clone)]
 pub struct Oracle {
     waiting: mpsc::Sender<Caller>,
+    notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
     /// When the last outage began.
     down_since: Arc<Mutex<Instant>>,
@@ -68,18 +70,20 @@ impl Oracle {
         let (waiting, callers) = mpsc::channel(WAITING_MAX);
         let is_down = Arc::new(AtomicBool::new(!is_up));
         let down_since = Arc::new(Mutex::new(Instant::now()));
+        let notice = ExpiryNotice::new(meta.clone());
         let task = Task {
             meta,
             identity,
             high_water,
             callers,
+            notice: notice.clone(),
             is_down: is_down.clone(),
             down_since: down_since.clone(),
         };
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
         tokio::spawn(isotherm_task::until("timestamps", stop, run));
-        Self { waiting, is_down, down_since }
+        Self { waiting, notice, is_down, down_since }
     }
 }
 
@@ -96,6 +100,10 @@ impl TimestampSource for Oracle {
         })
     }
 
+    fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
+        self.notice.pending()
+    }
+
     fn is_down(&self) -> bool {
         self.is_down.load(Ordering::Acquire)
     }
@@ -110,6 +118,7 @@ struct Task {
     identity: Identity,
     high_water: HighWaterRecord,
     callers: mpsc::Receiver<Caller>,
+    notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
     down_since: Arc<Mutex<Instant>>,
 }
@@ -143,6 +152,7 @@ impl Task {
                 Ok(stream) => {
                     let error = self.serve(stream).await;
                     tracing::debug!(error, "timestamp stream ended");
+                    self.notice.forget();
                     self.meta.forget_leader();
                     if self.is_down.load(Ordering::Acquire) {
                         tokio::time::sleep(RETRY_PAUSE).await;

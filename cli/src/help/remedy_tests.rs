@@ -20,6 +20,7 @@ const SOURCES: &[&str] = &[
     "meta/src/member/voter_readmission.rs",
     "meta/src/membership/order.rs",
     "meta/src/nodes/decommission.rs",
+    "meta/src/oracle/clock_guard.rs",
     "meta/src/problems.rs",
     "meta/src/recovery/survey.rs",
     "meta/src/registry/view.rs",

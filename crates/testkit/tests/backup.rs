@@ -1,6 +1,7 @@
 //! Backups of a cluster under load, and restoring them into others.
 
 mod bucket;
+mod deadlines;
 mod directory;
 mod failed_create;
 mod fixture;

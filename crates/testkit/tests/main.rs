@@ -64,3 +64,4 @@ mod time_limits;
 mod up_down;
 mod upgrade;
 mod without_meta;
+mod wrong_clock;

@@ -441,3 +441,26 @@ fn node_that_replaced_a_lost_disk_is_started_again() {
     let ids: Vec<_> = nodes().iter().map(|node| node["id"].clone()).collect();
     assert_eq!(ids, [1, 4, 3]);
 }
+
+#[test]
+fn up_after_a_long_downtime_names_the_command_that_lets_rows_expire() {
+    let sandbox = Sandbox::new();
+    let ok = |line: &str| {
+        let ended = sandbox.run("a", &line.split(' ').collect::<Vec<_>>());
+        assert_eq!(ended.code, Some(0), "{line}: {ended:?}");
+    };
+    sandbox.expect_up("a", 2);
+    ok("put k 1 --ttl 1h");
+    ok("config set expiry.downtime_max 1s");
+    ok("down");
+    // The downtime counts from the end of the last window of timestamps, three seconds ahead.
+    std::thread::sleep(Duration::from_secs(5));
+    let mut up = sandbox.start_up("a", &["--detach"]);
+    let lines = BufReader::new(up.child.stderr.as_mut().unwrap()).lines();
+    let advice = lines.map(Result::unwrap).find(|line| line.contains("expiry.confirmed_time"));
+    let advice = advice.expect("no advice on stderr");
+    ok(advice.split('`').find_map(|part| part.strip_prefix("isotherm ")).unwrap());
+    let ended = up.wait();
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    ok("get k");
+}

@@ -1,8 +1,16 @@
 //! Settings of the cluster that its nodes apply. The meta service stores them as text, and every response to a
 //! heartbeat contains them.
 
+use crate::Expiry;
 use std::str::FromStr;
 use std::time::Duration;
+
+impl Expiry {
+    /// The setting that nodes turn on before they write a deadline.
+    pub const IN_USE_SETTING: &'static str = "expiry.in_use";
+    /// The setting by which an operator confirms a clock that would let many rows expire.
+    pub const CONFIRMED_TIME_SETTING: &'static str = "expiry.confirmed_time";
+}
 
 /// How a leader ensures its leadership before a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

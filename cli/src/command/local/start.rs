@@ -5,7 +5,9 @@ use super::process::Process;
 use super::{POLL, ports};
 use crate::command::healthcheck::readiness;
 use crate::failure::{CONDITION, Failure, UNREACHABLE};
+use crate::output;
 use isotherm_client::{Client, ClientOptions, ClusterStatus, NodeState, NodeStatus};
+use isotherm_meta::WAITS_FOR_CLOCK;
 use isotherm_telemetry::available_memory;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -160,6 +162,7 @@ async fn wait_ready(
     timeout: Duration,
 ) -> Result<ClusterStatus, Failure> {
     let mut why = "the meta service does not respond".to_owned();
+    let mut has_advised = false;
     while Instant::now() < deadline {
         if let Some(ended) =
             cluster.processes().find(|process| !process.exists() && !process.is_removed())
@@ -171,7 +174,22 @@ async fn wait_ready(
                 let is_up =
                     |n: &&NodeStatus| matches!(n.state, NodeState::Up | NodeState::ReadOnly);
                 let up = status.nodes.iter().filter(is_up).count();
-                if status.bootstrapped && up >= cluster.nodes.len() && all_ready(cluster).await {
+                let clock = status.problems.iter().find(|p| p.starts_with(WAITS_FOR_CLOCK));
+                // At once, because the operator can respond only while the meta service runs.
+                if let Some(problem) = clock
+                    && !has_advised
+                {
+                    let meta = cluster.meta_addresses().join(",");
+                    output::stderr_line(&format!(
+                        "{problem} with --meta {meta} in another terminal"
+                    ));
+                    has_advised = true;
+                }
+                if clock.is_none()
+                    && status.bootstrapped
+                    && up >= cluster.nodes.len()
+                    && all_ready(cluster).await
+                {
                     return Ok(status);
                 }
                 why = match status.problems.first() {

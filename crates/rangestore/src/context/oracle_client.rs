@@ -15,6 +15,11 @@ pub trait TimestampSource: Send + Sync + 'static {
     /// yet, but never uses a timestamp that was fetched earlier.
     fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>>;
 
+    /// Makes the oracle record durably that rows have deadlines. `None`: it has done so.
+    fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
+        None
+    }
+
     /// Whether the oracle is known to be unavailable. Requests that need a timestamp are then refused at
     /// once.
     fn is_down(&self) -> bool {
@@ -65,6 +70,19 @@ impl OracleClient {
     /// Whether the oracle is known to be unavailable.
     pub fn is_down(&self) -> bool {
         self.source.is_down()
+    }
+
+    /// What must succeed before a deadline is written, if anything.
+    pub fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), RangeError>>> {
+        let announced = tokio::time::timeout(self.timeout, self.source.announce_expiry()?);
+        Some(Box::pin(async move {
+            let announced = announced.await.unwrap_or_else(|_| Err("no response".to_owned()));
+            announced.map_err(|why| {
+                RangeError::Unavailable(format!(
+                    "the meta service has not noted that rows expire: {why}"
+                ))
+            })
+        }))
     }
 
     /// Whether the oracle is down, but may be back in a moment.

@@ -84,6 +84,11 @@ impl Store {
                 .increment(requests.len() as u64);
             return Err(RangeError::NoTimestamps);
         }
+        if requests.iter().any(sets_deadline)
+            && let Some(announced) = self.ctx.oracle.announce_expiry()
+        {
+            announced.await?;
+        }
         let outcome = replica.queue_writes(version, requests, Instant::now() + timeout, timer)?;
         let outcome = tokio::time::timeout(timeout, outcome);
         match outcome.instrument(replica.request_span("write")).await {
@@ -99,6 +104,13 @@ impl Store {
             // The proposer stopped, or the timeout has passed: the batch may have been proposed.
             Ok(Err(_)) | Err(_) => Err(RangeError::Indeterminate),
         }
+    }
+}
+
+fn sets_deadline(request: &WriteRequest) -> bool {
+    match request.as_step() {
+        Some(step) => step.ops().iter().any(|op| op.op.expiry().is_some()),
+        None => request.ops.iter().any(|op| op.write.expiry().is_some()),
     }
 }
 

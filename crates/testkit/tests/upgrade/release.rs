@@ -1,7 +1,9 @@
 //! The upgrade from the released binary, under load from its commands (`make test-upgrade`).
 
 use crate::common::eventually;
+use crate::common::operated::Operated;
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
+use crate::common::script::CommandOutput;
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
 use std::path::{Path, PathBuf};
@@ -190,4 +192,40 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     let mut alarms = cluster.log_alarms().unwrap();
     alarms.retain(|(_, alarm)| matches!(alarm.kind, LogAlarmKind::Panic));
     assert!(alarms.is_empty(), "{alarms:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binary: make test-upgrade"]
+async fn release_drops_no_deadline_of_a_backup() {
+    let released = PathBuf::from(
+        std::env::var_os("ISOTHERM_RELEASED_BIN").expect("make test-upgrade sets it"),
+    );
+    let small = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    let new = Operated::start_empty(small.clone()).await;
+    let run_released = |line: String| {
+        let usual = new.script.command(&line.split(' ').collect::<Vec<_>>());
+        let mut command = std::process::Command::new(&released);
+        command.args(usual.get_args());
+        command.envs(usual.get_envs().filter_map(|(name, value)| value.map(|value| (name, value))));
+        CommandOutput::from(command.output().unwrap())
+    };
+    let [by_new, by_old] = ["by-new", "by-old"].map(|name| new.path(name).display().to_string());
+    new.ok("put a 1");
+    new.ok("put b 1 --ttl 1h");
+    new.ok(&format!("backup create {by_new}"));
+    let made = run_released(format!("backup create {by_old}"));
+    assert_eq!(made.code, 0, "{made:?}");
+    for backup in [&by_new, &by_old] {
+        let refused = run_released(format!("restore {backup} --into copy/"));
+        assert!(refused.code != 0 && refused.err.contains("newer"), "{refused:?}");
+    }
+    new.ok(&format!("restore {by_old} --into copy/"));
+    let entry = crate::common::client(&new.cluster).get_entry("copy/b", None).await.unwrap();
+    assert!(entry.unwrap().expires_at.is_some());
+
+    let old = Operated::start_empty(ClusterOptions { binary: Some(released), ..small }).await;
+    old.ok("put kept 1");
+    let refused = old.run(&format!("restore {by_new} --overwrite --yes"));
+    assert!(refused.code == 5 && refused.err.contains("upgrade finalize"), "{refused:?}");
+    old.ok("get kept");
 }
