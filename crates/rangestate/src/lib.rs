@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `sizes` | the largest size of each stored record |
 //! | `state` | the applied state of a replica, and the rules by which entries change it |
+//! | `locks` | the intents and records of transactions, and what may join the queue of a key |
+//! | `txn` | exports the steps of transactions, which are operations |
 //! | `command` | the log entries of a range and their results |
 //! | `ops` | the operations on rows, one file each |
 //!
@@ -15,8 +17,10 @@
 pub mod command;
 #[cfg(test)]
 mod fuzz_tests;
+pub mod locks;
 pub mod ops;
 pub mod sizes;
 pub mod state;
 #[cfg(test)]
 mod tests;
+pub mod txn;

@@ -52,6 +52,10 @@ impl ClusterVersion {
     pub const SHORT_LEASES: Self = Self::CATALOG;
     /// `replica.count` can be set, and leaders of ranges remove voters by order of the meta service.
     pub const REPLICA_COUNT: Self = Self::CATALOG;
+    /// Ranges apply the steps of transactions, and store intents and records; see `rangestate/src/locks`.
+    pub const TRANSACTIONS: Self = Self::CATALOG;
+    /// Rows can have a deadline.
+    pub const EXPIRY: Self = Self::CATALOG;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(10);

@@ -20,6 +20,14 @@ pub const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Most operations in one batch.
 pub const BATCH_OPS_MAX: usize = 16 * 1024;
+/// Most operations in one transaction.
+pub const TRANSACTION_OPS_MAX: usize = 2000;
+/// Most different keys in one transaction.
+pub const TRANSACTION_KEYS_MAX: usize = 1000;
+/// Largest transaction: keys and values of all its operations together, in bytes.
+pub const TRANSACTION_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Longest time to live, in milliseconds: 100 years. The shortest is 1.
+pub const TTL_MS_MAX: u64 = 36_525 * 24 * 60 * 60 * 1000;
 /// Most keys in one page of a scan.
 pub const SCAN_PAGE_KEYS_MAX: u32 = 10_000;
 /// Most bytes of keys and values in one page of a scan.

@@ -36,6 +36,9 @@ pub fn numbered_seq(number: u32) -> u64 {
     REQUEST_SEQ - 1 - u64::from(number)
 }
 
+/// The [`WriteId::seq`] of a transaction whose caller chose a request id. It lies below every [`numbered_seq`].
+pub const TRANSACTION_SEQ: u64 = REQUEST_SEQ - 2 - u32::MAX as u64;
+
 impl fmt::Display for SessionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}-{:x}", self.issuer, self.number)

@@ -1,6 +1,7 @@
 //! Replies to the proposer of an applied entry.
 
 use super::WriteOutcome;
+use crate::ops::attempt::Conflict;
 use isotherm_types::{ClusterVersion, RangeDescriptor};
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,10 @@ pub enum WriteReply {
     Expired,
     /// Its replaced or returned values exceed a limit (`state/bounds.rs`); nothing was evaluated.
     TooLarge(TooLarge),
+    /// It conflicts with intents. Nothing changed, and nothing is remembered.
+    Blocked(Conflict),
+    /// The range has no room for more intents or records. Nothing changed, and nothing is remembered.
+    Busy,
 }
 
 /// One write request exceeds a limit on the values that it replaces or returns.

@@ -1,8 +1,10 @@
 //! Client writes and their results.
 
 use super::write_op::WriteOp;
-use crate::ops::OpResult;
-use isotherm_types::{ClusterVersion, REQUEST_SEQ, Timestamp, WriteId};
+use crate::ops::result::StepReply;
+use crate::ops::step::TxnStep;
+use crate::ops::{Op, OpResult};
+use isotherm_types::{ClusterVersion, Key, REQUEST_SEQ, SessionId, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
 
 /// A client's batch on one range. It is part of one log entry and is applied atomically.
@@ -18,6 +20,40 @@ impl WriteRequest {
     /// A request with these operations, in order.
     pub fn new(id: WriteId, ops: impl IntoIterator<Item: Into<WriteOp>>) -> Self {
         Self { id, ops: ops.into_iter().map(Into::into).collect() }
+    }
+
+    /// The request for a step. Its identity is a placeholder, because steps recognize their own repetitions.
+    pub fn step(step: TxnStep) -> Self {
+        let (session, issued_at) = (SessionId::default(), Timestamp::ZERO);
+        let id = WriteId { session, seq: 0, lowest_outstanding_seq: 0, issued_at };
+        Self::new(id, [Op::Txn(Box::new(step))])
+    }
+
+    /// The step, if the request is one.
+    #[inline]
+    pub fn as_step(&self) -> Option<&TxnStep> {
+        match &self.ops[..] {
+            [WriteOp { write: Op::Txn(step), .. }] => Some(step),
+            _ => None,
+        }
+    }
+
+    /// The keys that must be inside of the range. A key can occur several times.
+    #[inline]
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        let (mut step, mut ops) = (self.as_step().map(TxnStep::keys), self.ops.iter());
+        std::iter::from_fn(move || match &mut step {
+            Some(keys) => keys.next(),
+            None => ops.next().map(WriteOp::key),
+        })
+    }
+
+    /// Whether it is a step within its limits, or has only operations that are allowed outside of a transaction.
+    /// No other request may be proposed.
+    #[inline]
+    pub fn is_well_formed(&self) -> bool {
+        let is_plain = |op: &WriteOp| !matches!(op.write, Op::Get(_) | Op::Check(_) | Op::Add(_) | Op::Txn(_));
+        self.as_step().map_or_else(|| self.ops.iter().all(is_plain), TxnStep::is_within_limits)
     }
 
     /// Whether the results of its operations are remembered one by one.
@@ -56,4 +92,20 @@ pub struct WriteOutcome {
     pub index: u32,
     /// One result per operation.
     pub results: Vec<OpResult>,
+}
+
+impl WriteOutcome {
+    /// Whether a result is [`OpResult::Queued`], also inside of another one.
+    #[inline]
+    pub fn has_queued(&self) -> bool {
+        self.results.iter().any(|result| match result {
+            OpResult::Queued => true,
+            OpResult::Earlier { result, .. } => **result == OpResult::Queued,
+            OpResult::Txn(reply) => match &**reply {
+                StepReply::Decided { results, .. } | StepReply::Resolved { results } => results.iter().any(|(_, result)| *result == OpResult::Queued),
+                _ => false,
+            },
+            _ => false,
+        })
+    }
 }

@@ -1,8 +1,8 @@
 //! Compare-and-set.
 
-use super::{Bounds, Dump, OpResult, Operation};
+use super::{Bounds, Dump, OpResult, Operation, Rows};
 use bytes::Bytes;
-use isotherm_storage::{Overlay, StorageError};
+use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -32,11 +32,11 @@ impl Operation for Cas {
 
     fn evaluate(
         self,
-        overlay: &mut Overlay,
+        overlay: &mut impl Rows,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError> {
-        let current = overlay.get(&self.key)?.map(|row| row.value);
+        let current = overlay.get(&self.key, ts)?.map(|row| row.value);
         if current != self.expected {
             return Ok(OpResult::Cas { applied: false, current });
         }

@@ -1,7 +1,7 @@
 //! An unconditional removal.
 
-use super::{Bounds, Dump, OpResult, Operation};
-use isotherm_storage::{Overlay, StorageError};
+use super::{Bounds, Dump, OpResult, Operation, Rows};
+use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -27,11 +27,11 @@ impl Operation for Delete {
 
     fn evaluate(
         self,
-        overlay: &mut Overlay,
+        overlay: &mut impl Rows,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError> {
-        let existed = overlay.get(&self.key)?.is_some();
+        let existed = overlay.get(&self.key, ts)?.is_some();
         if existed {
             overlay.set(&self.key, None, ts, index)?;
         }

@@ -1,9 +1,9 @@
 //! An increment of a counter.
 
-use super::{Bounds, Dump, OpResult, Operation, Refusal};
+use super::{Bounds, Dump, OpResult, Operation, Refusal, Rows};
 use bytes::Bytes;
-use isotherm_storage::{Overlay, StorageError};
-use isotherm_types::{ClusterVersion, Key, Timestamp};
+use isotherm_storage::{Row, StorageError};
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Adds to a decimal 64-bit integer; an absent key counts as 0.
@@ -31,19 +31,11 @@ impl Operation for Incr {
 
     fn evaluate(
         self,
-        overlay: &mut Overlay,
+        overlay: &mut impl Rows,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError> {
-        let Some(current) = overlay.get(&self.key)?.map_or(Some(0), |row| parse_i64(&row.value))
-        else {
-            return Ok(OpResult::Refused { reason: Refusal::NotANumber });
-        };
-        let Some(value) = current.checked_add(self.by) else {
-            return Ok(OpResult::Refused { reason: Refusal::Overflow });
-        };
-        overlay.set(&self.key, Some(Bytes::from(value.to_string())), ts, index)?;
-        Ok(OpResult::Incr { value })
+        increment(overlay, &self.key, self.by, None, ts, index)
     }
 
     fn dump(&self) -> Dump {
@@ -51,6 +43,22 @@ impl Operation for Incr {
     }
 }
 
-fn parse_i64(bytes: &[u8]) -> Option<i64> {
-    std::str::from_utf8(bytes).ok()?.parse().ok()
+/// Adds `by` to a row. It keeps its deadline, and gets that of `expiry` if it has none.
+pub(super) fn increment(overlay: &mut impl Rows, key: &Key, by: i64, expiry: Option<Expiry>, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+    let row = overlay.get(key, ts)?;
+    let Some(current) = counter_value(row.as_ref()) else {
+        return Ok(OpResult::Refused { reason: Refusal::NotANumber });
+    };
+    let Some(value) = current.checked_add(by) else {
+        return Ok(OpResult::Refused { reason: Refusal::Overflow });
+    };
+    let kept = row.and_then(|row| row.expires_at);
+    let expires_at = kept.or_else(|| expiry.map(|expiry| expiry.deadline(ts)));
+    overlay.set_until(key, Bytes::from(value.to_string()), expires_at, ts, index)?;
+    Ok(OpResult::Incr { value })
+}
+
+/// The number in a row, 0 without a row, and `None` for any other value.
+pub(crate) fn counter_value(row: Option<&Row>) -> Option<i64> {
+    row.map_or(Some(0), |row| std::str::from_utf8(&row.value).ok()?.parse().ok())
 }

@@ -9,8 +9,27 @@ mod incr;
 mod operation;
 mod put;
 mod remove_version;
-mod result;
+pub(crate) mod result;
+pub(crate) mod attempt;
+pub(crate) mod step;
+mod rows;
+mod put_expiring;
+mod cas_expiring;
+mod incr_expiring;
+mod set_expiry;
+mod get;
+mod check;
+mod add;
 
+pub use put_expiring::PutExpiring;
+pub use cas_expiring::CasExpiring;
+pub use incr_expiring::IncrExpiring;
+pub use set_expiry::SetExpiry;
+pub use get::Get;
+pub use check::{Check, Expected};
+pub use add::Add;
+pub(crate) use incr::counter_value;
+pub(crate) use rows::{Rows, TrialRow};
 pub use cas::Cas;
 pub use cas_remove::CasRemove;
 pub use delete::Delete;
@@ -20,11 +39,12 @@ pub use put::Put;
 pub use remove_version::RemoveVersion;
 pub use result::{OpResult, Refusal};
 
-use isotherm_storage::{Overlay, StorageError};
+use isotherm_storage::StorageError;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, Key, Timestamp};
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 use operation::{Bounds, Operation};
 use std::fmt;
+use step::TxnStep;
 
 /// Defines [`Op`] over types that implement [`Operation`] and have a field `key`.
 macro_rules! operations {
@@ -36,58 +56,107 @@ macro_rules! operations {
                 /// The operation of this name.
                 $name($name),
             )*
+            /// A step of a transaction. It is the only operation of its request.
+            Txn(Box<TxnStep>),
         }
 
         impl Op {
-            /// Key that it writes.
+            /// Key that it reads or writes; the first key of a step.
             #[inline]
             pub fn key(&self) -> &Key {
-                match self { $(Self::$name(op) => &op.key,)* }
+                match self {
+                    $(Self::$name(op) => &op.key,)*
+                    Self::Txn(step) => step.key(),
+                }
             }
 
             /// The oldest cluster version that supports it.
             #[inline]
             pub fn since(&self) -> ClusterVersion {
-                match self { $(Self::$name(_) => $name::SINCE,)* }
+                match self {
+                    $(Self::$name(_) => $name::SINCE,)*
+                    Self::Txn(_) => ClusterVersion::TRANSACTIONS,
+                }
             }
 
             #[inline]
             pub(crate) fn bounds(&self) -> Bounds {
-                match self { $(Self::$name(op) => op.bounds(),)* }
+                match self {
+                    $(Self::$name(op) => op.bounds(),)*
+                    Self::Txn(step) => step.bounds(),
+                }
             }
 
             #[inline]
             pub(crate) fn evaluate(
                 self,
-                overlay: &mut Overlay,
+                overlay: &mut impl Rows,
                 ts: Timestamp,
                 index: u32,
             ) -> Result<OpResult, StorageError> {
-                match self { $(Self::$name(op) => op.evaluate(overlay, ts, index),)* }
+                match self {
+                    $(Self::$name(op) => op.evaluate(overlay, ts, index),)*
+                    // A step has an effect only as the single operation of its request.
+                    Self::Txn(_) => Ok(OpResult::Forgotten),
+                }
             }
 
             /// What `isotherm debug dump` shows.
             pub fn dump(&self) -> Dump {
-                match self { $(Self::$name(op) => op.dump(),)* }
+                match self {
+                    $(Self::$name(op) => op.dump(),)*
+                    Self::Txn(step) => step.dump(),
+                }
             }
         }
 
         // A derived one would print each name twice. The snapshot of stored commands contains this text.
         impl fmt::Debug for Op {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                match self { $(Self::$name(op) => fmt::Debug::fmt(op, f),)* }
+                match self {
+                    $(Self::$name(op) => fmt::Debug::fmt(op, f),)*
+                    Self::Txn(step) => fmt::Debug::fmt(step, f),
+                }
             }
         }
     };
 }
 
-operations!(Put, Delete, Cas, Incr, CasRemove, RemoveVersion);
+operations!(Put, Delete, Cas, Incr, CasRemove, RemoveVersion, PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add);
 
 impl Op {
     /// Bytes of key and values together.
     #[inline]
     pub fn size_bytes(&self) -> usize {
         self.key().len() + self.bounds().argument_bytes
+    }
+
+    /// Whether it is a guard, whose failure cancels its transaction.
+    pub fn is_guard(&self) -> bool {
+        matches!(self, Self::Check(_) | Self::Add(_))
+    }
+
+    /// Whether it is a get or a check.
+    pub fn is_read_only(&self) -> bool {
+        matches!(self, Self::Get(_) | Self::Check(_))
+    }
+
+    /// The deadline that it may set.
+    pub fn expiry(&self) -> Option<Expiry> {
+        match self {
+            Self::PutExpiring(PutExpiring { expiry, .. }) | Self::CasExpiring(CasExpiring { expiry, .. }) | Self::IncrExpiring(IncrExpiring { expiry, .. }) => Some(*expiry),
+            Self::SetExpiry(SetExpiry { expiry, .. }) | Self::Add(Add { expiry, .. }) => *expiry,
+            _ => None,
+        }
+    }
+
+    /// Its result while it waits in a queue. Some results do not depend on the row.
+    pub(crate) fn queued_result(&self) -> OpResult {
+        match self {
+            Self::Put(_) | Self::PutExpiring(_) => OpResult::Put,
+            Self::Check(_) => OpResult::Checked,
+            _ => OpResult::Queued,
+        }
     }
 
     /// Whether its result can contain the current value, because a condition on it can fail.

@@ -1,8 +1,8 @@
 //! What every operation has to define.
 
-use super::OpResult;
+use super::{OpResult, Rows};
 use bytes::Bytes;
-use isotherm_storage::{Overlay, StorageError};
+use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Timestamp};
 
 /// The semantics of one operation. Nothing has a default, so that a new operation cannot escape a limit or its
@@ -19,7 +19,7 @@ pub(super) trait Operation {
     /// because replicas drop tombstones at different times.
     fn evaluate(
         self,
-        overlay: &mut Overlay,
+        overlay: &mut impl Rows,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError>;

@@ -1,8 +1,8 @@
 //! An unconditional write.
 
-use super::{Bounds, Dump, OpResult, Operation};
+use super::{Bounds, Dump, OpResult, Operation, Rows};
 use bytes::Bytes;
-use isotherm_storage::{Overlay, StorageError};
+use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ impl Operation for Put {
 
     fn evaluate(
         self,
-        overlay: &mut Overlay,
+        overlay: &mut impl Rows,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError> {

@@ -1,7 +1,7 @@
 //! A removal that depends on the timestamp of the current value.
 
-use super::{Bounds, Dump, OpResult, Operation};
-use isotherm_storage::{Overlay, StorageError};
+use super::{Bounds, Dump, OpResult, Operation, Rows};
+use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -29,11 +29,11 @@ impl Operation for RemoveVersion {
 
     fn evaluate(
         self,
-        overlay: &mut Overlay,
+        overlay: &mut impl Rows,
         ts: Timestamp,
         index: u32,
     ) -> Result<OpResult, StorageError> {
-        let existed = overlay.get(&self.key)?.is_some_and(|row| row.ts == self.ts);
+        let existed = overlay.get(&self.key, ts)?.is_some_and(|row| row.ts == self.ts);
         if existed {
             overlay.set(&self.key, None, ts, index)?;
         }

@@ -1,6 +1,7 @@
 //! Results of operations. They are stored by the number of the variant, so a new one comes after the last stored one.
-//! `Earlier` stays behind them all: serde counts a skipped variant when it encodes, but not when it decodes.
+//! `Earlier` and `Txn` stay behind them all: serde counts a skipped variant when it encodes, but not when it decodes.
 
+use super::attempt::{Conflict, GuardFailure, Outcome};
 use bytes::Bytes;
 use isotherm_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,28 @@ pub enum OpResult {
     },
     /// A remembered compare-and-set that was not applied. The value that it met is not remembered.
     CasLost,
+    /// What a get found.
+    Got {
+        /// The value, if the key exists.
+        value: Option<Bytes>,
+        /// Its deadline, if it has one.
+        expires_at: Option<Timestamp>,
+    },
+    /// The check held.
+    Checked,
+    /// Outcome of a change of the deadline.
+    ExpirySet {
+        /// Whether the key existed. If not, nothing changed.
+        existed: bool,
+        /// Whether it had a deadline before.
+        had_expiry: bool,
+    },
+    /// The operation is committed, and executes when the intents before it are decided.
+    Queued,
+    /// The operation took effect, but its result is not available.
+    Forgotten,
+    /// The remembered outcome of a transaction. No operation returns it.
+    Settled(Outcome),
     /// A numbered operation that took effect in an earlier attempt. Never stored: results are remembered as they
     /// were first returned. A stored one could be nested until its reader's stack overflows.
     #[serde(skip)]
@@ -43,6 +66,59 @@ pub enum OpResult {
         /// Result of that attempt.
         result: Box<OpResult>,
     },
+    /// The reply to a step. Never stored, for the same reason.
+    #[serde(skip)]
+    Txn(Box<StepReply>),
+}
+
+impl OpResult {
+    /// Size of the value that it returns, in bytes.
+    pub fn value_bytes(&self) -> usize {
+        match self {
+            Self::Cas { current: Some(value), .. } | Self::Got { value: Some(value), .. } => value.len(),
+            _ => 0,
+        }
+    }
+
+    /// Subtracts the size of its value from `room`, or drops the value if it does not fit.
+    pub(crate) fn within(self, room: &mut usize) -> Self {
+        match room.checked_sub(self.value_bytes()) {
+            Some(left) => {
+                *room = left;
+                self
+            }
+            None if matches!(self, Self::Cas { .. }) => Self::CasLost,
+            None => Self::Forgotten,
+        }
+    }
+}
+
+/// The reply to a step of a transaction. Results come with the numbers of their operations.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepReply {
+    /// Prepare has stored its intents.
+    Prepared {
+        /// The guards hold only below this timestamp, at which a row expires.
+        before: Option<Timestamp>,
+    },
+    /// Prepare has stored nothing. The failure counts only when the home has settled it.
+    GuardFailed(GuardFailure),
+    /// The reply to Commit and Abort.
+    Decided {
+        /// The decision.
+        outcome: Outcome,
+        /// Results of the operations of a Commit that wants them, if the request is committed.
+        results: Vec<(u32, OpResult)>,
+    },
+    /// The reply to Resolve.
+    Resolved {
+        /// The wanted results, after a commit.
+        results: Vec<(u32, OpResult)>,
+    },
+    /// The reply to Forget and Sweep.
+    Done,
+    /// The step is blocked and may not wait: abort, and retry with the same age. Only the store replies this.
+    Yield(Conflict),
 }
 
 /// Why an operation was refused when it was applied.

@@ -3,7 +3,7 @@
 use super::ReplicaState;
 use crate::command::{Body, Envelope, WriteRequest};
 use isotherm_raft::types::{LogId, Membership};
-use isotherm_types::{RangeDescriptor, RangeId};
+use isotherm_types::{Fault, FaultSet, RangeDescriptor, RangeId};
 
 /// The decoded content of an entry.
 pub enum Work {
@@ -50,8 +50,39 @@ pub struct ApplyRules {
     pub no_result_bound: bool,
     /// Fault switch: results that should be forgotten by now answer retries.
     pub use_expired_results: bool,
+    /// Fault switches of transactions and expiry.
+    pub txn_faults: TxnFaults,
     /// For openraft's storage suite, which applies entries that are not consecutive.
     pub suite: bool,
+}
+
+/// The fault switches that break a rule of transactions or expiry in apply.
+#[derive(Debug, Clone, Copy)]
+pub struct TxnFaults {
+    /// [`Fault::NoTimeLimit`].
+    pub no_time_limit: bool,
+    /// [`Fault::ResolveLatePrepare`].
+    pub resolve_late_prepare: bool,
+    /// [`Fault::MissingRecordAborts`].
+    pub missing_record_aborts: bool,
+    /// [`Fault::IncrIgnoresBounds`].
+    pub incr_ignores_bounds: bool,
+    /// [`Fault::CheckWithoutIntent`].
+    pub check_without_intent: bool,
+    /// [`Fault::CommitAfterExpiry`].
+    pub commit_after_expiry: bool,
+    /// [`Fault::SweepIgnoresIntents`].
+    pub sweep_ignores_intents: bool,
+}
+
+impl TxnFaults {
+    /// All rules hold.
+    pub const NONE: Self = Self {no_time_limit: false,resolve_late_prepare: false,missing_record_aborts: false,incr_ignores_bounds: false,check_without_intent: false,commit_after_expiry: false,sweep_ignores_intents: false,};
+
+    /// The switches that are on in `faults`.
+    pub fn of(faults: &FaultSet) -> Self {
+        Self {no_time_limit: faults.is_on(Fault::NoTimeLimit),resolve_late_prepare: faults.is_on(Fault::ResolveLatePrepare),missing_record_aborts: faults.is_on(Fault::MissingRecordAborts),incr_ignores_bounds: faults.is_on(Fault::IncrIgnoresBounds),check_without_intent: faults.is_on(Fault::CheckWithoutIntent),commit_after_expiry: faults.is_on(Fault::CommitAfterExpiry),sweep_ignores_intents: faults.is_on(Fault::SweepIgnoresIntents),}
+    }
 }
 
 impl Work {

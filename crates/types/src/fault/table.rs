@@ -129,6 +129,39 @@ faults! {
     CampaignOnlyByTimer = CAMPAIGN_ONLY_BY_TIMER,
         found by chain_of_missed_splits_without_a_leader_waits_for_no_election_timeout;
 
+    // Transactions and expiry
+
+    /// A coordinator that has sent Commit removes the intents without asking the home.
+    AbortWithoutHome = ABORT_WITHOUT_HOME;
+    /// Commit succeeds after the time limit of its attempt.
+    NoTimeLimit = NO_TIME_LIMIT;
+    /// Resolve commits an intent that was prepared after the commit timestamp.
+    ResolveLatePrepare = RESOLVE_LATE_PREPARE;
+    /// A committed record is deleted before all Resolves are confirmed.
+    ForgetUnconfirmed = FORGET_UNCONFIRMED;
+    /// A failed guard is reported without settling the request at the home.
+    UnsettledFailure = UNSETTLED_FAILURE;
+    /// A transaction whose record is missing counts as not committed, whatever the home remembers or has forgotten.
+    MissingRecordAborts = MISSING_RECORD_ABORTS;
+    /// Increments join a queue without regard to the bounds of the adds in it.
+    IncrIgnoresBounds = INCR_IGNORES_BOUNDS;
+    /// A prepared check leaves no intent.
+    CheckWithoutIntent = CHECK_WITHOUT_INTENT;
+    /// Commit succeeds after a guarded row has expired.
+    CommitAfterExpiry = COMMIT_AFTER_EXPIRY;
+    /// Sweep deletes a row although an intent is positioned before its deadline.
+    SweepIgnoresIntents = SWEEP_IGNORES_INTENTS;
+    /// A read of the newest value reports an expired row as absent without reading again.
+    ExpiryWithoutReread = EXPIRY_WITHOUT_REREAD;
+    /// The build of an index omits rows that have expired but are not swept.
+    BuildSkipsExpired = BUILD_SKIPS_EXPIRED;
+    /// Reads do not wait for intents.
+    ReadIgnoresIntents = READ_IGNORES_INTENTS;
+    /// One in this many coordinators ends between two steps, without a response.
+    CoordinatorStops = COORDINATOR_STOPS;
+    /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.
+    SlowSteps = SLOW_STEPS;
+
     // Raft and its log
 
     /// The log is not synced.

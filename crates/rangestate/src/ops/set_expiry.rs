@@ -1,0 +1,34 @@
+//! A change of the deadline alone.
+
+use super::{Bounds, Dump, OpResult, Operation, Rows};
+use isotherm_storage::StorageError;
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// Sets or removes the deadline of a key that exists. A change writes a version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetExpiry {
+    /// Key to write.
+    pub key: Key,
+    /// New deadline; `None`: the row never expires.
+    pub expiry: Option<Expiry>,
+}
+
+impl Operation for SetExpiry {
+    const SINCE: ClusterVersion = ClusterVersion::EXPIRY;
+
+    fn bounds(&self) -> Bounds {
+        Bounds { argument_bytes: 0, written_bytes: 0, may_return_value: false, frees_disk_space: false }
+    }
+
+    fn evaluate(self, overlay: &mut impl Rows, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+        let Some(row) = overlay.get(&self.key, ts)? else { return Ok(OpResult::ExpirySet { existed: false, had_expiry: false }); };
+let expires_at = self.expiry.map(|expiry| expiry.deadline(ts));
+if expires_at != row.expires_at { overlay.set_until(&self.key, row.value, expires_at, ts, index)?; }
+Ok(OpResult::ExpirySet { existed: true, had_expiry: row.expires_at.is_some() })
+    }
+
+    fn dump(&self) -> Dump {
+        Dump { kind: "set expiry", value: None }
+    }
+}

@@ -1,0 +1,192 @@
+//! The steps of a transaction. The log stores the numbers of the variants, so new ones are added at the end.
+
+use super::attempt::{Attempt, AttemptId, GuardFailure, Position};
+use super::{Bounds, Dump, Op, Put, Delete, Cas, Incr, CasRemove, RemoveVersion, PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add};
+use isotherm_types::limits::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX};
+use isotherm_types::{Key, Timestamp, WriteId};
+use serde::{Deserialize, Serialize};
+
+/// Most keys that a step lists, and most records of a Forget.
+pub const STEP_KEYS_MAX: usize = TRANSACTION_KEYS_MAX;
+
+/// One operation of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(u32, InnerOp)", into = "(u32, InnerOp)")]
+pub struct TxnOp {
+    /// Its position in the transaction.
+    pub number: u32,
+    /// The operation, which must not be a step.
+    pub op: Op,
+}
+
+macro_rules! inner_operations {
+    ($($name:ident),*) => {
+        /// An operation as a step stores it. It cannot be a step: a damaged entry could otherwise nest them until
+        /// the stack overflows.
+        #[derive(Serialize, Deserialize)]
+        enum InnerOp {
+            $($name($name),)*
+        }
+
+        impl From<TxnOp> for (u32, InnerOp) {
+            fn from(TxnOp { number, op }: TxnOp) -> Self {
+                match op {
+                    $(Op::$name(op) => (number, InnerOp::$name(op)),)*
+                    Op::Txn(_) => unreachable!("a step contains no step"),
+                }
+            }
+        }
+
+        impl From<(u32, InnerOp)> for TxnOp {
+            fn from((number, op): (u32, InnerOp)) -> Self {
+                match op { $(InnerOp::$name(op) => Self { number, op: Op::$name(op) },)* }
+            }
+        }
+    };
+}
+
+inner_operations!(Put, Delete, Cas, Incr, CasRemove, RemoveVersion, PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add);
+
+/// What nodes ask of one range for transactions and expiry. Every step may be repeated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TxnStep {
+    /// Stores an undecided intent for each key, or none.
+    Prepare {
+        /// The attempt.
+        attempt: Attempt,
+        /// All its operations on these keys, in order.
+        ops: Vec<TxnOp>,
+    },
+    /// Decides the attempt at its home, after every Prepare has succeeded.
+    Commit {
+        /// The attempt.
+        attempt: Attempt,
+        /// Identity of the request. It is the same in all steps of the attempt.
+        request: WriteId,
+        /// The operations that were not prepared, in order.
+        ops: Vec<TxnOp>,
+        /// The prepared keys. Without any, there is no record and no time limit.
+        others: Vec<Key>,
+        /// The earliest deadline that a Prepare has returned.
+        before: Option<Timestamp>,
+        /// Whether the results of `ops` are returned and remembered.
+        wants_results: bool,
+    },
+    /// Aborts the attempt at its home, unless it is decided.
+    Abort {
+        /// The attempt.
+        attempt: Attempt,
+        /// Identity of the request. Without it, "aborted" says only that remaining undecided intents are void.
+        request: Option<WriteId>,
+        /// Becomes the outcome of the request, unless that has one.
+        failure: Option<GuardFailure>,
+    },
+    /// Passes the decision to undecided intents.
+    Resolve {
+        /// The attempt.
+        attempt: AttemptId,
+        /// Where it committed; `None`: it is aborted.
+        commit: Option<Position>,
+        /// Keys of the intents.
+        keys: Vec<Key>,
+        /// Numbers of the operations on these keys whose results are wanted.
+        results: Vec<u32>,
+    },
+    /// Deletes records. Those that a late Commit could still need are kept.
+    Forget {
+        /// Home and attempt of each. All Resolves of a committed one must be confirmed.
+        records: Vec<(Key, AttemptId)>,
+    },
+    /// Deletes expired rows at their deadlines.
+    Sweep {
+        /// Keys whose rows may have expired.
+        keys: Vec<Key>,
+    },
+}
+
+impl TxnStep {
+    /// The keys that must be inside of the range. A key can occur several times.
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        let (mut home, mut listed, mut homes) = (None, None, None);
+        match self {
+            Self::Prepare { .. } => {}
+            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => home = Some(&attempt.home),
+            Self::Resolve { keys, .. } | Self::Sweep { keys } => listed = Some(keys),
+            Self::Forget { records } => homes = Some(records),
+        }
+        home.into_iter()
+            .chain(self.ops().iter().map(|op| op.op.key()))
+            .chain(listed.into_iter().flatten())
+            .chain(homes.into_iter().flatten().map(|(home, _)| home))
+    }
+
+    /// The operations of a Prepare or a Commit.
+    pub fn ops(&self) -> &[TxnOp] {
+        match self {
+            Self::Prepare { ops, .. } | Self::Commit { ops, .. } => ops,
+            _ => &[],
+        }
+    }
+
+    /// The first of its keys, or the empty key.
+    pub fn key(&self) -> &Key {
+        static EMPTY: Key = Key::new();
+        self.keys().next().unwrap_or(&EMPTY)
+    }
+
+    /// The keys that it names in other ranges.
+    fn foreign_keys(&self) -> &[Key] {
+        match self {
+            Self::Prepare { attempt, .. } => std::slice::from_ref(&attempt.home),
+            Self::Commit { others, .. } => others,
+            _ => &[],
+        }
+    }
+
+    /// Whether it is within the limits from which the sizes of intents, records and replies follow.
+    pub fn is_within_limits(&self) -> bool {
+        let (keys, results) = match self {
+            Self::Resolve { keys, results, .. } => (keys.len(), results.len()),
+            Self::Sweep { keys } => (keys.len(), 0),
+            Self::Forget { records } => (records.len(), 0),
+            _ => (self.foreign_keys().len(), self.ops().len()),
+        };
+        let ops = || self.ops().iter().map(|op| &op.op);
+        keys <= STEP_KEYS_MAX
+            && results <= TRANSACTION_OPS_MAX
+            && ops().all(|op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX)
+            && ops().map(Op::size_bytes).sum::<usize>() <= TRANSACTION_BYTES_MAX
+            && self.keys().chain(self.foreign_keys()).all(|key| key.len() <= KEY_BYTES_MAX)
+    }
+
+    pub(super) fn bounds(&self) -> Bounds {
+        let wanted = if let Self::Resolve { results, .. } = self { results.len() } else { 0 };
+        let keys: usize = self.keys().skip(1).chain(self.foreign_keys()).map(Key::len).sum();
+        let mut all = Bounds {
+            argument_bytes: keys + wanted * size_of::<u32>(),
+            written_bytes: 0,
+            may_return_value: wanted > 0,
+            frees_disk_space: true,
+        };
+        for TxnOp { op, .. } in self.ops() {
+            let bounds = op.bounds();
+            all.argument_bytes += bounds.argument_bytes;
+            all.written_bytes = all.written_bytes.max(bounds.written_bytes);
+            all.may_return_value |= bounds.may_return_value;
+            all.frees_disk_space &= bounds.frees_disk_space;
+        }
+        all
+    }
+
+    pub(super) fn dump(&self) -> Dump {
+        let kind = match self {
+Self::Prepare { .. } => "prepare",
+Self::Commit { .. } => "commit",
+Self::Abort { .. } => "abort",
+Self::Resolve { .. } => "resolve",
+Self::Forget { .. } => "forget",
+Self::Sweep { .. } => "sweep",
+        };
+        Dump { kind, value: None }
+    }
+}
