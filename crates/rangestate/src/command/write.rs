@@ -52,7 +52,8 @@ impl WriteRequest {
     /// No other request may be proposed.
     #[inline]
     pub fn is_well_formed(&self) -> bool {
-        let is_plain = |op: &WriteOp| !matches!(op.write, Op::Get(_) | Op::Check(_) | Op::Add(_) | Op::Txn(_));
+        let is_plain =
+            |op: &WriteOp| !matches!(op.write, Op::Get(_) | Op::Check(_) | Op::Add(_) | Op::Txn(_));
         self.as_step().map_or_else(|| self.ops.iter().all(is_plain), TxnStep::is_within_limits)
     }
 
@@ -102,7 +103,9 @@ impl WriteOutcome {
             OpResult::Queued => true,
             OpResult::Earlier { result, .. } => **result == OpResult::Queued,
             OpResult::Txn(reply) => match &**reply {
-                StepReply::Decided { results, .. } | StepReply::Resolved { results } => results.iter().any(|(_, result)| *result == OpResult::Queued),
+                StepReply::Decided { results, .. } | StepReply::Resolved { results } => {
+                    results.iter().any(|(_, result)| *result == OpResult::Queued)
+                }
                 _ => false,
             },
             _ => false,

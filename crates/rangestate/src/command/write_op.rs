@@ -1,7 +1,10 @@
 //! One write of a request, and its form in the log.
 
 use crate::ops::step::TxnStep;
-use crate::ops::{PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add, Cas, CasRemove, Delete, Incr, Op, Put, RemoveVersion};
+use crate::ops::{
+    Add, Cas, CasExpiring, CasRemove, Check, Delete, Get, Incr, IncrExpiring, Op, Put, PutExpiring,
+    RemoveVersion, SetExpiry,
+};
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Key};
 use serde::{Deserialize, Serialize};
@@ -61,14 +64,14 @@ enum StoredOp<N> {
     CasRemove(CasRemove),
     RemoveVersion(RemoveVersion),
     Numbered(N),
-PutExpiring(PutExpiring),
-CasExpiring(CasExpiring),
-IncrExpiring(IncrExpiring),
-SetExpiry(SetExpiry),
-Get(Get),
-Check(Check),
-Add(Add),
-Txn(Box<TxnStep>),
+    PutExpiring(PutExpiring),
+    CasExpiring(CasExpiring),
+    IncrExpiring(IncrExpiring),
+    SetExpiry(SetExpiry),
+    Get(Get),
+    Check(Check),
+    Add(Add),
+    Txn(Box<TxnStep>),
 }
 
 /// The content of [`StoredOp::Numbered`]. It cannot contain another one: a damaged entry could otherwise nest
@@ -92,14 +95,14 @@ impl<N> From<Op> for StoredOp<N> {
             Op::Incr(op) => Self::Incr(op),
             Op::CasRemove(op) => Self::CasRemove(op),
             Op::RemoveVersion(op) => Self::RemoveVersion(op),
-Op::PutExpiring(op) => Self::PutExpiring(op),
-Op::CasExpiring(op) => Self::CasExpiring(op),
-Op::IncrExpiring(op) => Self::IncrExpiring(op),
-Op::SetExpiry(op) => Self::SetExpiry(op),
-Op::Get(op) => Self::Get(op),
-Op::Check(op) => Self::Check(op),
-Op::Add(op) => Self::Add(op),
-Op::Txn(op) => Self::Txn(op),
+            Op::PutExpiring(op) => Self::PutExpiring(op),
+            Op::CasExpiring(op) => Self::CasExpiring(op),
+            Op::IncrExpiring(op) => Self::IncrExpiring(op),
+            Op::SetExpiry(op) => Self::SetExpiry(op),
+            Op::Get(op) => Self::Get(op),
+            Op::Check(op) => Self::Check(op),
+            Op::Add(op) => Self::Add(op),
+            Op::Txn(op) => Self::Txn(op),
         }
     }
 }
@@ -114,14 +117,14 @@ impl<N> StoredOp<N> {
             Self::Incr(op) => Op::Incr(op),
             Self::CasRemove(op) => Op::CasRemove(op),
             Self::RemoveVersion(op) => Op::RemoveVersion(op),
-Self::PutExpiring(op) => Op::PutExpiring(op),
-Self::CasExpiring(op) => Op::CasExpiring(op),
-Self::IncrExpiring(op) => Op::IncrExpiring(op),
-Self::SetExpiry(op) => Op::SetExpiry(op),
-Self::Get(op) => Op::Get(op),
-Self::Check(op) => Op::Check(op),
-Self::Add(op) => Op::Add(op),
-Self::Txn(op) => Op::Txn(op),
+            Self::PutExpiring(op) => Op::PutExpiring(op),
+            Self::CasExpiring(op) => Op::CasExpiring(op),
+            Self::IncrExpiring(op) => Op::IncrExpiring(op),
+            Self::SetExpiry(op) => Op::SetExpiry(op),
+            Self::Get(op) => Op::Get(op),
+            Self::Check(op) => Op::Check(op),
+            Self::Add(op) => Op::Add(op),
+            Self::Txn(op) => Op::Txn(op),
             Self::Numbered(numbered) => return Err(numbered),
         })
     }

@@ -43,12 +43,22 @@ impl Operation for Add {
     const SINCE: ClusterVersion = ClusterVersion::TRANSACTIONS;
 
     fn bounds(&self) -> Bounds {
-        Bounds { argument_bytes: 8, written_bytes: 20, may_return_value: false, frees_disk_space: false }
+        Bounds {
+            argument_bytes: 8,
+            written_bytes: 20,
+            may_return_value: false,
+            frees_disk_space: false,
+        }
     }
 
-    fn evaluate(self, overlay: &mut impl Rows, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+    fn evaluate(
+        self,
+        overlay: &mut impl Rows,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
         // Admission ensures the bounds for every order of the queue.
-increment(overlay, &self.key, self.by, self.expiry, ts, index)
+        increment(overlay, &self.key, self.by, self.expiry, ts, index)
     }
 
     fn dump(&self) -> Dump {

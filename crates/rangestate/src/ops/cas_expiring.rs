@@ -23,14 +23,26 @@ impl Operation for CasExpiring {
     const SINCE: ClusterVersion = ClusterVersion::EXPIRY;
 
     fn bounds(&self) -> Bounds {
-        Bounds { argument_bytes: self.expected.as_ref().map_or(0, Bytes::len) + self.value.len(), written_bytes: self.value.len(), may_return_value: true, frees_disk_space: false }
+        Bounds {
+            argument_bytes: self.expected.as_ref().map_or(0, Bytes::len) + self.value.len(),
+            written_bytes: self.value.len(),
+            may_return_value: true,
+            frees_disk_space: false,
+        }
     }
 
-    fn evaluate(self, overlay: &mut impl Rows, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+    fn evaluate(
+        self,
+        overlay: &mut impl Rows,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
         let current = overlay.get(&self.key, ts)?.map(|row| row.value);
-if current != self.expected { return Ok(OpResult::Cas { applied: false, current }); }
-overlay.set_until(&self.key, self.value, Some(self.expiry.deadline(ts)), ts, index)?;
-Ok(OpResult::Cas { applied: true, current: None })
+        if current != self.expected {
+            return Ok(OpResult::Cas { applied: false, current });
+        }
+        overlay.set_until(&self.key, self.value, Some(self.expiry.deadline(ts)), ts, index)?;
+        Ok(OpResult::Cas { applied: true, current: None })
     }
 
     fn dump(&self) -> Dump {

@@ -34,7 +34,9 @@ impl Check {
             (Expected::Absent, row) => row.map(|_| GuardReason::Exists),
             (_, None) => Some(GuardReason::Absent),
             (Expected::WrittenAt(ts), Some(row)) => (row.ts != *ts).then_some(GuardReason::Changed),
-            (Expected::Value(value), Some(row)) => (row.value != *value).then_some(GuardReason::Changed),
+            (Expected::Value(value), Some(row)) => {
+                (row.value != *value).then_some(GuardReason::Changed)
+            }
         }
     }
 }
@@ -43,12 +45,21 @@ impl Operation for Check {
     const SINCE: ClusterVersion = ClusterVersion::TRANSACTIONS;
 
     fn bounds(&self) -> Bounds {
-        Bounds { argument_bytes: match &self.expected { Expected::Absent => 0, Expected::WrittenAt(_) => 8, Expected::Value(value) => value.len(), }, written_bytes: 0, may_return_value: false, frees_disk_space: false }
+        Bounds {
+            argument_bytes: match &self.expected {
+                Expected::Absent => 0,
+                Expected::WrittenAt(_) => 8,
+                Expected::Value(value) => value.len(),
+            },
+            written_bytes: 0,
+            may_return_value: false,
+            frees_disk_space: false,
+        }
     }
 
     fn evaluate(self, _: &mut impl Rows, _: Timestamp, _: u32) -> Result<OpResult, StorageError> {
         // Admission has tested it, and has blocked all writers since.
-Ok(OpResult::Checked)
+        Ok(OpResult::Checked)
     }
 
     fn dump(&self) -> Dump {

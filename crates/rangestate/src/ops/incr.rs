@@ -44,7 +44,14 @@ impl Operation for Incr {
 }
 
 /// Adds `by` to a row. It keeps its deadline, and gets that of `expiry` if it has none.
-pub(super) fn increment(overlay: &mut impl Rows, key: &Key, by: i64, expiry: Option<Expiry>, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+pub(super) fn increment(
+    overlay: &mut impl Rows,
+    key: &Key,
+    by: i64,
+    expiry: Option<Expiry>,
+    ts: Timestamp,
+    index: u32,
+) -> Result<OpResult, StorageError> {
     let row = overlay.get(key, ts)?;
     let Some(current) = counter_value(row.as_ref()) else {
         return Ok(OpResult::Refused { reason: Refusal::NotANumber });

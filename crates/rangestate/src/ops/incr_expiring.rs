@@ -21,10 +21,20 @@ impl Operation for IncrExpiring {
     const SINCE: ClusterVersion = ClusterVersion::EXPIRY;
 
     fn bounds(&self) -> Bounds {
-        Bounds { argument_bytes: 8, written_bytes: 20, may_return_value: false, frees_disk_space: false }
+        Bounds {
+            argument_bytes: 8,
+            written_bytes: 20,
+            may_return_value: false,
+            frees_disk_space: false,
+        }
     }
 
-    fn evaluate(self, overlay: &mut impl Rows, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+    fn evaluate(
+        self,
+        overlay: &mut impl Rows,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
         increment(overlay, &self.key, self.by, Some(self.expiry), ts, index)
     }
 

@@ -2,42 +2,42 @@
 //!
 //! The log contains the fields of an operation in their order, so these never change.
 
+mod add;
+pub(crate) mod attempt;
 mod cas;
+mod cas_expiring;
 mod cas_remove;
+mod check;
 mod delete;
+mod get;
 mod incr;
+mod incr_expiring;
 mod operation;
 mod put;
+mod put_expiring;
 mod remove_version;
 pub(crate) mod result;
-pub(crate) mod attempt;
-pub(crate) mod step;
 mod rows;
-mod put_expiring;
-mod cas_expiring;
-mod incr_expiring;
 mod set_expiry;
-mod get;
-mod check;
-mod add;
+pub(crate) mod step;
 
-pub use put_expiring::PutExpiring;
-pub use cas_expiring::CasExpiring;
-pub use incr_expiring::IncrExpiring;
-pub use set_expiry::SetExpiry;
-pub use get::Get;
-pub use check::{Check, Expected};
 pub use add::Add;
-pub(crate) use incr::counter_value;
-pub(crate) use rows::{Rows, TrialRow};
 pub use cas::Cas;
+pub use cas_expiring::CasExpiring;
 pub use cas_remove::CasRemove;
+pub use check::{Check, Expected};
 pub use delete::Delete;
+pub use get::Get;
 pub use incr::Incr;
+pub(crate) use incr::counter_value;
+pub use incr_expiring::IncrExpiring;
 pub use operation::Dump;
 pub use put::Put;
+pub use put_expiring::PutExpiring;
 pub use remove_version::RemoveVersion;
 pub use result::{OpResult, Refusal};
+pub(crate) use rows::{Rows, TrialRow};
+pub use set_expiry::SetExpiry;
 
 use isotherm_storage::StorageError;
 use isotherm_types::request::Write;
@@ -122,7 +122,21 @@ macro_rules! operations {
     };
 }
 
-operations!(Put, Delete, Cas, Incr, CasRemove, RemoveVersion, PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add);
+operations!(
+    Put,
+    Delete,
+    Cas,
+    Incr,
+    CasRemove,
+    RemoveVersion,
+    PutExpiring,
+    CasExpiring,
+    IncrExpiring,
+    SetExpiry,
+    Get,
+    Check,
+    Add
+);
 
 impl Op {
     /// Bytes of key and values together.
@@ -144,7 +158,9 @@ impl Op {
     /// The deadline that it may set.
     pub fn expiry(&self) -> Option<Expiry> {
         match self {
-            Self::PutExpiring(PutExpiring { expiry, .. }) | Self::CasExpiring(CasExpiring { expiry, .. }) | Self::IncrExpiring(IncrExpiring { expiry, .. }) => Some(*expiry),
+            Self::PutExpiring(PutExpiring { expiry, .. })
+            | Self::CasExpiring(CasExpiring { expiry, .. })
+            | Self::IncrExpiring(IncrExpiring { expiry, .. }) => Some(*expiry),
             Self::SetExpiry(SetExpiry { expiry, .. }) | Self::Add(Add { expiry, .. }) => *expiry,
             _ => None,
         }

@@ -21,12 +21,22 @@ impl Operation for PutExpiring {
     const SINCE: ClusterVersion = ClusterVersion::EXPIRY;
 
     fn bounds(&self) -> Bounds {
-        Bounds { argument_bytes: self.value.len(), written_bytes: self.value.len(), may_return_value: false, frees_disk_space: false }
+        Bounds {
+            argument_bytes: self.value.len(),
+            written_bytes: self.value.len(),
+            may_return_value: false,
+            frees_disk_space: false,
+        }
     }
 
-    fn evaluate(self, overlay: &mut impl Rows, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
+    fn evaluate(
+        self,
+        overlay: &mut impl Rows,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
         overlay.set_until(&self.key, self.value, Some(self.expiry.deadline(ts)), ts, index)?;
-Ok(OpResult::Put)
+        Ok(OpResult::Put)
     }
 
     fn dump(&self) -> Dump {

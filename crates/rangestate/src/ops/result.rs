@@ -75,7 +75,9 @@ impl OpResult {
     /// Size of the value that it returns, in bytes.
     pub fn value_bytes(&self) -> usize {
         match self {
-            Self::Cas { current: Some(value), .. } | Self::Got { value: Some(value), .. } => value.len(),
+            Self::Cas { current: Some(value), .. } | Self::Got { value: Some(value), .. } => {
+                value.len()
+            }
             _ => 0,
         }
     }

@@ -10,10 +10,23 @@ pub(crate) trait Rows {
     fn get(&mut self, key: &Key, ts: Timestamp) -> Result<Option<Row>, StorageError>;
 
     /// Sets a value without a deadline, or removes it.
-    fn set(&mut self, key: &Key, value: Option<Bytes>, ts: Timestamp, index: u32) -> Result<(), StorageError>;
+    fn set(
+        &mut self,
+        key: &Key,
+        value: Option<Bytes>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError>;
 
     /// Sets a value and its deadline. A deadline that has passed removes the row at `ts`.
-    fn set_until(&mut self, key: &Key, value: Bytes, expires_at: Option<Timestamp>, ts: Timestamp, index: u32) -> Result<(), StorageError>;
+    fn set_until(
+        &mut self,
+        key: &Key,
+        value: Bytes,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError>;
 }
 
 impl Rows for Overlay {
@@ -23,12 +36,25 @@ impl Rows for Overlay {
     }
 
     #[inline]
-    fn set(&mut self, key: &Key, value: Option<Bytes>, ts: Timestamp, index: u32) -> Result<(), StorageError> {
+    fn set(
+        &mut self,
+        key: &Key,
+        value: Option<Bytes>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError> {
         Overlay::set(self, key, value, ts, index)
     }
 
     #[inline]
-    fn set_until(&mut self, key: &Key, value: Bytes, expires_at: Option<Timestamp>, ts: Timestamp, index: u32) -> Result<(), StorageError> {
+    fn set_until(
+        &mut self,
+        key: &Key,
+        value: Bytes,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError> {
         if expires_at.is_some_and(|deadline| deadline <= ts) {
             return Overlay::set(self, key, None, ts, index);
         }
@@ -44,12 +70,25 @@ impl Rows for TrialRow {
         Ok(self.0.clone())
     }
 
-    fn set(&mut self, key: &Key, value: Option<Bytes>, ts: Timestamp, index: u32) -> Result<(), StorageError> {
+    fn set(
+        &mut self,
+        key: &Key,
+        value: Option<Bytes>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError> {
         self.0 = None;
         value.map_or(Ok(()), |value| self.set_until(key, value, None, ts, index))
     }
 
-    fn set_until(&mut self, _: &Key, value: Bytes, expires_at: Option<Timestamp>, ts: Timestamp, index: u32) -> Result<(), StorageError> {
+    fn set_until(
+        &mut self,
+        _: &Key,
+        value: Bytes,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError> {
         // The commit timestamp is not known yet, but differs from every one that a caller has read.
         let row = Row { value, ts: Timestamp::MAX, index, expires_at };
         self.0 = expires_at.is_none_or(|deadline| ts < deadline).then_some(row);

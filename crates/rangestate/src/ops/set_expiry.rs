@@ -18,14 +18,28 @@ impl Operation for SetExpiry {
     const SINCE: ClusterVersion = ClusterVersion::EXPIRY;
 
     fn bounds(&self) -> Bounds {
-        Bounds { argument_bytes: 0, written_bytes: 0, may_return_value: false, frees_disk_space: false }
+        Bounds {
+            argument_bytes: 0,
+            written_bytes: 0,
+            may_return_value: false,
+            frees_disk_space: false,
+        }
     }
 
-    fn evaluate(self, overlay: &mut impl Rows, ts: Timestamp, index: u32) -> Result<OpResult, StorageError> {
-        let Some(row) = overlay.get(&self.key, ts)? else { return Ok(OpResult::ExpirySet { existed: false, had_expiry: false }); };
-let expires_at = self.expiry.map(|expiry| expiry.deadline(ts));
-if expires_at != row.expires_at { overlay.set_until(&self.key, row.value, expires_at, ts, index)?; }
-Ok(OpResult::ExpirySet { existed: true, had_expiry: row.expires_at.is_some() })
+    fn evaluate(
+        self,
+        overlay: &mut impl Rows,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
+        let Some(row) = overlay.get(&self.key, ts)? else {
+            return Ok(OpResult::ExpirySet { existed: false, had_expiry: false });
+        };
+        let expires_at = self.expiry.map(|expiry| expiry.deadline(ts));
+        if expires_at != row.expires_at {
+            overlay.set_until(&self.key, row.value, expires_at, ts, index)?;
+        }
+        Ok(OpResult::ExpirySet { existed: true, had_expiry: row.expires_at.is_some() })
     }
 
     fn dump(&self) -> Dump {

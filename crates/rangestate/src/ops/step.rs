@@ -1,8 +1,14 @@
 //! The steps of a transaction. The log stores the numbers of the variants, so new ones are added at the end.
 
 use super::attempt::{Attempt, AttemptId, GuardFailure, Position};
-use super::{Bounds, Dump, Op, Put, Delete, Cas, Incr, CasRemove, RemoveVersion, PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add};
-use isotherm_types::limits::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX};
+use super::{
+    Add, Bounds, Cas, CasExpiring, CasRemove, Check, Delete, Dump, Get, Incr, IncrExpiring, Op,
+    Put, PutExpiring, RemoveVersion, SetExpiry,
+};
+use isotherm_types::limits::{
+    KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
+    VALUE_BYTES_MAX,
+};
 use isotherm_types::{Key, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +51,21 @@ macro_rules! inner_operations {
     };
 }
 
-inner_operations!(Put, Delete, Cas, Incr, CasRemove, RemoveVersion, PutExpiring, CasExpiring, IncrExpiring, SetExpiry, Get, Check, Add);
+inner_operations!(
+    Put,
+    Delete,
+    Cas,
+    Incr,
+    CasRemove,
+    RemoveVersion,
+    PutExpiring,
+    CasExpiring,
+    IncrExpiring,
+    SetExpiry,
+    Get,
+    Check,
+    Add
+);
 
 /// What nodes ask of one range for transactions and expiry. Every step may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,7 +130,9 @@ impl TxnStep {
         let (mut home, mut listed, mut homes) = (None, None, None);
         match self {
             Self::Prepare { .. } => {}
-            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => home = Some(&attempt.home),
+            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => {
+                home = Some(&attempt.home)
+            }
             Self::Resolve { keys, .. } | Self::Sweep { keys } => listed = Some(keys),
             Self::Forget { records } => homes = Some(records),
         }
@@ -154,7 +176,8 @@ impl TxnStep {
         let ops = || self.ops().iter().map(|op| &op.op);
         keys <= STEP_KEYS_MAX
             && results <= TRANSACTION_OPS_MAX
-            && ops().all(|op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX)
+            && ops()
+                .all(|op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX)
             && ops().map(Op::size_bytes).sum::<usize>() <= TRANSACTION_BYTES_MAX
             && self.keys().chain(self.foreign_keys()).all(|key| key.len() <= KEY_BYTES_MAX)
     }
@@ -180,12 +203,12 @@ impl TxnStep {
 
     pub(super) fn dump(&self) -> Dump {
         let kind = match self {
-Self::Prepare { .. } => "prepare",
-Self::Commit { .. } => "commit",
-Self::Abort { .. } => "abort",
-Self::Resolve { .. } => "resolve",
-Self::Forget { .. } => "forget",
-Self::Sweep { .. } => "sweep",
+            Self::Prepare { .. } => "prepare",
+            Self::Commit { .. } => "commit",
+            Self::Abort { .. } => "abort",
+            Self::Resolve { .. } => "resolve",
+            Self::Forget { .. } => "forget",
+            Self::Sweep { .. } => "sweep",
         };
         Dump { kind, value: None }
     }

@@ -41,6 +41,7 @@ mod sessions;
 mod step;
 mod value_sizes;
 
+pub use crate::locks::Locks;
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
@@ -51,7 +52,7 @@ pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
 pub use sessions::{DedupRow, Sessions};
-pub use step::{ApplyRules, Step, Structural, Work};
+pub use step::{ApplyRules, Step, Structural, TxnFaults, Work};
 pub use value_sizes::ValueSizes;
 
 use crate::command::{NotApplied, RangeReply};

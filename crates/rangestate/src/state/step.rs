@@ -77,11 +77,27 @@ pub struct TxnFaults {
 
 impl TxnFaults {
     /// All rules hold.
-    pub const NONE: Self = Self {no_time_limit: false,resolve_late_prepare: false,missing_record_aborts: false,incr_ignores_bounds: false,check_without_intent: false,commit_after_expiry: false,sweep_ignores_intents: false,};
+    pub const NONE: Self = Self {
+        no_time_limit: false,
+        resolve_late_prepare: false,
+        missing_record_aborts: false,
+        incr_ignores_bounds: false,
+        check_without_intent: false,
+        commit_after_expiry: false,
+        sweep_ignores_intents: false,
+    };
 
     /// The switches that are on in `faults`.
     pub fn of(faults: &FaultSet) -> Self {
-        Self {no_time_limit: faults.is_on(Fault::NoTimeLimit),resolve_late_prepare: faults.is_on(Fault::ResolveLatePrepare),missing_record_aborts: faults.is_on(Fault::MissingRecordAborts),incr_ignores_bounds: faults.is_on(Fault::IncrIgnoresBounds),check_without_intent: faults.is_on(Fault::CheckWithoutIntent),commit_after_expiry: faults.is_on(Fault::CommitAfterExpiry),sweep_ignores_intents: faults.is_on(Fault::SweepIgnoresIntents),}
+        Self {
+            no_time_limit: faults.is_on(Fault::NoTimeLimit),
+            resolve_late_prepare: faults.is_on(Fault::ResolveLatePrepare),
+            missing_record_aborts: faults.is_on(Fault::MissingRecordAborts),
+            incr_ignores_bounds: faults.is_on(Fault::IncrIgnoresBounds),
+            check_without_intent: faults.is_on(Fault::CheckWithoutIntent),
+            commit_after_expiry: faults.is_on(Fault::CommitAfterExpiry),
+            sweep_ignores_intents: faults.is_on(Fault::SweepIgnoresIntents),
+        }
     }
 }
 

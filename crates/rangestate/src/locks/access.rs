@@ -1,0 +1,71 @@
+//! What operations do to one key, as far as conflicts depend on it.
+
+use crate::ops::{Add, Incr, IncrExpiring, Op};
+
+/// Counts the operations on one key by kind. Gets do not count.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Access {
+    checks: i32,
+    adds: i32,
+    increments: i32,
+    other_writes: i32,
+    /// Operations that may set a deadline.
+    pub(super) expiring: i32,
+    /// Sum of the negative amounts.
+    pub(super) down: i128,
+    /// Sum of the positive amounts.
+    pub(super) up: i128,
+}
+
+/// What an add or an increment adds; 0 for other operations.
+pub(super) fn amount(op: &Op) -> i128 {
+    match op {
+        Op::Add(Add { by, .. })
+        | Op::Incr(Incr { by, .. })
+        | Op::IncrExpiring(IncrExpiring { by, .. }) => i128::from(*by),
+        _ => 0,
+    }
+}
+
+impl Access {
+    /// The access of `ops`, which have the same key.
+    pub fn of<'a>(ops: impl IntoIterator<Item = &'a Op>) -> Self {
+        let mut access = Self::default();
+        ops.into_iter().for_each(|op| access.count(op, 1));
+        access
+    }
+
+    /// Counts `op` this many `times` more: 1 or -1.
+    pub fn count(&mut self, op: &Op, times: i32) {
+        match op {
+            Op::Get(_) => {}
+            Op::Check(_) => self.checks += times,
+            Op::Add(_) => self.adds += times,
+            Op::Incr(_) | Op::IncrExpiring(_) => self.increments += times,
+            _ => self.other_writes += times,
+        }
+        self.expiring += times * i32::from(op.expiry().is_some());
+        self.down += amount(op).min(0) * i128::from(times);
+        self.up += amount(op).max(0) * i128::from(times);
+    }
+
+    /// Whether there is a check or an add.
+    pub fn has_guards(&self) -> bool {
+        self.checks + self.adds > 0
+    }
+
+    /// Whether the row may change.
+    pub fn writes(&self) -> bool {
+        self.adds + self.increments + self.other_writes > 0
+    }
+
+    /// Whether there are only adds and increments.
+    pub fn only_counts(&self) -> bool {
+        self.checks + self.other_writes == 0
+    }
+
+    /// Whether a write of one could break a guard of the other. Then they share a queue only by the escrow test.
+    pub fn may_conflict(&self, other: &Self) -> bool {
+        (self.has_guards() && other.writes()) || (self.writes() && other.has_guards())
+    }
+}

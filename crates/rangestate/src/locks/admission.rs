@@ -1,0 +1,107 @@
+//! Whether operations may join the queue of their key.
+//!
+//! Invariant: every guard in a queue holds, whichever undecided intents commit and in whichever order, provided that
+//! each commits below its `before`. Nothing here writes, not even to an expired row: a queued intent may still
+//! execute below the deadline.
+
+use super::access::{Access, amount};
+use super::queue::Queue;
+use crate::ops::{Op, TrialRow, counter_value};
+use crate::txn::{GuardFailure, TxnOp};
+use isotherm_storage::{Row, StorageError};
+use isotherm_types::{Expiry, Timestamp};
+
+/// The decision about the operations of one request on one key.
+pub(crate) enum Verdict {
+    /// Their guards hold, below this timestamp if there is one.
+    Admitted(Option<Timestamp>),
+    /// This guard fails, whatever becomes of the queue.
+    Failed(GuardFailure),
+    Blocked,
+}
+
+/// Decides about `ops` at `ts`. `row` is the newest version, expired or not. `incr_ignores_bounds` is a fault switch.
+pub(crate) fn admit(
+    queue: Option<&Queue>,
+    row: Option<Row>,
+    ops: &[TxnOp],
+    ts: Timestamp,
+    incr_ignores_bounds: bool,
+) -> Result<Verdict, StorageError> {
+    let access = Access::of(ops.iter().map(|op| &op.op));
+    let expired_at = row.as_ref().and_then(|row| row.expires_at).filter(|at| *at <= ts);
+    let row = row.filter(|_| expired_at.is_none());
+    let Some(queue) = queue.filter(|queue| queue.access.may_conflict(&access)) else {
+        return try_guards(row, ops, ts);
+    };
+    if !access.only_counts() || !queue.access.only_counts() {
+        return Ok(Verdict::Blocked);
+    }
+    if incr_ignores_bounds && !access.has_guards() {
+        return Ok(Verdict::Admitted(None));
+    }
+    // The escrow test needs one starting value for all guards. Intents below a passed deadline start from the old
+    // value and later ones from 0, and a new deadline would do the same to the guards behind it. A deadline that is
+    // still ahead does no harm, because every guard commits below it.
+    let has_deadline = row.as_ref().is_some_and(|row| row.expires_at.is_some());
+    let sets_deadline = !has_deadline && access.expiring + queue.access.expiring > 0;
+    if sets_deadline || expired_at.is_some_and(|at| queue.starts_before(at)) {
+        return Ok(Verdict::Blocked);
+    }
+    Ok(escrow(queue, row.as_ref(), ops, &access))
+}
+
+/// Tests the guards among `ops` against a row that no other request changes before them.
+fn try_guards(row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Result<Verdict, StorageError> {
+    let Some(last) = ops.iter().rposition(|op| op.op.is_guard()) else {
+        return Ok(Verdict::Admitted(None));
+    };
+    let mut before = row.as_ref().and_then(|row| row.expires_at);
+    let mut trial = TrialRow(row);
+    for (at, TxnOp { number, op }) in ops.iter().enumerate() {
+        let failure = match op {
+            Op::Check(check) => check.failure(trial.0.as_ref()),
+            Op::Add(add) => add.failure(trial.0.as_ref()),
+            _ => None,
+        };
+        if let Some(reason) = failure {
+            return Ok(Verdict::Failed(GuardFailure { number: *number, reason }));
+        }
+        if at == last {
+            break;
+        }
+        // From an absolute deadline on, the operation deletes the row that the next guard sees here.
+        if let Some(expiry @ Expiry::At(_)) = op.expiry()
+            && expiry.deadline(ts) > ts
+        {
+            before = before.into_iter().chain([expiry.deadline(ts)]).min();
+        }
+        op.clone().evaluate(&mut trial, ts, 0)?;
+    }
+    Ok(Verdict::Admitted(before))
+}
+
+/// Admits `ops` if the lowest and the highest value that the counter can reach respect the bounds of every add.
+fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &Access) -> Verdict {
+    let Some(value) = counter_value(row).map(i128::from) else { return Verdict::Blocked };
+    let (low, high) = (value + queue.access.down, value + queue.access.up);
+    let (Ok(lowest), Ok(highest)) =
+        (i64::try_from(low + access.down), i64::try_from(high + access.up))
+    else {
+        return Verdict::Blocked;
+    };
+    let ((mut min, mut max), mut own) = (queue.bounds(), 0_i128);
+    for TxnOp { number, op } in ops {
+        own += amount(op);
+        let Op::Add(add) = op else { continue };
+        if let Some(reason) = add.broken_bound(low + own, high + own) {
+            return Verdict::Failed(GuardFailure { number: *number, reason });
+        }
+        min = min.max(add.min.unwrap_or(i64::MIN));
+        max = max.min(add.max.unwrap_or(i64::MAX));
+    }
+    if lowest < min || highest > max {
+        return Verdict::Blocked;
+    }
+    Verdict::Admitted(row.and_then(|row| row.expires_at).filter(|_| access.has_guards()))
+}

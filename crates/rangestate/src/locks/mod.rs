@@ -1,0 +1,28 @@
+//! The intents and records of a range. They are stored in `lock`; apply and readers use a table in memory, because
+//! the engine lags.
+//!
+//! | file | what |
+//! |---|---|
+//! | `shared.rs` | the table behind its mutex, and what the store asks of it |
+//! | `table.rs` | all queues and records, and their limits |
+//! | `awaited.rs` | results of queued operations that a request on this node waits for |
+//! | `admission.rs` | whether operations may join a queue |
+//! | `queue.rs` | the intents of one key, in the order of their positions |
+//! | `access.rs` | what operations do to a key, as far as conflicts depend on it |
+//! | `stored.rs` | an intent and a record |
+
+mod access;
+mod admission;
+mod awaited;
+mod queue;
+mod shared;
+mod stored;
+mod table;
+
+pub use access::Access;
+pub(crate) use admission::{Verdict, admit};
+pub use awaited::{Collected, Ticket};
+pub(crate) use awaited::{RESPONSE_BYTES_MAX, ResultId};
+pub use shared::{ChangedKeys, LockSummary, Locks, Undecided};
+pub use stored::{Intent, LockEntry, TxnRecord};
+pub(crate) use table::Table;

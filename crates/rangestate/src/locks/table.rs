@@ -1,0 +1,134 @@
+//! All queues and records of a range. Apply enforces the limits, so other values need a new cluster version.
+
+use super::awaited::Awaited;
+use super::queue::Queue;
+use super::stored::{Intent, TxnRecord};
+use crate::txn::{AttemptId, Conflict};
+use isotherm_types::{Key, KeyRange};
+use std::collections::{BTreeMap, BTreeSet};
+
+// A request is admitted while the range is below the limits, so that no valid one is too large for ever.
+const KEY_INTENTS_MAX: usize = 1024;
+const QUEUED_OPS_MAX: usize = 16_384;
+const INTENT_BYTES_MAX: u64 = 32 << 20;
+const RECORD_BYTES_MAX: u64 = 32 << 20;
+
+/// Most changed keys that are listed.
+const CHANGED_MAX: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct Table {
+    /// None is empty.
+    pub(super) queues: BTreeMap<Key, Queue>,
+    pub(super) records: BTreeMap<AttemptId, TxnRecord>,
+    ops: usize,
+    intent_bytes: u64,
+    record_bytes: u64,
+    pub awaited: Awaited,
+    /// Keys where an intent was decided or removed; `None`: any key.
+    pub(super) changed: Option<BTreeSet<Key>>,
+    /// Whether there was such a change since the table was locked.
+    pub(super) has_progressed: bool,
+}
+
+impl Table {
+    pub fn queue(&self, key: &[u8]) -> Option<&Queue> {
+        self.queues.get(key)
+    }
+
+    pub fn intent(&self, key: &[u8], attempt: AttemptId) -> Option<&Intent> {
+        self.queue(key)?.of_attempt(attempt)
+    }
+
+    pub fn record(&self, attempt: AttemptId) -> Option<&TxnRecord> {
+        self.records.get(&attempt)
+    }
+
+    pub fn has_room_in(&self, queue: Option<&Queue>) -> bool {
+        self.ops < QUEUED_OPS_MAX
+            && self.intent_bytes < INTENT_BYTES_MAX
+            && queue.is_none_or(|queue| queue.count() < KEY_INTENTS_MAX)
+    }
+
+    pub fn has_room_for_record(&self) -> bool {
+        self.record_bytes < RECORD_BYTES_MAX
+    }
+
+    /// The oldest undecided intent on any of `keys`; `None` if they have no queue.
+    pub fn conflict<'a>(&self, keys: impl IntoIterator<Item = &'a Key>) -> Option<Conflict> {
+        let ages = keys.into_iter().filter_map(|key| Some((self.queue(key)?.oldest(), key)));
+        ages.min().map(|(oldest, key)| Conflict { key: key.clone(), oldest })
+    }
+
+    pub fn insert(&mut self, key: &Key, intent: Box<Intent>) {
+        self.ops += intent.ops.len();
+        self.intent_bytes += intent.size_bytes();
+        self.queues.entry(key.clone()).or_default().insert(intent);
+    }
+
+    /// Removes the intent of `attempt`, unless it is decided.
+    pub fn take_undecided(&mut self, key: &Key, attempt: AttemptId) -> Option<Box<Intent>> {
+        self.take(key, |queue| queue.of_attempt(attempt).filter(|intent| intent.commit.is_none()))
+    }
+
+    /// Removes the first intent, if it is decided.
+    pub fn take_ready(&mut self, key: &Key) -> Option<Box<Intent>> {
+        self.take(key, |queue| queue.head().filter(|intent| intent.commit.is_some()))
+    }
+
+    fn take(
+        &mut self,
+        key: &Key,
+        choose: impl FnOnce(&Queue) -> Option<&Intent>,
+    ) -> Option<Box<Intent>> {
+        let queue = self.queues.get_mut(key)?;
+        let place = choose(queue).map(|intent| (intent.position(), intent.admitted))?;
+        let intent = queue.remove(place)?;
+        if queue.count() == 0 {
+            self.queues.remove(key);
+        }
+        self.ops -= intent.ops.len();
+        self.intent_bytes -= intent.size_bytes();
+        self.has_progressed = true;
+        match &mut self.changed {
+            Some(keys) if keys.len() < CHANGED_MAX => {
+                keys.insert(key.clone());
+            }
+            _ => self.changed = None,
+        }
+        Some(intent)
+    }
+
+    pub fn insert_record(&mut self, record: TxnRecord) {
+        self.record_bytes += record.size_bytes();
+        if let Some(old) = self.records.insert(record.attempt, record) {
+            self.record_bytes -= old.size_bytes();
+        }
+    }
+
+    pub fn remove_record(&mut self, attempt: AttemptId) {
+        if let Some(record) = self.records.remove(&attempt) {
+            self.record_bytes -= record.size_bytes();
+        }
+    }
+
+    /// Adds the intents and records that `other` has in `span`.
+    pub fn copy_from(&mut self, other: &Self, span: &KeyRange) {
+        for (key, queue) in other.queues_in(span) {
+            queue.intents().for_each(|intent| self.insert(key, Box::new(intent.clone())));
+        }
+        let records = other.records.values().filter(|record| span.contains(&record.home));
+        records.for_each(|record| self.insert_record(record.clone()));
+    }
+
+    pub fn queues_in(&self, span: &KeyRange) -> impl Iterator<Item = (&Key, &Queue)> {
+        self.queues
+            .range(span.start().clone()..)
+            .take_while(move |(key, _)| span.is_before_end(key))
+    }
+
+    /// Becomes `other`, and returns what it was. Awaited results are lost, and every key counts as changed.
+    pub fn replace(&mut self, other: Self) -> Self {
+        std::mem::replace(self, Self { changed: None, has_progressed: true, ..other })
+    }
+}
