@@ -5,6 +5,7 @@ use crate::command::{
     WriteOutcome, WriteRequest,
 };
 use crate::state::DedupRow;
+use crate::tests::parse;
 use isotherm_codec as codec;
 use isotherm_fuzz::fuzz;
 use isotherm_types::request::Write;
@@ -41,10 +42,13 @@ fn bodies() -> Vec<Body> {
         issued_at: ts,
     };
     let numbered = |(n, write): (u32, Write)| WriteOp { number: Some(n), write: write.into() };
-    let requests = vec![
+    let mut requests = vec![
         WriteRequest::new(id, writes()),
         WriteRequest { id, ops: (0..).zip(writes()).map(numbered).collect() },
     ];
+    let steps = "prepare 1 add a 1 min=0 ttl=5 , check b = 1 | commit 1 get a , expire a with b | abort 1 failed=0 \
+                 | resolve 1 at=5 a want 0 | forget 1 | sweep a | cas a 1 2 until=9";
+    requests.extend(parse::requests(&steps.split(' ').collect::<Vec<_>>(), ts));
     let children = vec![SplitChild { range: into, replicas: [1, 2, 3].map(ReplicaId).into() }];
     vec![
         Body::Writes(WriteEntry { writes: requests }),
@@ -94,6 +98,8 @@ fn nested_operations_and_results_are_refused_without_an_overflow_of_the_stack() 
     let row: DedupRow = vec![(SessionId::default(), 1, outcome)];
     let row = codec::encode(&row);
     assert_eq!(row[row.len() - 2..], [1, 0], "one result, of a put");
-    // The number of a result that contains another one, which is never stored.
-    assert!(codec::decode::<DedupRow, _>(&nested(&row, [6, 7], 1)).is_err());
+    // The numbers of the results that contain others, which are never stored.
+    for number in [12, 13] {
+        assert!(codec::decode::<DedupRow, _>(&nested(&row, [number, 7], 1)).is_err());
+    }
 }

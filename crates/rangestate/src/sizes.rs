@@ -4,15 +4,18 @@
 //! entries that are already in a log, are read whatever their size.
 
 use crate::command::Envelope;
+use crate::locks::{Intent, RESPONSE_BYTES_MAX, TxnRecord};
 use crate::state::{
     ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, ORIGINS_MAX,
     REMEMBERED_OP_BYTES,
 };
+use crate::txn::{STEP_KEYS_MAX, StepReply, TxnStep};
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, STORED_MEMBERSHIP};
 use isotherm_types::RangeDescriptor;
 use isotherm_types::limits::{
     BATCH_OPS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX, SPLIT_KEYS_MAX,
+    TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
 
 /// Identifies the records of this crate in `isotherm_codec::records!`.
@@ -35,8 +38,8 @@ const BEFORE_MERGES: usize = OPTION_LOG_ID + STORED_MEMBERSHIP + U64 + U16 + MEM
 /// An [`AppliedState`] inside of another record.
 pub const APPLIED: usize = BEFORE_MERGES + 1 + U64 + EPOCH + U64 + list_bytes(ABSORBED_MAX, U64);
 
-/// One operation without its keys and values: number, kind and three lengths, one of them inside an option.
-const OP: usize = 1 + U32 + 1 + 3 + 1 + 5 + 5;
+/// One operation without its keys and values: number, kind, deadline and three lengths, one of them inside an option.
+const OP: usize = 1 + U32 + 1 + 3 + 1 + 5 + 5 + 1 + U64;
 /// One request without its operations: identity and number of operations.
 const REQUEST: usize = 5 * U64 + 3;
 /// Most operations of an entry with several requests.
@@ -64,6 +67,26 @@ const REMEMBERED_WRITE: usize = 4 * U64 + U32;
 pub const DEDUP_ROW: usize =
     VERSION + list_bytes(BATCH_OPS_MAX, REMEMBERED_WRITE + 1 + REMEMBERED_OP_BYTES);
 
+const KEY: usize = sized_bytes(KEY_BYTES_MAX);
+const POSITION: usize = U64 + U32;
+const ATTEMPT: usize = 5 * U64 + KEY;
+/// The operations of a step. An add also has two bounds.
+const TXN_OPS: usize = TRANSACTION_BYTES_MAX + list_bytes(TRANSACTION_OPS_MAX, OP + 2 * (1 + U64));
+const STEP_KEYS: usize = list_bytes(STEP_KEYS_MAX, KEY);
+/// An encoded [`TxnStep`]. A Commit is the largest.
+pub const TXN_STEP: usize = VERSION + 1 + ATTEMPT + 5 * U64 + TXN_OPS + STEP_KEYS + 1 + U64 + 1;
+const _: () = assert!(TXN_STEP + REQUEST <= WRITES);
+/// An encoded [`StepReply`].
+pub const STEP_REPLY: usize = VERSION
+    + 2
+    + 2 * U64
+    + POSITION
+    + RESPONSE_BYTES_MAX
+    + list_bytes(TRANSACTION_OPS_MAX, U32 + 3 + U32 + U64);
+// An ordinary compare-and-set in a queue fits too.
+const _: () = assert!(1 + OP + KEY_BYTES_MAX + 2 * VALUE_BYTES_MAX <= TXN_OPS);
+const INTENT: usize = VERSION + 4 * U64 + 4 + ATTEMPT + 2 * POSITION + TXN_OPS;
+
 /// Allowance for reading a state with more origins than `ORIGINS_MAX`, as older software could write it.
 pub const MORE_ORIGINS: usize = 1 << 20;
 
@@ -80,6 +103,11 @@ isotherm_codec::records! {
     CountedRows = VERSION + OPTION_LOG_ID + U64, "the position of an entry and a number";
     DedupRow = DEDUP_ROW => usize::MAX,
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
+    TxnStep = TXN_STEP, "2 MiB in 2,000 operations, and 1,000 other keys (`ops/step.rs`)";
+    StepReply = STEP_REPLY, "2,000 results with 4 MiB of values (`locks/awaited.rs`)";
+    Intent = INTENT => usize::MAX, "the operations of a step on one key, and the key of their home";
+    TxnRecord = VERSION + 4 * U64 + KEY + 1 + POSITION + STEP_KEYS => usize::MAX,
+        "the key of the home and 1,000 prepared keys (`ops/step.rs`)";
 }
 
 #[cfg(test)]

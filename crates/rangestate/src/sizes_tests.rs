@@ -5,10 +5,10 @@ use super::*;
 use crate::command::{
     Body, OpResult, Split, SplitChild, WriteEntry, WriteOp, WriteOutcome, WriteRequest,
 };
+use crate::ops::{CasExpiring, Op};
 use isotherm_codec::{self as codec, Record};
-use isotherm_types::request::Write;
 use isotherm_types::{
-    ClusterVersion, RangeEpoch, RangeId, ReplicaId, SessionId, Timestamp, WriteId,
+    ClusterVersion, Expiry, RangeEpoch, RangeId, ReplicaId, SessionId, Timestamp, WriteId,
 };
 
 const MAX: u64 = u64::MAX;
@@ -56,8 +56,9 @@ fn largest_writes_and_splits_fit_into_an_entry() {
     let size = REQUEST_BYTES_MAX / BATCH_OPS_MAX;
     let key = bytes::Bytes::from(vec![1; 255]);
     let expected = Some(bytes::Bytes::from(vec![2; size - 255 - 1]));
-    let write = Write::Cas { key, expected, value: bytes::Bytes::from(vec![3; 1]) };
-    let op = WriteOp { number: Some(u32::MAX), write: write.into() };
+    let (value, expiry) = (bytes::Bytes::from(vec![3; 1]), Expiry::At(Timestamp(MAX)));
+    let write = Op::CasExpiring(CasExpiring { key, expected, value, expiry });
+    let op = WriteOp { number: Some(u32::MAX), write };
     let many = request(vec![op; BATCH_OPS_MAX]);
     assert_eq!(many.size_bytes(), REQUEST_BYTES_MAX);
     let many = envelope(Body::Writes(WriteEntry { writes: vec![many] }));

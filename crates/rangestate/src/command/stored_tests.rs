@@ -1,7 +1,9 @@
 //! What a release has stored keeps its meaning.
 
 use super::{Body, Envelope};
+use crate::locks::{Intent, TxnRecord};
 use crate::state::DedupRow;
+use crate::txn::StepReply;
 use isotherm_compat::check_stored;
 
 #[test]
@@ -13,4 +15,11 @@ fn log_entries_keep_their_bytes() {
 #[test]
 fn remembered_results_keep_their_bytes() {
     check_stored::<_, DedupRow>("stored-range-results", |_| true);
+}
+
+#[test]
+fn intents_records_and_replies_to_steps_keep_their_bytes() {
+    check_stored::<_, Intent>("stored-range-intents", |_| true);
+    check_stored::<_, TxnRecord>("stored-range-records", |_| true);
+    check_stored::<_, StepReply>("stored-range-step-replies", |_| true);
 }

@@ -36,6 +36,13 @@ impl From<Op> for WriteOp {
     }
 }
 
+impl AsRef<Op> for WriteOp {
+    #[inline]
+    fn as_ref(&self) -> &Op {
+        &self.write
+    }
+}
+
 impl WriteOp {
     /// Key that the operation writes.
     #[inline]

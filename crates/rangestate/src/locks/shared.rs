@@ -8,7 +8,7 @@ use crate::command::WriteOutcome;
 use crate::txn::{Attempt, Conflict};
 use isotherm_storage::{DataSnapshot, StorageError};
 use isotherm_types::{Key, KeyRange, Timestamp};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -71,21 +71,13 @@ impl Locks {
             }
         }
         let locks = Self::default();
-        locks.change(|table| *table = loaded);
+        *locks.edit().table = loaded;
         Ok(locks)
     }
 
-    /// Calls `change` under the mutex, and updates what is read without it.
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut Table) -> T) -> T {
-        let mut table = self.table.lock();
-        let changed = change(&mut table);
-        self.has_intents.store(!table.queues.is_empty(), SeqCst);
-        self.has_records.store(!table.records.is_empty(), SeqCst);
-        self.has_awaited.store(!table.awaited.is_empty(), SeqCst);
-        if std::mem::take(&mut table.has_progressed) {
-            self.progress.fetch_add(1, SeqCst);
-        }
-        changed
+    /// Locks the table for changes.
+    pub(crate) fn edit(&self) -> Editing<'_> {
+        Editing { table: self.table.lock(), locks: self }
     }
 
     /// Whether entries with only ordinary writes need the table.
@@ -219,6 +211,24 @@ impl Locks {
             records: table.records.len() as u64,
             longest_queue: lengths().max().unwrap_or(0),
             oldest: heads.min().map(|(ts, key, home)| (ts, key.clone(), home.clone())),
+        }
+    }
+}
+
+/// The locked table. Dropping it updates what is read without the mutex.
+pub(crate) struct Editing<'a> {
+    pub table: MutexGuard<'a, Table>,
+    locks: &'a Locks,
+}
+
+impl Drop for Editing<'_> {
+    fn drop(&mut self) {
+        let Self { table, locks } = self;
+        locks.has_intents.store(table.has_queues(), SeqCst);
+        locks.has_records.store(!table.records.is_empty(), SeqCst);
+        locks.has_awaited.store(!table.awaited.is_empty(), SeqCst);
+        if std::mem::take(&mut table.has_progressed) {
+            locks.progress.fetch_add(1, SeqCst);
         }
     }
 }

@@ -32,6 +32,11 @@ pub(crate) struct Table {
 }
 
 impl Table {
+    #[inline]
+    pub fn has_queues(&self) -> bool {
+        !self.queues.is_empty()
+    }
+
     pub fn queue(&self, key: &[u8]) -> Option<&Queue> {
         self.queues.get(key)
     }

@@ -55,9 +55,6 @@ impl Rows for Overlay {
         ts: Timestamp,
         index: u32,
     ) -> Result<(), StorageError> {
-        if expires_at.is_some_and(|deadline| deadline <= ts) {
-            return Overlay::set(self, key, None, ts, index);
-        }
         self.set_expiring(key, value, expires_at, ts, index)
     }
 }

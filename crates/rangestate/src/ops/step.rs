@@ -25,6 +25,12 @@ pub struct TxnOp {
     pub op: Op,
 }
 
+impl AsRef<Op> for TxnOp {
+    fn as_ref(&self) -> &Op {
+        &self.op
+    }
+}
+
 macro_rules! inner_operations {
     ($($name:ident),*) => {
         /// An operation as a step stores it. It cannot be a step: a damaged entry could otherwise nest them until

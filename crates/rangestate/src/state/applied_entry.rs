@@ -47,12 +47,12 @@ impl Observation {
         let observer = *OBSERVER.get()?;
         // Otherwise only the leader has a reply to compare.
         step.is_awaited = true;
-        let ops = step.work.writes().flat_map(|write| &write.ops);
+        let keys = step.work.writes().flat_map(|write| write.keys());
         Some(Self {
             observer,
             index: step.log_id.index,
             leadership: (step.log_id.leader_id.term, step.log_id.leader_id.node_id),
-            keys: ops.map(|op| Key::copy_from_slice(op.key())).collect(),
+            keys: keys.map(|key| Key::copy_from_slice(key)).collect(),
         })
     }
 

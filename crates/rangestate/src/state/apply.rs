@@ -3,13 +3,14 @@
 use super::applied_entry::Observation;
 use super::evaluate::KEYS_PER_READ;
 use super::members::descriptor_after;
-use super::{ApplyRules, ChangeConsumer, ReplicaState, Step, Structural, Work};
+use super::{ApplyRules, ChangeConsumer, ReplicaState, Step, Structural, Work, refused};
 use crate::command::{Body, Envelope, NotApplied, RangeReply};
+use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::StoredMembership;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, RowBuffer, RowCount, StorageError};
-use isotherm_types::Timestamp;
+use isotherm_types::{ClusterVersion, Timestamp};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,6 +41,11 @@ impl ReplicaState {
         self.load_row_count(rows)?;
         self.record_changes(rows.parts().0, !consumers.is_empty());
         let right_indexes = right.as_ref().map(|right| right.indexes.clone());
+        let right_locks = right.as_ref().map(|right| right.locks.clone());
+        // Locked until the end, so that an intent vanishes only when readers can see its effect.
+        let locks = self.needs_locks(&steps).then(|| self.locks.clone());
+        let (mut editing, mut no_intents) = (locks.as_deref().map(Locks::edit), Table::default());
+        let table = editing.as_mut().map_or(&mut no_intents, |editing| &mut *editing.table);
         let mut steps = VecDeque::from(steps);
         // Number of next steps whose values were read ahead.
         let mut prefetched = 0;
@@ -56,7 +62,7 @@ impl ReplicaState {
             let (overlay, batch) = rows.parts();
             let right = (&mut right, right_rows);
             let observation = Observation::begin(&mut step);
-            let (reply, effect) = self.apply_step(step, right, overlay, batch, rules)?;
+            let (reply, effect) = self.apply_step(step, right, overlay, batch, table, rules)?;
             if let Some(observation) = observation {
                 observation.end(self, &reply, effect.as_ref());
             }
@@ -71,8 +77,35 @@ impl ReplicaState {
         self.end_entries(rows, consumers);
         if let Some(structural) = &structural {
             self.reshape_indexes(structural, right_indexes.as_deref());
+            self.reshape_locks(structural, table, right_locks.as_deref());
         }
+        table.awaited.trim(self.applied.last_ts);
         Ok((replies, structural))
+    }
+
+    /// Whether `steps` can read or change an intent or a record.
+    fn needs_locks(&self, steps: &[Step]) -> bool {
+        let needs = |Step { work, .. }: &Step| {
+            work.ends_batch() || work.writes().any(|write| write.as_step().is_some())
+        };
+        self.locks.concerns_writes() || steps.iter().any(needs)
+    }
+
+    /// Divides or joins the intents and records in memory. The stored ones lie under their keys, and stay there.
+    fn reshape_locks(&self, structural: &Structural, table: &mut Table, right: Option<&Locks>) {
+        match structural {
+            Structural::Split(children) => {
+                let whole = table.replace(Table::default());
+                table.copy_from(&whole, &self.descriptor.span);
+                for (child, state) in children {
+                    state.locks.edit().table.copy_from(&whole, &child.span);
+                }
+            }
+            Structural::Absorbed(absorbed) => {
+                let right = right.expect("an absorbed range has a state");
+                table.copy_from(&right.edit().table, &absorbed.span);
+            }
+        }
     }
 
     /// Gives the children of a split their parts of the indexes, or takes those of the absorbed range. The indexes must
@@ -109,6 +142,7 @@ impl ReplicaState {
         (right, right_rows): (&mut Option<&mut ReplicaState>, Option<u64>),
         overlay: &mut Overlay,
         batch: &mut DataBatch,
+        table: &mut Table,
         rules: ApplyRules,
     ) -> Result<(RangeReply, Option<Structural>), StorageError> {
         if rules.suite {
@@ -133,8 +167,15 @@ impl ReplicaState {
         let reply = match body {
             Body::Checksum | Body::Rehearsal => RangeReply::ChecksumOrdered,
             Body::Writes(entry) => {
-                let replies = self.apply_writes(entry, ts, overlay, batch, rules, is_awaited)?;
+                let replies =
+                    self.apply_writes(entry, ts, (overlay, batch), table, rules, is_awaited)?;
                 if is_awaited { replies } else { nothing }
+            }
+            // The absorbing range adopts such a version, so all replicas must have that of the freeze.
+            Body::Raise(to)
+                if to >= ClusterVersion::TRANSACTIONS && self.applied.frozen.is_some() =>
+            {
+                refused("the range is about to be merged")
             }
             Body::Raise(to) => {
                 let version = &mut self.applied.apply_version;

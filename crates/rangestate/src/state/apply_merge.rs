@@ -8,7 +8,7 @@
 use super::{Frozen, ReplicaState, refused};
 use crate::command::{Absorb, Fence, Freeze, RangeReply, Thaw};
 use isotherm_storage::{DataBatch, StorageError};
-use isotherm_types::{KeyRange, RangeDescriptor, RangeEpoch, Timestamp};
+use isotherm_types::{ClusterVersion, KeyRange, RangeDescriptor, RangeEpoch, Timestamp};
 use std::sync::Arc;
 
 /// What is corrupt if the range to absorb is not frozen.
@@ -111,6 +111,11 @@ impl ReplicaState {
                 format!("{} is not frozen to be absorbed by {}", named.id, self.descriptor.id);
             return Err(StorageError::corrupt(MERGE, why));
         };
+        if right.applied.apply_version >= ClusterVersion::TRANSACTIONS {
+            // It may have intents and deadlines, which need steps. Older software keeps the left version.
+            self.applied.apply_version =
+                self.applied.apply_version.max(right.applied.apply_version);
+        }
         self.applied.memory.absorb(&right.applied.memory, named.id, frozen_ts);
         self.sessions.absorb(std::mem::take(&mut right.sessions));
         self.value_sizes.include(&right.value_sizes);

@@ -1,11 +1,14 @@
 //! Entries with client writes: which writes are evaluated, and which are answered from memory.
 
+use super::entry::Entry;
 use super::entry_results::EntryResults;
-use super::evaluate::evaluate_all;
 use super::{ApplyRules, ReplicaState, bounds, refused};
 use crate::command::{
     NotApplied, OpResult, RangeReply, WriteEntry, WriteOp, WriteOutcome, WriteReply, WriteRequest,
 };
+use crate::locks::Table;
+use crate::ops::Op;
+use crate::txn::Position;
 use isotherm_codec as codec;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, StorageError};
 use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, numbered_seq};
@@ -14,10 +17,10 @@ impl ReplicaState {
     /// Applies an entry. Its reply is complete only if it `is_awaited`.
     pub(super) fn apply_writes(
         &mut self,
-        entry: WriteEntry,
+        WriteEntry { writes }: WriteEntry,
         ts: Timestamp,
-        overlay: &mut Overlay,
-        batch: &mut DataBatch,
+        (overlay, batch): (&mut Overlay, &mut DataBatch),
+        table: &mut Table,
         rules: ApplyRules,
         is_awaited: bool,
     ) -> Result<RangeReply, StorageError> {
@@ -28,50 +31,72 @@ impl ReplicaState {
         let bounded = self.applied.apply_version >= ClusterVersion::BOUNDED_WRITES;
         let span = &self.descriptor.span;
         let checks_span = bounded && !rules.no_span_check;
-        if checks_span
-            && !entry.writes.iter().flat_map(|w| &w.ops).all(|op| span.contains(op.key()))
-        {
+        if checks_span && !writes.iter().all(|write| write.keys().all(|key| span.contains(key))) {
             // The entry was proposed for a version that its writes were not checked against. They would write
             // rows in the span of another range.
             let current = Box::new((*self.descriptor).clone());
             return Ok(RangeReply::NotApplied(NotApplied::StaleVersion(current)));
         }
-        self.value_sizes.note_writes(&entry.writes);
+        self.value_sizes.note_writes(&writes);
         let mut index = 0u32;
-        let (mut here, mut weight) = (EntryResults::new(entry.writes.len()), 0u32);
-        let mut replies = Vec::with_capacity(if is_awaited { entry.writes.len() } else { 0 });
-        for write in entry.writes {
-            here.begin_request();
+        let mut weight = 0u32;
+        let mut replies = Vec::with_capacity(if is_awaited { writes.len() } else { 0 });
+        let here = EntryResults::new(writes.len());
+        let (sessions, floor) = (&self.sessions, self.applied.memory.floor);
+        let mut entry =
+            Entry { ts, overlay, batch, table, sessions, floor, here, rules, is_awaited };
+        for mut write in writes {
+            entry.here.begin_request();
             let first = index;
             index += write.ops.len() as u32;
-            if write.is_numbered() {
-                let remembered = here.row.len();
-                replies.push(self.apply_numbered(write, ts, first, overlay, &mut here, rules)?);
-                weight =
-                    weight.saturating_add(bounds::weight_numbered(here.row.len() - remembered));
+            let is_step = write.as_step().is_some();
+            if is_step || write.is_numbered() {
+                let remembered = entry.here.row.len();
+                replies.push(match write.ops.pop_if(|_| is_step) {
+                    Some(WriteOp { write: Op::Txn(step), .. }) => entry.step(*step, first)?,
+                    _ => self.apply_numbered(write, first, &mut entry)?,
+                });
+                let added = entry.here.row.len() - remembered;
+                weight = weight.saturating_add(bounds::weight_numbered(added));
                 continue;
             }
-            if let Some(reply) = self.deduplicate(&write, &here, rules).filter(|_| !rules.no_dedup)
-            {
+            let known = self.deduplicate(&write, &entry.here, rules).filter(|_| !rules.no_dedup);
+            if let Some(mut reply) = known {
+                if let WriteReply::Done(WriteOutcome { ts, index, results }) = &mut reply {
+                    for ((index, op), result) in (*index..).zip(&write.ops).zip(results) {
+                        entry.update_result(
+                            write.id.session,
+                            op,
+                            Position { ts: *ts, index },
+                            result,
+                        );
+                    }
+                }
                 replies.push(reply);
                 continue;
             }
             let is_limited = bounded && !rules.no_result_bound;
-            if is_limited && let Err(why) = bounds::check(&write.ops, overlay)? {
+            if is_limited && let Err(why) = bounds::check(&write.ops, entry.overlay)? {
                 replies.push(WriteReply::TooLarge(why));
                 continue;
             }
             let count = write.ops.len();
-            let results = evaluate_all(write.ops, ts, first, overlay)?;
+            let results = match entry.write(write.id.session, write.ops, first)? {
+                Ok(results) => results,
+                Err(reply) => {
+                    replies.push(reply);
+                    continue;
+                }
+            };
             let outcome = WriteOutcome { ts, index: first, results };
             if is_awaited {
                 replies.push(WriteReply::Done(outcome.clone()));
             }
             let known = if bounded { bounds::remembered(outcome) } else { outcome };
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
-            here.row.push((write.id.session, write.id.seq, known));
+            entry.here.row.push((write.id.session, write.id.seq, known));
         }
-        let row = here.row;
+        let Entry { here: EntryResults { row, .. }, batch, .. } = entry;
         if !row.is_empty() {
             let key = LocalKey::Dedup { origin: self.descriptor.id, ts };
             batch.put_local(&key, &codec::encode(&row));
@@ -122,17 +147,14 @@ impl ReplicaState {
     }
 
     /// Applies a request whose operations are remembered one by one. Operations that took effect in an
-    /// earlier attempt return that result; the others are evaluated, all or none of them. `here` has the
-    /// results of the entry so far, and gets the new ones.
+    /// earlier attempt return that result; the others are evaluated, all or none of them.
     fn apply_numbered(
         &self,
         write: WriteRequest,
-        ts: Timestamp,
         first: u32,
-        overlay: &mut Overlay,
-        here: &mut EntryResults,
-        rules: ApplyRules,
+        entry: &mut Entry<'_>,
     ) -> Result<WriteReply, StorageError> {
+        let (ts, rules) = (entry.ts, entry.rules);
         if self.is_expired(&write.id, rules) {
             return Ok(WriteReply::Expired);
         }
@@ -142,10 +164,12 @@ impl ReplicaState {
             let known = |op: &WriteOp| {
                 let seq = seq(op);
                 let outcome =
-                    here.get(session, seq).or_else(|| self.remembered(session, seq, rules));
+                    entry.here.get(session, seq).or_else(|| self.remembered(session, seq, rules));
                 let outcome = outcome.filter(|_| !rules.no_dedup)?;
-                let result = Box::new(outcome.results.first()?.clone());
-                Some(OpResult::Earlier { ts: outcome.ts, result })
+                let at = Position { ts: outcome.ts, index: outcome.index };
+                let mut result = outcome.results.first()?.clone();
+                entry.update_result(session, op, at, &mut result);
+                Some(OpResult::Earlier { ts: at.ts, result: Box::new(result) })
             };
             write.ops.iter().map(known).collect::<Vec<_>>()
         };
@@ -153,13 +177,16 @@ impl ReplicaState {
             |(op, earlier): (WriteOp, &Option<OpResult>)| earlier.is_none().then(|| (seq(&op), op));
         let (seqs, new): (Vec<_>, Vec<_>) =
             write.ops.into_iter().zip(&earlier).filter_map(is_new).unzip();
-        if let Err(why) = bounds::check(&new, overlay)? {
+        if let Err(why) = bounds::check(&new, entry.overlay)? {
             return Ok(WriteReply::TooLarge(why));
         }
-        let done = evaluate_all(new, ts, first, overlay)?;
+        let done = match entry.write(session, new, first)? {
+            Ok(done) => done,
+            Err(reply) => return Ok(reply),
+        };
         for ((index, seq), result) in (first..).zip(seqs).zip(&done) {
             let outcome = WriteOutcome { ts, index, results: vec![result.clone()] };
-            here.row.push((session, seq, bounds::remembered(outcome)));
+            entry.here.row.push((session, seq, bounds::remembered(outcome)));
         }
         let mut done = done.into_iter();
         let results = earlier.into_iter().filter_map(|earlier| earlier.or_else(|| done.next()));

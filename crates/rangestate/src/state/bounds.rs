@@ -8,14 +8,15 @@
 //!
 //! [`ClusterVersion::BOUNDED_WRITES`]: isotherm_types::ClusterVersion::BOUNDED_WRITES
 
-use crate::command::{OpResult, TooLarge, WriteOp, WriteOutcome};
+use crate::command::{OpResult, TooLarge, WriteOutcome};
+use crate::ops::Op;
 use bytes::Bytes;
 use isotherm_storage::{Overlay, StorageError};
 use std::collections::HashMap;
 
 /// Maximum of the current values, in bytes, that the failed conditions of one request can return together. A
 /// request with a single condition is not limited.
-pub const RESPONSE_BYTES_MAX: u64 = 4 << 20;
+pub const RESPONSE_BYTES_MAX: u64 = crate::locks::RESPONSE_BYTES_MAX as u64;
 /// Maximum of the values, in bytes, that one request replaces, and so moves to the history.
 pub const REPLACED_BYTES_MAX: u64 = 32 << 20;
 /// Keys that are read together while the sizes of their values are added up.
@@ -34,7 +35,7 @@ const NUMBERED_PER_WEIGHT: usize = 4;
 /// Checks the limits for the operations of one request. Leaves the values that it touches in `overlay`: of a
 /// refused request at most [`REPLACED_BYTES_MAX`] and the values of [`KEYS_PER_READ`] keys.
 pub fn check(
-    request: &[WriteOp],
+    request: &[impl AsRef<Op>],
     overlay: &mut Overlay,
 ) -> Result<Result<(), TooLarge>, StorageError> {
     let [_, _, ..] = request[..] else { return Ok(Ok(())) };
@@ -43,8 +44,9 @@ pub fn check(
     let mut largest: HashMap<&[u8], u64> = HashMap::with_capacity(request.len());
     let (mut replaced, mut returned) = (0, 0);
     for ops in request.chunks(KEYS_PER_READ) {
-        overlay.prefetch(ops.iter().map(|op| &op.key()[..]))?;
+        overlay.prefetch(ops.iter().map(|op| &op.as_ref().key()[..]))?;
         for op in ops {
+            let op: &Op = op.as_ref();
             let key = &op.key()[..];
             let largest_value = match largest.get(key) {
                 Some(largest_value) => *largest_value,
@@ -54,7 +56,7 @@ pub fn check(
                     current
                 }
             };
-            let bounds = op.write.bounds();
+            let bounds = op.bounds();
             if bounds.may_return_value {
                 returned += largest_value;
             }
@@ -72,9 +74,17 @@ pub fn check(
 
 /// The part of a result that is remembered. At most 64 bytes per operation: the current value that a failed
 /// condition returned is included only if it is small. A retry whose value is not remembered learns only that
-/// the condition failed.
+/// the condition failed. The same limit holds for the value of a get.
 pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
     for result in &mut outcome.results {
+        if let OpResult::Got { value: Some(value), expires_at } = result {
+            let deadline_bytes = expires_at.map_or(0, |_| isotherm_codec::uint_bytes(u64::MAX));
+            if value.len() + deadline_bytes > REMEMBERED_VALUE_BYTES_MAX {
+                *result = OpResult::Forgotten;
+            } else {
+                *value = Bytes::copy_from_slice(value);
+            }
+        }
         let OpResult::Cas { applied, current: Some(current) } = result else { continue };
         if !*applied && current.len() > REMEMBERED_VALUE_BYTES_MAX {
             *result = OpResult::CasLost;

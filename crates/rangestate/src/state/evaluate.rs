@@ -26,7 +26,7 @@ pub(super) fn evaluate_all(
         }
         let Some(op) = ops.next() else { break };
         let index = first + u32::try_from(at).expect("a request has few operations");
-        results.push(op.write.evaluate(overlay, ts, index)?);
+        results.push(op.write.evaluate(&mut *overlay, ts, index)?);
     }
     Ok(results)
 }

@@ -13,6 +13,9 @@
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
+//! | `entry.rs` | what the requests of one entry work on |
+//! | `apply_txn.rs`, `decisions.rs`, `intents.rs` | steps of transactions, their records and their intents |
+//! | `queued_writes.rs` | client writes that meet intents |
 //! | `bounds.rs` | limits on what one write request may return and replace |
 //! | `value_sizes.rs` | whether the replica may hold a large value |
 //! | `changes.rs` | the changed rows, for indexes and other consumers |
@@ -24,16 +27,21 @@ mod applied_entry;
 mod apply;
 mod apply_merge;
 mod apply_split;
+mod apply_txn;
 mod apply_writes;
 mod bounds;
 mod changes;
+mod decisions;
+mod entry;
 mod entry_results;
 mod evaluate;
 #[cfg(test)]
 mod index_tests;
+mod intents;
 mod members;
 #[cfg(test)]
 mod model_tests;
+mod queued_writes;
 mod replica_state;
 mod row_count;
 mod session_memory;

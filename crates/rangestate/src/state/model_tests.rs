@@ -232,6 +232,7 @@ impl<'d> Model<'d> {
                 set(Some(value.to_string().into()));
                 OpResult::Incr { value }
             }
+            other => unreachable!("the model does not generate {other:?}"),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::members::membership_of;
 use super::{AppliedState, DedupRow, SessionMemory, Sessions, ValueSizes};
+use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::{StoredMembership, seed_log_id};
@@ -21,6 +22,8 @@ pub struct ReplicaState {
     pub applied: AppliedState,
     /// Results of writes that took effect.
     pub sessions: Sessions,
+    /// The intents and records of transactions.
+    pub locks: Arc<Locks>,
     /// The indexes of the replica, which learn of every change of a row. Their definitions change only between two
     /// applies.
     pub indexes: Arc<Mutex<RangeIndexes>>,
@@ -70,17 +73,22 @@ impl ReplicaState {
             descriptor: Arc::new(descriptor),
             applied,
             sessions,
+            locks: Arc::default(),
             indexes,
             value_sizes: Arc::default(),
         }
     }
 
     /// Replaces the state by one with other rows. The indexes keep their definitions, and are to be rebuilt.
-    pub fn replace(&mut self, other: Self) {
+    pub fn replace(&mut self, mut other: Self) {
+        let loaded = std::mem::replace(&mut other.locks, self.locks.clone());
+        let loaded = loaded.edit().table.replace(Table::default());
         self.value_sizes.include(&other.value_sizes);
         *self =
             Self { indexes: self.indexes.clone(), value_sizes: self.value_sizes.clone(), ..other };
         self.indexes.lock().reset(&self.descriptor.span);
+        // Last, so that no reader misses an intent and then uses the old indexes.
+        self.locks.edit().table.replace(loaded);
     }
 
     /// Loads the state from disk; `None` if the range is not there.
@@ -102,7 +110,8 @@ impl ReplicaState {
                 sessions.insert(ts, codec::decode::<DedupRow, _>(&bytes)?);
             }
         }
-        Ok(Some(Self::new(descriptor, applied, sessions)))
+        let locks = Arc::new(Locks::load(&snapshot, &descriptor.span)?);
+        Ok(Some(Self { locks, ..Self::new(descriptor, applied, sessions) }))
     }
 
     /// Adds the rows of descriptor and applied state to `batch`.

@@ -2,11 +2,12 @@
 #![allow(clippy::unwrap_used)]
 
 mod changes;
-mod parse;
+pub(crate) mod parse;
+mod queues;
 mod ranges;
 mod show;
 
-use crate::state::ApplyRules;
+use crate::state::{ApplyRules, TxnFaults};
 use ranges::Ranges;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,6 +21,7 @@ pub(crate) const RULES: ApplyRules = ApplyRules {
     no_span_check: false,
     no_result_bound: false,
     use_expired_results: false,
+    txn_faults: TxnFaults::NONE,
     suite: false,
 };
 

@@ -1,9 +1,13 @@
 //! Reads the values, operations and requests of a script.
 
 use crate::command::{WriteOp, WriteRequest};
-use crate::ops::{Cas, CasRemove, Delete, Incr, Op, Put, RemoveVersion};
+use crate::ops::{
+    Add, Cas, CasExpiring, CasRemove, Check, Delete, Expected, Get, Incr, IncrExpiring, Op, Put,
+    PutExpiring, RemoveVersion, SetExpiry,
+};
+use crate::txn::{Age, Attempt, AttemptId, GuardFailure, GuardReason, Position, TxnOp, TxnStep};
 use bytes::Bytes;
-use isotherm_types::{REQUEST_SEQ, SessionId, Timestamp, WriteId};
+use isotherm_types::{Expiry, REQUEST_SEQ, SessionId, TRANSACTION_SEQ, Timestamp, WriteId};
 use std::str::FromStr;
 
 pub fn number<T: FromStr>(word: &str) -> T {
@@ -34,6 +38,40 @@ fn optional(word: &str) -> Option<Bytes> {
 }
 
 pub fn op(words: &[&str]) -> Op {
+    let mut words = words.to_vec();
+    let until = time(&mut words, "until").map(Expiry::At);
+    let expiry = option(&mut words, "ttl").map(Expiry::AfterMs).or(until);
+    let (min, max) = (option(&mut words, "min"), option(&mut words, "max"));
+    let key = bytes(words[1]);
+    match words[..] {
+        ["expire", _] => Op::SetExpiry(SetExpiry { key, expiry }),
+        ["get", _] => Op::Get(Get { key }),
+        ["add", _, by] => Op::Add(Add { key, by: number(by), min, max, expiry }),
+        ["check", _, "=", value] => Op::Check(Check {
+            key,
+            expected: optional(value).map_or(Expected::Absent, Expected::Value),
+        }),
+        ["check", _, "at", ms] => {
+            let expected = Expected::WrittenAt(Timestamp::from_physical_ms(number(ms)));
+            Op::Check(Check { key, expected })
+        }
+        _ => match (plain_op(&words), expiry) {
+            (op, None) => op,
+            (Op::Put(Put { value, .. }), Some(expiry)) => {
+                Op::PutExpiring(PutExpiring { key, value, expiry })
+            }
+            (Op::Cas(Cas { expected, value, .. }), Some(expiry)) => {
+                Op::CasExpiring(CasExpiring { key, expected, value, expiry })
+            }
+            (Op::Incr(Incr { by, .. }), Some(expiry)) => {
+                Op::IncrExpiring(IncrExpiring { key, by, expiry })
+            }
+            (op, Some(_)) => panic!("{op:?} takes no deadline"),
+        },
+    }
+}
+
+fn plain_op(words: &[&str]) -> Op {
     let key = bytes(words[1]);
     match *words {
         ["put", _, value] => Op::Put(Put { key, value: bytes(value) }),
@@ -55,10 +93,62 @@ fn numbered_op(words: &[&str]) -> WriteOp {
     }
 }
 
+/// The step that `words` describe, if they begin with the name of one.
+fn step(words: &[&str]) -> Option<TxnStep> {
+    let keys = |words: &[&str]| words.iter().copied().map(bytes).collect::<Vec<_>>();
+    let (kind, n, mut words) = match words {
+        ["sweep", listed @ ..] => return Some(TxnStep::Sweep { keys: keys(listed) }),
+        [kind @ ("prepare" | "commit" | "abort" | "resolve" | "forget"), n, rest @ ..] => {
+            (*kind, number::<u64>(n), rest.to_vec())
+        }
+        _ => return None,
+    };
+    let attempt = Attempt {
+        id: AttemptId(3, n),
+        age: Age(Timestamp::ZERO, n),
+        home: option::<String>(&mut words, "home").map_or_else(|| bytes("a"), Bytes::from),
+        time_limit: time(&mut words, "limit").unwrap_or(Timestamp::from_physical_ms(10_000)),
+    };
+    let id: Option<u64> = option(&mut words, "id");
+    let request = WriteId {
+        session: SessionId { issuer: 2, number: id.unwrap_or(n) },
+        seq: TRANSACTION_SEQ,
+        lowest_outstanding_seq: 0,
+        issued_at: time(&mut words, "issued").unwrap_or_default(),
+    };
+    let before = time(&mut words, "before");
+    let commit = time(&mut words, "at").map(|ts| Position { ts, index: 0 });
+    let failure = option(&mut words, "failed")
+        .map(|number| GuardFailure { number, reason: GuardReason::Changed });
+    let mut parts = words.split(|word| ["with", "want"].contains(word));
+    let (first, second) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let ops = || -> Vec<TxnOp> {
+        let ops = (0..).zip(first.split(|word| *word == ",").map(numbered_op));
+        ops.map(|(at, op)| TxnOp { number: op.number.unwrap_or(at), op: op.write }).collect()
+    };
+    Some(match kind {
+        "prepare" => TxnStep::Prepare { attempt, ops: ops() },
+        "commit" => {
+            let (ops, others) = (ops(), keys(second));
+            TxnStep::Commit { attempt, request, ops, others, before, wants_results: true }
+        }
+        "abort" => TxnStep::Abort { attempt, request: id.map(|_| request), failure },
+        "resolve" => {
+            let results = second.iter().copied().map(number::<u32>).collect();
+            TxnStep::Resolve { attempt: attempt.id, commit, keys: keys(first), results }
+        }
+        _ => TxnStep::Forget { records: vec![(attempt.home, attempt.id)] },
+    })
+}
+
 /// The requests of the entry at `now`.
 pub fn requests(words: &[&str], now: Timestamp) -> Vec<WriteRequest> {
     let mut requests = Vec::new();
     for (unused_seq, words) in (now.get()..).zip(words.split(|word| *word == "|")) {
+        if let Some(step) = step(words) {
+            requests.push(WriteRequest::step(step));
+            continue;
+        }
         let mut words = words.to_vec();
         let (session, seq) = match option(&mut words, "id") {
             Some(id) => (SessionId { issuer: 2, number: id }, REQUEST_SEQ),

@@ -5,6 +5,7 @@ use super::{RULES, show};
 use crate::command::{
     Absorb, Body, Envelope, EnvelopeError, Fence, Freeze, Split, SplitChild, Thaw, WriteEntry,
 };
+use crate::locks::LockSummary;
 use crate::state::{ApplyRules, ReplicaState, SessionMemory, Step, Structural, Work};
 use isotherm_raft::types::{LeaderId, LogId};
 use isotherm_storage::{DataBatch, DataEngine, DataOptions, RowBuffer};
@@ -68,6 +69,14 @@ impl Ranges {
             }
             ["rows"] => self.rows(Timestamp::MAX),
             ["rows", ms] => self.rows(Timestamp::from_physical_ms(number(ms))),
+            ["locks"] => {
+                let mut lines = Vec::new();
+                for (range, (state, _)) in &self.replicas {
+                    let LockSummary { intents, records, .. } = state.locks.summary();
+                    lines.push(format!("{range}: intents {intents}, records {records}"));
+                }
+                lines
+            }
             ["describe", op @ ..] => vec![show::op(&parse::op(op))],
             ["needs", entry @ ..] => {
                 vec![format!("version {}", self.body(RangeId(1), entry.to_vec()).since())]
@@ -89,7 +98,8 @@ impl Ranges {
         let (snapshot, mut lines) = (self.data.snapshot(), Vec::new());
         for row in snapshot.scan(&KeyRange::all(), at, false, false) {
             let (key, row) = row.unwrap();
-            lines.push(format!("{} = {}", show::bytes(&key), show::bytes(&row.value)));
+            let until = show::until(row.expires_at);
+            lines.push(format!("{} = {}{until}", show::bytes(&key), show::bytes(&row.value)));
         }
         if lines.is_empty() { vec!["no rows".to_owned()] } else { lines }
     }

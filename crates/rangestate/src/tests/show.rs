@@ -2,7 +2,8 @@
 
 use crate::command::{NotApplied, OpResult, RangeReply, WriteReply};
 use crate::ops::{Dump, Op};
-use isotherm_types::{RangeDescriptor, RowChange};
+use crate::txn::{GuardFailure, Outcome, StepReply};
+use isotherm_types::{RangeDescriptor, RowChange, Timestamp};
 
 pub fn bytes(value: &[u8]) -> String {
     match value {
@@ -45,11 +46,42 @@ fn op_result(result: &OpResult) -> String {
         OpResult::Earlier { ts, result } => {
             format!("{} (from @{})", op_result(result), ts.physical_ms())
         }
+        OpResult::Got { value, expires_at } => {
+            format!("got {}{}", optional(value.as_deref()), until(*expires_at))
+        }
+        OpResult::Txn(reply) => step_reply(reply),
         other => format!("{other:?}"),
     }
 }
 
+pub fn until(deadline: Option<Timestamp>) -> String {
+    deadline.map_or_else(String::new, |at| format!(" until @{}", at.physical_ms()))
+}
+
+fn step_reply(reply: &StepReply) -> String {
+    let failed = |GuardFailure { number, reason }: &GuardFailure| {
+        format!("guard {number} failed ({reason:?})")
+    };
+    let (what, results) = match reply {
+        StepReply::Prepared { before } => return format!("prepared{}", until(*before)),
+        StepReply::GuardFailed(failure) => return failed(failure),
+        StepReply::Decided { outcome, results } => match outcome {
+            Outcome::Committed { attempt, at } => {
+                (format!("{} committed @{}", attempt.1, at.ts.physical_ms()), results)
+            }
+            Outcome::Failed(failure) => (format!("settled: {}", failed(failure)), results),
+            Outcome::Aborted => ("aborted".to_owned(), results),
+        },
+        StepReply::Resolved { results } => ("resolved".to_owned(), results),
+        other => return format!("{other:?}"),
+    };
+    results.iter().fold(what, |line, (_, result)| format!("{line}, {}", op_result(result)))
+}
+
 fn write_reply(reply: &WriteReply) -> String {
+    if let WriteReply::Blocked(conflict) = reply {
+        return format!("blocked on {} by {}", bytes(&conflict.key), conflict.oldest.unwrap().1);
+    }
     let WriteReply::Done(outcome) = reply else { return format!("{reply:?}") };
     let results: Vec<String> = outcome.results.iter().map(op_result).collect();
     format!("@{}.{} {}", outcome.ts.physical_ms(), outcome.index, results.join(", "))

@@ -1,0 +1,120 @@
+//! How the home decides an attempt, and settles its request.
+//!
+//! Invariants: at most one attempt of a request commits while its outcome is remembered, and an attempt over several
+//! ranges that was once reported as not committed never commits.
+
+use super::entry::Entry;
+use crate::command::{OpResult, WriteReply};
+use crate::locks::TxnRecord;
+use crate::txn::{Attempt, AttemptId, GuardFailure, Outcome, Position};
+use isotherm_types::{Key, Timestamp, WriteId};
+
+impl Entry<'_> {
+    /// What is decided already. `may_have_intents`: the attempt is not known to be within this range.
+    ///
+    /// An aborted record comes last. A duplicated Prepare can cause one after the committed record is deleted.
+    pub fn earlier_outcome(
+        &mut self,
+        attempt: &Attempt,
+        request: Option<&WriteId>,
+        may_have_intents: bool,
+    ) -> Result<Option<Outcome>, WriteReply> {
+        let record = self.table.record(attempt.id).map(|record| record.commit);
+        if let Some(Some(at)) = record {
+            return Ok(Some(Outcome::Committed { attempt: attempt.id, at }));
+        }
+        if let Some(request) = request.filter(|_| !self.rules.no_dedup) {
+            let needs_record = self.rules.txn_faults.missing_record_aborts;
+            let known = self.recall(request.session, request.seq);
+            match known.map(|known| (known.ts, known.results.first().cloned())) {
+                Some((_, Some(OpResult::Settled(Outcome::Committed { attempt, .. }))))
+                    if needs_record && self.table.record(attempt).is_none() => {}
+                Some((settled_at, Some(OpResult::Settled(outcome)))) => {
+                    if may_have_intents {
+                        self.fence(attempt, request, settled_at);
+                    }
+                    return Ok(Some(outcome));
+                }
+                // An ordinary write has used this identity.
+                Some(_) => return Err(WriteReply::Stale),
+                None if needs_record || self.rules.no_session_floor => {}
+                None if request.issued_at < self.floor => return Err(WriteReply::Expired),
+                None => {}
+            }
+        }
+        Ok(record.map(|_| Outcome::Aborted))
+    }
+
+    /// Ensures that a late Commit fails also after the outcome from `settled_at` is forgotten. One that was issued
+    /// earlier is expired by then, and needs no record.
+    fn fence(&mut self, attempt: &Attempt, request: &WriteId, settled_at: Timestamp) {
+        if request.issued_at >= settled_at {
+            self.record_abort(attempt);
+        }
+    }
+
+    /// Aborts an attempt that has not committed. After the time limit it cannot commit, and needs no record.
+    pub fn record_abort(&mut self, attempt: &Attempt) {
+        if self.ts < attempt.time_limit && self.table.record(attempt.id).is_none() {
+            self.store_record(attempt, attempt.time_limit, None, Vec::new());
+        }
+    }
+
+    /// Settles a request that has no outcome as failed.
+    pub fn record_failure(
+        &mut self,
+        attempt: &Attempt,
+        request: &WriteId,
+        failure: GuardFailure,
+        may_have_intents: bool,
+    ) -> Outcome {
+        if may_have_intents {
+            self.fence(attempt, request, self.ts);
+        }
+        self.settle(request, Outcome::Failed(failure))
+    }
+
+    /// Settles a request that has no outcome as committed at `at`.
+    pub fn record_commit(
+        &mut self,
+        attempt: &Attempt,
+        request: &WriteId,
+        at: Position,
+        others: Vec<Key>,
+    ) -> Outcome {
+        if !others.is_empty() {
+            // As in `fence`. Only a wrong `issued_at` lies in the future.
+            let keep_until = if request.issued_at < at.ts { at.ts } else { attempt.time_limit };
+            self.store_record(attempt, keep_until, Some(at), others);
+        }
+        self.settle(request, Outcome::Committed { attempt: attempt.id, at })
+    }
+
+    fn settle(&mut self, request: &WriteId, outcome: Outcome) -> Outcome {
+        self.remember(request.session, request.seq, OpResult::Settled(outcome));
+        outcome
+    }
+
+    fn store_record(
+        &mut self,
+        attempt: &Attempt,
+        keep_until: Timestamp,
+        commit: Option<Position>,
+        others: Vec<Key>,
+    ) {
+        let (attempt, home) = (attempt.id, attempt.home.clone());
+        let record = TxnRecord { attempt, home, decided_at: self.ts, keep_until, commit, others };
+        record.store(self.batch);
+        self.table.insert_record(record);
+    }
+
+    /// Deletes a record, unless a late Commit could still need it.
+    pub fn forget(&mut self, attempt: AttemptId) {
+        if let Some(record) = self.table.record(attempt)
+            && record.keep_until <= self.ts
+        {
+            record.delete(self.batch);
+            self.table.remove_record(attempt);
+        }
+    }
+}

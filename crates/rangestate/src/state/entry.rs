@@ -1,0 +1,64 @@
+//! What the requests of one entry work on.
+
+use super::entry_results::EntryResults;
+use super::{ApplyRules, Sessions, bounds};
+use crate::command::{OpResult, WriteOutcome};
+use crate::locks::{ResultId, Table};
+use isotherm_storage::{DataBatch, Overlay};
+use isotherm_types::limits::BATCH_OPS_MAX;
+use isotherm_types::{SessionId, Timestamp};
+
+/// From this many remembered results on, an entry forgets those of intents. The rest of a `DedupRow` is for the
+/// requests of the entry, which must be remembered.
+const INTENT_RESULTS_MAX: usize = BATCH_OPS_MAX / 4 * 3;
+
+/// An entry with writes while it is applied.
+pub(super) struct Entry<'a> {
+    pub ts: Timestamp,
+    pub overlay: &'a mut Overlay,
+    pub batch: &'a mut DataBatch,
+    pub table: &'a mut Table,
+    /// Results of earlier entries, which count above `floor`.
+    pub sessions: &'a Sessions,
+    pub floor: Timestamp,
+    /// Results of this entry so far.
+    pub here: EntryResults,
+    pub rules: ApplyRules,
+    pub is_awaited: bool,
+}
+
+impl Entry<'_> {
+    /// What an earlier request has left under an identity, in this entry or before.
+    pub fn recall(&self, session: SessionId, seq: u64) -> Option<&WriteOutcome> {
+        self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))
+    }
+
+    /// Remembers a result under the timestamp of this entry: that of its commit may be below the floor already.
+    pub fn remember(&mut self, session: SessionId, seq: u64, result: OpResult) {
+        let outcome = WriteOutcome { ts: self.ts, index: 0, results: vec![result] };
+        self.here.row.push((session, seq, bounds::remembered(outcome)));
+    }
+
+    /// The remembered result of an operation in an intent.
+    pub fn recall_result(&self, id: ResultId) -> Option<OpResult> {
+        let (session, seq) = id.remembered_as();
+        self.recall(session, seq)?.results.first().cloned()
+    }
+
+    /// Keeps the result of an operation in an intent, for the request that waits and for repetitions.
+    pub fn keep_result(&mut self, id: ResultId, result: &OpResult) {
+        self.table.awaited.deliver(id, result, self.ts);
+        if self.here.row.len() < INTENT_RESULTS_MAX {
+            let (session, seq) = id.remembered_as();
+            self.remember(session, seq, result.clone());
+        }
+    }
+
+    /// Returns `result` for a reply. If it is queued, the proposer can collect it later.
+    pub fn replied(&mut self, id: ResultId, result: OpResult) -> OpResult {
+        if self.is_awaited && result == OpResult::Queued {
+            self.table.awaited.register(id);
+        }
+        result
+    }
+}

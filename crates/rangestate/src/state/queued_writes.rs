@@ -1,0 +1,99 @@
+//! Ordinary writes that meet the queue of a key. They join it as decided, one intent per operation.
+
+use super::entry::Entry;
+use super::evaluate::evaluate_all;
+use crate::command::{OpResult, WriteOp, WriteReply};
+use crate::locks::{Intent, ResultId, Verdict, admit};
+use crate::txn::{Position, TxnOp};
+use isotherm_storage::StorageError;
+use isotherm_types::{Key, SessionId};
+use std::collections::BTreeMap;
+
+impl Entry<'_> {
+    /// Evaluates or queues all operations of a request, or refuses all. `first` is the index of the first one.
+    #[inline]
+    pub fn write(
+        &mut self,
+        session: SessionId,
+        ops: Vec<WriteOp>,
+        first: u32,
+    ) -> Result<Result<Vec<OpResult>, WriteReply>, StorageError> {
+        if !self.table.has_queues() || ops.iter().all(|op| self.table.queue(op.key()).is_none()) {
+            return evaluate_all(ops, self.ts, first, self.overlay).map(Ok);
+        }
+        match self.refusal_of_write(&ops)? {
+            Some(reply) => Ok(Err(reply)),
+            None => self.queue_write(session, ops, first).map(Ok),
+        }
+    }
+
+    fn refusal_of_write(&mut self, ops: &[WriteOp]) -> Result<Option<WriteReply>, StorageError> {
+        let mut by_key: BTreeMap<&Key, Vec<TxnOp>> = BTreeMap::new();
+        for op in ops.iter().filter(|op| self.table.queue(op.key()).is_some()) {
+            by_key.entry(op.key()).or_default().push(TxnOp { number: 0, op: op.write.clone() });
+        }
+        let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
+        let (mut blocked, mut has_room) = (Vec::new(), true);
+        for (key, ops) in by_key {
+            let queue = self.table.queue(key);
+            has_room &= self.table.has_room_in(queue);
+            let verdict = admit(queue, self.overlay.get(key)?, &ops, self.ts, ignores_bounds)?;
+            if !matches!(verdict, Verdict::Admitted(_)) {
+                blocked.push(key);
+            }
+        }
+        let busy = (!has_room).then_some(WriteReply::Busy);
+        Ok(self.table.conflict(blocked).map(WriteReply::Blocked).or(busy))
+    }
+
+    fn queue_write(
+        &mut self,
+        session: SessionId,
+        ops: Vec<WriteOp>,
+        first: u32,
+    ) -> Result<Vec<OpResult>, StorageError> {
+        let mut results = Vec::with_capacity(ops.len());
+        for (index, WriteOp { number, write: op }) in (first..).zip(ops) {
+            if self.table.queue(op.key()).is_none() {
+                results.push(op.evaluate(&mut *self.overlay, self.ts, index)?);
+                continue;
+            }
+            let at = Position { ts: self.ts, index };
+            let id = ResultId::of_write(session, at, number);
+            let (key, result) = (op.key().clone(), op.queued_result());
+            let intent = Box::new(Intent {
+                owner: id.owner,
+                attempt: None,
+                admitted: at,
+                commit: Some(at),
+                before: None,
+                keeps_results: result == OpResult::Queued,
+                met_bytes: self.overlay.value_bytes(&key)?,
+                ops: vec![TxnOp { number: id.number, op }],
+            });
+            intent.store(&key, self.batch);
+            self.table.insert(&key, intent);
+            results.push(self.replied(id, result));
+        }
+        Ok(results)
+    }
+
+    /// Updates the remembered `result` of `op`, which committed at `at`, if it was queued then.
+    pub fn update_result(
+        &mut self,
+        session: SessionId,
+        op: &WriteOp,
+        at: Position,
+        result: &mut OpResult,
+    ) {
+        if *result != OpResult::Queued {
+            return;
+        }
+        let id = ResultId::of_write(session, at, op.number);
+        *result = if self.table.queue(op.key()).is_some_and(|queue| queue.has_write(at)) {
+            self.replied(id, OpResult::Queued)
+        } else {
+            self.recall_result(id).unwrap_or(OpResult::Forgotten)
+        };
+    }
+}
