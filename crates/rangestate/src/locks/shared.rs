@@ -143,8 +143,7 @@ impl Locks {
 
     /// Whether `key` has any intent positioned below `ts`. Sweep skips a key if that holds for its deadline.
     pub fn has_intent_before(&self, key: &[u8], ts: Timestamp) -> bool {
-        self.has_intents()
-            && self.table.lock().queue(key).is_some_and(|queue| queue.starts_before(ts))
+        self.has_intents() && self.table.lock().has_intent_before(key, ts)
     }
 
     /// What the queue of `key` does, if it has one.

@@ -35,9 +35,10 @@ pub struct Intent {
 }
 
 impl Intent {
-    /// Its place in the queue.
+    /// Its place in the queue. An undecided one comes after its whole entry, so that all writes of a key at one
+    /// timestamp execute together. Otherwise a check of the timestamp could miss a write after the one that was read.
     pub fn position(&self) -> Position {
-        self.commit.unwrap_or(self.admitted)
+        self.commit.unwrap_or(Position { index: u32::MAX, ..self.admitted })
     }
 
     /// Its attempt, while that is undecided.

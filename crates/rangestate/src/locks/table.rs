@@ -4,7 +4,7 @@ use super::awaited::Awaited;
 use super::queue::Queue;
 use super::stored::{Intent, TxnRecord};
 use crate::txn::{AttemptId, Conflict};
-use isotherm_types::{Key, KeyRange};
+use isotherm_types::{Key, KeyRange, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 // A request is admitted while the range is below the limits, so that no valid one is too large for ever.
@@ -39,6 +39,11 @@ impl Table {
 
     pub fn queue(&self, key: &[u8]) -> Option<&Queue> {
         self.queues.get(key)
+    }
+
+    /// Whether an intent of `key` is positioned below `ts`, so that nothing may be written at `ts` yet.
+    pub fn has_intent_before(&self, key: &[u8], ts: Timestamp) -> bool {
+        self.queue(key).is_some_and(|queue| queue.starts_before(ts))
     }
 
     pub fn intent(&self, key: &[u8], attempt: AttemptId) -> Option<&Intent> {

@@ -181,8 +181,7 @@ impl Entry<'_> {
                 bytes += row.value.len() as u64;
                 let Some(deadline) = row.expires_at else { continue };
                 // Such an intent may still read or renew the row.
-                let is_needed =
-                    self.table.queue(key).is_some_and(|queue| queue.starts_before(deadline));
+                let is_needed = self.table.has_intent_before(key, deadline);
                 if !is_needed || self.rules.txn_faults.sweep_ignores_intents {
                     self.overlay.expire(key, self.ts)?;
                 }

@@ -98,7 +98,7 @@ impl Entry<'_> {
         intent: Box<Intent>,
         results: &mut Results,
     ) -> Result<(), StorageError> {
-        if self.table.queue(key).is_none() || intent.only_checks() {
+        if !self.table.has_intent_before(key, self.ts) || intent.only_checks() {
             return self.execute(*intent, Some(results));
         }
         intent.store(key, self.batch);

@@ -49,7 +49,6 @@ mod sessions;
 mod step;
 mod value_sizes;
 
-pub use crate::locks::Locks;
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;

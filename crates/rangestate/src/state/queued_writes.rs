@@ -54,7 +54,7 @@ impl Entry<'_> {
     ) -> Result<Vec<OpResult>, StorageError> {
         let mut results = Vec::with_capacity(ops.len());
         for (index, WriteOp { number, write: op }) in (first..).zip(ops) {
-            if self.table.queue(op.key()).is_none() {
+            if !self.table.has_intent_before(op.key(), self.ts) {
                 results.push(op.evaluate(&mut *self.overlay, self.ts, index)?);
                 continue;
             }
