@@ -1,0 +1,363 @@
+//! The earliest deadlines of the rows of a replica, in memory.
+//!
+//! Replicas can differ in them, so they decide what is swept and whether an index answers, but never the effect of an
+//! entry. Invariants:
+//! * every member of the set is the deadline of a row that is not deleted yet;
+//! * every such deadline below the *horizon* is a member.
+//!
+//! A full set drops its latest members, which lowers the horizon. A *refill* raises it again: it reads all rows slice by
+//! slice, each slice from a new snapshot, while the changes go on.
+
+use isotherm_storage::DeadlineChange;
+use isotherm_types::{Key, KeyRange, Timestamp};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Memory of a member beside its key: its place in a half-full node of the tree, and the allocator's overhead.
+const MEMBER_BYTES: usize = 104;
+/// Memory of a set until the node gives it a share of its budget.
+const FIRST_BYTES_MAX: usize = 64 << 10;
+/// Memory of the deadlines that end while one slice is read. Beyond it the refill fails.
+const ENDED_BYTES_MAX: usize = 8 << 20;
+/// Differs from every bound, because deadlines are whole milliseconds.
+const NOT_STORED: u64 = u64::MAX - 1;
+
+type Member = (Timestamp, Key);
+
+fn member_bytes(key: &[u8]) -> usize {
+    MEMBER_BYTES + key.len()
+}
+
+struct Refill {
+    /// The horizon after the refill.
+    horizon: Timestamp,
+    /// Deadlines that ended since the current slice began. Its snapshot may still have them.
+    ended: BTreeSet<Member>,
+    ended_bytes: usize,
+}
+
+struct Set {
+    members: BTreeSet<Member>,
+    horizon: Timestamp,
+    bytes: usize,
+    bytes_max: usize,
+    refill: Option<Refill>,
+}
+
+impl Set {
+    fn new(horizon: Timestamp, bytes_max: usize) -> Self {
+        Self { members: BTreeSet::new(), horizon, bytes: 0, bytes_max, refill: None }
+    }
+
+    fn earliest(&self) -> Timestamp {
+        self.members.first().map_or(self.horizon, |first| first.0.min(self.horizon))
+    }
+
+    fn add(&mut self, deadline: Timestamp, key: &[u8]) {
+        let horizon = self.refill.as_ref().map_or(self.horizon, |refill| refill.horizon);
+        // Copied, because the key shares memory with its whole entry.
+        if deadline < horizon && self.members.insert((deadline, Key::copy_from_slice(key))) {
+            self.bytes += member_bytes(key);
+            self.trim();
+        }
+    }
+
+    fn remove(&mut self, member: Member) {
+        let bytes = member_bytes(&member.1);
+        if self.members.remove(&member) {
+            self.bytes -= bytes;
+        }
+        if let Some(refill) = &mut self.refill
+            && member.0 < refill.horizon
+        {
+            refill.ended.insert((member.0, Key::copy_from_slice(&member.1)));
+            refill.ended_bytes += bytes;
+            if refill.ended_bytes > ENDED_BYTES_MAX {
+                self.abandon_refill();
+            }
+        }
+    }
+
+    /// Keeps the member that crosses the limit, so that even the smallest set makes progress.
+    fn trim(&mut self) {
+        while let Some((deadline, key)) = self.members.last()
+            && self.bytes - member_bytes(key) > self.bytes_max
+        {
+            self.bytes -= member_bytes(key);
+            self.horizon = self.horizon.min(*deadline);
+            if let Some(refill) = &mut self.refill {
+                refill.horizon = refill.horizon.min(*deadline);
+            }
+            self.members.pop_last();
+        }
+    }
+
+    /// Also drops the members beyond the horizon: the next refill would wait for their room.
+    fn abandon_refill(&mut self) {
+        self.refill = None;
+        while let Some((deadline, key)) = self.members.last()
+            && *deadline > self.horizon
+        {
+            self.bytes -= member_bytes(key);
+            self.members.pop_last();
+        }
+    }
+}
+
+/// Size and reach of a [`Deadlines`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeadlinesStatus {
+    /// Memory in use.
+    pub bytes: usize,
+    /// All deadlines below it are in memory.
+    pub horizon: Timestamp,
+    /// Whether half of the memory is free, so that a refill is worth its scan.
+    pub has_room: bool,
+}
+
+/// The earliest deadlines of the rows of a replica.
+pub struct Deadlines {
+    set: Mutex<Set>,
+    /// That of `set`, readable without its lock.
+    earliest: AtomicU64,
+    /// The bound that was last given to the engine. Changes only under the lock of the state.
+    stored: AtomicU64,
+}
+
+impl Default for Deadlines {
+    /// No row has a deadline.
+    fn default() -> Self {
+        let set = Mutex::new(Set::new(Timestamp::MAX, FIRST_BYTES_MAX));
+        Self { set, earliest: AtomicU64::new(Timestamp::MAX.get()), stored: AtomicU64::new(NOT_STORED) }
+    }
+}
+
+impl Deadlines {
+    fn change<T>(&self, change: impl FnOnce(&mut Set) -> T) -> T {
+        let mut set = self.set.lock();
+        let result = change(&mut set);
+        self.earliest.store(set.earliest().get(), Ordering::Release);
+        result
+    }
+
+    /// A lower bound of all deadlines that are not swept; [`Timestamp::MAX`] if there is none.
+    #[inline]
+    pub fn earliest(&self) -> Timestamp {
+        Timestamp(self.earliest.load(Ordering::Acquire))
+    }
+
+    /// Whether nothing is known before a refill, as after a snapshot.
+    pub fn is_unknown(&self) -> bool {
+        self.earliest() == Timestamp::ZERO
+    }
+
+    /// Size and reach of the set.
+    pub fn status(&self) -> DeadlinesStatus {
+        let set = self.set.lock();
+        let has_room = set.bytes <= set.bytes_max / 2;
+        DeadlinesStatus { bytes: set.bytes, horizon: set.horizon, has_room }
+    }
+
+    /// Limits the memory, which one member can exceed.
+    pub fn set_bytes_max(&self, bytes_max: usize) {
+        self.change(|set| {
+            set.bytes_max = bytes_max;
+            set.trim();
+        });
+    }
+
+    /// Calls `see` with the known deadlines up to `at`, the earliest first, until it breaks. Returns whether it has seen
+    /// all that the rows have. Apply waits meanwhile.
+    pub fn visit_due(
+        &self,
+        at: Timestamp,
+        mut see: impl FnMut(Timestamp, &[u8]) -> ControlFlow<()>,
+    ) -> bool {
+        let set = self.set.lock();
+        let mut due = set.members.iter().take_while(|member| member.0 <= at);
+        due.try_for_each(|(deadline, key)| see(*deadline, &key[..])).is_continue()
+            && at < set.horizon
+    }
+
+    /// Begins a refill. Call it under the lock of the state, and from one task only.
+    pub fn begin_refill(&self) {
+        let refill = Refill { horizon: Timestamp::MAX, ended: BTreeSet::new(), ended_bytes: 0 };
+        self.set.lock().refill = Some(refill);
+    }
+
+    /// Begins a slice, whose snapshot must be taken afterwards. Only deadlines below the result are needed. `None`: the
+    /// refill has failed, for example because the replica has other rows now.
+    pub fn begin_slice(&self) -> Option<Timestamp> {
+        let mut set = self.set.lock();
+        let refill = set.refill.as_mut()?;
+        refill.ended.clear();
+        refill.ended_bytes = 0;
+        Some(refill.horizon)
+    }
+
+    /// Adds deadlines from the snapshot of the current slice.
+    pub fn add_found(&self, found: &[(Timestamp, Key)]) {
+        self.change(|set| {
+            for member in found {
+                if set.refill.as_ref().is_some_and(|refill| !refill.ended.contains(member)) {
+                    set.add(member.0, &member.1);
+                }
+            }
+        });
+    }
+
+    /// Ends a refill that has read all rows. Returns whether it has succeeded.
+    pub fn finish_refill(&self) -> bool {
+        self.change(|set| {
+            let Some(refill) = set.refill.take() else { return false };
+            set.horizon = refill.horizon;
+            true
+        })
+    }
+
+    /// Ends a refill that has not read all rows.
+    pub fn abandon_refill(&self) {
+        self.change(Set::abandon_refill);
+    }
+
+    /// Takes the changes of applied entries, in their order.
+    pub(super) fn apply(&self, changes: Vec<DeadlineChange>) {
+        self.change(|set| {
+            for DeadlineChange { key, old, new } in changes {
+                if let Some(old) = old {
+                    set.remove((old, key.clone()));
+                }
+                if let Some(new) = new {
+                    set.add(new, &key);
+                }
+            }
+        });
+    }
+
+    /// The lower bound, if it is not the stored one. The caller stores it.
+    pub(super) fn take_unstored(&self) -> Option<Timestamp> {
+        let earliest = self.earliest();
+        if self.stored.load(Ordering::Relaxed) == earliest.get() {
+            return None;
+        }
+        self.stored.store(earliest.get(), Ordering::Relaxed);
+        Some(earliest)
+    }
+
+    /// Starts anew, for rows of which only a lower bound of the deadlines is known.
+    pub(super) fn reset(&self, earliest: Timestamp) {
+        self.stored.store(NOT_STORED, Ordering::Relaxed);
+        self.change(|set| *set = Set::new(earliest, set.bytes_max));
+    }
+
+    /// Moves deadlines to the `children` of a split, which are in key order.
+    pub(super) fn split(&self, children: &[(&KeyRange, &Self)]) {
+        self.change(|set| {
+            set.abandon_refill();
+            let new = || Set::new(set.horizon, set.bytes_max);
+            let mut parts: Vec<_> = std::iter::repeat_with(new).take(children.len() + 1).collect();
+            for member in std::mem::take(&mut set.members) {
+                let at = children.partition_point(|(span, _)| *span.start() <= member.1);
+                parts[at].bytes += member_bytes(&member.1);
+                parts[at].members.insert(member);
+            }
+            *set = parts.remove(0);
+            for ((_, child), part) in children.iter().zip(parts) {
+                child.change(|set| *set = part);
+            }
+        });
+    }
+
+    /// Takes the deadlines of `right`. That keeps their lower bound, because a failed merge is applied again.
+    pub(super) fn absorb(&self, right: &Self) {
+        let mut right = right.change(|set| {
+            let bound = Set::new(set.earliest(), set.bytes_max);
+            std::mem::replace(set, bound)
+        });
+        self.change(|set| {
+            set.members.append(&mut right.members);
+            set.bytes += right.bytes;
+            set.bytes_max = set.bytes_max.saturating_add(right.bytes_max);
+            set.horizon = set.horizon.min(right.horizon);
+            set.abandon_refill();
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fastrand::Rng;
+    use std::collections::BTreeMap;
+
+    type Rows = BTreeMap<Key, Timestamp>;
+
+    fn check(deadlines: &Deadlines, rows: &Rows, seed: u64) {
+        let set = deadlines.set.lock();
+        assert!(set.members.iter().all(|(at, key)| rows.get(key) == Some(at)), "seed {seed}");
+        for (key, at) in rows {
+            assert!(*at >= deadlines.earliest(), "seed {seed}");
+            assert!(*at >= set.horizon || set.members.contains(&(*at, key.clone())), "seed {seed}");
+        }
+        assert_eq!(set.bytes, set.members.len() * (MEMBER_BYTES + 1), "seed {seed}");
+    }
+
+    fn write(deadlines: &Deadlines, rows: &mut Rows, rng: &mut Rng) {
+        let key = Key::from(vec![rng.u8(..40)]);
+        let new = rng.bool().then(|| Timestamp(rng.u64(1..12)));
+        let old = match new {
+            Some(new) => rows.insert(key.clone(), new),
+            None => rows.remove(&key),
+        };
+        if old != new {
+            deadlines.apply(vec![DeadlineChange { key, old, new }]);
+        }
+    }
+
+    #[test]
+    fn set_is_complete_below_its_horizon_under_writes_refills_splits_and_merges() {
+        for seed in 0..200 {
+            let (mut rng, mut rows) = (Rng::with_seed(seed), Rows::new());
+            let deadlines = Deadlines::default();
+            for _ in 0..10 {
+                deadlines.set_bytes_max(rng.usize(..30 * MEMBER_BYTES));
+                deadlines.begin_refill();
+                for slice in 0..4 {
+                    deadlines.begin_slice();
+                    let found = rows.iter().filter(|(key, _)| key[0] / 10 == slice);
+                    let found: Vec<_> = found.map(|(key, at)| (*at, key.clone())).collect();
+                    (0..5).for_each(|_| write(&deadlines, &mut rows, &mut rng));
+                    deadlines.add_found(&found);
+                    if rng.u8(..10) == 0 {
+                        let span = KeyRange::new(vec![20_u8], vec![40_u8]).expect("ascending");
+                        let (child, mut moved) =
+                            (Deadlines::default(), rows.split_off(span.start()));
+                        deadlines.split(&[(&span, &child)]);
+                        check(&deadlines, &rows, seed);
+                        check(&child, &moved, seed);
+                        deadlines.absorb(&child);
+                        check(&child, &moved, seed);
+                        rows.append(&mut moved);
+                    }
+                    check(&deadlines, &rows, seed);
+                }
+                deadlines.finish_refill();
+                check(&deadlines, &rows, seed);
+            }
+        }
+    }
+
+    #[test]
+    fn million_deadlines_within_one_second_stay_within_the_limit() {
+        let deadlines = Deadlines::default();
+        for n in 0..1_000_000_u64 {
+            let (key, new) = (Key::copy_from_slice(&n.to_be_bytes()), Timestamp(1 + n % 1_000));
+            deadlines.apply(vec![DeadlineChange { key, old: None, new: Some(new) }]);
+        }
+        assert!(deadlines.status().bytes <= FIRST_BYTES_MAX + MEMBER_BYTES + 8);
+        assert_eq!(deadlines.earliest(), Timestamp(1));
+        assert!(!deadlines.visit_due(Timestamp(1), |_, _| ControlFlow::Continue(())));
+    }
+}
