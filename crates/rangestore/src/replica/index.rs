@@ -4,7 +4,6 @@
 //! replica computes them from its own rows.
 
 use super::Replica;
-use super::read::WhenAsleep;
 use crate::context::RangeError;
 use isotherm_aggregate::{Partial, Query};
 use isotherm_index::{Answer, IndexStatus, NoAnswer, RangeIndexes, Sample};
@@ -31,15 +30,12 @@ impl Replica {
         at: Timestamp,
         query: &Query,
     ) -> Result<Result<Indexed, ScanReason>, RangeError> {
-        self.wait_for_writes_until(at).await?;
-        let read = self.read_checked(
-            part.version,
-            WhenAsleep::SleepOn,
+let read = self.read_swept(part, at,
             |owned| *owned == part.span,
-            || vec![part.span.clone()],
             || self.rows.count_at(at),
         );
-        let total = read.await?.and_then(|rows| Partial::of_rows(rows, query).ok());
+        let rows = match read.await? { Ok(taken) => taken, Err(why) => return Ok(Err(why)), };
+let total = rows.and_then(|rows| Partial::of_rows(rows, query).ok());
         let indexed = |total| Indexed {
             known: vec![(part.span.clone(), total)],
             rest: Vec::new(),
@@ -64,18 +60,14 @@ impl Replica {
                 Ok(Err(why.as_str()))
             };
         }
-        self.wait_for_writes_until(at).await?;
-        let read = self.read_checked(
-            part.version,
-            WhenAsleep::SleepOn,
+let read = self.read_swept(part, at,
             |owned| owned.covers(&part.span),
-            || vec![part.span.clone()],
             || {
                 let rows = self.ctx.tuning.verify_indexes.then(|| self.rows.snapshot());
                 (self.indexes.lock().read(&part.span, at, query), rows)
             },
         );
-        let (answer, rows) = read.await?;
+        let (answer, rows) = match read.await? { Ok(taken) => taken, Err(why) => return Ok(Err(why)), };
         // After an error, such as too many groups, the rows are read, and give the same error.
         let Answer { known, unknown, why } = match answer.unwrap_or(Err(NoAnswer::TooManyGroups)) {
             Ok(answer) => answer,

@@ -22,7 +22,7 @@ impl Replica {
             let state = replica.state.lock();
             let sample = replica.indexes.lock().sample(state.applied.last_ts, &mut rng)?;
             let (rows, is_newest) =
-                (replica.rows.snapshot().ok()?, sample.at == state.applied.last_ts);
+                (replica.rows.snapshot().ok()?.with_expired(), sample.at == state.applied.last_ts);
             // Otherwise its rows may be deleted already, or belong to another range.
             let has_rows = !replica.stop.is_cancelled() && !replica.is_retired();
             has_rows.then_some((sample, rows, is_newest))

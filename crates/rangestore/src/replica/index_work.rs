@@ -4,13 +4,13 @@ use super::Replica;
 use crate::metrics as names;
 use isotherm_index::{IndexBuilder, IndexDefinition, Repair};
 use isotherm_storage::DataSnapshot;
-use isotherm_types::{KeyRange, Timestamp};
+use isotherm_types::{Fault, KeyRange, Timestamp};
 use std::sync::Arc;
 
 /// Rows that an index needs.
 pub struct IndexWork {
     pub span: KeyRange,
-    /// Has all rows up to `at`, and no later changes.
+    /// Has all rows up to `at`, and no later changes. Expired rows are included, because their sweep subtracts them.
     pub snapshot: DataSnapshot,
     pub at: Timestamp,
     pub rows: WorkRows,
@@ -66,7 +66,7 @@ impl Replica {
             return None;
         }
         // After an error the state is loaded again, and the rows are counted then.
-        let snapshot = self.rows.begin_count(&state).ok()??;
+        let snapshot = self.rows.begin_count(&state).ok()??.with_expired();
         let (span, at) = (state.descriptor.span.clone(), state.applied.last_ts);
         Some(IndexWork { span, snapshot, at, rows: WorkRows::Count(0) })
     }
@@ -96,7 +96,9 @@ impl Replica {
             }
             (None, None) => return None,
         };
-        Some(IndexWork { span, snapshot: self.ctx.data.snapshot(), at, rows })
+let mut snapshot = self.ctx.data.snapshot();
+if !self.ctx.faults.is_on(Fault::BuildSkipsExpired) { snapshot = snapshot.with_expired(); }
+Some(IndexWork { span, snapshot, at, rows })
     }
 
     /// Notes how far the work is. Returns whether its rows are still needed.

@@ -41,7 +41,10 @@ impl IndexMemory {
             let count = indexes.iter().filter(|index| index.state == state).count();
             metrics::gauge!(names::INDEXES, "state" => state.as_str()).set(count as f64);
         }
-        let BudgetPlan { evict, rebuild } = BudgetPlan::new(&indexes, self.bytes_max);
+        // Deadlines take their part of the same budget.
+        let deadlines: usize = replicas.iter().map(|r| r.deadlines().status().bytes).sum();
+        let bytes_max = self.bytes_max.saturating_sub(deadlines);
+        let BudgetPlan { evict, rebuild } = BudgetPlan::new(&indexes, bytes_max);
         evict.iter().for_each(|&at| owners[at].indexes().evict(&indexes[at].definition));
         rebuild.iter().for_each(|&at| owners[at].indexes().rebuild(&indexes[at].definition));
         metrics::counter!(names::INDEX_EVICTIONS).increment(evict.len() as u64);

@@ -105,12 +105,17 @@ impl Indexer {
         }
     }
 
+    /// Whether `replica` gets no work now. While its deadlines are unknown, a finished index could not answer.
+    fn must_wait(&self, replica: &Replica) -> bool {
+        self.resting.contains_key(&replica.range) || replica.deadlines().is_unknown()
+    }
+
     async fn update_all(&mut self) {
         let now = Instant::now();
         self.resting.retain(|_, until| *until > now);
         let mut due = self.replicas.all();
         due.retain(|replica| {
-            !self.resting.contains_key(&replica.range) && replica.indexes().is_work_due()
+            !self.must_wait(replica) && replica.indexes().is_work_due()
         });
         // Leaders first, because only they answer reads.
         due.sort_by_cached_key(|replica| !replica.status().is_leader);
@@ -136,7 +141,7 @@ impl Indexer {
     async fn count_some(&mut self) -> bool {
         let begun = Instant::now();
         for replica in self.replicas.all() {
-            if self.resting.contains_key(&replica.range) || !replica.is_count_due() {
+            if self.must_wait(&replica) || !replica.is_count_due() {
                 continue;
             }
             if begun.elapsed() >= COUNT_TIME {

@@ -1,0 +1,94 @@
+//! Reads the deadlines of the rows, to refill those in memory.
+
+use super::Replica;
+use crate::context::RangeError;
+use isotherm_codec as codec;
+use isotherm_storage::{DataBatch, LocalKey, StateKind, StorageError};
+use isotherm_types::{Key, KeyRange};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// Memory of the deadlines that one slice collects.
+const FOUND_BYTES_MAX: usize = 1 << 20;
+/// Memory of one of them beside its key.
+const FOUND_BYTES: usize = 64;
+/// So many are added at once, while apply and reads wait.
+const ADDED_AT_ONCE: usize = 512;
+
+impl Replica {
+    /// Begins a refill, and returns the span to read.
+    pub(crate) async fn begin_refill(self: &Arc<Self>) -> Result<KeyRange, RangeError> {
+        self.refill_step(|replica| {
+            let state = replica.state.lock();
+            replica.deadlines.begin_refill();
+            Ok(state.descriptor.span.clone())
+        })
+        .await
+    }
+
+    /// Reads the first rows of `span`. Returns the rest; `None` also if the refill has failed.
+    pub(crate) async fn refill_slice(
+        self: &Arc<Self>,
+        span: KeyRange,
+    ) -> Result<Option<KeyRange>, RangeError> {
+        if self.stop.is_cancelled() {
+            return Err(RangeError::RangeNotFound(self.range));
+        }
+        let begun = self.refill_step(|replica| {
+            let _state = replica.state.lock();
+            Ok((replica.deadlines.begin_slice(), replica.rows.snapshot()?))
+        });
+        let (Some(horizon), snapshot) = begun.await? else { return Ok(None) };
+        let read = self.ctx.scans.run(move |budget| {
+            let (mut found, mut bytes) = (Vec::new(), 0);
+            let last = snapshot.deadlines(&span, |key, deadline, cost| {
+                if let Some(deadline) = deadline.filter(|deadline| *deadline < horizon) {
+                    bytes += FOUND_BYTES + key.len();
+                    found.push((deadline, Key::copy_from_slice(key)));
+                }
+                if bytes < FOUND_BYTES_MAX { budget.spend(cost) } else { ControlFlow::Break(()) }
+            });
+            last.map(|last| (found, last.and_then(|last| span.after(&last))))
+        });
+        let (found, rest) = read.await?.map_err(|error| self.read_failed(error))?;
+        // Not on the scan thread: with its low priority it must hold no lock that apply needs.
+        self.refill_step(move |replica| {
+            found.chunks(ADDED_AT_ONCE).for_each(|some| replica.deadlines.add_found(some));
+            Ok(rest)
+        })
+        .await
+    }
+
+    /// Ends a refill, and stores the bound that it has found. Returns whether it has succeeded.
+    pub(crate) async fn finish_refill(self: &Arc<Self>) -> Result<bool, RangeError> {
+        self.refill_step(|replica| {
+            let (ctx, state) = (&replica.ctx, replica.state.lock());
+            if replica.stop.is_cancelled() || replica.is_retired() {
+                return Ok(false);
+            }
+            replica.rows.write()?;
+            // After a failed install of a snapshot, the engine has other rows than those of this state.
+            let is_current = ctx.log.state(replica.key(), StateKind::InstallMarker)?.is_none()
+                && ctx.data.local(&LocalKey::Applied(replica.range))?
+                    == Some(codec::encode(&state.applied));
+            if !is_current || !replica.deadlines.finish_refill() {
+                return Ok(false);
+            }
+            let mut batch = DataBatch::new();
+            state.persist_deadlines_into(&mut batch);
+            ctx.data.write(batch)?;
+            Ok(true)
+        })
+        .await
+    }
+
+    /// Runs `step` on a thread that may wait for a running apply.
+    async fn refill_step<T: Send + 'static>(
+        self: &Arc<Self>,
+        step: impl FnOnce(&Self) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T, RangeError> {
+        let replica = self.clone();
+        let done = isotherm_task::blocking(move || step(&replica)).await;
+        done.map_err(|e| RangeError::Internal(e.to_string()))?.map_err(|e| self.rows_failed(e))
+    }
+}

@@ -1,0 +1,124 @@
+//! Sweeps, which delete expired rows, and the reads that need them.
+//!
+//! A scan leaves out expired rows by itself. Indexes and the number of rows include them until they are swept.
+
+use super::Replica;
+use super::read::WhenAsleep;
+use crate::context::{DiskRoom, RangeError};
+use crate::metrics as names;
+use isotherm_query::{Part, ScanReason};
+use isotherm_rangestate::state::Deadlines;
+use isotherm_rangestate::txn::TxnStep;
+use isotherm_types::{Key, KeyRange, Timestamp};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Most keys of one sweep …
+const KEYS_MAX: usize = 1000;
+/// … and the size of the keys after which it takes no further one.
+const KEY_BYTES_MAX: usize = 128 << 10;
+/// Most deadlines that are examined for one sweep: more than can wait for the intents of a range.
+const EXAMINED_MAX: usize = 20_000;
+/// Most sweeps that a read waits for before it scans.
+const SWEEPS_PER_READ: usize = 4;
+/// Time limit of a sweep, and of the wait for an earlier one.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+const NOT_SWEPT: ScanReason = "expired rows are being deleted";
+
+impl Replica {
+    /// The earliest deadlines of the rows.
+    pub(crate) fn deadlines(&self) -> &Deadlines {
+        &self.deadlines
+    }
+
+    /// The number of rows of `span` that have expired at `at` and are not swept. `None`: unknown, or too many to wait for.
+    fn unswept(&self, span: &KeyRange, at: Timestamp) -> Option<usize> {
+        if at < self.deadlines.earliest() {
+            return Some(0);
+        }
+        let (mut examined, mut rows) = (0, 0);
+        let is_complete = self.deadlines.visit_due(at, |_, key| {
+            examined += 1;
+            rows += usize::from(span.contains(key));
+            break_if(examined > EXAMINED_MAX || rows > KEYS_MAX * SWEEPS_PER_READ)
+        });
+        is_complete.then_some(rows)
+    }
+
+    /// The keys of `span` for the next sweep.
+    fn due_keys(&self, span: &KeyRange, now: Timestamp) -> Vec<Key> {
+        let (mut keys, mut bytes, mut examined) = (Vec::new(), 0, 0);
+        self.deadlines.visit_due(now, |deadline, key| {
+            examined += 1;
+            // Apply would skip a key that waits for a transaction, and the keys behind it would never get their turn.
+            if span.contains(key) && !HELD {
+                bytes += key.len();
+                keys.push(Key::copy_from_slice(key));
+            }
+            break_if(examined >= EXAMINED_MAX || keys.len() >= KEYS_MAX || bytes >= KEY_BYTES_MAX)
+        });
+        keys
+    }
+
+    /// Deletes the first expired rows of `span` with one entry, unless all up to `at` are gone when its turn comes. `at`
+    /// was issued. Returns whether it has proposed the entry. Apply can leave some of the rows for the next sweep.
+    pub(crate) async fn sweep(
+        self: &Arc<Self>,
+        version: u64,
+        span: &KeyRange,
+        at: Timestamp,
+    ) -> Result<bool, RangeError> {
+        let turn = tokio::time::timeout(TIMEOUT, self.sweeping.lock()).await;
+        let _turn = turn.map_err(|_| RangeError::Busy { retry_after: TIMEOUT })?;
+        if self.unswept(span, at) == Some(0) {
+            return Ok(false);
+        }
+        // Beyond `at`, so that one entry serves all reads that wait for their turn.
+        let keys = self.due_keys(span, at.max(self.ctx.oracle.newest()));
+        if keys.is_empty() || self.ctx.disk_room() == DiskRoom::None || self.ctx.oracle.is_down() {
+            return Ok(false);
+        }
+        let count = keys.len() as u64;
+        self.write_step(version, TxnStep::Sweep { keys }, TIMEOUT).await?;
+        metrics::counter!(names::EXPIRY_SWEEPS).increment(1);
+        metrics::counter!(names::EXPIRY_SWEPT_KEYS).increment(count);
+        Ok(true)
+    }
+
+    /// Calls `take` when indexes and the number of rows have every change of `part` up to `at`: pending writes,
+    /// transactions and expiry. `covers` checks the span of the range.
+    pub(super) async fn read_swept<T>(
+        self: &Arc<Self>,
+        part: &Part,
+        at: Timestamp,
+        covers: impl Fn(&KeyRange) -> bool,
+        take: impl Fn() -> T,
+    ) -> Result<Result<T, ScanReason>, RangeError> {
+        self.wait_for_writes_until(at).await?;
+        let (version, span) = (part.version, &part.span);
+        let mut sweeps_left = SWEEPS_PER_READ;
+        loop {
+            // Deadlines first: one vanishes only after the indexes have lost its row.
+            let take_if_swept = || match self.unswept(span, at) {
+                Some(0) => Ok(take()),
+                unswept => Err(unswept),
+            };
+            let read =
+                self.read_resolved(version, WhenAsleep::SleepOn, span, at, &covers, take_if_swept);
+            match read.await? {
+                Ok(taken) => return Ok(Ok(taken)),
+                Err(Some(_)) if sweeps_left > 0 => {}
+                Err(_) => return Ok(Err(NOT_SWEPT)),
+            }
+            // A failed sweep does not fail the read, because a scan needs none.
+            let swept = Box::pin(self.sweep(version, span, at)).await;
+            sweeps_left = if matches!(swept, Ok(true)) { sweeps_left - 1 } else { 0 };
+        }
+    }
+}
+
+fn break_if(is_over: bool) -> ControlFlow<()> {
+    if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+}
