@@ -6,7 +6,7 @@
 use crate::command::Envelope;
 use crate::locks::{Intent, RESPONSE_BYTES_MAX, TxnRecord};
 use crate::state::{
-    ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, ORIGINS_MAX,
+    ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, EarliestDeadline, ORIGINS_MAX,
     REMEMBERED_OP_BYTES,
 };
 use crate::txn::{STEP_KEYS_MAX, StepReply, TxnStep};
@@ -101,6 +101,7 @@ isotherm_codec::records! {
     BeforeMerges = VERSION + BEFORE_MERGES => VERSION + APPLIED + MORE_ORIGINS,
         "`AppliedState` before ranges could be merged; it is only read";
     CountedRows = VERSION + OPTION_LOG_ID + U64, "the position of an entry and a number";
+    EarliestDeadline = VERSION + U64, "a timestamp";
     DedupRow = DEDUP_ROW => usize::MAX,
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
     TxnStep = TXN_STEP, "2 MiB in 2,000 operations, and 1,000 other keys (`ops/step.rs`)";

@@ -32,6 +32,11 @@ pub const INDEXES: &str = "isotherm_indexes";
 pub const INDEX_BUILDS: &str = "isotherm_index_builds_total";
 pub const INDEX_REPAIRS: &str = "isotherm_index_repairs_total";
 pub const INDEX_EVICTIONS: &str = "isotherm_index_evictions_total";
+pub const EXPIRY_BYTES: &str = "isotherm_expiry_bytes";
+pub const EXPIRY_LAG_SECONDS: &str = "isotherm_expiry_lag_seconds";
+pub const EXPIRY_SCANS: &str = "isotherm_expiry_scans_total";
+pub const EXPIRY_SWEEPS: &str = "isotherm_expiry_sweeps_total";
+pub const EXPIRY_SWEPT_KEYS: &str = "isotherm_expiry_swept_keys_total";
 
 /// Sets the metrics that alerts use to 0: otherwise their first increase is not seen.
 pub fn register() {

@@ -184,6 +184,19 @@ const REQUESTS: &[Metric] = &[
         "isotherm_index_evictions_total",
         "Indexes of replicas that were evicted from memory",
     ),
+    (Gauge, "isotherm_expiry_bytes", "Memory of the deadlines of rows"),
+    (
+        Gauge,
+        "isotherm_expiry_lag_seconds",
+        "Time since the earliest deadline that a leader on this node has not swept",
+    ),
+    (
+        Counter,
+        "isotherm_expiry_scans_total",
+        "Replicas whose rows were all read to find the next deadlines",
+    ),
+    (Counter, "isotherm_expiry_sweeps_total", "Log entries that delete expired rows"),
+    (Counter, "isotherm_expiry_swept_keys_total", "Keys that sweeps have named"),
     (
         Counter,
         "isotherm_aggregate_parts_total",

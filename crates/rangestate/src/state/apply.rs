@@ -40,6 +40,7 @@ impl ReplicaState {
         let mut structural = None;
         self.load_row_count(rows)?;
         self.record_changes(rows.parts().0, !consumers.is_empty());
+        let right_deadlines = right.as_ref().map(|right| right.deadlines.clone());
         let right_indexes = right.as_ref().map(|right| right.indexes.clone());
         let right_locks = right.as_ref().map(|right| right.locks.clone());
         // Locked until the end, so that an intent vanishes only when readers can see its effect.
@@ -65,6 +66,11 @@ impl ReplicaState {
             let (reply, effect) = self.apply_step(step, right, overlay, batch, table, rules)?;
             if let Some(observation) = observation {
                 observation.end(self, &reply, effect.as_ref());
+            }
+            if let Some(effect) = &effect {
+                // Before the entry can reach the engine, which must get the new bounds with it.
+                self.end_entries(rows, consumers);
+                self.reshape_deadlines(effect, right_deadlines.as_deref(), rows.parts().1);
             }
             structural = effect;
             replies.push(reply);
@@ -132,6 +138,7 @@ impl ReplicaState {
         let applied = (LocalKey::Applied(self.descriptor.id), codec::encode(&self.applied));
         rows.end_entries([applied].into_iter().chain(self.row_count_row(rows)).collect());
         self.deliver_changes(rows.parts().0, consumers);
+        self.deliver_deadlines(rows);
     }
 
     /// Applies one entry. Returns its reply and its effect on other ranges. `right`: the state of the right neighbour for a

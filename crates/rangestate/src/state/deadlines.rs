@@ -130,7 +130,11 @@ impl Default for Deadlines {
     /// No row has a deadline.
     fn default() -> Self {
         let set = Mutex::new(Set::new(Timestamp::MAX, FIRST_BYTES_MAX));
-        Self { set, earliest: AtomicU64::new(Timestamp::MAX.get()), stored: AtomicU64::new(NOT_STORED) }
+        Self {
+            set,
+            earliest: AtomicU64::new(Timestamp::MAX.get()),
+            stored: AtomicU64::new(NOT_STORED),
+        }
     }
 }
 
@@ -169,16 +173,15 @@ impl Deadlines {
     }
 
     /// Calls `see` with the known deadlines up to `at`, the earliest first, until it breaks. Returns whether it has seen
-    /// all that the rows have. Apply waits meanwhile.
+    /// all that the rows have. `see` must take no lock: apply waits meanwhile, and holds that of the intents.
     pub fn visit_due(
         &self,
         at: Timestamp,
-        mut see: impl FnMut(Timestamp, &[u8]) -> ControlFlow<()>,
+        mut see: impl FnMut(Timestamp, &Key) -> ControlFlow<()>,
     ) -> bool {
         let set = self.set.lock();
         let mut due = set.members.iter().take_while(|member| member.0 <= at);
-        due.try_for_each(|(deadline, key)| see(*deadline, &key[..])).is_continue()
-            && at < set.horizon
+        due.try_for_each(|(deadline, key)| see(*deadline, key)).is_continue() && at < set.horizon
     }
 
     /// Begins a refill. Call it under the lock of the state, and from one task only.

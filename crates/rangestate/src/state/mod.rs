@@ -9,6 +9,7 @@
 //! | `replica_state.rs` | the state of one replica, in memory and on disk |
 //! | `applied.rs` | the persisted progress |
 //! | `row_count.rs` | the number of rows, which is stored beside it |
+//! | `deadlines.rs`, `deadlines_stored.rs` | the earliest deadlines of the rows, and their stored lower bound |
 //! | `sessions.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
@@ -31,6 +32,8 @@ mod apply_txn;
 mod apply_writes;
 mod bounds;
 mod changes;
+mod deadlines;
+mod deadlines_stored;
 mod decisions;
 mod entry;
 mod entry_results;
@@ -54,6 +57,8 @@ pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
 pub use bounds::REMEMBERED_OP_BYTES;
 pub use changes::ChangeConsumer;
+pub use deadlines::{Deadlines, DeadlinesStatus};
+pub use deadlines_stored::EarliestDeadline;
 pub use members::{descriptor_after, is_joint, uniform};
 pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;

@@ -1,7 +1,7 @@
 //! The applied state of one replica, in memory and on disk.
 
 use super::members::membership_of;
-use super::{AppliedState, DedupRow, SessionMemory, Sessions, ValueSizes};
+use super::{AppliedState, Deadlines, DedupRow, SessionMemory, Sessions, ValueSizes};
 use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
 use isotherm_index::RangeIndexes;
@@ -27,6 +27,8 @@ pub struct ReplicaState {
     /// The indexes of the replica, which learn of every change of a row. Their definitions change only between two
     /// applies.
     pub indexes: Arc<Mutex<RangeIndexes>>,
+    /// The earliest deadlines of the rows.
+    pub deadlines: Arc<Deadlines>,
     /// Whether the rows may have a large value.
     pub value_sizes: Arc<ValueSizes>,
 }
@@ -75,6 +77,7 @@ impl ReplicaState {
             sessions,
             locks: Arc::default(),
             indexes,
+            deadlines: Arc::default(),
             value_sizes: Arc::default(),
         }
     }
@@ -83,10 +86,12 @@ impl ReplicaState {
     pub fn replace(&mut self, mut other: Self) {
         let loaded = std::mem::replace(&mut other.locks, self.locks.clone());
         let loaded = loaded.edit().table.replace(Table::default());
+        let earliest = std::mem::replace(&mut other.deadlines, self.deadlines.clone()).earliest();
         self.value_sizes.include(&other.value_sizes);
         *self =
             Self { indexes: self.indexes.clone(), value_sizes: self.value_sizes.clone(), ..other };
         self.indexes.lock().reset(&self.descriptor.span);
+        self.deadlines.reset(earliest);
         // Last, so that no reader misses an intent and then uses the old indexes.
         self.locks.edit().table.replace(loaded);
     }
@@ -111,7 +116,9 @@ impl ReplicaState {
             }
         }
         let locks = Arc::new(Locks::load(&snapshot, &descriptor.span)?);
-        Ok(Some(Self { locks, ..Self::new(descriptor, applied, sessions) }))
+        let state = Self { locks, ..Self::new(descriptor, applied, sessions) };
+        state.load_deadlines(data)?;
+        Ok(Some(state))
     }
 
     /// Adds the rows of descriptor and applied state to `batch`.

@@ -41,12 +41,16 @@ impl Replica {
         let (Some(horizon), snapshot) = begun.await? else { return Ok(None) };
         let read = self.ctx.scans.run(move |budget| {
             let (mut found, mut bytes) = (Vec::new(), 0);
-            let last = snapshot.deadlines(&span, |key, deadline, cost| {
-                if let Some(deadline) = deadline.filter(|deadline| *deadline < horizon) {
-                    bytes += FOUND_BYTES + key.len();
-                    found.push((deadline, Key::copy_from_slice(key)));
+            let last = snapshot.deadlines(&span, |row| {
+                if let Some(deadline) = row.expires_at.filter(|deadline| *deadline < horizon) {
+                    bytes += FOUND_BYTES + row.key.len();
+                    found.push((deadline, Key::copy_from_slice(row.key)));
                 }
-                if bytes < FOUND_BYTES_MAX { budget.spend(cost) } else { ControlFlow::Break(()) }
+                if bytes < FOUND_BYTES_MAX {
+                    budget.spend(row.cost)
+                } else {
+                    ControlFlow::Break(())
+                }
             });
             last.map(|last| (found, last.and_then(|last| span.after(&last))))
         });

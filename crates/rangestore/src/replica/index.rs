@@ -30,12 +30,13 @@ impl Replica {
         at: Timestamp,
         query: &Query,
     ) -> Result<Result<Indexed, ScanReason>, RangeError> {
-let read = self.read_swept(part, at,
-            |owned| *owned == part.span,
-            || self.rows.count_at(at),
-        );
-        let rows = match read.await? { Ok(taken) => taken, Err(why) => return Ok(Err(why)), };
-let total = rows.and_then(|rows| Partial::of_rows(rows, query).ok());
+        let read =
+            self.read_swept(part, at, |owned| *owned == part.span, || self.rows.count_at(at));
+        let rows = match read.await? {
+            Ok(taken) => taken,
+            Err(why) => return Ok(Err(why)),
+        };
+        let total = rows.and_then(|rows| Partial::of_rows(rows, query).ok());
         let indexed = |total| Indexed {
             known: vec![(part.span.clone(), total)],
             rest: Vec::new(),
@@ -60,14 +61,19 @@ let total = rows.and_then(|rows| Partial::of_rows(rows, query).ok());
                 Ok(Err(why.as_str()))
             };
         }
-let read = self.read_swept(part, at,
+        let read = self.read_swept(
+            part,
+            at,
             |owned| owned.covers(&part.span),
             || {
                 let rows = self.ctx.tuning.verify_indexes.then(|| self.rows.snapshot());
                 (self.indexes.lock().read(&part.span, at, query), rows)
             },
         );
-        let (answer, rows) = match read.await? { Ok(taken) => taken, Err(why) => return Ok(Err(why)), };
+        let (answer, rows) = match read.await? {
+            Ok(taken) => taken,
+            Err(why) => return Ok(Err(why)),
+        };
         // After an error, such as too many groups, the rows are read, and give the same error.
         let Answer { known, unknown, why } = match answer.unwrap_or(Err(NoAnswer::TooManyGroups)) {
             Ok(answer) => answer,

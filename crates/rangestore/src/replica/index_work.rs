@@ -96,9 +96,11 @@ impl Replica {
             }
             (None, None) => return None,
         };
-let mut snapshot = self.ctx.data.snapshot();
-if !self.ctx.faults.is_on(Fault::BuildSkipsExpired) { snapshot = snapshot.with_expired(); }
-Some(IndexWork { span, snapshot, at, rows })
+        let mut snapshot = self.ctx.data.snapshot();
+        if !self.ctx.faults.is_on(Fault::BuildSkipsExpired) {
+            snapshot = snapshot.with_expired();
+        }
+        Some(IndexWork { span, snapshot, at, rows })
     }
 
     /// Notes how far the work is. Returns whether its rows are still needed.

@@ -18,6 +18,7 @@
 //! | `rows.rs` | the rows, of which the last changes wait in memory |
 //! | `read_slice.rs`, `index.rs` | reads for the executor of queries; the indexes that shorten them |
 //! | `index_work.rs`, `index_check.rs` | building and repairing indexes; comparing them with the rows |
+//! | `sweep.rs`, `deadline_scan.rs` | deletes expired rows; finds the next deadlines |
 //! | `request_span.rs` | spans of requests, at level DEBUG |
 //! | `membership_change.rs`, `merge.rs` | changes of the members; merges with a neighbour |
 //! | `hibernation.rs`, `sleep.rs`, `wake.rs` | stops the Raft clock of idle replicas |
@@ -28,6 +29,7 @@
 mod apply;
 mod background;
 mod damage;
+mod deadline_scan;
 mod durable;
 mod end;
 mod hibernation;
@@ -60,6 +62,7 @@ mod status;
 #[cfg(test)]
 mod suite_tests;
 mod supervise;
+mod sweep;
 mod tail;
 #[cfg(test)]
 mod test_access;
@@ -100,7 +103,7 @@ use intent_waits::IntentWaits;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_rangestate::locks::Locks;
-use isotherm_rangestate::state::{Frozen, ReplicaState, ValueSizes};
+use isotherm_rangestate::state::{Deadlines, Frozen, ReplicaState, ValueSizes};
 use isotherm_storage::{Checksum, ReplicaKey};
 use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -138,6 +141,10 @@ pub struct Replica {
     indexes: Arc<Mutex<RangeIndexes>>,
     /// Those of `state`, readable without its lock.
     value_sizes: Arc<ValueSizes>,
+    /// Those of `state`, readable without its lock.
+    deadlines: Arc<Deadlines>,
+    /// Held during a sweep, so that concurrent reads do not sweep the same rows.
+    sweeping: tokio::sync::Mutex<()>,
     /// The last leadership under which a proposal of this replica was applied, and so all entries that it inherited.
     applied_leadership: Mutex<Option<CommittedLeaderId>>,
     /// Increased before a new consensus instance is built; the work of older ones is refused.
@@ -223,6 +230,8 @@ impl Replica {
             remembered: AtomicUsize::new(state.sessions.count()),
             indexes: state.indexes.clone(),
             value_sizes: state.value_sizes.clone(),
+            deadlines: state.deadlines.clone(),
+            sweeping: tokio::sync::Mutex::new(()),
             locks: state.locks.clone(),
             waits: IntentWaits::default(),
             parking: Mutex::default(),

@@ -8,22 +8,22 @@ use crate::context::{DiskRoom, RangeError};
 use crate::metrics as names;
 use isotherm_query::{Part, ScanReason};
 use isotherm_rangestate::state::Deadlines;
-use isotherm_rangestate::txn::TxnStep;
+use isotherm_rangestate::txn::{STEP_KEYS_MAX, TxnStep};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Most keys of one sweep …
-const KEYS_MAX: usize = 1000;
+const KEYS_MAX: usize = STEP_KEYS_MAX;
 /// … and the size of the keys after which it takes no further one.
 const KEY_BYTES_MAX: usize = 128 << 10;
 /// Most deadlines that are examined for one sweep: more than can wait for the intents of a range.
 const EXAMINED_MAX: usize = 20_000;
 /// Most sweeps that a read waits for before it scans.
 const SWEEPS_PER_READ: usize = 4;
-/// Time limit of a sweep, and of the wait for an earlier one.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// Time limit of a sweep, of the wait for an earlier one, and of all sweeps of a read.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 const NOT_SWEPT: ScanReason = "expired rows are being deleted";
 
@@ -49,16 +49,26 @@ impl Replica {
 
     /// The keys of `span` for the next sweep.
     fn due_keys(&self, span: &KeyRange, now: Timestamp) -> Vec<Key> {
-        let (mut keys, mut bytes, mut examined) = (Vec::new(), 0, 0);
+        let wanted = if self.locks.has_intents() { EXAMINED_MAX } else { KEYS_MAX };
+        let (mut due, mut examined) = (Vec::new(), 0);
         self.deadlines.visit_due(now, |deadline, key| {
             examined += 1;
-            // Apply would skip a key that waits for a transaction, and the keys behind it would never get their turn.
-            if span.contains(key) && !HELD {
-                bytes += key.len();
-                keys.push(Key::copy_from_slice(key));
+            if span.contains(key) {
+                due.push((deadline, key.clone()));
             }
-            break_if(examined >= EXAMINED_MAX || keys.len() >= KEYS_MAX || bytes >= KEY_BYTES_MAX)
+            break_if(examined >= EXAMINED_MAX || due.len() >= wanted)
         });
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        for (deadline, key) in due {
+            if keys.len() >= KEYS_MAX || bytes >= KEY_BYTES_MAX {
+                break;
+            }
+            // Apply would skip a key that waits for a transaction, and the keys behind it would never get their turn.
+            if !self.locks.has_intent_before(&key, deadline) {
+                bytes += key.len();
+                keys.push(key);
+            }
+        }
         keys
     }
 
@@ -98,7 +108,7 @@ impl Replica {
     ) -> Result<Result<T, ScanReason>, RangeError> {
         self.wait_for_writes_until(at).await?;
         let (version, span) = (part.version, &part.span);
-        let mut sweeps_left = SWEEPS_PER_READ;
+        let (mut sweeps_left, until) = (SWEEPS_PER_READ, tokio::time::Instant::now() + TIMEOUT);
         loop {
             // Deadlines first: one vanishes only after the indexes have lost its row.
             let take_if_swept = || match self.unswept(span, at) {
@@ -113,8 +123,9 @@ impl Replica {
                 Err(_) => return Ok(Err(NOT_SWEPT)),
             }
             // A failed sweep does not fail the read, because a scan needs none.
-            let swept = Box::pin(self.sweep(version, span, at)).await;
-            sweeps_left = if matches!(swept, Ok(true)) { sweeps_left - 1 } else { 0 };
+            let sweep = Box::pin(self.sweep(version, span, at));
+            let swept = tokio::time::timeout_at(until, sweep).await;
+            sweeps_left = if matches!(swept, Ok(Ok(true))) { sweeps_left - 1 } else { 0 };
         }
     }
 }

@@ -6,6 +6,7 @@
 use super::indexer::Definitions;
 use super::replica_table::ReplicaTable;
 use crate::context::StoreContext;
+use isotherm_types::Fault;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -20,7 +21,8 @@ pub async fn verify_indexes(
     definitions: watch::Receiver<Definitions>,
 ) {
     while ctx.stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
-        if definitions.borrow().is_empty() {
+        // A rebuild would hide the fault from its negative control.
+        if definitions.borrow().is_empty() || ctx.faults.is_on(Fault::BuildSkipsExpired) {
             continue;
         }
         let mut indexed = replicas.all();

@@ -114,9 +114,7 @@ impl Indexer {
         let now = Instant::now();
         self.resting.retain(|_, until| *until > now);
         let mut due = self.replicas.all();
-        due.retain(|replica| {
-            !self.must_wait(replica) && replica.indexes().is_work_due()
-        });
+        due.retain(|replica| !self.must_wait(replica) && replica.indexes().is_work_due());
         // Leaders first, because only they answer reads.
         due.sort_by_cached_key(|replica| !replica.status().is_leader);
         for replica in due {

@@ -23,6 +23,7 @@
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
 //! | `flush.rs`, `purge.rs`, `collect.rs`, `scrub.rs`, `stall.rs` | data and disk |
 //! | `indexer.rs`, `index_memory.rs`, `index_verifier.rs` | build indexes, limit their memory, compare them with the rows |
+//! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
 //! | `hibernate.rs`, `sleep_orders.rs` | puts idle groups to sleep |
 //! | `liveness_watch.rs` | wakes groups when a node fails or returns |
 
@@ -42,6 +43,7 @@ mod destroy;
 #[cfg(test)]
 mod disk_room_tests;
 mod distrust;
+mod expiry;
 mod find_replicas;
 mod flush;
 mod force;

@@ -5,6 +5,7 @@ use super::admin::RangeAdmin;
 use super::admission::Admission;
 use super::campaign::Campaigner;
 use super::collect::Collector;
+use super::expiry::{Refiller, Sweeper};
 use super::find_replicas::{Found, find_replicas};
 use super::flush::Flusher;
 use super::forget::Forgetter;
@@ -130,6 +131,8 @@ impl Store {
         self.spawn_until_stop("reconciliation of ranges", reconcile_ranges(self.admin.clone()));
         self.spawn_until_stop("garbage collection", Collector::new(ctx, replicas).run());
         self.spawn_until_stop("removal of old results", Forgetter::new(self).run());
+        self.spawn_until_stop("sweeps", Sweeper::new(ctx, replicas).run());
+        self.spawn_until_stop("refills of deadlines", Refiller::new(ctx, replicas).run());
         self.spawn_until_stop("pings", self.liveness_watch.clone().run());
         self.spawn_until_stop("hibernation", self.hibernator.clone().run());
         self.spawn_until_stop("version raises", raise_ranges(ctx.clone(), replicas.clone()));

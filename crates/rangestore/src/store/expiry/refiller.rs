@@ -77,7 +77,8 @@ impl Refiller {
         self.shared_at = Instant::now();
         let mut all = self.replicas.select(|r| r.deadlines().earliest() < Timestamp::MAX);
         all.sort_by_cached_key(|r| (r.leadership().is_none(), r.deadlines().earliest(), r.range));
-        let needs_time = all.iter().any(|r| r.leadership().is_some() && !r.deadlines().is_unknown());
+        let needs_time =
+            all.iter().any(|r| r.leadership().is_some() && !r.deadlines().is_unknown());
         let now = if needs_time { self.time.now(&self.ctx).await } else { Timestamp::ZERO };
         let (mut demands, mut short, mut bytes) = (Vec::new(), Vec::new(), 0);
         for replica in &all {

@@ -73,7 +73,8 @@ async fn total(cluster: &Cluster, at: Timestamp) -> Option<u64> {
     let functions = if replica.index_status().is_empty() { "count" } else { "count,sum" };
     let (functions, value) = (functions.to_owned(), "i64".to_owned());
     let query = Query::parse(&QueryText { functions, value, ..QueryText::default() }).unwrap();
-    let part = Part { range: R, version: replica.descriptor().epoch.version, span: KeyRange::all() };
+    let part =
+        Part { range: R, version: replica.descriptor().epoch.version, span: KeyRange::all() };
     let indexed = replica.read_index(&part, at, &query).await.unwrap().ok()?;
     indexed.rest.is_empty().then(|| indexed.known.iter().map(|(_, total)| total.rows()).sum())
 }
@@ -107,7 +108,8 @@ async fn totals_need_no_scan_under_steady_expiry() {
             skip_hour(&cluster).await;
             assert_eq!(total(&cluster, deadline).await, Some(left), "index: {has_index}");
             let before = total(&cluster, deadline.minus_ms(1)).await;
-            assert_eq!(before, Some(left + 10), "index: {has_index}");
+            // An idle range forgets its last changes.
+            assert!(before.is_none_or(|rows| rows == left + 10), "{before:?}, index: {has_index}");
         }
         cluster.stop().await;
     }
