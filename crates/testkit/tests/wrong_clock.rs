@@ -12,7 +12,12 @@ const CONFIRM: &str = "config set expiry.confirmed_time";
 
 /// A cluster that has run `write`. `None` if clocks cannot be changed here.
 async fn start(write: &str) -> Option<Operated> {
+    start_with_members(1, write).await
+}
+
+async fn start_with_members(meta_nodes: usize, write: &str) -> Option<Operated> {
     let options = ClusterOptions {
+        meta_nodes,
         nodes: 1,
         replicas: 1,
         ranges: 1,
@@ -90,6 +95,26 @@ async fn recovered_meta_service_expires_rows_only_after_its_clock_was_confirmed(
     let confirm = advice(&operator);
     assert_ne!(operator.run("put b 1 --timeout 500ms").code, 0);
     operator.ok(&confirm);
+    operator.eventually_ok("put b 1");
+    assert!(client(&operator.cluster).get("a").await.unwrap().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn former_follower_that_leads_after_a_cold_start_counts_the_downtime() {
+    let Some(mut operator) = start_with_members(3, "put a 1 --ttl 1h").await else { return };
+    // Further entries, so that the followers store that `expiry.in_use` is committed.
+    for hours in 21..24 {
+        operator.eventually_ok(&format!("config set expiry.downtime_max {hours}h"));
+    }
+    let leader = operator.status_when(|_| true)["meta"]["leader"].as_u64().unwrap() as usize - 1;
+    operator.kill(&[Meta(0), Meta(1), Meta(2)]);
+    let followers = [Meta((leader + 1) % 3), Meta((leader + 2) % 3)];
+    for member in followers {
+        operator.cluster.clock_mut(member).jump(10 * 3600).unwrap();
+    }
+    // A change of a clock takes effect after 50 ms.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    operator.launch(&followers);
     operator.eventually_ok("put b 1");
     assert!(client(&operator.cluster).get("a").await.unwrap().is_none());
 }

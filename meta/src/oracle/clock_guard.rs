@@ -52,10 +52,6 @@ impl ClockGuard {
         }
     }
 
-    pub fn is_on(&self) -> bool {
-        self.lead_max.is_some()
-    }
-
     /// Compares the wall clock with the time of the timestamps.
     pub fn judge(&self, physical_us: u64, wall_us: u64) -> Verdict {
         let lead = Duration::from_micros(wall_us.saturating_sub(physical_us));

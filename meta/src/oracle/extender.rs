@@ -5,6 +5,7 @@ use super::physical_clock::wall_us;
 use super::shared::Shared;
 use crate::state::LeaderId;
 use isotherm_raft::Leadership;
+use isotherm_types::{Expiry, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -18,6 +19,7 @@ pub(super) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
     let mut leadership = shared.group.leadership();
     let mut led_term = None;
     let mut logged = None;
+    let mut first_high = None;
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -27,7 +29,7 @@ pub(super) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
             log_doubt(&shared, &mut logged);
         } else {
             led_term = None;
-            follow(&shared, now);
+            follow(&shared, now, &mut first_high);
         }
         tokio::select! {
             () = stop.cancelled() => return,
@@ -48,15 +50,19 @@ fn log_doubt(shared: &Shared, logged: &mut Option<Instant>) {
     }
 }
 
-fn follow(shared: &Shared, leadership: Leadership) {
+/// `first_high`: the end of the window when this process first knew another leader.
+fn follow(shared: &Shared, leadership: Leadership, first_high: &mut Option<Timestamp>) {
     if let Some(member) = leadership.leader.filter(|leader| *leader != shared.me) {
-        let (window, guard) = {
+        let (window, has_deadlines) = {
             let meta_state = shared.group.state().read();
-            (meta_state.window(), ClockGuard::of(meta_state.settings()))
+            let in_use = meta_state.settings().get(Expiry::IN_USE_SETTING);
+            (meta_state.window(), in_use.is_some_and(|value| value == "true"))
         };
         // A leader without a window may be waiting for the operator. Its successor has to decide about the jump then.
         let leader_id = LeaderId { term: leadership.term, member };
-        if !guard.is_on() || window.leader_id == leader_id {
+        // After a start, leader and window come from the disk. Only a later window shows that the group is running.
+        let is_later = window.high > *first_high.get_or_insert(window.high);
+        if !has_deadlines || (is_later && window.leader_id == leader_id) {
             shared.issuer.lock().clock.follow(window.high.physical_ms(), Instant::now());
         }
     }
