@@ -24,7 +24,10 @@ impl ResultId {
     /// The id of an ordinary write at `at`. It includes the session, so that other clients cannot guess it. A numbered
     /// write uses its number, because the reply to a retry lacks the index.
     pub fn of_write(session: SessionId, at: Position, number: Option<u32>) -> Self {
-        let owner = AttemptId(session.issuer ^ at.ts.get(), session.number);
+        // Two issuers often differ in the same few bits as two timestamps. The odd factor and the rotation spread the
+        // difference of the timestamps, and keep them distinct.
+        let spread = at.ts.get().wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(32);
+        let owner = AttemptId(session.issuer ^ spread, session.number);
         Self { owner, number: number.unwrap_or(!at.index) }
     }
 
@@ -157,5 +160,24 @@ impl Awaited {
             }
         });
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn queued_writes_of_similar_sessions_have_different_result_ids() {
+        let close = || (1..=32).flat_map(|n| [Timestamp(n), Timestamp::from_physical_ms(n)]);
+        let mut ids = BTreeSet::new();
+        for issuer in close() {
+            let session = SessionId { issuer: issuer.get(), number: 1 };
+            for ts in close() {
+                let id = ResultId::of_write(session, Position { ts, index: 0 }, None);
+                assert!(ids.insert(id), "issuer {issuer} at {ts}");
+            }
+        }
     }
 }
