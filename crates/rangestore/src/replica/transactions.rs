@@ -3,6 +3,7 @@
 use super::Replica;
 use isotherm_rangestate::txn::{Attempt, AttemptId, Position};
 use isotherm_types::{Key, RangeId, Timestamp};
+use std::cmp::Reverse;
 use std::time::Instant;
 
 /// Age at which the coordinator of an undecided intent is presumed dead …
@@ -46,6 +47,17 @@ pub struct RangeWaits {
     pub longest_queue: u64,
 }
 
+/// Cuts `overdue` to [`REPORTED_MAX`]. Those that wait for a lost range stay for long, and must not hide others: half of
+/// the places go to the newest, and the rest are drawn anew each time.
+fn reported<T>(mut overdue: Vec<T>, since: impl Fn(&T) -> Timestamp) -> Vec<T> {
+    if overdue.len() > REPORTED_MAX {
+        overdue.sort_by_key(|item| Reverse(since(item)));
+        fastrand::shuffle(&mut overdue[REPORTED_MAX / 2..]);
+        overdue.truncate(REPORTED_MAX);
+    }
+    overdue
+}
+
 impl Replica {
     /// Whether the range has intents or records.
     pub(crate) fn has_transactions(&self) -> bool {
@@ -70,14 +82,16 @@ impl Replica {
         if self.leadership().is_none() {
             return;
         }
-        let undecided = self.locks.undecided(now.minus_ms(UNDECIDED_MS), REPORTED_MAX);
+        let undecided = self.locks.undecided(now.minus_ms(UNDECIDED_MS), usize::MAX);
+        let undecided = reported(undecided, |found| found.prepared_at);
         all.undecided.extend(undecided.into_iter().map(|found| (found.attempt, found.keys)));
         // Separate limits, so that records that wait for a lost range do not hide the aborted ones.
         let old = now.minus_ms(COMMITTED_MS);
         let committed = self.locks.records(
             |r| r.commit.is_some() && r.decided_at <= old && r.keep_until <= now,
-            REPORTED_MAX,
+            usize::MAX,
         );
+        let committed = reported(committed, |record| record.decided_at);
         let aborted =
             self.locks.records(|r| r.commit.is_none() && r.keep_until <= now, REPORTED_MAX);
         for record in committed.into_iter().chain(aborted) {
@@ -106,5 +120,24 @@ impl Replica {
             home,
             longest_queue: summary.longest_queue,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn full_reports_have_the_newest_transaction_and_all_others_in_turn() {
+        fastrand::seed(1);
+        let overdue: Vec<Timestamp> = (0..REPORTED_MAX as u64 + 100).map(Timestamp).collect();
+        let mut seen: BTreeSet<Timestamp> = BTreeSet::new();
+        for _ in 0..10 {
+            let report = reported(overdue.clone(), |since| *since);
+            assert_eq!((report.len(), report.first()), (REPORTED_MAX, overdue.last()));
+            seen.extend(report);
+        }
+        assert_eq!(seen.len(), overdue.len());
     }
 }
