@@ -310,3 +310,24 @@ async fn read_that_passes_a_deadline_sees_an_earlier_renewal() {
     }
     cluster.stop().await;
 }
+
+#[tokio::test]
+async fn range_that_remembers_too_much_accepts_transactions_again_without_a_plain_write() {
+    let tuning = StoreTuning { session_results_max: 1, ..StoreTuning::default() };
+    let cluster = Cluster::start(1, tuning).await;
+    cluster.seed_on(&[1], &[("", "")], 1).await;
+    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
+    let commit = TxnStep::Commit {
+        attempt: attempt(1),
+        request: cluster.write_id(),
+        ops: (0..9).map(|number| TxnOp { number, op: Write::incr("k", 1).into() }).collect(),
+        others: Vec::new(),
+        before: None,
+        wants_results: true,
+    };
+    send(&cluster, WriteRequest::step(commit)).await;
+    let refused = start_writes(&cluster, vec![prepare(2, debit(1))]).await.remove(0).finish().await;
+    assert!(matches!(refused, Err(RangeError::Busy { .. })), "{refused:?}");
+    assert_eq!(send(&cluster, prepare(2, debit(1))).await, StepReply::Prepared { before: None });
+    cluster.stop().await;
+}

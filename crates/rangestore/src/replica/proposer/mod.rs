@@ -43,7 +43,7 @@ use isotherm_raft::types::{Command, CommittedLeaderId};
 use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply, WriteRequest};
 use isotherm_types::{ClusterVersion, Fault, Timestamp};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How often the leadership is checked while entries are in flight.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -72,12 +72,20 @@ pub struct Proposer {
     last_proposed: Timestamp,
     /// A proposal that was taken from the queue but did not fit into the last batch.
     buffered: Option<Proposal>,
+    /// The number of remembered results for which writes are refused, and when it was first seen.
+    too_many_results: Option<(usize, Instant)>,
 }
 
 impl Proposer {
     /// Creates the proposer of `replica`, which receives from `queue`.
     pub fn new(replica: Arc<Replica>, queue: ProposalQueue) -> Self {
-        Self { replica, queue, last_proposed: Timestamp::ZERO, buffered: None }
+        Self {
+            replica,
+            queue,
+            last_proposed: Timestamp::ZERO,
+            buffered: None,
+            too_many_results: None,
+        }
     }
 
     /// Runs until the replica stops.

@@ -22,6 +22,8 @@ use tracing::Instrument;
 /// Numbered writes and new transactions are refused while a range remembers this many times the results that it may. This can
 /// happen because the results of the newest seconds are always kept.
 const REMEMBERED_FACTOR_MAX: usize = 8;
+/// How long they are refused while that number stays the same.
+const REMEMBERED_PAUSE: Duration = Duration::from_secs(1);
 
 struct Batch {
     /// Version of the range that all writes were checked against.
@@ -145,7 +147,7 @@ impl Proposer {
     }
 
     /// Adds the requests of `group` that can be served to `batch`. Returns whether there were any.
-    fn add(&self, group: WriteGroup, descriptor: &RangeDescriptor, batch: &mut Batch) -> bool {
+    fn add(&mut self, group: WriteGroup, descriptor: &RangeDescriptor, batch: &mut Batch) -> bool {
         let sent = Sent { version: group.version, deadline: group.deadline, ticket: group.ticket };
         let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
         for (position, request) in group.requests.into_iter().enumerate() {
@@ -176,7 +178,7 @@ impl Proposer {
 
     /// Refuses a request for reasons that do not concern the rest of its group.
     fn check_write(
-        &self,
+        &mut self,
         request: &WriteRequest,
         descriptor: &RangeDescriptor,
     ) -> Result<(), RangeError> {
@@ -191,16 +193,24 @@ impl Proposer {
             Err(self.unsupported(request.since(), rules))
         } else if adds_many_results(request) && self.remembers_too_much() {
             // The newest results are always kept, so writes that add many of them have to wait.
-            Err(RangeError::Busy { retry_after: Duration::from_secs(1) })
+            Err(RangeError::Busy { retry_after: REMEMBERED_PAUSE })
         } else {
             Ok(())
         }
     }
 
     /// Whether the remembered results take several times the memory that a range may use for them.
-    fn remembers_too_much(&self) -> bool {
+    /// Only an entry that adds results removes old ones, so writes pass again after a pause without such an entry.
+    fn remembers_too_much(&mut self) -> bool {
         let max = self.replica.ctx.tuning.session_results_max as usize;
-        self.replica.remembered.load(Ordering::Relaxed) > max.saturating_mul(REMEMBERED_FACTOR_MAX)
+        let count = self.replica.remembered.load(Ordering::Relaxed);
+        if count <= max.saturating_mul(REMEMBERED_FACTOR_MAX) {
+            return false;
+        }
+        let unchanged = self.too_many_results.filter(|(seen, _)| *seen == count);
+        let since = unchanged.map_or_else(Instant::now, |(_, since)| since);
+        self.too_many_results = Some((count, since));
+        unchanged.is_none() || since.elapsed() < REMEMBERED_PAUSE
     }
 }
 
