@@ -1,6 +1,16 @@
-//! The decisions of the coordinator and the resolver, against ranges with scripted replies.
+//! The decisions of the coordinator and the resolver, against ranges with scripted replies. The modules below
+//! test them against real replicas.
 
 #![allow(clippy::unwrap_used)]
+
+mod cluster;
+mod interleavings;
+mod model;
+mod node;
+mod random_runs;
+mod replay;
+mod replicas;
+
 use crate::{Abandoned, Coordinator, Finished, Ranges, Sent, StepError, Transaction};
 use futures::FutureExt;
 use isotherm_proto::WireError;

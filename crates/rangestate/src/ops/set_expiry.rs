@@ -5,7 +5,7 @@ use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Sets or removes the deadline of a key that exists. A change writes a version.
+/// Sets or removes the deadline of a key that exists. A change writes a version, and so does every TTL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetExpiry {
     /// Key to write.
@@ -36,7 +36,8 @@ impl Operation for SetExpiry {
             return Ok(OpResult::ExpirySet { existed: false, had_expiry: false });
         };
         let expires_at = self.expiry.map(|expiry| expiry.deadline(ts));
-        if expires_at != row.expires_at {
+        // Guards are tested before the commit timestamp is known, so it must not decide whether there is a new version.
+        if expires_at != row.expires_at || matches!(self.expiry, Some(Expiry::AfterMs(_))) {
             overlay.set_until(&self.key, row.value, expires_at, ts, index)?;
         }
         Ok(OpResult::ExpirySet { existed: true, had_expiry: row.expires_at.is_some() })

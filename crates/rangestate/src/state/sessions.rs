@@ -94,6 +94,8 @@ impl Sessions {
     /// Adds the results of an absorbed range.
     pub fn absorb(&mut self, mut right: Sessions) {
         let own = std::mem::take(&mut right.own);
+        // Both halves of a split have its layers, which would otherwise double with each split and merge.
+        right.frozen.retain(|layer| !self.frozen.iter().any(|known| Arc::ptr_eq(known, layer)));
         self.frozen.append(&mut right.frozen);
         if !own.results.is_empty() {
             self.frozen.push(Arc::new(own));
@@ -140,6 +142,17 @@ mod tests {
         assert_eq!(found(&sessions, 20), Some(30));
         sessions.forget(Timestamp(30));
         assert_eq!((found(&sessions, 30), sessions.count()), (None, 0));
+    }
+
+    #[test]
+    fn splits_and_merges_do_not_multiply_the_results() {
+        let mut parent = Sessions::default();
+        parent.insert(Timestamp(10), at(10));
+        for _ in 0..5 {
+            let child = parent.fork();
+            parent.absorb(child);
+        }
+        assert_eq!((found(&parent, 0), parent.count()), (Some(10), 1));
     }
 
     #[test]
