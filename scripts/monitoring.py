@@ -75,6 +75,11 @@ ROWS = [
         ("Timestamps", "s", [(quantile("isotherm_timestamp_wait_seconds"), "{{instance}}")]),
         ("Flush of the data", "s", [(quantile("isotherm_data_flush_seconds"), "{{instance}}")]),
     ]),
+    ("Transactions", [
+        ("Age of the oldest undecided intent", "s", [("isotherm_transaction_oldest_intent_seconds", "{{instance}}")]),
+        ("Requests that wait for a transaction", "short", [("isotherm_transaction_waiting_requests", "{{instance}}")]),
+        ("Intents", "short", [("isotherm_transaction_intents", "{{instance}}")]),
+    ]),
     ("Data", [
         ("Free disk space", "bytes", [("isotherm_disk_free_bytes", "{{instance}}")]),
         ("Replicas, and those that sleep", "short", [
@@ -124,6 +129,8 @@ ALERTS = [
     ("RequestsRefused", "warning", "5m", "{{ $value }} requests per second are refused",
      f"sum by ({CLUSTER}, instance) (rate(isotherm_requests_refused_total[5m])) > 10"
      f" or sum by ({CLUSTER}, instance) (rate(isotherm_writes_refused_total[5m])) > 10"),
+    ("TransactionBlocksKeys", "critical", "1m", "a transaction has blocked a key for {{ $value | humanizeDuration }}",
+     f"max by ({CLUSTER}) (isotherm_transaction_oldest_intent_seconds) > 5"),
     ("ConsensusRestarts", "warning", "0s", "consensus instances fail repeatedly",
      "increase(isotherm_replica_rebuilds_total[15m]) > 3"),
     ("HistoryNotRemoved", "warning", "1h", "no history was removed for two days",

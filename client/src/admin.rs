@@ -100,6 +100,7 @@ mod status;
 mod transfer_leader;
 mod upgrade;
 mod users;
+mod waits;
 
 pub use backup::BackupPiece;
 pub use certificates::ReloadedCertificates;
@@ -117,6 +118,7 @@ pub use settings::Setting;
 pub use status::{ClusterHealth, ClusterStatus, Member, Redundancy, ReplicaCount};
 pub use upgrade::{ProcessKind, ProcessVersion, UpgradeStatus};
 pub use users::{User, UserToken};
+pub use waits::TransactionWaits;
 
 /// The administrative operations of a [`Client`].
 pub struct Admin<'a> {

@@ -77,7 +77,7 @@ pub use admin::{
     IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member, MetaMember, NodeIntent,
     NodeState, NodeStatus, Operation, OperationKind, OperationState, ProcessKind, ProcessVersion,
     RangeIndex, RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum,
-    ReplicaCount, Rule, Setting, SpanLoad, UpgradeStatus, User, UserToken,
+    ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits, UpgradeStatus, User, UserToken,
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};

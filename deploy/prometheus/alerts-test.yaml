@@ -152,3 +152,16 @@ tests:
         exp_samples:
           - { labels: '{alertname="IsothermAuditEventsDropped"}', value: 1 }
       - { expr: ALERTS, eval_time: 40m, exp_samples: [] }
+
+  - name: an old intent raises one alert, also when another node leads its range
+    interval: 1m
+    input_series:
+      - { series: isotherm_meta_is_leader, values: 1x30 }
+      - { series: 'isotherm_transaction_oldest_intent_seconds{instance="n1"}', values: 2x12 60x4 0x12 }
+      - { series: 'isotherm_transaction_oldest_intent_seconds{instance="n2"}', values: 0x17 300x12 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 10m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="IsothermTransactionBlocksKeys"}', value: 1 }

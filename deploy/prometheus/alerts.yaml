@@ -130,6 +130,14 @@ groups:
         annotations:
           summary: "{{ $value }} requests per second are refused"
           runbook: docs/book/operating/troubleshooting.md#isothermrequestsrefused
+      - alert: IsothermTransactionBlocksKeys
+        expr: max by (cluster, namespace) (isotherm_transaction_oldest_intent_seconds) > 5
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "a transaction has blocked a key for {{ $value | humanizeDuration }}"
+          runbook: docs/book/operating/troubleshooting.md#isothermtransactionblockskeys
       - alert: IsothermConsensusRestarts
         expr: increase(isotherm_replica_rebuilds_total[15m]) > 3
         for: 0s

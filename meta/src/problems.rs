@@ -8,6 +8,7 @@ use crate::replica_progress::ReplicaProgress;
 use crate::settings::Settings;
 use crate::state::{MetaState, NodeIntent};
 use isotherm_transport::Peers;
+use isotherm_types::limits::SHOWN_KEY_BYTES_MAX;
 use isotherm_types::{NodeId, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ const LINK_DOWN_AFTER: Duration = Duration::from_secs(2);
 /// Age in full hours above which a timestamp that a setting protects is reported. That of an interrupted backup
 /// expires at this age by default.
 const PROTECTED_HOURS: u64 = 24;
+/// An intent of this age is reported. Those of a dead coordinator end sooner, also with an election.
+const LONG_WAIT_MS: u64 = 5000;
 const ENABLE_SCHEDULER: &str =
     "no replica is added or removed until `isotherm config set scheduler.enabled true`";
 
@@ -78,6 +81,39 @@ fn catch_up_problem(ranges: &RangeCounts) -> Option<String> {
             names(ids, count)
         )
     })
+}
+
+/// The start of a key, without characters that a terminal would interpret.
+fn quoted(key: &[u8]) -> String {
+    let shown = &key[..key.len().min(SHOWN_KEY_BYTES_MAX)];
+    let more = if shown.len() < key.len() { "…" } else { "" };
+    match std::str::from_utf8(shown) {
+        Ok(text) => format!("{text:?}{more}"),
+        Err(_) => format!("b\"{}\"{more}", shown.escape_ascii()),
+    }
+}
+
+/// The oldest intent, if it should have been decided by now.
+fn wait_problem(view: &View<'_>) -> Option<String> {
+    let waits = view.longest_waits().into_iter().find(|waits| waits.oldest_ms >= LONG_WAIT_MS)?;
+    let home = view.state.ranges().locate(&waits.home)?.id;
+    let remedy = match view.live_leader(home) {
+        Some(node) => format!(
+            "which {node} leads; check that both ranges accept writes and that their leaders reach each other, or try \
+             `isotherm node drain {node}`"
+        ),
+        None => {
+            "which has no leader; start its nodes, or run `isotherm recover plan` if those are lost"
+                .to_owned()
+        }
+    };
+    Some(format!(
+        "a transaction has blocked key {} in {} for {} s: it waits for its home, key {} in {home}, {remedy}",
+        quoted(&waits.key),
+        waits.range,
+        waits.oldest_ms / 1000,
+        quoted(&waits.home),
+    ))
 }
 
 /// The oldest timestamp that a setting protects, if that keeps much history.
@@ -241,6 +277,7 @@ impl Problems {
         problems.extend(unavailable_problem(ranges));
         problems.extend(nodes.down());
         problems.extend(nodes.replaced());
+        problems.extend(wait_problem(view));
         problems.extend(degraded_problem(ranges, &settings));
         problems.extend(catch_up_problem(ranges));
         problems.extend(nodes.damaged_ranges());

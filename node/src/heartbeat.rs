@@ -13,15 +13,18 @@ use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::witness::Witness;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
-use isotherm_proto::internal::{HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest};
-use isotherm_rangestore::Store;
+use isotherm_proto::internal::{
+    HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest, TransactionWaits,
+};
+use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
 use isotherm_transport::{Incarnations, MetaLink, Peers};
-use isotherm_types::limits::DAMAGED_RANGES_MAX;
+use isotherm_types::limits::{DAMAGED_RANGES_MAX, WAITING_RANGES_MAX};
 use isotherm_types::{
     ClusterId, ClusterVersion, HibernateAfter, Incarnation, NodeId, RangeDescriptor, RangeId,
     ReadConfirm, Timestamp,
 };
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -173,6 +176,7 @@ impl Heartbeat {
             catalog_digest: catalog.digest.clone(),
             copy_revision: Some(catalog.revision),
             damaged_ranges: self.damaged_ranges(),
+            waits: self.longest_waits(),
             log_synced: self.log.synced_group(),
             high_water: Some(self.high_water.get().into()),
             registration: (!self.state.connected.load(Ordering::Acquire))
@@ -243,6 +247,24 @@ impl Heartbeat {
         // In the order of their names, so that the same definitions are recognized.
         let parsed = catalog.indexes.values().filter_map(|definition| definition.parse().ok());
         self.store.set_indexes(parsed.map(Arc::new).collect());
+    }
+
+    fn longest_waits(&self) -> Vec<TransactionWaits> {
+        let mut ranges = self.store.transaction_waits();
+        ranges.retain(|waits| waits.intents > 0);
+        ranges.sort_by_key(|waits| Reverse(waits.oldest_ms));
+        let message = |waits: RangeWaits| TransactionWaits {
+            range_id: waits.range.get(),
+            intents: waits.intents,
+            longest_queue: waits.longest_queue,
+            waiting_writes: waits.parked_writes,
+            waiting_reads: waits.waiting_reads,
+            oldest_ms: waits.oldest_ms,
+            key: waits.key,
+            home: waits.home,
+            ..TransactionWaits::default()
+        };
+        ranges.into_iter().take(WAITING_RANGES_MAX).map(message).collect()
     }
 
     fn damaged_ranges(&self) -> Vec<u64> {

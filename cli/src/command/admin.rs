@@ -1,6 +1,7 @@
 //! `status`, `range` and `config`.
 
 use super::node::{NODE_HEADER, node_row};
+use super::transaction_waits::{show_waits, waits_json};
 use super::{checksum, client, hot, operation};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
@@ -22,7 +23,12 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
     let (status, redundancy) = (&health.status, health.redundancy.as_ref());
     let healthy = status.is_healthy();
     match global.format() {
-        Format::Json => output::json(&console::status(&health))?,
+        Format::Json => {
+            let mut report = console::status(&health);
+            report["transaction_waits"] =
+                health.waits.iter().map(|waits| waits_json(global, waits)).collect();
+            output::json(&report)?;
+        }
         Format::Table => {
             output::line(if healthy { "healthy" } else { "NOT HEALTHY" })?;
             for problem in &status.problems {
@@ -57,6 +63,7 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
             }
             output::line("")?;
             output::table(&NODE_HEADER, status.nodes.iter().map(node_row).collect())?;
+            show_waits(global, &health.waits)?;
         }
     }
     if healthy { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }

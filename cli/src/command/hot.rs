@@ -1,10 +1,11 @@
 //! `hot` and `range explain`: the load of ranges and the decisions of the scheduler.
 
+use super::transaction_waits::{show_waits, waits_json};
 use super::{client, live};
 use crate::args::Global;
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use isotherm_client::{Client, Decision, HotRange, RangeLoad, Rule};
+use isotherm_client::{Client, Decision, HotRange, RangeLoad, Rule, TransactionWaits};
 use isotherm_console::json as console;
 use isotherm_types::RangeId;
 use serde_json::{Map, Value, json};
@@ -59,7 +60,7 @@ fn is_one_key(start: &[u8], end: &[u8]) -> bool {
     end.split_last().is_some_and(|(last, rest)| *last == 0 && rest == start)
 }
 
-fn hot_json(global: &Global, range: &HotRange) -> Value {
+fn hot_json(global: &Global, range: &HotRange, waits: &[TransactionWaits]) -> Value {
     let mut object = Map::new();
     object.insert("id".to_owned(), range.range.get().into());
     global.encoding().field(&mut object, "start", &range.start);
@@ -69,6 +70,8 @@ fn hot_json(global: &Global, range: &HotRange) -> Value {
     object.insert("load".to_owned(), console::load(&range.load));
     object.insert("keys".to_owned(), keys_json(global, &range.load));
     object.insert("decision".to_owned(), range.decision.as_ref().map(console::decision).into());
+    let own = waits.iter().find(|waits| waits.range == range.range);
+    object.insert("transaction_waits".to_owned(), own.map(|own| waits_json(global, own)).into());
     object.into()
 }
 
@@ -118,9 +121,9 @@ async fn show_hot(
     limit: u32,
     is_live: bool,
 ) -> Result<(), Failure> {
-    let hot = client.admin().hot(limit).await?;
+    let (hot, waits) = client.admin().hot_with_waits(limit).await?;
     match global.format() {
-        Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r)).collect())?,
+        Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r, &waits)).collect())?,
         Format::Table => {
             if is_live {
                 live::clear_screen()?;
@@ -129,6 +132,7 @@ async fn show_hot(
                 output::line("no range has load")?;
             }
             output::table(&HOT_HEADER, hot.iter().map(|r| hot_row(global, r)).collect())?;
+            show_waits(global, &waits)?;
         }
     }
     Ok(())

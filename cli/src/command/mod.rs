@@ -30,6 +30,7 @@ mod scan;
 mod signals;
 mod top;
 mod trace;
+mod transaction_waits;
 mod txn;
 mod upgrade;
 mod user;

@@ -1,5 +1,6 @@
 //! The hottest ranges of the cluster.
 
+use super::waits::{TransactionWaits, waits_of};
 use super::{Admin, Decision, RangeLoad};
 use crate::ClientError;
 use isotherm_proto::internal as pb;
@@ -25,6 +26,14 @@ pub struct HotRange {
 impl Admin<'_> {
     /// The hottest ranges, the hottest first. `limit` 0: twenty ranges.
     pub async fn hot(&self, limit: u32) -> Result<Vec<HotRange>, ClientError> {
+        Ok(self.hot_with_waits(limit).await?.0)
+    }
+
+    /// Like [`Self::hot`], and up to 16 ranges with unfinished transactions, the oldest first.
+    pub async fn hot_with_waits(
+        &self,
+        limit: u32,
+    ) -> Result<(Vec<HotRange>, Vec<TransactionWaits>), ClientError> {
         let response = ask_meta!(self, hot, pb::HotRequest { limit })?;
         let hot = response.ranges.into_iter().map(|range| HotRange {
             range: RangeId(range.range_id),
@@ -34,6 +43,6 @@ impl Admin<'_> {
             load: range.load.map(RangeLoad::from).unwrap_or_default(),
             decision: range.decision.map(Decision::from),
         });
-        Ok(hot.collect())
+        Ok((hot.collect(), waits_of(response.waits)))
     }
 }

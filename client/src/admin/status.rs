@@ -1,5 +1,6 @@
 //! The state of a cluster as a whole.
 
+use super::waits::{TransactionWaits, waits_of};
 use super::{Admin, NodeStatus};
 use crate::ClientError;
 use isotherm_proto::internal as pb;
@@ -84,6 +85,8 @@ pub struct ClusterHealth {
     pub redundancy: Option<Redundancy>,
     /// Progress towards the configured number of replicas; `None` in the same case.
     pub replicas: Option<ReplicaCount>,
+    /// Up to 16 ranges with unfinished transactions, the oldest first.
+    pub waits: Vec<TransactionWaits>,
 }
 
 impl Admin<'_> {
@@ -117,6 +120,7 @@ impl Admin<'_> {
             replicas_catching_up: r.replicas_catching_up,
             members_not_voting: r.members_not_voting.into_iter().map(NodeId).collect(),
         });
+        let waits = waits_of(status.waits);
         let status = ClusterStatus {
             cluster_id: ClusterId(status.cluster_id),
             bootstrapped: status.bootstrapped,
@@ -128,6 +132,6 @@ impl Admin<'_> {
             ranges_unavailable: status.ranges_unavailable,
             ranges_under_replicated: status.ranges_under_replicated,
         };
-        Ok(ClusterHealth { status, redundancy, replicas })
+        Ok(ClusterHealth { status, redundancy, replicas, waits })
     }
 }

@@ -133,6 +133,8 @@ pub const META_COPY_BYTES_MAX: usize = 1024 * 1024;
 pub const OPERATIONS_LISTED_MAX: usize = 200;
 /// Most hot ranges in one response.
 pub const HOT_MAX: usize = 1000;
+/// Most ranges with intents in a heartbeat, and in a report for operators.
+pub const WAITING_RANGES_MAX: usize = 16;
 /// Most descriptors in one heartbeat.
 pub const REPORTS_MAX: usize = 2000;
 /// Size limit for the descriptors in one heartbeat, in bytes. The last one may exceed it.

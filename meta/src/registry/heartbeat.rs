@@ -21,6 +21,24 @@ pub struct NodeReport {
     pub gone: Vec<RangeId>,
     /// Ranges whose replicas on the node cannot be read.
     pub damaged: Vec<RangeId>,
+    /// Of the ranges that the node leads, those with the oldest intents.
+    pub waits: Vec<Waits>,
+}
+
+/// The intents of a range, and the requests that wait for them.
+#[derive(Debug)]
+pub struct Waits {
+    pub range: RangeId,
+    pub intents: u64,
+    pub longest_queue: u64,
+    pub writes: u64,
+    pub reads: u64,
+    /// Age of the oldest undecided intent.
+    pub oldest_ms: u64,
+    /// Its key.
+    pub key: Key,
+    /// The first key of its transaction.
+    pub home: Key,
 }
 
 /// The fields of a heartbeat that concern the node as a whole.

@@ -24,7 +24,7 @@ mod view;
 
 pub(crate) use handle::Registry;
 pub use health::{RangeCounts, RangeHealth, is_quorum};
-pub use heartbeat::{Heartbeat, NodeReport, ReplicaReport};
+pub use heartbeat::{Heartbeat, NodeReport, ReplicaReport, Waits};
 pub use leaders::LeaderReport;
 pub use loads::Load;
 pub use node_state::NodeState;

@@ -1,6 +1,6 @@
 //! Everything that nodes have reported to one leader.
 
-use super::heartbeat::{Hosted, NodeReport};
+use super::heartbeat::{Hosted, NodeReport, Waits};
 use super::leaders::Leaders;
 use super::loads::Loads;
 use super::nodes::Nodes;
@@ -19,6 +19,8 @@ pub struct Reports {
     pub damaged_nodes: BTreeMap<NodeId, String>,
     /// For each node the ranges whose replicas there cannot be read.
     pub damaged_ranges: BTreeMap<NodeId, Vec<RangeId>>,
+    /// From the last heartbeat of each node.
+    pub waits: BTreeMap<NodeId, Vec<Waits>>,
     /// Nodes that wait because they know a newer state than the agreed one, with the version that each supports.
     pub ahead: BTreeMap<NodeId, ClusterVersion>,
 }
@@ -32,6 +34,7 @@ impl Reports {
             loads: Loads::default(),
             damaged_nodes: BTreeMap::new(),
             damaged_ranges: BTreeMap::new(),
+            waits: BTreeMap::new(),
             ahead: BTreeMap::new(),
         }
     }
@@ -40,6 +43,7 @@ impl Reports {
     pub fn register(&mut self, node: NodeId, incarnation: Incarnation, now: Instant) {
         self.nodes.register(node, incarnation, now);
         self.leaders.forget_node(node);
+        self.waits.remove(&node);
     }
 
     /// Notes a heartbeat, except for its descriptors. The caller has checked that it is from the last
@@ -50,6 +54,7 @@ impl Reports {
             self.register(node, report.incarnation, now);
         }
         self.nodes.note_heartbeat(node, report.heartbeat, now);
+        self.waits.insert(node, std::mem::take(&mut report.waits));
         self.damaged_nodes.remove(&node);
         if report.damaged.is_empty() {
             self.damaged_ranges.remove(&node);
@@ -96,6 +101,7 @@ impl Reports {
     /// Removes nodes that are no longer registered.
     pub fn forget_nodes(&mut self, is_registered: impl Fn(NodeId) -> bool) {
         self.nodes.retain(&is_registered);
+        self.waits.retain(|node, _| is_registered(*node));
         self.damaged_nodes.retain(|node, _| is_registered(*node));
         self.damaged_ranges.retain(|node, _| is_registered(*node));
     }
@@ -131,6 +137,7 @@ mod tests {
             loads: Vec::new(),
             gone: gone.to_vec(),
             damaged: Vec::new(),
+            waits: Vec::new(),
         }
     }
 

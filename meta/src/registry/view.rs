@@ -1,13 +1,15 @@
 //! The cluster at one moment: what is agreed, and what nodes report.
 
 use super::health::RangeCounts;
-use super::heartbeat::Hosted;
+use super::heartbeat::{Hosted, Waits};
 use super::node_state::NodeState;
 use super::reports::Reports;
 use crate::state::MetaState;
+use isotherm_types::limits::WAITING_RANGES_MAX;
 use isotherm_types::load::RangeLoad;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId};
 use parking_lot::{MutexGuard, RwLockReadGuard};
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::Instant;
 
@@ -63,6 +65,23 @@ impl View<'_> {
         let count = proofs.len();
         proofs.rotate_left(fastrand::usize(..count.max(1)).min(count));
         proofs
+    }
+
+    /// The node that leads `range`, unless it is down.
+    pub fn live_leader(&self, range: RangeId) -> Option<NodeId> {
+        let node = self.reports.leaders.of(range)?.node;
+        self.reports.nodes.state(node, self.now).counts_as_alive().then_some(node)
+    }
+
+    /// The ranges with the oldest intents, the oldest first. Reports of former leaders do not count.
+    pub fn longest_waits(&self) -> Vec<&Waits> {
+        let mut all: Vec<&Waits> = Vec::new();
+        for (node, ranges) in &self.reports.waits {
+            all.extend(ranges.iter().filter(|waits| self.live_leader(waits.range) == Some(*node)));
+        }
+        all.sort_by_key(|waits| Reverse(waits.oldest_ms));
+        all.truncate(WAITING_RANGES_MAX);
+        all
     }
 
     /// The ranges that use any CPU, the hottest first.

@@ -6,6 +6,7 @@ use super::error::invalid;
 use super::first_within::first_within;
 use super::grpc::Service;
 use super::loads;
+use super::waits::received_waits;
 use crate::registry::{HEARTBEAT, Heartbeat, LeaderReport, NodeReport, ReplicaReport};
 use crate::state::{MetaState, Revision, SEED_NUMBER};
 use isotherm_proto::internal as pb;
@@ -82,6 +83,7 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         loads: request.loads.into_iter().map(loads::received).collect(),
         gone: request.gone.into_iter().map(RangeId).collect(),
         damaged: damaged.map(RangeId).collect(),
+        waits: received_waits(&request.waits),
     })
 }
 

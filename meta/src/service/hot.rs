@@ -3,6 +3,7 @@
 use super::first_within::first_within;
 use super::grpc::Service;
 use super::loads::load_message;
+use super::waits::wait_messages;
 use crate::scheduling::JournalEntry;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
@@ -84,20 +85,26 @@ impl Service {
     pub(crate) fn hot(&self, request: pb::HotRequest) -> Result<pb::HotResponse, WireError> {
         self.parts.meta.leading()?;
         let view = self.parts.registry.view();
-        let nodes = &view.reports.nodes;
-        let is_alive = |node: &NodeId| nodes.state(*node, view.now).counts_as_alive();
-        let hot = view.hottest().into_iter().map(|(d, load)| {
-            let leader = view.reports.leaders.of(d.id).map(|l| l.node).filter(is_alive);
+        let waits = wait_messages(&view);
+        let mut hot: Vec<_> = view.hottest().into_iter().map(|(d, load)| (d, Some(load))).collect();
+        // A range in which everything waits has no load.
+        for waiting in waits.iter().filter_map(|w| view.state.ranges().get(RangeId(w.range_id))) {
+            if hot.iter().all(|(d, _)| d.id != waiting.id) {
+                hot.push((waiting, None));
+            }
+        }
+        let hot = hot.into_iter().map(|(d, load)| {
+            let leader = view.live_leader(d.id);
             let decision = self.parts.dispatcher.newest_decision(d.id);
             pb::HotRange {
                 range_id: d.id.get(),
                 start: d.span.start().clone(),
                 end: d.span.end().clone(),
                 leader_node: leader.map_or(0, NodeId::get),
-                load: Some(load_message(d.id, load, true)),
+                load: load.map(|load| load_message(d.id, load, true)),
                 decision: decision.as_ref().map(entry_message),
             }
         });
-        Ok(pb::HotResponse { error: None, ranges: listed(hot, request.limit) })
+        Ok(pb::HotResponse { error: None, ranges: listed(hot, request.limit), waits })
     }
 }

@@ -31,6 +31,7 @@ mod size_tests;
 mod status;
 mod timestamps;
 mod upgrade;
+mod waits;
 mod witness_client;
 
 pub use grpc::Service;

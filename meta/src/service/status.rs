@@ -2,6 +2,7 @@
 
 use super::addresses::member_list;
 use super::grpc::Service;
+use super::waits::wait_messages;
 use crate::can_stop::{member_obstacle, node_obstacle};
 use crate::parts::Parts;
 use crate::registry::{NodeState, View};
@@ -72,6 +73,7 @@ impl Service {
             ranges_total: ranges.total,
             ranges_unavailable: ranges.unavailable,
             ranges_under_replicated: ranges.under_replicated,
+            waits: wait_messages(&view),
             redundancy: Some(pb::Redundancy {
                 tolerated_node_failures: ranges.tolerated_failures,
                 tolerated_member_failures: self.parts.voters.tolerated_failures(not_voting.len()),

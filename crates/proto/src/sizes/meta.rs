@@ -9,7 +9,7 @@ use isotherm_types::limits::{
     LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX, NODES_MAX,
     OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX, REPLICAS_MAX, REPORTS_BYTES_MAX,
     SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, SHOWN_KEY_BYTES_MAX,
-    SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
+    SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX, WAITING_RANGES_MAX,
 };
 
 /// Length of the text that explains a setting.
@@ -57,6 +57,31 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.internal.v1.Decision.reason", Bytes(TEXT_BYTES_MAX), "meta/src/service/hot.rs"),
     ("isotherm.internal.v1.Decision.outcome", Bytes(TEXT_BYTES_MAX), "meta/src/service/hot.rs"),
     ("isotherm.internal.v1.HotResponse.ranges", Cut(LISTED_BYTES_MAX), "meta/src/service/hot.rs"),
+    (
+        "isotherm.internal.v1.HotResponse.waits",
+        Items(WAITING_RANGES_MAX),
+        "meta/src/registry/view.rs",
+    ),
+    (
+        "isotherm.internal.v1.StatusResponse.waits",
+        Items(WAITING_RANGES_MAX),
+        "meta/src/registry/view.rs",
+    ),
+    (
+        "isotherm.internal.v1.HeartbeatRequest.waits",
+        Items(WAITING_RANGES_MAX),
+        "node/src/heartbeat.rs",
+    ),
+    (
+        "isotherm.internal.v1.TransactionWaits.key",
+        Bytes(KEY_BYTES_MAX),
+        "meta/src/service/waits.rs",
+    ),
+    (
+        "isotherm.internal.v1.TransactionWaits.home",
+        Bytes(KEY_BYTES_MAX),
+        "meta/src/service/waits.rs",
+    ),
     ("isotherm.internal.v1.HotRange.start", Bytes(KEY_BYTES_MAX), "a bound of a range"),
     ("isotherm.internal.v1.HotRange.end", Bytes(KEY_BYTES_MAX), "a bound of a range"),
     (
