@@ -42,6 +42,15 @@ impl SurvivorRpc {
         })
     }
 
+    async fn attempts(
+        &self,
+        request: pb::ListAttemptsRequest,
+    ) -> Result<Vec<pb::AttemptCopy>, WireError> {
+        let ready = self.ready()?;
+        ready.check_cluster(request.cluster_id)?;
+        ready.store.attempts(request.after.unwrap_or_default()).await.map_err(wire_error)
+    }
+
     async fn force(&self, request: pb::ForceRangesRequest) -> Result<(), WireError> {
         let (ready, name) = (self.ready()?, request.name.unwrap_or_default());
         ready.check_cluster(name.cluster_id)?;
@@ -90,6 +99,18 @@ impl SurvivorService for SurvivorRpc {
             ..Default::default()
         };
         Ok(Response::new(listed.unwrap_or_else(failed)))
+    }
+
+    async fn list_attempts(
+        &self,
+        request: Request<pb::ListAttemptsRequest>,
+    ) -> Result<Response<pb::ListAttemptsResponse>, Status> {
+        Ok(Response::new(match self.attempts(request.into_inner()).await {
+            Ok(attempts) => pb::ListAttemptsResponse { error: None, attempts },
+            Err(error) => {
+                pb::ListAttemptsResponse { error: Some(error.into()), attempts: Vec::new() }
+            }
+        }))
     }
 
     async fn force_ranges(

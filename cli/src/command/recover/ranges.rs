@@ -4,7 +4,9 @@ use crate::args::Global;
 use crate::command::data::confirm;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
 use crate::output::{self, Format};
-use isotherm_recovery::ranges::{Piece, Plan, Progress, RangeRecovery, RecoveryError};
+use isotherm_recovery::ranges::{
+    DoubtfulTransaction, LostPart, Piece, Plan, Progress, RangeRecovery, RecoveryError,
+};
 use serde_json::json;
 use std::fs::File;
 use std::io::Read;
@@ -12,6 +14,8 @@ use std::path::Path;
 
 /// Enough for the largest number of ranges with bounds of a kilobyte.
 const FILE_BYTES_MAX: u64 = 512 << 20;
+/// Most transactions that `plan` prints, so that its ranges stay in view. Its file has all.
+const TRANSACTIONS_SHOWN: usize = 20;
 
 impl From<RecoveryError> for Failure {
     fn from(error: RecoveryError) -> Self {
@@ -88,10 +92,43 @@ pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
         &["FROM", "TO", "CONTINUES FROM", "MAY LACK"],
         plan.pieces.iter().map(row).collect(),
     )?;
+    show_transactions(global, &plan, TRANSACTIONS_SHOWN)?;
     output::line(&format!(
         "Nothing was changed. `isotherm recover apply {name}` will {}.",
         effect(&plan)
     ))
+}
+
+fn show_transactions(global: &Global, plan: &Plan, limit: usize) -> Result<(), Failure> {
+    let (encoding, count) = (global.encoding(), plan.transactions.len());
+    let row = |transaction: &DoubtfulTransaction| {
+        let lost = match transaction.lost {
+            LostPart::Home => "home",
+            LostPart::Participant => "participant",
+        };
+        let keys: Vec<_> = transaction.keys.iter().map(|key| encoding.show(key)).collect();
+        vec![
+            transaction.time().unwrap_or_default(),
+            lost.to_owned(),
+            encoding.show(&transaction.home),
+            keys.join("\n"),
+        ]
+    };
+    if count > 0 {
+        output::line(&format!(
+            "{} may have committed, and yet be missing wholly or in part. Check these keys after the recovery:",
+            output::count(count, "transaction")
+        ))?;
+        let rows = plan.transactions.iter().take(limit).map(row).collect();
+        output::table(&["TIME", "LOST", "HOME KEY", "OTHER KEYS"], rows)?;
+    }
+    if count > limit {
+        output::line(&format!("The file lists {} more.", count - limit))?;
+    }
+    if plan.omits_transactions {
+        output::line("Not all transactions in doubt could be listed.")?;
+    }
+    Ok(())
 }
 
 fn effect(plan: &Plan) -> String {
@@ -100,8 +137,12 @@ fn effect(plan: &Plan) -> String {
         0 => String::new(),
         count => format!("delete {}, ", output::count(count, "damaged replica")),
     };
+    let doubtful = match plan.transactions.len() {
+        0 => String::new(),
+        count => format!("end {} in doubt, ", output::count(count, "transaction")),
+    };
     format!(
-        "exclude {} for ever, {damaged}continue {} that may lack writes, and leave {} empty",
+        "exclude {} for ever, {damaged}{doubtful}continue {} that may lack writes, and leave {} empty",
         if lost.is_empty() { "no further node".to_owned() } else { lost.join(", ") },
         output::count(plan.pieces.len() - plan.emptied(), "range"),
         output::count(plan.emptied(), "span"),
@@ -114,6 +155,8 @@ fn report(file: &Path, plan: &Plan, has_changed: bool) -> Result<(), Failure> {
         "lost_nodes": plan.lost,
         "ranges": plan.pieces.len() - plan.emptied(),
         "spans_without_copy": plan.emptied(),
+        "transactions_in_doubt": plan.transactions_json(),
+        "omits_transactions": plan.omits_transactions,
         "changed": has_changed,
     }))
 }
@@ -124,9 +167,13 @@ pub async fn apply(
     allow_empty: bool,
     yes: bool,
 ) -> Result<(), Failure> {
-    let (plan, recovery) = (read(file)?, recovery(global));
+    let (mut plan, recovery) = (read(file)?, recovery(global));
     let is_due = recovery.check(&plan, allow_empty).await? != Progress::Complete;
     if is_due {
+        plan = recovery.refresh(&plan).await?;
+        if global.format() == Format::Table {
+            show_transactions(global, &plan, usize::MAX)?;
+        }
         confirm(&effect(&plan), yes)?;
         recovery.apply(&plan, allow_empty).await.map_err(|error| match error {
             RecoveryError::Unavailable(why) => RecoveryError::Unavailable(format!(

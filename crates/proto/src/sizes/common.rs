@@ -1,11 +1,12 @@
 //! Limits on the messages that several services use, and sizes that messages of several services have.
 
-use super::bound::Bound::{Bytes, Items};
+use super::bound::Bound::{Bytes, Cut, Items, Within};
 use super::bound::{FieldLimit, MessageLimit};
 use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BATCH_OPS_MAX, BOUND_BYTES_MAX, ERROR_DESCRIPTORS_MAX, KEY_BYTES_MAX,
-    NODES_MAX, RECOVERY_RANGES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_BYTES_MAX,
-    SCAN_PAGE_KEYS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX,
+    LISTED_BYTES_MAX, NODES_MAX, RECOVERY_RANGES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX,
+    SCAN_PAGE_BYTES_MAX, SCAN_PAGE_KEYS_MAX, TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX,
+    TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX,
 };
 
 /// A keyword from a fixed set.
@@ -22,6 +23,8 @@ pub(super) const PAGE: usize =
     SCAN_PAGE_BYTES_MAX + KEY_BYTES_MAX + VALUE_BYTES_MAX + SCAN_PAGE_KEYS_MAX as usize * 40;
 /// A range descriptor, whose bounds are keys.
 pub(super) const DESCRIPTOR: usize = 2 * (KEY_BYTES_MAX + 3) + REPLICAS_MAX * 26 + 64;
+/// The keys of a transaction, each with a tag and a length.
+const TRANSACTION_KEYS: usize = TRANSACTION_BYTES_MAX + TRANSACTION_KEYS_MAX * 3;
 
 pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.internal.v1.RecoveryState.excluded", Items(NODES_MAX), "meta/src/state/recovery.rs"),
@@ -54,6 +57,27 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.ForceRangesRequest.ranges",
         Items(RECOVERY_RANGES_MAX),
         "node/src/service/survivor.rs",
+    ),
+    (
+        "isotherm.internal.v1.ListAttemptsResponse.attempts",
+        Cut(LISTED_BYTES_MAX),
+        "crates/rangestore/src/store/force.rs",
+    ),
+    ("isotherm.internal.v1.AttemptCopy.home", Bytes(KEY_BYTES_MAX), "a key that was used"),
+    (
+        "isotherm.internal.v1.AttemptCopy.undecided",
+        Within(TRANSACTION_KEYS),
+        "keys of one transaction",
+    ),
+    (
+        "isotherm.internal.v1.AttemptCopy.resolved",
+        Within(TRANSACTION_KEYS),
+        "keys of one transaction",
+    ),
+    (
+        "isotherm.internal.v1.AttemptCopy.others",
+        Within(TRANSACTION_KEYS),
+        "keys of one transaction",
     ),
     ("isotherm.internal.v1.KeyRange.start", Bytes(BOUND_BYTES_MAX), "node/src/service/convert.rs"),
     ("isotherm.internal.v1.KeyRange.end", Bytes(BOUND_BYTES_MAX), "node/src/service/convert.rs"),

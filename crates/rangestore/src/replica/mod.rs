@@ -23,6 +23,7 @@
 //! | `membership_change.rs`, `merge.rs` | changes of the members; merges with a neighbour |
 //! | `hibernation.rs`, `sleep.rs`, `wake.rs` | stops the Raft clock of idle replicas |
 //! | `tail.rs` | the entries that are not applied, for a recovery |
+//! | `tail_attempts.rs` | the transactions that a recovery may leave incomplete |
 //! | `snapshot/` | sending, receiving and installing the whole state |
 //! | `damage.rs`, `lossy.rs`, `tombstone.rs` | replicas that cannot be read, lost entries, or were removed |
 
@@ -64,6 +65,7 @@ mod suite_tests;
 mod supervise;
 mod sweep;
 mod tail;
+mod tail_attempts;
 #[cfg(test)]
 mod test_access;
 mod tombstone;

@@ -104,7 +104,7 @@ impl Replica {
     }
 
     /// Visits the entries after `index` that the log has now.
-    fn visit_after(
+    pub(super) fn visit_after(
         &self,
         mut index: u64,
         mut visit: impl FnMut(Step) -> io::Result<()>,

@@ -9,15 +9,19 @@ use crate::context::{RangeError, StoreContext, StoreEvent};
 use crate::replica::{Replica, clear_away};
 use isotherm_proto::internal as pb;
 use isotherm_rangestate::state::{ReplicaState, SessionMemory};
+use isotherm_rangestate::txn::AttemptId;
 use isotherm_storage::{DataBatch, StateKind};
-use isotherm_types::limits::{ADMIN_TIMEOUT, RECOVERY_RANGES_MAX};
+use isotherm_types::limits::{ADMIN_TIMEOUT, LISTED_BYTES_MAX, RECOVERY_RANGES_MAX};
 use isotherm_types::{ClusterVersion, KeyRange, RangeDescriptor, RangeId, Timestamp};
+use prost::Message;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Most attempts of transactions in one response.
+const ATTEMPTS_MAX: usize = 4096;
 
 /// A range that a recovery creates.
 #[derive(Debug, Clone)]
@@ -46,6 +50,34 @@ impl Store {
         replicas.sort_by_key(|replica| replica.range);
         replicas.truncate(RECOVERY_RANGES_MAX);
         blocking(move || replicas.iter().map(Replica::describe_copy).collect()).await
+    }
+
+    /// Describes the next attempts of transactions that replicas know of, in ascending order of range and id.
+    pub async fn attempts(
+        &self,
+        after: pb::AttemptPlace,
+    ) -> Result<Vec<pb::AttemptCopy>, RangeError> {
+        let _turn = self.forcing.lock().await;
+        let (first, last_id) = (RangeId(after.range_id), AttemptId(after.high, after.low));
+        let mut replicas = self.replicas.select(|replica| replica.range >= first);
+        replicas.sort_by_key(|replica| replica.range);
+        blocking(move || {
+            let (mut page, mut bytes) = (Vec::new(), 0);
+            for replica in replicas.iter().filter(|replica| replica.has_rows()) {
+                let after = (replica.range == first).then_some(last_id);
+                // One more than fits, so that a page never goes on to the next replica too early.
+                for attempt in replica.describe_attempts(after, ATTEMPTS_MAX + 1)? {
+                    bytes += attempt.encoded_len();
+                    if page.len() == ATTEMPTS_MAX || (bytes > LISTED_BYTES_MAX && !page.is_empty())
+                    {
+                        return Ok(page);
+                    }
+                    page.push(attempt);
+                }
+            }
+            Ok(page)
+        })
+        .await
     }
 
     /// Creates `ranges`, which are in key order. Rows of their sources that none of them gets are deleted. The caller

@@ -221,6 +221,20 @@ pub(super) async fn survey(
     Ok(survey)
 }
 
+/// The next attempts of transactions that `node` knows of; empty after the last one.
+pub(super) async fn attempts(
+    link: &MetaLink,
+    node: &pb::RecoveryNode,
+    after: Option<pb::AttemptPlace>,
+) -> Result<Vec<pb::AttemptCopy>, RecoveryError> {
+    let mut client = SurvivorServiceClient::new(connect(link, &node.address)?)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let call = client.list_attempts(pb::ListAttemptsRequest { cluster_id: link.cluster(), after });
+    let page = within(NODE_TIMEOUT, &node.address, call).await?;
+    check(node, page.error)?;
+    Ok(page.attempts)
+}
+
 /// Sends `node` one request for each batch. With an empty batch it only stores the exclusions.
 pub(super) async fn force(
     link: &MetaLink,

@@ -5,6 +5,7 @@ use isotherm_fuzz::fuzz;
 
 const SAMPLE: &str = r#"{"format": 1, "cluster": "7", "follows_plan": "0", "lost_nodes": [2, 3],
 "ranges": [{"range": 1, "from": "", "to": "m", "continues_on_node": 1, "writes_may_be_missing_after": "2026-01-02T03:04:05.678Z"}],
+"transactions_in_doubt": [{"id": "1f", "lost": "home", "home": "a", "keys": ["x", {"hex": "ff"}], "may_have_committed_after": null}],
 "spans_without_copy": [{"from": {"hex": "ff00"}, "to": ""}]}"#;
 
 #[test]

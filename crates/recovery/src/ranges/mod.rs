@@ -5,6 +5,7 @@
 //! | `steps.rs` | makes, checks and applies plans |
 //! | `calls.rs` | requests to the meta service and to the nodes |
 //! | `planner.rs` | which copy continues which keys; a pure function |
+//! | `transactions.rs` | which transactions may stay incomplete; a pure function |
 //! | `plan.rs` | a plan, and its file |
 
 mod calls;
@@ -16,8 +17,11 @@ mod planner;
 #[cfg(test)]
 mod planner_tests;
 mod steps;
+mod transactions;
+#[cfg(test)]
+mod transactions_tests;
 
 pub use calls::exclusions_of;
 pub use error::RecoveryError;
-pub use plan::{DamagedCopy, Piece, Plan, Survivor};
+pub use plan::{DamagedCopy, DoubtfulTransaction, LostPart, Piece, Plan, Survivor};
 pub use steps::{Progress, RangeRecovery};

@@ -22,6 +22,43 @@ pub struct Plan {
     pub pieces: Vec<Piece>,
     /// The damaged replicas that it deletes.
     pub damaged: BTreeSet<DamagedCopy>,
+    /// The transactions that it may leave incomplete. Only a report: neither its id nor its validity depends on them.
+    pub transactions: Vec<DoubtfulTransaction>,
+    /// Whether there were too many of them to list, or a node could not list its own.
+    pub omits_transactions: bool,
+}
+
+/// A transaction that may have committed, although some of its keys do not get its writes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DoubtfulTransaction {
+    /// Identifies its attempt.
+    pub id: u128,
+    /// Why it is in doubt.
+    pub lost: LostPart,
+    /// Its first key.
+    pub home: Key,
+    /// The known keys that may lack its writes, ascending.
+    pub keys: Vec<Key>,
+    /// If it has committed, then later. Whole milliseconds.
+    pub after: Timestamp,
+}
+
+impl DoubtfulTransaction {
+    /// [`Self::after`] in RFC 3339.
+    pub fn time(&self) -> Option<String> {
+        rfc3339(self.after)
+    }
+}
+
+/// Which range of a transaction has lost its quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LostPart {
+    /// The one that decides. The transaction is aborted unless the log of the survivor commits it.
+    Home,
+    /// Another one. It lacks the intents, or a decision that the home no longer has.
+    Participant,
 }
 
 /// A replica that cannot continue, although some of its rows may be readable.
@@ -60,11 +97,15 @@ pub struct Survivor {
 impl Survivor {
     /// [`Self::complete_until`] in RFC 3339; `None` if the replica has applied no write.
     pub fn time(&self) -> Option<String> {
-        let ms = self.complete_until.physical_ms();
-        (ms > 0).then(|| {
-            humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
-        })
+        rfc3339(self.complete_until)
     }
+}
+
+fn rfc3339(ts: Timestamp) -> Option<String> {
+    let ms = ts.physical_ms();
+    (ms > 0).then(|| {
+        humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
+    })
 }
 
 /// Large numbers are text, because many readers of JSON round them.
@@ -79,6 +120,42 @@ struct File {
     spans_without_copy: Vec<Emptied>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     damaged_copies_to_delete: BTreeSet<DamagedCopy>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    transactions_in_doubt: Vec<Doubtful>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    omits_transactions: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Doubtful {
+    id: String,
+    lost: LostPart,
+    home: Bound,
+    keys: Vec<Bound>,
+    may_have_committed_after: Option<String>,
+}
+
+impl Doubtful {
+    fn of(transaction: &DoubtfulTransaction) -> Self {
+        Self {
+            id: format!("{:032x}", transaction.id),
+            lost: transaction.lost,
+            home: Bound::of(&transaction.home),
+            keys: transaction.keys.iter().map(|key| Bound::of(key)).collect(),
+            may_have_committed_after: transaction.time(),
+        }
+    }
+
+    fn read(self) -> Result<DoubtfulTransaction, RecoveryError> {
+        Ok(DoubtfulTransaction {
+            id: u128::from_str_radix(&self.id, 16).map_err(unreadable)?,
+            lost: self.lost,
+            home: self.home.key()?,
+            keys: self.keys.into_iter().map(Bound::key).collect::<Result<_, _>>()?,
+            after: timestamp(self.may_have_committed_after)?,
+        })
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -133,9 +210,9 @@ fn timestamp(time: Option<String>) -> Result<Timestamp, RecoveryError> {
 }
 
 impl Plan {
-    /// Identifies the content; never 0.
+    /// Identifies what it does; never 0.
     pub fn id(&self) -> u64 {
-        xxhash_rust::xxh3::xxh3_64(self.to_json().as_bytes()).max(1)
+        xxhash_rust::xxh3::xxh3_64(self.json_with(&[], false).as_bytes()).max(1)
     }
 
     /// Number of pieces without a copy.
@@ -145,6 +222,15 @@ impl Plan {
 
     /// The content of its file.
     pub fn to_json(&self) -> String {
+        self.json_with(&self.transactions, self.omits_transactions)
+    }
+
+    /// Its transactions as the file lists them.
+    pub fn transactions_json(&self) -> serde_json::Value {
+        self.transactions.iter().map(|one| serde_json::json!(Doubtful::of(one))).collect()
+    }
+
+    fn json_with(&self, transactions: &[DoubtfulTransaction], omits_transactions: bool) -> String {
         let mut file = File {
             format: FORMAT,
             cluster: self.cluster.get().to_string(),
@@ -153,6 +239,8 @@ impl Plan {
             ranges: Vec::new(),
             spans_without_copy: Vec::new(),
             damaged_copies_to_delete: self.damaged.clone(),
+            transactions_in_doubt: transactions.iter().map(Doubtful::of).collect(),
+            omits_transactions,
         };
         for Piece { span, survivor } in &self.pieces {
             let (from, to) = (Bound::of(span.start()), Bound::of(span.end()));
@@ -212,6 +300,12 @@ impl Plan {
             lost: file.lost_nodes,
             pieces,
             damaged: file.damaged_copies_to_delete,
+            transactions: file
+                .transactions_in_doubt
+                .into_iter()
+                .map(Doubtful::read)
+                .collect::<Result<_, _>>()?,
+            omits_transactions: file.omits_transactions,
         })
     }
 

@@ -240,6 +240,8 @@ fn damaged_copy_is_deleted_only_by_a_plan_that_names_it() {
         lost: found.absent,
         pieces: found.pieces,
         damaged: found.damaged,
+        transactions: Vec::new(),
+        omits_transactions: false,
     };
     assert_eq!(plan.emptied(), 1);
     let mut read = Plan::from_json(plan.to_json().as_bytes()).unwrap();

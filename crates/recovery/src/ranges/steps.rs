@@ -3,10 +3,11 @@
 //! No progress is stored. Every attempt plans again from what the nodes have, and does what is left if the operator's plan
 //! includes that. So any process can fail at any step.
 
-use super::calls::{MetaCall, NODES_AT_ONCE, ask_meta, force, survey};
+use super::calls::{MetaCall, NODES_AT_ONCE, ask_meta, attempts, force, survey};
 use super::error::RecoveryError;
 use super::plan::Plan;
-use super::planner::{Layout, layout, map_changes, unsettled};
+use super::planner::{Layout, Survey, layout, map_changes, unsettled};
+use super::transactions::{Attempts, lower_times};
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join_all};
 use isotherm_proto::internal as pb;
@@ -45,6 +46,8 @@ struct Situation {
     map: RangeMap,
     responding: BTreeSet<NodeId>,
     layout: Layout,
+    /// For each intact range the node with the latest log.
+    latest: BTreeMap<RangeId, NodeId>,
     /// What is left to do.
     needed: Plan,
 }
@@ -68,6 +71,12 @@ impl RangeRecovery {
             Some(_) => Progress::New,
         };
         check_emptied(plan, allow_empty).map(|()| progress)
+    }
+
+    /// The same plan, with the transactions added that have come into doubt since it was made. Call it before
+    /// [`Self::apply`], after which their intents and records vanish. Changes nothing.
+    pub async fn refresh(&self, plan: &Plan) -> Result<Plan, RecoveryError> {
+        self.repeat(|| self.refresh_once(plan).boxed()).await
     }
 
     /// Executes what is left of `plan`. Afterwards every key is in a range with a quorum, and the scheduler adds replicas.
@@ -127,8 +136,56 @@ impl RangeRecovery {
             lost,
             pieces: layout.pieces.clone(),
             damaged: layout.damaged.clone(),
+            transactions: Vec::new(),
+            omits_transactions: false,
         };
-        Ok(Situation { state, map: survey.map, responding: survey.responding, layout, needed })
+        let latest = latest_logs(&survey, &layout);
+        Ok(Situation {
+            state,
+            map: survey.map,
+            responding: survey.responding,
+            layout,
+            latest,
+            needed,
+        })
+    }
+
+    /// Adds the transactions to `plan` that are in doubt `now`. Those that it has stay: a part of it may be applied.
+    async fn add_transactions(
+        &self,
+        now: &Situation,
+        mut plan: Plan,
+    ) -> Result<Plan, RecoveryError> {
+        let mut found = Attempts::new(&now.needed.pieces, &now.latest);
+        for node in &now.state.nodes {
+            let (id, mut after) = (NodeId(node.id), None);
+            while now.responding.contains(&id) && !found.is_full() {
+                let page = match attempts(&self.link, node, after).await {
+                    Ok(page) => page,
+                    Err(error @ RecoveryError::Unavailable(_)) => return Err(error),
+                    // A report must not prevent the recovery.
+                    Err(_) => {
+                        plan.omits_transactions = true;
+                        break;
+                    }
+                };
+                page.iter().for_each(|copy| found.add(id, copy));
+                after = page.last().and_then(|copy| copy.place);
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        let listed: BTreeSet<u128> = plan.transactions.iter().map(|one| one.id).collect();
+        plan.transactions
+            .extend(found.in_doubt().into_iter().filter(|one| !listed.contains(&one.id)));
+        plan.omits_transactions |= found.is_full();
+        Ok(plan)
+    }
+
+    async fn refresh_once(&self, plan: &Plan) -> Result<Plan, RecoveryError> {
+        let Some(now) = self.compare(plan).await? else { return Ok(plan.clone()) };
+        self.add_transactions(&now, plan.clone()).await
     }
 
     async fn plan_once(&self) -> Result<Plan, RecoveryError> {
@@ -141,12 +198,15 @@ impl RangeRecovery {
         }
         // Nodes respond at different moments, so the child of a split can be missing once.
         tokio::time::sleep(PAUSE).await;
-        let again = self.look(state).await?.needed;
+        let now = self.look(state).await?;
+        let again = now.needed.clone();
         needed
             .check_includes(&again)
             .and_then(|()| again.check_includes(&needed))
             .map_err(|_| unsettled())?;
-        Ok(again)
+        let mut plan = self.add_transactions(&now, again).await?;
+        lower_times(&mut plan.pieces, &plan.transactions);
+        Ok(plan)
     }
 
     /// The situation, if `plan` fits it. `None`: the plan is complete.
@@ -183,7 +243,7 @@ impl RangeRecovery {
         let Some(now) = self.compare(plan).await? else { return Ok(()) };
         check_emptied(plan, allow_empty)?;
         let id = plan.id();
-        let state = self.ask(id, begin(&now.needed)).await?;
+        let state = self.ask(id, begin(&now.needed, plan)).await?;
         after_step(1)?;
         let only_exclusions =
             state.nodes.iter().map(|node| (NodeId(node.id), vec![Vec::new()])).collect();
@@ -191,7 +251,7 @@ impl RangeRecovery {
         after_step(2)?;
         // Until now a lost node could return and change the copies.
         let Some(now) = self.compare(plan).await? else { return Ok(()) };
-        let first = self.ask(id, begin(&now.needed)).await?.first_range_id;
+        let first = self.ask(id, begin(&now.needed, plan)).await?.first_range_id;
         self.force_all(id, &now.state.nodes, orders(&now, first)).await?;
         after_step(3)
     }
@@ -232,6 +292,20 @@ impl RangeRecovery {
     }
 }
 
+fn latest_logs(survey: &Survey, layout: &Layout) -> BTreeMap<RangeId, NodeId> {
+    let intact: BTreeSet<RangeId> = layout.intact.iter().map(|range| range.id).collect();
+    let mut copies: Vec<_> = survey
+        .replicas
+        .iter()
+        .filter(|copy| copy.has_rows && intact.contains(&copy.applied.id))
+        .collect();
+    // The last one of each range stays in the map.
+    copies.sort_by_key(|copy| (copy.last, copy.applied_ts));
+    let mut latest = BTreeMap::new();
+    latest.extend(copies.iter().map(|copy| (copy.applied.id, copy.node)));
+    latest
+}
+
 fn check_emptied(plan: &Plan, allow_empty: bool) -> Result<(), RecoveryError> {
     match plan.emptied() {
         spans if spans > 0 && !allow_empty => Err(RecoveryError::NoCopy(spans)),
@@ -246,12 +320,13 @@ fn after_step(step: u64) -> Result<(), RecoveryError> {
     }
 }
 
-fn begin(needed: &Plan) -> MetaCall {
+fn begin(needed: &Plan, plan: &Plan) -> MetaCall {
     let (pieces, emptied) = (&needed.pieces, needed.emptied());
     let times = pieces
         .iter()
         .filter_map(|piece| piece.survivor)
-        .map(|survivor| survivor.complete_until.get());
+        .map(|survivor| survivor.complete_until.get())
+        .chain(plan.transactions.iter().map(|transaction| transaction.after.get()));
     let ends = pieces.first().zip(pieces.last());
     MetaCall::Begin(pb::BeginRecoveryRequest {
         name: None,
