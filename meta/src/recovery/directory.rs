@@ -34,6 +34,7 @@ async fn blocking<T: Send + 'static>(
 /// Changes nothing. The directory need not exist.
 pub(super) async fn read(path: PathBuf) -> Result<Remains, RecoveryError> {
     blocking(move || {
+        DataDir::refuse_foreign(&path)?;
         if !path.join("FORMAT").try_exists()? {
             return Ok(Remains::default());
         }

@@ -49,12 +49,7 @@ impl DataDir {
         let path = path.into();
         fs::create_dir_all(&path).map_err(StorageError::at(&path))?;
         // Checked before any file is created: a directory with other files stays unchanged.
-        let format = small_files::format_path(&path);
-        let has_format = || format.try_exists().map_err(StorageError::at(&format));
-        // Another process may be creating its files right now: then the directory is in use, not foreign.
-        if !has_format()? && !is_unused(&path)? && !has_format()? {
-            return Err(foreign(&path));
-        }
+        Self::refuse_foreign(&path)?;
         let lock_path = path.join("LOCK");
         let lock = File::options()
             .create(true)
@@ -77,6 +72,20 @@ impl DataDir {
         }
         *dir.identity.lock() = small_files::identity(&dir.path)?;
         Ok(dir)
+    }
+
+    /// Fails if `path` exists, and is neither empty nor a data directory. Changes nothing.
+    pub fn refuse_foreign(path: &Path) -> Result<()> {
+        if !path.try_exists().map_err(StorageError::at(path))? {
+            return Ok(());
+        }
+        let format = small_files::format_path(path);
+        let has_format = || format.try_exists().map_err(StorageError::at(&format));
+        // Another process may be creating its files right now: then the directory is in use, not foreign.
+        if !has_format()? && !is_unused(path)? && !has_format()? {
+            return Err(foreign(path));
+        }
+        Ok(())
     }
 
     /// Path of the data directory.
