@@ -1,6 +1,7 @@
 //! Tests of the whole product: its commands, clusters of real processes, and its documents.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout)]
 
+mod abandoned_transactions;
 mod admission;
 mod aggregates_exact;
 mod api_pages;
@@ -23,6 +24,7 @@ mod deploy_files;
 mod documents;
 mod examples;
 mod failed_syncs;
+mod foreign_directory;
 mod foreign_members;
 mod full_and_hanging_disks;
 mod gateway;

@@ -131,7 +131,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
     ),
     (
         "isotherm.internal.v1.SurvivorService",
-        &[("ListCopies", Role::Admin), ("ForceRanges", Role::Admin)],
+        &[("ListCopies", Role::Admin), ("ListAttempts", Role::Admin), ("ForceRanges", Role::Admin)],
     ),
     ("isotherm.internal.v1.RaftService", &[("Link", Role::Node), ("Snapshot", Role::Node)]),
     ("grpc.health.v1.Health", &[("Check", Role::Client), ("Watch", Role::Client)]),
