@@ -96,7 +96,7 @@ fn group(result: &GroupResult) -> Result<(String, (u64, i64)), OpError> {
 }
 
 /// An internal error may occur before or after a write was applied, so it is not definite.
-fn op_error(error: ClientError) -> OpError {
+pub(crate) fn op_error(error: ClientError) -> OpError {
     let text = format!("{:?}: {error}", error.kind);
     if matches!(error.kind, ErrorKind::Invalid | ErrorKind::TooLarge) {
         OpError::Rejected(text)
@@ -108,7 +108,7 @@ fn op_error(error: ClientError) -> OpError {
 }
 
 /// Workloads write only text; the checkers report anything else as a value that was never written.
-fn text(bytes: &Bytes) -> String {
+pub(crate) fn text(bytes: &Bytes) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 

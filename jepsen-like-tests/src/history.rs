@@ -12,6 +12,8 @@
 //! key number n is n. To save memory, its many scans of all keys are not written out: a `scan` lists
 //! the numbers as runs, `{"numbers":[[0,41],[43,50]]}`, other rows as `"others":{key:value}`, and the first two rows that were not in order as
 //! `"unordered":[key,key]`.
+//!
+//! The workloads about transactions and expiry record the types of the module `transaction`.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Write};
@@ -57,6 +59,18 @@ pub enum Function {
     Sum,
     /// Several increments that take effect together.
     Txn,
+    /// A transaction in one request.
+    Transact,
+    /// One write of the kinds that transactions have, outside of a transaction.
+    Execute,
+    /// An interactive transaction that writes.
+    Update,
+    /// An interactive transaction that only reads.
+    View,
+    /// Reads a key with its deadline.
+    Entry,
+    /// Scans and totals all keys at one timestamp.
+    Snapshot,
 }
 
 impl Function {
@@ -71,12 +85,19 @@ impl Function {
             Function::Scan => "scan",
             Function::Sum => "sum",
             Function::Txn => "txn",
+            Function::Transact => "transact",
+            Function::Execute => "execute",
+            Function::Update => "update",
+            Function::View => "view",
+            Function::Entry => "entry",
+            Function::Snapshot => "snapshot",
         }
     }
 
     /// Whether the operation changes nothing.
     pub fn is_read(self) -> bool {
         matches!(self, Function::Read | Function::Scan | Function::Sum)
+            || matches!(self, Function::View | Function::Entry | Function::Snapshot)
     }
 }
 

@@ -16,11 +16,13 @@ pub mod aftermath;
 mod availability;
 pub mod check;
 pub mod cluster_target;
+mod cluster_transactions;
 mod disk_watch;
 mod evidence;
 pub mod history;
 pub mod lives;
 pub mod matrix;
+mod model;
 pub mod nemesis;
 pub mod operation;
 pub mod options;
@@ -29,6 +31,7 @@ pub mod report;
 pub mod run;
 mod runs;
 pub mod target;
+pub mod transaction;
 pub mod workload;
 
 #[cfg(test)]

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use isotherm_types::{Key, KeyRange, limits};
+use isotherm_types::{Key, KeyRange, Timestamp, limits};
 use parking_lot::Mutex;
 
-use crate::target::{CasResult, OpError, Target, Totals};
+use crate::model::Model;
+use crate::target::{CasResult, OpError, Target, Totals, TransactionTarget};
+use crate::transaction::{Change, Decision, Method, Row, Sending, Snapshot, Step};
 
 /// Defect of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,9 +56,18 @@ struct State {
     /// The versions of each key, from the oldest to the newest.
     versions: BTreeMap<String, Vec<Version>>,
     operations: u64,
+    /// The rows of the workloads that see timestamps and deadlines.
+    model: Model,
+    /// The outcomes of transactions by request id.
+    decisions: BTreeMap<u128, Decision>,
 }
 
 impl State {
+    /// The timestamp for the model: each operation takes a millisecond.
+    fn now(&self) -> u64 {
+        Timestamp::from_physical_ms(self.operations).get()
+    }
+
     fn get(&self, key: &str) -> Option<String> {
         self.versions.get(key)?.last()?.1.clone()
     }
@@ -326,5 +337,59 @@ impl Target for MemoryTarget {
             let lost: Vec<String> = before.map(|(key, _)| key.clone()).collect();
             lost.iter().for_each(|key| drop(state.versions.remove(key)));
         }
+    }
+}
+
+impl TransactionTarget for MemoryTarget {
+    async fn transact(&self, steps: Vec<Step>, sending: Sending) -> Result<Decision, OpError> {
+        let apply = |state: &mut State| {
+            let id = sending.request.map(|(id, _)| id);
+            if let Some(known) = id.and_then(|id| state.decisions.get(&id)) {
+                return known.clone();
+            }
+            let now = state.now();
+            let (decision, written) = state.model.apply(&steps, now);
+            let is_broken = WriteOutcome::of(state.operations) == WriteOutcome::Broken;
+            if is_broken && self.defect == Defect::LosesWrites {
+                state.model.undo(&written);
+            }
+            state.decisions.extend(id.map(|id| (id, decision.clone())));
+            decision
+        };
+        self.write(apply).await
+    }
+
+    async fn execute(&self, step: Step) -> Result<Decision, OpError> {
+        self.transact(vec![step], Sending::default()).await
+    }
+
+    async fn update(&self, changes: Vec<(String, Change)>) -> Result<Vec<Option<String>>, OpError> {
+        let apply = |state: &mut State| {
+            let mut values = Vec::new();
+            for (key, change) in &changes {
+                let old = state.get(key);
+                if let Some(new) = change.apply(old.as_deref()) {
+                    state.set(key, Some(new));
+                }
+                values.push(old);
+            }
+            values
+        };
+        self.write(apply).await
+    }
+
+    async fn entry(&self, key: String, at: Option<u64>) -> Result<Option<Row>, OpError> {
+        let state = self.state.lock();
+        Ok(state.model.get(&key, at.unwrap_or(state.now())).cloned())
+    }
+
+    async fn snapshot(&self, _: Method, at: Option<u64>) -> Result<Snapshot, OpError> {
+        let state = self.state.lock();
+        let (model, at) = (&state.model, at.unwrap_or(state.now()));
+        let rows: Vec<(String, Row)> = model
+            .keys()
+            .filter_map(|key| Some((key.clone(), model.get(key, at)?.clone())))
+            .collect();
+        Ok(Snapshot { at, count: rows.len() as u64, rows, sum: None, indexed: true })
     }
 }

@@ -6,6 +6,8 @@ use std::future::Future;
 
 use isotherm_types::KeyRange;
 
+use crate::transaction::{Change, Decision, Method, Row, Sending, Snapshot, Step};
+
 /// Error of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OpError {
@@ -48,7 +50,7 @@ pub struct Totals {
 /// # To ensure correctness
 /// An implementation returns [`OpError::Definite`] and [`OpError::Rejected`] only if the operation is never
 /// applied, and [`OpError::Unknown`] in all other cases.
-pub trait Target: Clone + Send + Sync + 'static {
+pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
     /// Another client of the same store, without anything of this one.
     fn another(&self) -> Result<Self, OpError>;
 
@@ -111,4 +113,37 @@ pub trait Target: Clone + Send + Sync + 'static {
 
     /// Starts a new range at `key`. The result is not recorded: it does not matter whether this succeeds.
     fn split(&self, key: &str) -> impl Future<Output = ()> + Send;
+}
+
+/// The transactions and deadlines of a [`Target`], with the same meaning of errors.
+pub trait TransactionTarget {
+    /// Applies all `steps` or none. Sends nothing before the future is polled.
+    fn transact(
+        &self,
+        steps: Vec<Step>,
+        sending: Sending,
+    ) -> impl Future<Output = Result<Decision, OpError>> + Send;
+
+    /// Applies one write outside of a transaction.
+    fn execute(&self, step: Step) -> impl Future<Output = Result<Decision, OpError>> + Send;
+
+    /// Reads and changes different keys in an interactive transaction. Returns the values that it read.
+    fn update(
+        &self,
+        changes: Vec<(String, Change)>,
+    ) -> impl Future<Output = Result<Vec<Option<String>>, OpError>> + Send;
+
+    /// Reads `key` at a timestamp, or its newest version.
+    fn entry(
+        &self,
+        key: String,
+        at: Option<u64>,
+    ) -> impl Future<Output = Result<Option<Row>, OpError>> + Send;
+
+    /// Scans and totals all keys at a timestamp, or now.
+    fn snapshot(
+        &self,
+        method: Method,
+        at: Option<u64>,
+    ) -> impl Future<Output = Result<Snapshot, OpError>> + Send;
 }

@@ -55,3 +55,24 @@ async fn register_check_finds_stale_reads_without_read_index() {
     (options.meta_nodes, options.clients) = (1, 24);
     assert_rejected(options, Switch::SkipReadConfirmation, "no order").await;
 }
+
+/// These defects need several ranges, but neither faults nor replicas.
+fn on_one_node(workload: Workload) -> RunOptions {
+    RunOptions { nodes: 1, meta_nodes: 1, ..RunOptions::new(workload, &[], 1, 1) }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ledger_check_finds_totals_that_ignore_intents() {
+    assert_rejected(on_one_node(Workload::Ledger), Switch::ReadIgnoresIntents, "opening sum").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn skew_check_finds_checks_that_leave_no_intent() {
+    assert_rejected(on_one_node(Workload::Skew), Switch::CheckWithoutIntent, "write skew").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expiry_check_finds_renewals_that_commit_after_the_deadline() {
+    assert_rejected(on_one_node(Workload::Expiry), Switch::CommitAfterExpiry, "does not hold")
+        .await;
+}

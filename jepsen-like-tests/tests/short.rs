@@ -72,3 +72,10 @@ async fn reads_of_ranges_at_different_times_are_rejected() {
     let reason = report.reason.clone().unwrap_or_default();
     assert!(reason.contains("but lacks"), "rejected for another reason: {}", report.line());
 }
+
+/// The simulation runs all workloads of transactions under faults, and costs less time.
+#[tokio::test(flavor = "multi_thread")]
+async fn transfers_across_ranges_are_exact_while_ranges_split() {
+    let report = report(Workload::Ledger, Fault::Split, 4, 8).await;
+    assert!(report.valid, "{}", report.line());
+}

@@ -5,15 +5,24 @@ mod abuse;
 mod balances;
 mod bank;
 mod comments;
+mod commits;
 mod counter;
+mod dependencies;
+mod expiry;
+mod ledger;
+mod lists;
+mod reading;
 mod register;
 mod reinsert;
+mod replay;
 mod set;
+mod skew;
 mod subset;
 mod sums;
 mod tallies;
 #[cfg(test)]
 pub(crate) mod testing;
+mod timeline;
 mod totals;
 
 use crate::history::Event;
@@ -90,5 +99,9 @@ pub fn check_operations(workload: Workload, operations: &[Operation]) -> Verdict
         Workload::Comments | Workload::Append => comments::check(operations),
         Workload::Sums => sums::check(operations),
         Workload::Bank => bank::check(operations),
+        Workload::Skew => skew::check(operations).err().unwrap_or(Verdict::Valid),
+        Workload::Ledger => ledger::check(operations).err().unwrap_or(Verdict::Valid),
+        Workload::Lists => lists::check(operations).err().unwrap_or(Verdict::Valid),
+        Workload::Expiry => expiry::check(operations).err().unwrap_or(Verdict::Valid),
     }
 }

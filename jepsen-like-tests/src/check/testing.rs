@@ -92,3 +92,14 @@ pub(crate) enum End {
     Rejected,
     Info,
 }
+
+#[track_caller]
+pub(crate) fn assert_invalid(verdict: Verdict, because: &str) {
+    assert!(matches!(&verdict, Verdict::Invalid(why) if why.contains(because)), "{verdict:?}");
+}
+
+/// Asserts that a history has no violation, and does not pass because it is too short.
+#[track_caller]
+pub(crate) fn assert_too_little(verdict: Verdict) {
+    assert!(matches!(&verdict, Verdict::Undecided(why) if why.contains("too few")), "{verdict:?}");
+}

@@ -55,6 +55,11 @@ pub(super) struct WorkloadClient<T> {
 }
 
 impl<T> WorkloadClient<T> {
+    /// Id of the client in the history. It changes after every unknown outcome.
+    pub(super) fn process(&self) -> u64 {
+        self.process
+    }
+
     /// Whether the outcome of the last operation is unknown.
     pub(super) fn is_unknown(&self) -> bool {
         self.is_unknown

@@ -7,13 +7,18 @@ mod churn;
 mod client;
 mod comments;
 mod counter;
+mod expiry;
 mod generations;
 mod keys;
+mod ledger;
+mod lists;
 mod pace;
 mod register;
 mod reinsert;
 mod set;
+mod skew;
 mod sums;
+mod transacting;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -29,6 +34,7 @@ use client::WorkloadClient;
 
 pub(crate) use abuse::TOO_LARGE;
 pub(crate) use comments::COMMENT_GROUP_BYTES;
+pub(crate) use ledger::OPENING_SUM;
 pub(crate) use pace::LULL;
 pub use pace::Pace;
 pub(crate) use sums::{SUM_GROUP_BYTES, TALLY_UNIT};
@@ -62,9 +68,26 @@ pub enum Workload {
     Churn,
     /// Requests with sizes at the limits and above them; each must be refused or be exact.
     Abuse,
+    /// Transactions that read two keys and write one; no two may commit on the same state.
+    Skew,
+    /// Transfers across ranges with a minimum balance and a hot account; all balances and totals must be exact.
+    Ledger,
+    /// Transactions that read lists and append to them; checked for strict serializability.
+    Lists,
+    /// Rows with deadlines, and renewals; every kind of read must see a row exactly until its deadline.
+    Expiry,
 }
 
 impl Workload {
+    /// The workloads with transactions across ranges.
+    pub const TRANSACTIONAL: [Workload; 4] =
+        [Workload::Skew, Workload::Ledger, Workload::Lists, Workload::Expiry];
+
+    /// Whether this is one of [`Self::TRANSACTIONAL`].
+    pub fn is_transactional(self) -> bool {
+        Self::TRANSACTIONAL.contains(&self)
+    }
+
     /// Name on the command line.
     pub fn name(self) -> &'static str {
         match self {
@@ -78,6 +101,10 @@ impl Workload {
             Workload::Reinsert => "reinsert",
             Workload::Churn => "churn",
             Workload::Abuse => "abuse",
+            Workload::Skew => "skew",
+            Workload::Ledger => "ledger",
+            Workload::Lists => "lists",
+            Workload::Expiry => "expiry",
         }
     }
 
@@ -97,6 +124,7 @@ impl Workload {
         match self {
             Workload::Comments | Workload::Append | Workload::Sums => 40,
             Workload::Abuse => 10,
+            _ if self.is_transactional() => 50,
             _ => 100,
         }
     }
@@ -112,7 +140,7 @@ impl Workload {
             // The rows of a transfer or a batch must stay in one range, so load must not split any.
             Workload::Bank | Workload::Abuse => &[("split.hot_cores", "64")],
             Workload::Sums => &[("split.hot_cores", "64"), INDEX],
-            Workload::Comments => &[INDEX],
+            Workload::Comments | Workload::Ledger | Workload::Expiry => &[INDEX],
             Workload::Append => &[("merge.after", "2s")],
             Workload::Reinsert => &[("history.retention", "1s")],
             _ => &[],
@@ -133,6 +161,10 @@ enum Plan {
     Reinsert(reinsert::Reinsert),
     Churn(churn::Churn),
     Abuse(abuse::Abuse),
+    Skew,
+    Ledger(ledger::Ledger),
+    Lists(lists::Lists),
+    Expiry(expiry::Expiry),
 }
 
 impl Plan {
@@ -148,6 +180,10 @@ impl Plan {
             Workload::Reinsert => Plan::Reinsert(reinsert::Reinsert::default()),
             Workload::Churn => Plan::Churn(churn::Churn::default()),
             Workload::Abuse => Plan::Abuse(abuse::Abuse::default()),
+            Workload::Skew => Plan::Skew,
+            Workload::Ledger => Plan::Ledger(ledger::Ledger::default()),
+            Workload::Lists => Plan::Lists(lists::Lists::default()),
+            Workload::Expiry => Plan::Expiry(expiry::Expiry::default()),
         }
     }
 
@@ -164,6 +200,10 @@ impl Plan {
             Plan::Reinsert(reinsert) => reinsert.step(client).await,
             Plan::Churn(churn) => churn.step(client).await,
             Plan::Abuse(abuse) => abuse.step(client).await,
+            Plan::Skew => skew::step(client).await,
+            Plan::Ledger(ledger) => ledger.step(client).await,
+            Plan::Lists(lists) => lists.step(client).await,
+            Plan::Expiry(expiry) => expiry.step(client).await,
         }
     }
 
@@ -175,7 +215,7 @@ impl Plan {
     ) -> Result<(), String> {
         match self {
             Plan::Register(register) => register.finish(client, deadline).await,
-            Plan::Set(_) => client.scan_until(deadline).await,
+            Plan::Set(_) | Plan::Skew | Plan::Lists(_) => client.scan_until(deadline).await,
             Plan::Counter(counter) => counter.finish(client, deadline).await,
             Plan::Comments(comments) => comments.finish(client, deadline).await,
             Plan::Sums(_) => {
@@ -187,6 +227,7 @@ impl Plan {
             Plan::Reinsert(reinsert) => reinsert.finish(client, deadline).await,
             Plan::Churn(churn) => churn.finish(client, deadline).await,
             Plan::Abuse(abuse) => abuse.finish(client, deadline).await,
+            Plan::Ledger(_) | Plan::Expiry(_) => client.snapshots_until(deadline).await,
         }
     }
 }
