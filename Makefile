@@ -244,6 +244,8 @@ jepsen-sample: build ## every fault and workload once, in about 20 minutes
 disks:
 	@[ "$$(id -u)" != 0 ] || scripts/deps-disks.sh || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
 test jepsen jepsen-sample: disks network
+# The fault `coordinator` needs fault switches.
+jepsen jepsen-sample: faults
 
 # Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the first SEEDS seeds are
 # run, as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the

@@ -30,6 +30,8 @@ const CHANGE_MAX: Duration = Duration::from_secs(2);
 /// Longest time without an acknowledged write while no fault has an effect, unless the run allows more for all
 /// operations. Writes wait for a disk that other tests use as well.
 const WRITES_CALM_MAX: Duration = Duration::from_secs(3);
+/// Time until the keys of a transaction are free after its coordinator has stopped, if its ranges have leaders.
+const RELEASE_MAX: Duration = Duration::from_secs(3);
 
 /// How long a fault may interrupt all clients.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +56,7 @@ fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
             SinceStart(FAILOVER_MAX)
         }
         F::Split | F::Merge | F::Transfer | F::Move | F::Drain => SinceStart(CHANGE_MAX),
-        F::ClockJump => SinceStart(Duration::ZERO),
+        F::ClockJump | F::Coordinator => SinceStart(Duration::ZERO),
         // These can disturb a leader at any moment, again and again.
         F::CutRing | F::SlowLink | F::LossyLink | F::SlowDisk | F::DiskError | F::DiskFull => {
             SinceEnd(FAILOVER_MAX)
@@ -111,13 +113,23 @@ pub(crate) fn check(
     disk_stalls: &[Range<u64>],
 ) -> (Gap, Result<(), String>) {
     let of_faults = faults.iter().filter_map(|fault| Excuse::of(fault, options.meta_nodes));
+    let release_ms = if options.workload.is_transactional() { millis(RELEASE_MAX) } else { 0 };
+    let of_faults = of_faults.map(|e| Excuse { until_ms: e.until_ms + release_ms, ..e });
     let mut excuses: Vec<_> = of_faults.chain(disk_stalls.iter().map(Excuse::of_stall)).collect();
     excuses.sort_by_key(|excuse| excuse.from_ms);
     let lull = if options.pace.lulls { LULL } else { Duration::ZERO };
+    // With this fault a coordinator can stop at any time, and so can the first one after it.
+    let stall = if options.nemesis.contains(&Fault::Coordinator) {
+        RELEASE_MAX * 2
+    } else {
+        Duration::ZERO
+    };
     let check_gaps = |gaps: &[Gap], what: &str, calm_max: Duration| {
         let unexplained = gaps.iter().map(|gap| (unexplained_ms(gap, &excuses), gap));
         match unexplained.max_by_key(|(ms, _)| *ms) {
-            Some((ms, gap)) if ms > millis(calm_max + lull) => Err(violation(what, ms, gap)),
+            Some((ms, gap)) if ms > millis(calm_max + lull + stall) => {
+                Err(violation(what, ms, gap))
+            }
             _ => Ok(()),
         }
     };

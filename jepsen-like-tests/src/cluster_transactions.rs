@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::future::try_join;
 use isotherm_client::aggregate::{Figure, Function, QueryText};
 use isotherm_client::{
-    Action, ActionResult, AggregateOptions, Client, ClientError, Entry, RequestId, ScanOptions,
-    TransactOptions, TransactOutcome, Transaction, WriteResult,
+    Action, ActionResult, AggregateOptions, Client, ClientError, Entry, ErrorKind, RequestId,
+    ScanOptions, TransactOptions, TransactOutcome, Transaction, WriteResult,
 };
 use isotherm_types::Timestamp;
 
@@ -22,7 +22,7 @@ impl TransactionTarget for ClusterTarget {
         let mut options = TransactOptions::default().with_request(request);
         options.skip_results = sending.skip_results;
         let actions = steps.into_iter().map(action).collect();
-        match self.client().transact_with(actions, options).await.map_err(op_error)? {
+        match self.client().transact_with(actions, options).await.map_err(transact_error)? {
             TransactOutcome::Committed { ts, results } => {
                 Ok(Decision::Committed(ts.get(), results.iter().map(result_text).collect()))
             }
@@ -74,6 +74,15 @@ impl TransactionTarget for ClusterTarget {
         let indexed = total.work.iter().any(|work| work.indexed);
         let sum = (method != Method::Count).then_some(sum);
         Ok(Snapshot { at: at.get(), rows, count, sum, indexed })
+    }
+}
+
+/// If the cluster has forgotten a request, an earlier attempt may have committed.
+fn transact_error(error: ClientError) -> OpError {
+    if error.kind == ErrorKind::Expired {
+        OpError::Unknown(error.to_string())
+    } else {
+        op_error(error)
     }
 }
 

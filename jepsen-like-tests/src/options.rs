@@ -124,11 +124,16 @@ impl RunOptions {
             disk_mib: self.needs_disks().then_some(DISK_MIB),
             binary: self.binary.clone(),
             env: self.env(),
-            member_env: (0..self.nodes())
-                .map(|n| (Member::Node(n), self.node_env.clone()))
-                .collect(),
+            member_env: (0..self.nodes()).map(|n| (Member::Node(n), self.env_of_nodes())).collect(),
             ..ClusterOptions::default()
         }
+    }
+
+    fn env_of_nodes(&self) -> BTreeMap<String, String> {
+        let switches = self.nemesis.iter().flat_map(|fault| fault.switches());
+        let variables =
+            switches.map(|(switch, value)| (switch.variable().to_owned(), value.to_string()));
+        variables.chain(self.node_env.clone()).collect()
     }
 
     /// Data is written to tables soon if tables are to be damaged.

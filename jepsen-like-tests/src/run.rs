@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use futures::future::LocalBoxFuture;
-use isotherm_testkit::{LogAlarm, Member, ProcessCluster, unsupported};
+use isotherm_testkit::{LogAlarm, Member, ProcessCluster, faults_binary, unsupported};
 
 use crate::aftermath;
 use crate::availability;
@@ -52,7 +52,11 @@ async fn run_once(options: &RunOptions) -> anyhow::Result<Report> {
         (report.skipped, report.reason) = (true, Some(format!("skipped: {reason}")));
         return Ok(report);
     }
-    let mut cluster = match ProcessCluster::start(&options.cluster()) {
+    let mut layout = options.cluster();
+    if layout.binary.is_none() && options.nemesis.iter().any(|fault| !fault.switches().is_empty()) {
+        layout.binary = Some(faults_binary()?);
+    }
+    let mut cluster = match ProcessCluster::start(&layout) {
         Ok(cluster) => cluster,
         Err(error) => match unsupported(&error) {
             Some(reason) => {

@@ -87,6 +87,9 @@ impl Pair {
         match (self.workload, fault) {
             (_, F::MetaKill) => Some("kill also chooses members of the meta service"),
             (_, F::DiskLies) => Some("the store must lose data under it"),
+            (workload, F::Coordinator) if !workload.is_transactional() => {
+                Some("the workload has no transactions across ranges")
+            }
             (W::Append, F::Split) => Some("the workload itself splits ranges all the time"),
             (W::Set | W::Comments | W::Append, F::CutClient | F::DropResponses) => {
                 Some("repeated inserts change nothing, and cut-one also interrupts reads")

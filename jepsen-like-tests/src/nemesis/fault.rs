@@ -1,6 +1,7 @@
 //! The kinds of faults, and the record of an injected fault.
 
 use isotherm_testkit::ActiveDiskFault;
+use isotherm_types::Fault as Switch;
 use serde::Serialize;
 
 /// A kind of fault.
@@ -29,6 +30,9 @@ pub enum Fault {
     Move,
     /// A node is drained for a while, or its decommission is started and cancelled.
     Drain,
+    /// During the whole run, some coordinators of transactions stop between two steps, and some steps are delayed or
+    /// duplicated. The nodes run the program of `make faults`.
+    Coordinator,
     /// A file of a killed node is damaged or cut short before the node starts again.
     Flip,
     /// One write or sync of a node fails with EIO, and its disk loses what was not synced.
@@ -69,6 +73,15 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// The fault switches with which the nodes must start, and their values.
+    pub fn switches(self) -> &'static [(Switch, u64)] {
+        match self {
+            // Each hit can stall all clients for over a second, so more of them would leave few transactions.
+            Fault::Coordinator => &[(Switch::CoordinatorStops, 40), (Switch::SlowSteps, 150)],
+            _ => &[],
+        }
+    }
+
     /// Whether the fault needs disks with simulated power loss.
     pub fn needs_disks(self) -> bool {
         use Fault::{DiskError, DiskFull, DiskLies, PowerLoss, PowerLossAll};
@@ -119,6 +132,7 @@ impl Fault {
     /// Whether the fault stops processes or cuts them off, so that the nemesis waits until they are ready again.
     pub fn stops_processes(self) -> bool {
         !matches!(self, Fault::Split | Fault::Merge | Fault::Transfer | Fault::Move | Fault::Drain)
+            && self != Fault::Coordinator
     }
 
     /// Name on the command line.
@@ -135,6 +149,7 @@ impl Fault {
             Fault::Transfer => "transfer",
             Fault::Move => "move",
             Fault::Drain => "drain",
+            Fault::Coordinator => "coordinator",
             Fault::Flip => "flip",
             Fault::DiskError => "disk-error",
             Fault::DiskFull => "disk-full",

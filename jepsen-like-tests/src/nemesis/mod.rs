@@ -118,6 +118,9 @@ impl<'a> Nemesis<'a> {
             Fault::Split | Fault::Merge | Fault::Transfer | Fault::Move | Fault::Drain => {
                 self.change_ranges(fault).await
             }
+            // The nodes inject it themselves from their start on, so it has one record.
+            Fault::Coordinator if self.records.iter().any(|r| r.fault == fault) => return Ok(()),
+            Fault::Coordinator => ("all nodes".to_owned(), FaultOutcome::Installed),
             Fault::Flip
             | Fault::DiskError
             | Fault::DiskFull
