@@ -54,6 +54,15 @@ impl Table {
         self.records.get(&attempt)
     }
 
+    /// The keys of all queues, and the homes of all records.
+    pub fn locked_keys(&self) -> Vec<Key> {
+        self.queues
+            .keys()
+            .chain(self.records.values().map(|record| &record.home))
+            .cloned()
+            .collect()
+    }
+
     pub fn has_room_in(&self, queue: Option<&Queue>) -> bool {
         self.ops < QUEUED_OPS_MAX
             && self.intent_bytes < INTENT_BYTES_MAX

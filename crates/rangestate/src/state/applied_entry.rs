@@ -1,7 +1,8 @@
 //! What an observer learns about each entry that a replica applies. The simulation checks its invariants with it.
 
 use super::{ReplicaState, Step, Structural};
-use crate::command::RangeReply;
+use crate::command::{RangeReply, WriteRequest};
+use crate::locks::Table;
 use isotherm_types::{Key, RangeDescriptor, RangeId, Timestamp};
 use std::sync::{Arc, OnceLock};
 
@@ -26,11 +27,16 @@ pub struct AppliedEntry {
     pub ts: Timestamp,
     /// Keys of its writes; none if the entry was refused.
     pub keys: Vec<Key>,
+    /// Its requests, in the order of their replies.
+    pub writes: Vec<WriteRequest>,
+    /// The keys with an intent or a record afterwards. `None` unless it has applied a step: no other request changes them.
+    pub locked: Option<Vec<Key>>,
     /// Ranges that it has split off.
     pub children: Vec<RangeDescriptor>,
     /// Range that it has absorbed.
     pub absorbed: Option<RangeId>,
-    reply: RangeReply,
+    /// What its proposer is told.
+    pub reply: RangeReply,
 }
 
 /// What is kept of a step while it is applied.
@@ -39,6 +45,7 @@ pub(super) struct Observation {
     index: u64,
     leadership: (u64, u64),
     keys: Vec<Key>,
+    writes: Vec<WriteRequest>,
 }
 
 impl Observation {
@@ -53,12 +60,21 @@ impl Observation {
             index: step.log_id.index,
             leadership: (step.log_id.leader_id.term, step.log_id.leader_id.node_id),
             keys: keys.map(|key| Key::copy_from_slice(key)).collect(),
+            writes: step.work.writes().cloned().collect(),
         })
     }
 
     /// Calls the observer.
-    pub fn end(self, state: &ReplicaState, reply: &RangeReply, effect: Option<&Structural>) {
-        let Self { observer, index, leadership, keys } = self;
+    pub fn end(
+        self,
+        state: &ReplicaState,
+        table: &Table,
+        reply: &RangeReply,
+        effect: Option<&Structural>,
+    ) {
+        let Self { observer, index, leadership, keys, writes } = self;
+        let is_applied = matches!(reply, RangeReply::Writes(_));
+        let has_step = is_applied && writes.iter().any(|write| write.as_step().is_some());
         let (children, absorbed) = match effect {
             Some(Structural::Split(children)) => {
                 (children.iter().map(|(child, _)| child.clone()).collect(), None)
@@ -71,7 +87,9 @@ impl Observation {
             leadership,
             descriptor: state.descriptor.clone(),
             ts: state.applied.last_ts,
-            keys: if matches!(reply, RangeReply::Writes(_)) { keys } else { Vec::new() },
+            keys: if is_applied { keys } else { Vec::new() },
+            writes,
+            locked: has_step.then(|| table.locked_keys()),
             children,
             absorbed,
             reply: reply.clone(),

@@ -65,7 +65,7 @@ impl ReplicaState {
             let observation = Observation::begin(&mut step);
             let (reply, effect) = self.apply_step(step, right, overlay, batch, table, rules)?;
             if let Some(observation) = observation {
-                observation.end(self, &reply, effect.as_ref());
+                observation.end(self, table, &reply, effect.as_ref());
             }
             if let Some(effect) = &effect {
                 // Before the entry can reach the engine, which must get the new bounds with it.
