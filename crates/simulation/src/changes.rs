@@ -40,8 +40,20 @@ pub struct Changes {
 impl Changes {
     /// Makes all changes. Returns their number by name, and an error if one cannot be made.
     pub async fn run(mut self) -> anyhow::Result<Counts> {
+        let kinds = in_random_order(&KINDS, MORE_MAX, &mut self.rng);
+        self.make_all(kinds).await
+    }
+
+    /// The same for `count` changes of any kinds.
+    pub async fn run_some(mut self, count: usize) -> anyhow::Result<Counts> {
+        let mut kinds = in_random_order(&KINDS, 0, &mut self.rng);
+        kinds.truncate(count);
+        self.make_all(kinds).await
+    }
+
+    async fn make_all(mut self, kinds: Vec<&'static str>) -> anyhow::Result<Counts> {
         let mut counts = Counts::new();
-        for kind in in_random_order(&KINDS, MORE_MAX, &mut self.rng) {
+        for kind in kinds {
             sleep(Duration::from_millis(self.rng.u64(50..=800))).await;
             if !self.limit.take() {
                 break;

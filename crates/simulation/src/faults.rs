@@ -75,8 +75,22 @@ pub struct Faults {
 impl Faults {
     /// Injects all faults, and ends each after a while. Returns their number by name.
     pub async fn run(mut self) -> Counts {
+        let kinds = self.kinds();
+        self.inject_all(kinds).await
+    }
+
+    /// The same for `count` faults of any kinds.
+    pub async fn run_some(mut self, count: usize) -> Counts {
+        let mut kinds = SOMETIMES.to_vec();
+        kinds.push(Kind::Clock);
+        self.rng.shuffle(&mut kinds);
+        kinds.truncate(count);
+        self.inject_all(kinds).await
+    }
+
+    async fn inject_all(mut self, kinds: Vec<Kind>) -> Counts {
         let mut counts = Counts::new();
-        for kind in self.kinds() {
+        for kind in kinds {
             self.pause(1_000).await;
             if !self.limit.take() {
                 break;

@@ -1,5 +1,6 @@
 //! Invariants that are checked after each entry that any replica applies.
 
+use crate::journal;
 use crate::network::{HostId, STRAY_NODE, current};
 use anyhow::ensure;
 use isotherm_rangestore::{AppliedEntry, observe_applied_entries};
@@ -35,14 +36,18 @@ pub struct Invariants {
     replaced: BTreeSet<RangeId>,
     /// Whether the spans have covered all keys once. At the start, some ranges have applied nothing yet.
     is_complete: bool,
-    /// Timestamp of the last write of each key, in whichever range.
+    /// Timestamp of the last entry with each key, in whichever range.
     written: BTreeMap<Key, Timestamp>,
 }
 
 impl Invariants {
     /// Begins to observe all replicas of this process.
     pub fn observe() -> Self {
-        observe_applied_entries(|entry| {
+        observe_applied_entries(|mut entry| {
+            if !journal::is_on() {
+                // They would keep all values of the life in memory.
+                entry.writes = Vec::new();
+            }
             // Another cluster has other ranges under the same ids.
             if current() != STRAY_NODE {
                 let keys = entry.keys.iter().map(|key| (current(), key.clone()));
@@ -98,6 +103,7 @@ impl Invariants {
         }
         log.insert(entry.index, entry.clone());
         self.check_writes(&entry)?;
+        journal::add(&entry)?;
         self.check_ids(&entry)?;
         self.check_spans(entry)
     }
@@ -114,6 +120,7 @@ impl Invariants {
     }
 
     /// Only the range that owns a key writes it, and a new owner continues above the timestamps of the last one.
+    /// This holds for entries, steps included. A step can write rows below its entry, so the replay checks their timestamps.
     fn check_writes(&mut self, entry: &AppliedEntry) -> anyhow::Result<()> {
         let range = &entry.descriptor;
         for key in &entry.keys {

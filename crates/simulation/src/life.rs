@@ -53,7 +53,7 @@ const SLOW_WORK_MAX: Duration = Duration::from_secs(4);
 const TIMERS_EVERY_MS: [u64; 3] = [3, 6, 12];
 
 /// With lulls, ranges without requests hibernate after this time.
-const HIBERNATE_AFTER: &str = "50ms";
+pub const HIBERNATE_AFTER: &str = "50ms";
 /// Longest delay of a fast network.
 const FAST: Duration = Duration::from_millis(1);
 
@@ -255,7 +255,8 @@ impl Scenario {
     }
 }
 
-async fn wait_for_ranges(client: &Client, count: usize) -> anyhow::Result<()> {
+/// Waits until there are `count` ranges, and all have a leader.
+pub async fn wait_for_ranges(client: &Client, count: usize) -> anyhow::Result<()> {
     let deadline = Instant::now() + START_MAX;
     loop {
         let ranges = client.admin().ranges(&KeyRange::all()).await;

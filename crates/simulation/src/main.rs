@@ -31,6 +31,7 @@
 //! seeds --without dedup           breaks a rule: a life must fail
 //! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
 //! seeds --losses [KIND]           runs lives in which processes are lost for good
+//! seeds --transactions            runs short lives with transactions and expiry
 //! ```
 
 #![allow(clippy::print_stderr)]
@@ -42,6 +43,7 @@ mod event_limit;
 mod faults;
 mod host;
 mod invariants;
+mod journal;
 mod large_results;
 mod leaders;
 mod life;
@@ -57,6 +59,7 @@ mod situations;
 mod sleeping;
 mod snapshots;
 mod system;
+mod transactions;
 mod world;
 
 use crate::error_count::ErrorCount;
@@ -121,6 +124,9 @@ struct Args {
     /// Instead of the other faults, lose processes for good and recover: this kind of loss, or all in turn
     #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results", "mistakes"])]
     losses: Option<Option<Loss>>,
+    /// Run short lives with transactions and expiry, and print what they have covered
+    #[arg(long, conflicts_with_all = ["events", "situation", "results", "mistakes", "losses"])]
+    transactions: bool,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
@@ -148,12 +154,44 @@ fn end_if_it_hangs() {
 
 fn run_many(args: Args) -> anyhow::Result<ExitCode> {
     let Args {
-        from, count, jobs, without, results, this_commit, mistakes, losses, keep_going, ..
+        from,
+        count,
+        jobs,
+        without,
+        results,
+        this_commit,
+        mistakes,
+        losses,
+        transactions,
+        keep_going,
+        ..
     } = args;
     let without = without.as_deref().map(rule).transpose()?;
     let losses = losses.or(without.and_then(|rule| rule.loss()).map(Some));
+    let transactions = match without {
+        Some(rule) if rule.loss().is_some() || rule.situation().is_some() => {
+            anyhow::ensure!(
+                !transactions,
+                "{} has lives of its own: omit --transactions",
+                rule.name
+            );
+            false
+        }
+        rule => transactions || rule.is_some_and(|rule| rule.needs_transactions()),
+    };
     let record = results.as_deref().map(|folder| Record::load(folder, this_commit)).transpose()?;
-    Runner { from, count, jobs, without, mistakes, losses, record, keeps_going: keep_going }.run()
+    Runner {
+        from,
+        count,
+        jobs,
+        without,
+        mistakes,
+        losses,
+        transactions,
+        record,
+        keeps_going: keep_going,
+    }
+    .run()
 }
 
 fn main() -> ExitCode {
@@ -169,8 +207,11 @@ fn main() -> ExitCode {
             ExitCode::from(2)
         });
     };
+    if args.transactions {
+        transactions::set_switches(seed);
+    }
     // Otherwise the cluster is that of a release.
-    if is_any_broken() {
+    if args.transactions || is_any_broken() {
         isotherm_types::enable_fault_switches();
     }
     let filter = std::env::var("ISOTHERM_LOG").unwrap_or_else(|_| "info".to_owned());
@@ -191,6 +232,7 @@ fn main() -> ExitCode {
         std::thread::Builder::new().stack_size(64 << 20).spawn(move || match (mistake, loss) {
             (Some(mistake), _) => mistakes::live(seed, mistake),
             (None, Some(loss)) => losses::live(seed, loss),
+            (None, None) if args.transactions => transactions::live(seed),
             (None, None) => {
                 life::live(Life { seed, events: args.events, situation: args.situation })
             }

@@ -1,4 +1,4 @@
-//! A life that follows a plan, without random faults.
+//! A life that follows a plan, and has only the faults of that plan.
 
 use crate::network::SimulatedNetwork;
 use crate::system;

@@ -22,6 +22,11 @@ impl Rule {
         (self.name == SNAPSHOT_REFUSAL).then_some(Situation::LateCreation)
     }
 
+    /// Whether it matters only in lives with transactions.
+    pub fn needs_transactions(&self) -> bool {
+        TRANSACTION_RULES.iter().any(|rule| rule.name == self.name)
+    }
+
     /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
@@ -36,8 +41,8 @@ const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
 const EXCLUSION: &str = "exclusion";
 const GENERATION: &str = "generation";
 
-/// All rules that can be broken.
-pub const RULES: &[Rule] = &[
+/// The rules that can be broken without transactions.
+const RULES: &[Rule] = &[
     // Entries are checked twice: against the version, and against the span.
     Rule {
         name: "version-stamp",
@@ -72,21 +77,37 @@ pub const RULES: &[Rule] = &[
     Rule { name: GENERATION, switches: &[(Fault::AdmitOlderGenerations, 1)] },
 ];
 
+/// The rules of transactions and expiry whose interleavings come about by chance.
+const TRANSACTION_RULES: &[Rule] = &[
+    Rule { name: "intent-wait", switches: &[(Fault::ReadIgnoresIntents, 1)] },
+    Rule { name: "check-intents", switches: &[(Fault::CheckWithoutIntent, 1)] },
+    Rule { name: "escrow", switches: &[(Fault::IncrIgnoresBounds, 1)] },
+    Rule { name: "confirmed-resolves", switches: &[(Fault::ForgetUnconfirmed, 1)] },
+    Rule { name: "settled-failures", switches: &[(Fault::UnsettledFailure, 1)] },
+    Rule { name: "remembered-outcome", switches: &[(Fault::MissingRecordAborts, 1)] },
+    Rule { name: "guard-deadline", switches: &[(Fault::CommitAfterExpiry, 1)] },
+    Rule { name: "sweep-wait", switches: &[(Fault::SweepIgnoresIntents, 1)] },
+];
+
+fn all() -> impl Iterator<Item = &'static Rule> {
+    RULES.iter().chain(TRANSACTION_RULES)
+}
+
 /// Finds the rule `name`. Fails if there is none.
 pub fn rule(name: &str) -> anyhow::Result<Rule> {
-    let names = || RULES.iter().map(|rule| rule.name).collect::<Vec<_>>().join(", ");
-    let found = RULES.iter().find(|rule| rule.name == name).copied();
+    let names = || all().map(|rule| rule.name).collect::<Vec<_>>().join(", ");
+    let found = all().find(|rule| rule.name == name).copied();
     found.with_context(|| format!("there is no rule {name}; the rules are {}", names()))
 }
 
 /// Whether the environment of this process breaks a rule.
 pub fn is_any_broken() -> bool {
-    let mut switches = RULES.iter().flat_map(|rule| rule.switches);
+    let mut switches = all().flat_map(|rule| rule.switches);
     switches.any(|(fault, _)| std::env::var_os(fault.variable()).is_some())
 }
 
 /// One line for each negative control: `rule NAME`, or `fault VARIABLE TEST`.
 pub fn controls() -> impl Iterator<Item = String> {
     let line = |fault: &Fault| Some(format!("fault {} {}", fault.variable(), fault.found_by()?));
-    RULES.iter().map(|rule| format!("rule {}", rule.name)).chain(Fault::ALL.iter().filter_map(line))
+    all().map(|rule| format!("rule {}", rule.name)).chain(Fault::ALL.iter().filter_map(line))
 }

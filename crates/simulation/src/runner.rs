@@ -5,6 +5,7 @@ use crate::life::Life;
 use crate::losses::Loss;
 use crate::mistakes::Mistake;
 use crate::rules::Rule;
+use crate::transactions::Coverage;
 use clap::ValueEnum;
 use isotherm_jepsen::lives::Record;
 use isotherm_jepsen::lives::Summary;
@@ -60,6 +61,8 @@ pub struct Runner {
     pub mistakes: Option<Option<Mistake>>,
     /// The same for a loss of processes.
     pub losses: Option<Option<Loss>>,
+    /// Whether the clients use transactions and expiry.
+    pub transactions: bool,
     /// Where the lives are recorded.
     pub record: Option<Record>,
     /// Whether the other lives still run after one has failed.
@@ -82,7 +85,7 @@ impl Runner {
                 && ended.send((seed, self.live(Life::of(seed)))).is_ok()
             {}
         };
-        let mut failed = 0;
+        let (mut failed, mut coverage) = (0, Coverage::default());
         std::thread::scope(|scope| {
             let (ended, lives) = mpsc::channel();
             for _ in 0..self.jobs.max(1) {
@@ -103,8 +106,12 @@ impl Runner {
                         self.print_failure(seed, life);
                     }
                 }
+                let summary: Option<Summary> = summary.transpose()?;
+                if let Some(summary) = &summary {
+                    coverage.add(summary);
+                }
                 if let Some(record) = &mut record {
-                    record.add(seed, summary.transpose()?);
+                    record.add(seed, summary);
                 }
                 if done % PROGRESS_EVERY == 0 && !stopped.load(Ordering::Relaxed) {
                     let per_second = done as f64 / started.elapsed().as_secs_f64();
@@ -116,6 +123,14 @@ impl Runner {
             }
             record.map_or(Ok(()), |mut record| record.save(saved.elapsed()))
         })?;
+        if self.transactions && (failed == 0 || self.keeps_going) {
+            print!("{coverage}");
+            let thin = coverage.thin();
+            if failed == 0 && !thin.is_empty() {
+                println!("the seeds have covered too little: {}", thin.join(", "));
+                return Ok(ExitCode::FAILURE);
+            }
+        }
         match failed {
             0 => println!("{} seeds green", self.count),
             _ if self.keeps_going => println!("{failed} of {} seeds failed", self.count),
@@ -141,6 +156,9 @@ impl Runner {
         if let Some(kind) = self.losses {
             command.arg("--losses").arg(kind.unwrap_or(Loss::of(seed)).name());
         }
+        if self.transactions {
+            command.arg("--transactions");
+        }
         if let Some(rule) = self.without {
             command.envs(
                 rule.switches.iter().map(|(fault, value)| (fault.variable(), value.to_string())),
@@ -159,9 +177,9 @@ impl Runner {
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
-        // A life with a mistake or a loss has no events to leave out.
-        let events_max =
-            if self.mistakes.is_some() || self.losses.is_some() { 0 } else { EVENTS_MAX };
+        // A life with a mistake, a loss or transactions has no events to leave out.
+        let is_planned = self.mistakes.is_some() || self.losses.is_some() || self.transactions;
+        let events_max = if is_planned { 0 } else { EVENTS_MAX };
         let counts: Vec<_> = (0..events_max).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();
         let life = Life { events, ..Life::of(seed) };

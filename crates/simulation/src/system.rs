@@ -4,6 +4,7 @@
 //! tokio, openraft and `rand`. They behave as usual on other threads, such as those of RocksDB.
 #![allow(unsafe_code)]
 
+use isotherm_types::Fault;
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -22,6 +23,14 @@ thread_local! {
     /// Nanoseconds by which each reading advances the clock.
     static STEP_NS: Cell<u64> = const { Cell::new(0) };
     static RANDOM: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Sets a fault switch for all hosts, unless the environment does. Call it before the process has a second thread.
+pub fn set_default_switch(fault: Fault, value: u64) {
+    if std::env::var_os(fault.variable()).is_none() {
+        // SAFETY: no other thread can read the environment.
+        unsafe { std::env::set_var(fault.variable(), value.to_string()) };
+    }
 }
 
 /// Makes time and randomness of this thread depend on `seed` only. Call it first on a new thread: the standard

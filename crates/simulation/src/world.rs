@@ -65,6 +65,8 @@ pub enum Event {
     Pause(HostId),
     /// Resumes a process.
     Resume(HostId),
+    /// Lets this much time pass while no host runs, as if all machines were suspended.
+    Suspend(Duration),
     /// Replaces the set of ways that are cut.
     Cut(BTreeSet<(HostId, HostId)>),
     /// Makes the connection of one host slow, and that of all others fast.
@@ -326,6 +328,7 @@ impl World {
             Event::Start(id) => self.start(id)?,
             Event::Pause(id) => self.host(id)?.is_paused = true,
             Event::Resume(id) => self.host(id)?.is_paused = false,
+            Event::Suspend(time) => system::advance(time),
             Event::Cut(cuts) => self.network.set_cuts(cuts),
             Event::Slow(id) => self.network.set_slow(id),
             Event::Wall(id, ms) => self.host(id)?.wall_offset_ns = ms * 1_000_000,

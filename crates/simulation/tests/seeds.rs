@@ -77,3 +77,18 @@ fn one_seed_with_both_recoveries_always_gives_the_same_messages() {
     assert!(runs[0].contains("\"messages\"") && runs[0].contains("two-machines"), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
+
+#[test]
+fn transactions_and_expiry_keep_their_guarantees_under_faults() {
+    // One of each workload.
+    let output = seeds(&["--transactions", "--count", "5", "--keep-going"]);
+    assert!(output.status.success(), "{}", text(&output));
+    assert_eq!(text(&output).lines().last(), Some("5 seeds green"));
+}
+
+#[test]
+fn one_seed_with_transactions_always_gives_the_same_messages() {
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "9", "--transactions"])));
+    assert!(runs[0].contains("\"messages\""), "{}", runs[0]);
+    assert_eq!(runs[0], runs[1]);
+}

@@ -144,6 +144,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "node",
             "proto",
+            "rangestate",
             "rangestore",
             "recovery",
             "task",

@@ -1,0 +1,144 @@
+//! A workload of random transactions and plain writes on a few small counters, which often expire.
+//!
+//! Only the replay can check it. Guards, deadlines and plain writes meet in one queue, as in no other workload.
+
+use super::replay::{Replay, Snapshot};
+use anyhow::ensure;
+use fastrand::Rng;
+use isotherm_client::{
+    Action, ActionResult, Client, TransactOptions, TransactOutcome, WriteResult,
+};
+use isotherm_rangestate::ops::OpResult;
+use isotherm_types::{Key, Timestamp};
+use std::time::Duration;
+
+/// Spread over the key space, so that most splits separate some.
+const KEYS: [&str; 6] = ["+mixed", "9mixed", "Hmixed", "Wmixed", "gmixed", "wmixed"];
+
+/// What a client was told.
+pub enum Seen {
+    Rows(Snapshot),
+    /// The result of an operation on a key at a timestamp.
+    Returned(Key, Timestamp, ActionResult),
+    /// Whether the only transaction that reads this key has committed; `None`: unknown.
+    Ended(Key, Option<bool>),
+}
+
+impl Seen {
+    /// Fails unless the replay agrees.
+    pub fn check(&self, replay: &Replay) -> anyhow::Result<()> {
+        match self {
+            Self::Rows(snapshot) => replay.compare(snapshot)?,
+            Self::Returned(key, at, returned) => {
+                let all = replay.results(key);
+                let is_found = all.iter().any(|(ts, result)| ts == at && agree(returned, result));
+                ensure!(
+                    is_found,
+                    "a client got {returned:?} for {key:?} at {at:?}, but the replay {all:?}"
+                );
+            }
+            Self::Ended(marker, has_committed) => {
+                let times = replay.results(marker).len();
+                let agrees = has_committed.map_or(times <= 1, |has| times == usize::from(has));
+                ensure!(
+                    agrees,
+                    "{marker:?} has committed {times} times, but its client got {has_committed:?}"
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+fn agree(returned: &ActionResult, replayed: &OpResult) -> bool {
+    match returned {
+        ActionResult::Written(WriteResult::Put { .. }) => *replayed == OpResult::Put,
+        ActionResult::Written(WriteResult::Deleted(deleted)) => {
+            *replayed == OpResult::Deleted { existed: deleted.existed }
+        }
+        ActionResult::Written(WriteResult::Incremented(sum)) => {
+            *replayed == OpResult::Incr { value: sum.value }
+        }
+        ActionResult::Got(got) => matches!(replayed, OpResult::Got { value, .. } if value == got),
+        ActionResult::Checked => *replayed == OpResult::Checked,
+        ActionResult::ExpirySet { existed, had_expiry, .. } => {
+            *replayed == OpResult::ExpirySet { existed: *existed, had_expiry: *had_expiry }
+        }
+        other => *other == ActionResult::Forgotten,
+    }
+}
+
+/// Performs one random request.
+pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
+    let key = any_key(rng);
+    match rng.u8(..10) {
+        0 => Snapshot::read(client).await.into_iter().map(Seen::Rows).collect(),
+        1..=3 => {
+            let Ok(result) = client.execute(write(key, rng), None).await else { return Vec::new() };
+            let ts = match &result {
+                ActionResult::Written(WriteResult::Put { ts })
+                | ActionResult::ExpirySet { ts, .. } => *ts,
+                ActionResult::Written(WriteResult::Deleted(deleted)) => deleted.ts,
+                ActionResult::Written(WriteResult::Incremented(sum)) => sum.ts,
+                _ => return Vec::new(),
+            };
+            vec![Seen::Returned(key.into(), ts, result)]
+        }
+        _ => transact(client, key, rng).await,
+    }
+}
+
+async fn transact(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Seen> {
+    let mut actions = vec![action(client, home, rng).await];
+    for _ in 0..rng.usize(1..=2) {
+        let key = any_key(rng);
+        actions.push(action(client, key, rng).await);
+    }
+    let marker = Key::from(format!("{home}/{:016x}", rng.u64(..)));
+    actions.push(Action::get(marker.clone()));
+    let options = TransactOptions::default();
+    let options = if rng.u8(..4) == 0 { options.without_results() } else { options };
+    let mut seen = Vec::new();
+    let has_committed = match client.transact_with(actions.clone(), options).await {
+        Ok(TransactOutcome::Committed { ts, results }) => {
+            for (action, result) in actions.iter().zip(results) {
+                seen.push(Seen::Returned(action.key().clone(), ts, result));
+            }
+            Some(true)
+        }
+        Ok(_) => Some(false),
+        Err(error) => error.is_definite().then_some(false),
+    };
+    seen.push(Seen::Ended(marker, has_committed));
+    seen
+}
+
+fn any_key(rng: &mut Rng) -> &'static str {
+    KEYS[rng.usize(..KEYS.len())]
+}
+
+async fn action(client: &Client, key: &'static str, rng: &mut Rng) -> Action {
+    match rng.u8(..10) {
+        0 => Action::get(key),
+        1..=3 => Action::add(key, rng.i64(-3..=4)).min(0).max(9),
+        4 | 5 => match client.get(key).await {
+            Ok(Some(row)) if rng.bool() => Action::check_value(key, row.value),
+            Ok(Some(row)) => Action::check_written_at(key, row.ts),
+            _ => Action::check_absent(key),
+        },
+        _ => write(key, rng),
+    }
+}
+
+fn write(key: &'static str, rng: &mut Rng) -> Action {
+    // About the time between two operations on a key.
+    let ttl = Duration::from_millis(rng.u64(10..=500));
+    match rng.u8(..12) {
+        0 => Action::delete(key),
+        1 => Action::persist(key),
+        2 | 3 => Action::expire(key, ttl),
+        4 => Action::incr(key, 1).ttl(ttl),
+        5..=8 => Action::incr(key, rng.i64(-4..=4)),
+        _ => Action::put(key, rng.u8(..10).to_string()).ttl(ttl),
+    }
+}
