@@ -80,6 +80,8 @@ pub struct Bench {
 pub enum BenchTool {
     /// Measure latencies at rising rates, up to the capacity of the cluster, and find the best rate
     Sweep(Sweep),
+    /// Move amounts between accounts in transactions, and verify the balances
+    Transfer(Transfer),
     /// Draw results of bench and bench sweep as an SVG
     Plot {
         /// Files with results in JSON; - reads stdin
@@ -100,6 +102,40 @@ pub struct Sweep {
     pub steps: u32,
     #[command(flatten)]
     pub options: LoadOptions,
+}
+
+/// `bench transfer`
+#[derive(Debug, ClapArgs)]
+pub struct Transfer {
+    /// Number of accounts, from 2 to 1000000
+    #[arg(long, default_value_t = 10_000, value_parser = number(2..=1_000_000_usize))]
+    pub accounts: usize,
+    /// Opening balance of each account, from 10 to 1000000000. A transfer moves up to 10, and is declined if
+    /// that would overdraw an account
+    #[arg(long, default_value_t = 1_000_000, value_parser = number(10..=1_000_000_000_i64))]
+    pub balance: i64,
+    /// Debit or credit the first account in every transfer
+    #[arg(long)]
+    pub hot_account: bool,
+    /// Number of concurrent transfers, from 1 to 10000
+    #[arg(long, default_value_t = 64, value_parser = number(1..=10_000_usize))]
+    pub clients: usize,
+    /// Duration of the measurement in seconds, from 1 to 1000000
+    #[arg(long, default_value_t = 10, value_parser = number(1..=1_000_000_u64))]
+    pub seconds: u64,
+    /// Split the accounts into this many ranges first, from 1 to 10000. Transfers span two ranges while there
+    /// are several
+    #[arg(long, default_value_t = 8, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]
+    pub presplit: usize,
+    /// Prefix of the accounts, which six digits follow. The accounts stay after the run
+    #[arg(long, default_value = "bench-account/")]
+    pub prefix: String,
+    /// Run although keys with the prefix exist, and replace those that have the name of an account
+    #[arg(long)]
+    pub overwrite: bool,
+    /// Seed of the random choices
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
 }
 
 /// How a load is done.

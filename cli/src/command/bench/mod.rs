@@ -5,6 +5,7 @@
 //! response counts for the operations that it delays too (no coordinated omission). Latencies go into HDR
 //! histograms.
 
+mod accounts;
 mod environment;
 mod generator;
 mod keys;
@@ -14,6 +15,7 @@ mod progress;
 mod recorder;
 mod result;
 mod sweep;
+mod transfer;
 mod unary;
 
 use crate::args::{Bench, BenchTool, Global};
@@ -25,6 +27,7 @@ pub async fn run(global: &Global, args: Bench) -> Result<(), Failure> {
     let Bench { tool, workload, rate, accept_delays, options } = args;
     let workload = match (tool, workload) {
         (Some(BenchTool::Sweep(sweep)), _) => return sweep::run(global, sweep).await,
+        (Some(BenchTool::Transfer(args)), _) => return Box::pin(transfer::run(global, args)).await,
         (Some(BenchTool::Plot { results, out }), _) => return plot::run(&results, out.as_deref()),
         (None, Some(workload)) => workload,
         (None, None) => return Err(Failure::usage("name a workload")),

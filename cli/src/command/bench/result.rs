@@ -65,12 +65,17 @@ fn quantiles(latencies: &Histogram<u64>) -> Value {
 
 /// The numbers of a measurement.
 pub fn numbers(load: &Load, measured: &Measurement) -> Value {
+    numbers_of(&name(load.workload), load.options.clients, load.rate, measured)
+}
+
+/// The same for a load of any name.
+pub fn numbers_of(name: &str, clients: usize, rate: Option<f64>, measured: &Measurement) -> Value {
     let Measurement { recorder, elapsed, timeline } = measured;
     let percentiles = PERCENTILES.map(|p| json!([p, recorder.responses.value_at_percentile(p)]));
     let mut numbers = json!({
-        "workload": name(load.workload),
-        "clients": load.options.clients,
-        "rate": load.rate,
+        "workload": name,
+        "clients": clients,
+        "rate": rate,
         "seconds": elapsed.as_secs_f64(),
         "ops": recorder.responses.len(),
         "ops_per_s": measured.rate(),
@@ -82,7 +87,7 @@ pub fn numbers(load: &Load, measured: &Measurement) -> Value {
         "percentiles_us": percentiles,
         "timeline": timeline,
     });
-    if load.rate.is_some() {
+    if rate.is_some() {
         numbers["service_us"] = quantiles(&recorder.services);
         numbers["generator_delay_us"] = quantiles(&recorder.delays);
     }
@@ -96,14 +101,23 @@ pub fn print(
     measured: &Measurement,
     environment: &Value,
 ) -> Result<(), Failure> {
-    let recorder = &measured.recorder;
-    check_success(recorder)?;
+    check_success(&measured.recorder)?;
     if global.format() == Format::Json {
         let mut numbers = numbers(load, measured);
         numbers["environment"] = environment.clone();
         return output::json(&numbers);
     }
-    let (name, clients) = (name(load.workload), load.options.clients);
+    print_text(&name(load.workload), load.options.clients, load.rate, measured)
+}
+
+/// Prints the rate, the latencies and the errors as text.
+pub fn print_text(
+    name: &str,
+    clients: usize,
+    rate: Option<f64>,
+    measured: &Measurement,
+) -> Result<(), Failure> {
+    let recorder = &measured.recorder;
     output::line(&format!("{name}: {:.0} ops/s with {clients} clients", measured.rate()))?;
     let latencies = |what: &str, latencies: &Histogram<u64>| {
         let ms = |quantile| latencies.value_at_quantile(quantile) as f64 / 1000.0;
@@ -117,7 +131,7 @@ pub fn print(
         ))
     };
     latencies("latency", &recorder.responses)?;
-    if load.rate.is_some() {
+    if rate.is_some() {
         latencies("without waiting for a free client", &recorder.services)?;
     }
     if recorder.misses > 0 {
