@@ -37,6 +37,8 @@ for clients in 1 64 1024; do load put --unary --clients "$clients" --seconds 6; 
 load get --unary --no-load --clients 256 --seconds 4
 load mixed --clients 64 --seconds 4
 load incr --prefix counter/ --keys 1 --clients 256 --seconds 2
+load transfer --clients 256 --seconds 4
+load transfer --overwrite --hot-account --clients 256 --seconds 2
 # Code that does not run here is optimized for size.
 totals=(--prefix row/ --fn "count,sum,min,max")
 groups=(--group-by prefix:6)

@@ -75,7 +75,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="benches/run",
         description="Runs benchmarks of the binary BIN. benches/README.md lists the variables.",
-        epilog="benchmarks:\n" + "\n".join(f"  {name:16}{text.splitlines()[0]}" for name, text in DESCRIPTIONS.items()),
+        epilog="benchmarks:\n" + "\n".join(f"  {name:18}{text.splitlines()[0]}" for name, text in DESCRIPTIONS.items()),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("names", nargs="*", metavar="BENCHMARK")

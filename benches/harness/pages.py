@@ -21,6 +21,8 @@ says otherwise, a cluster has three nodes, three meta members and 8 ranges with 
 HEADLINES = [
     ("totals", r"([\d,]+) rows, scan", r"total of \1 rows by a scan", " ms"),
     ("totals", r"([\d,]+) rows, index", r"total of \1 rows from an index", " ms"),
+    ("transfers", r"transfer: Isotherm", "transfer across two ranges, 256 clients", "/s"),
+    ("transfers", r"hot account: Isotherm", "the same with one account in every transfer", "/s"),
     ("ranges", r"\d+ ranges", r"put, 256 clients, \g<0>", "/s"),
     ("scheduler", r"64 clients, scheduler on", "put to a hot spot, 64 clients, scheduler on", "/s"),
     ("hotspot", r"reads, spread", "get of a spread hot spot, CPU quota per node", "/s"),

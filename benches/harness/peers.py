@@ -6,6 +6,8 @@ import re
 import shutil
 import subprocess
 from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 from statistics import median
 
 from harness.process import (
@@ -41,22 +43,33 @@ def available(run: Run, peer: str, install: bool = True) -> bool:
     return bool(path)
 
 
-def postgres(run: Run, rows: Rows) -> Callable[[], Figures]:
-    """Loads the rows into a server on a Unix socket. Returns what measures the latency of their total."""
+def start_postgres(run: Run, settings: str, primary: Path | None = None) -> Path:
+    """Starts a server, or a standby of `primary`. Returns the folder of its Unix socket."""
     folder, user = run.folder(), []
     if os.getuid() == 0:
         # The server does not run as root.
         user = ["runuser", "-u", "postgres", "--"]
         shutil.chown(folder, "postgres")
-    output(*user, installed("initdb"), "-D", folder / "data", "-A", "trust", "-U", "postgres", "--no-sync")
+    data = ["-D", folder / "data", "-U", "postgres", "--no-sync"]
+    if primary:
+        output(*user, installed("pg_basebackup"), *data, "-h", primary, "-R", "-c", "fast")
+    else:
+        output(*user, installed("initdb"), *data, "-A", "trust")
     control = [*user, installed("pg_ctl"), "-D", folder / "data", "-w"]
-    settings = f"-k {folder} -c listen_addresses= -c shared_buffers=2GB -c max_wal_size=4GB"
+    settings = f"-k {folder} -c listen_addresses= -c max_wal_size=4GB {settings}"
     output(*control, "-l", folder / "log", "-o", settings, "start")
     run.stack.callback(output, *control, "-m", "immediate", "stop")
+    return folder
 
-    def query(*commands: str) -> str:
-        psql = ["env", "LC_ALL=C", installed("psql"), "-XqAt", "-h", folder, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
-        return output(*psql, *(f"--command={command}" for command in commands))
+
+def psql(server: Path, *commands: str) -> str:
+    client = ["env", "LC_ALL=C", installed("psql"), "-XqAt", "-h", server, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
+    return output(*client, *(f"--command={command}" for command in commands))
+
+
+def postgres(run: Run, rows: Rows) -> Callable[[], Figures]:
+    """Loads the rows into a server on a Unix socket. Returns what measures the latency of their total."""
+    query = partial(psql, start_postgres(run, "-c shared_buffers=2GB"))
 
     def measure() -> Figures:
         select = "select count(value), sum(value), min(value), max(value) from rows"

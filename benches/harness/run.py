@@ -84,6 +84,10 @@ class Run:
         """A program of this folder's crate."""
         return Path(self.env.get("BENCH_TOOLS") or self.binaries[CURRENT].parent) / name
 
+    def required_tool(self, name: str) -> Path:
+        require(self.tool(name).exists(), f"{self.tool(name)} is missing: `make bench` builds it")
+        return self.tool(name)
+
     def folder(self) -> Path:
         return Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="isotherm-bench.")))
 

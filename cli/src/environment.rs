@@ -24,7 +24,7 @@ pub const PROCESS_VARIABLES: [&str; 10] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 21] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 22] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -44,6 +44,7 @@ const COMMAND_LINE_ONLY: [(&str, &str); 21] = [
     ("restore", "yes"),
     ("restore", "overwrite"),
     ("restore", "resume"),
+    ("transfer", "overwrite"),
     ("node", "insecure"),
     ("meta", "insecure"),
     ("meta", "yes"),

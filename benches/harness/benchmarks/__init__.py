@@ -8,7 +8,9 @@ from harness.benchmarks import (
     backup,
     compare,
     cpu,
+    dead_coordinator,
     deleted_space,
+    expiry,
     failover,
     get_bytes,
     hotspot,
@@ -35,6 +37,7 @@ from harness.benchmarks import (
     syncs,
     tls,
     totals,
+    transfers,
     values,
 )
 from harness.run import Run
@@ -48,6 +51,9 @@ BENCHMARKS: dict[str, Benchmark] = {
     "compare": compare,
     "load": load,
     "totals": totals,
+    "transfers": transfers,
+    "dead-coordinator": dead_coordinator,
+    "expiry": expiry,
     "ranges": ranges,
     "scheduler": scheduler,
     "hotspot": hotspot,

@@ -47,7 +47,7 @@ async fn load(client: Client, file: &str) -> anyhow::Result<()> {
             let put = PutRequest { key: key.to_owned().into(), value: value.to_owned().into() };
             success.push(RequestOp { request: Some(request_op::Request::RequestPut(put)) });
         }
-        (!success.is_empty()).then_some(TxnRequest { success })
+        (!success.is_empty()).then_some(TxnRequest { success, ..TxnRequest::default() })
     });
     let writes = transactions.map(|txn| {
         let mut client = client.clone();

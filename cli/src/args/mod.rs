@@ -20,7 +20,7 @@ pub use admin::{
     UpgradeCommand,
 };
 pub use backup::{BackupCommand, CreateBackup, Restore};
-pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Workload};
+pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Transfer, Workload};
 pub use bulk::{Export, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};

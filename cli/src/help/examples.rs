@@ -145,6 +145,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("bench sweep", &["bench sweep put --prefix bench/ --output json > sweep.json"]),
+    ("bench transfer", &["bench transfer", "bench transfer --hot-account --prefix hot-account/"]),
     ("bench plot", &["bench plot sweep.json --out sweep.svg"]),
     ("completions", &["completions bash > isotherm.bash"]),
     ("version", &["version"]),

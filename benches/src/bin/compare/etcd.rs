@@ -101,7 +101,8 @@ impl load::Client for KvClient<Channel> {
             let put = PutRequest { key: key.into(), value: value.into() };
             RequestOp { request: Some(request_op::Request::RequestPut(put)) }
         };
-        self.txn(TxnRequest { success: rows.into_iter().map(put).collect() }).await?;
+        let success = rows.into_iter().map(put).collect();
+        self.txn(TxnRequest { success, ..TxnRequest::default() }).await?;
         Ok(())
     }
 

@@ -348,6 +348,12 @@ row("recover acknowledge", 0, "nothing to do: no possible loss is recorded\n", "
         "…",
     ),
     row(
+        "bench transfer --seconds 1 --clients 2 --accounts 4 --presplit 1 --prefix b/account/ -o json",
+        0,
+        "{\"accounts\":4,\"across_ranges_percent\":#.#,\"clients\":2,\"declined\":0,…\"total\":4000000,\"workload\":\"transfer\"}\n",
+        "…",
+    ),
+    row(
         "bench get --no-load --prefix none/ --seconds 1",
         4,
         "",

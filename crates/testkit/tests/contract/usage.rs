@@ -159,6 +159,7 @@ pub const USAGE: &[Row] = &[
         "",
         "isotherm: $DIR/none.json: No such file or directory …",
     ),
+    row("bench transfer --accounts 1", 2, "", "error: …--accounts…from 2 to 1000000…"),
     row("bench nope", 2, "", "error: invalid value 'nope'…put, get, mixed…"),
     row("bench put --clients 0", 2, "", "error: …--clients…from 1 to 10000…"),
     row("up --nodes 0", 2, "", "error: …--nodes…from 1 to 64…"),
