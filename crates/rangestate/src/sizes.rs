@@ -15,7 +15,7 @@ use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, STORED_MEMBERSHIP};
 use isotherm_types::RangeDescriptor;
 use isotherm_types::limits::{
     BATCH_OPS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX, SPLIT_KEYS_MAX,
-    TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
+    TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX,
 };
 
 /// Identifies the records of this crate in `isotherm_codec::records!`.
@@ -83,9 +83,10 @@ pub const STEP_REPLY: usize = VERSION
     + POSITION
     + RESPONSE_BYTES_MAX
     + list_bytes(TRANSACTION_OPS_MAX, U32 + 3 + U32 + U64);
-// An ordinary compare-and-set in a queue fits too.
-const _: () = assert!(1 + OP + KEY_BYTES_MAX + 2 * VALUE_BYTES_MAX <= TXN_OPS);
-const INTENT: usize = VERSION + 4 * U64 + 4 + ATTEMPT + 2 * POSITION + TXN_OPS;
+/// An ordinary compare-and-set in a queue is larger than a step: only the size of a request limits what it expects.
+const QUEUED_OPS: usize = 1 + OP + REQUEST_BYTES_MAX;
+const _: () = assert!(TXN_OPS <= QUEUED_OPS);
+const INTENT: usize = VERSION + 4 * U64 + 4 + ATTEMPT + 2 * POSITION + QUEUED_OPS;
 
 /// Allowance for reading a state with more origins than `ORIGINS_MAX`, as older software could write it.
 pub const MORE_ORIGINS: usize = 1 << 20;
@@ -106,7 +107,7 @@ isotherm_codec::records! {
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
     TxnStep = TXN_STEP, "2 MiB in 2,000 operations, and 1,000 other keys (`ops/step.rs`)";
     StepReply = STEP_REPLY, "2,000 results with 4 MiB of values (`locks/awaited.rs`)";
-    Intent = INTENT => usize::MAX, "the operations of a step on one key, and the key of their home";
+    Intent = INTENT => usize::MAX, "the operations of a request on one key, and the key of their home";
     TxnRecord = VERSION + 4 * U64 + KEY + 1 + POSITION + STEP_KEYS => usize::MAX,
         "the key of the home and 1,000 prepared keys (`ops/step.rs`)";
 }
