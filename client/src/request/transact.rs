@@ -21,6 +21,8 @@ use std::fmt;
 #[non_exhaustive]
 pub struct TransactOptions {
     /// Lets the caller repeat the call with the same actions: the first outcome stands, also a failed guard.
+    /// Other actions under the same id are refused as invalid, but this is detected only if the first keys of both
+    /// transactions are in one range: otherwise both may be applied.
     pub request: Option<RequestId>,
     /// Return as soon as the transaction is committed, with [`ActionResult::Forgotten`] for every action. Saves a round
     /// of replication if the keys are in several ranges.

@@ -74,7 +74,7 @@ const ATTEMPT: usize = 5 * U64 + KEY;
 const TXN_OPS: usize = TRANSACTION_BYTES_MAX + list_bytes(TRANSACTION_OPS_MAX, OP + 2 * (1 + U64));
 const STEP_KEYS: usize = list_bytes(STEP_KEYS_MAX, KEY);
 /// An encoded [`TxnStep`]. A Commit is the largest.
-pub const TXN_STEP: usize = VERSION + 1 + ATTEMPT + 5 * U64 + TXN_OPS + STEP_KEYS + 1 + U64 + 1;
+pub const TXN_STEP: usize = VERSION + 1 + ATTEMPT + 6 * U64 + TXN_OPS + STEP_KEYS + 1 + U64 + 1;
 const _: () = assert!(TXN_STEP + REQUEST <= WRITES);
 /// An encoded [`StepReply`].
 pub const STEP_REPLY: usize = VERSION

@@ -183,7 +183,7 @@ impl Journal {
             }
             Outcome::Failed(_) => self.count("failed guard"),
             Outcome::Aborted if is_of_resolver => self.count("abort by a resolver"),
-            Outcome::Aborted => {}
+            Outcome::Aborted | Outcome::Mismatch => {}
         }
         Ok(())
     }

@@ -52,6 +52,8 @@ pub enum Verdict {
         results: Vec<(u32, OpResult)>,
     },
     GuardFailed(GuardFailure),
+    /// The request id belongs to another transaction. No attempt has committed, or can.
+    Mismatch,
     Again(Setback),
     Error(WireError),
 }
@@ -62,6 +64,7 @@ impl Verdict {
             Ok(StepReply::Decided { outcome, results }) => match outcome {
                 Outcome::Committed { attempt, at } => Self::Committed { by: attempt, at, results },
                 Outcome::Failed(failure) => Self::GuardFailed(failure),
+                Outcome::Mismatch => Self::Mismatch,
                 Outcome::Aborted => Self::Again(Setback::Aborted),
             },
             Ok(StepReply::GuardFailed(failure)) => Self::GuardFailed(failure),
@@ -76,7 +79,7 @@ impl Verdict {
         match self {
             Self::GuardFailed(failure) => (0, failure.number),
             Self::Error(error) => (1, u32::from(error.retry() != Retry::Never)),
-            Self::Again(_) | Self::Committed { .. } => (2, 0),
+            Self::Again(_) | Self::Mismatch | Self::Committed { .. } => (2, 0),
         }
     }
 }
@@ -157,6 +160,7 @@ impl<R: Ranges> Attempting<'_, R> {
         let step = TxnStep::Commit {
             attempt: self.attempt.clone(),
             request: self.transaction.request,
+            digest: self.transaction.digest(),
             ops,
             others: keys_of(&self.prepared),
             before,
@@ -169,8 +173,8 @@ impl<R: Ranges> Attempting<'_, R> {
 
     /// Aborts the attempt at the home, unless the request has an outcome already.
     async fn abort(&self, failure: Option<GuardFailure>) -> Verdict {
-        let request = Some(self.transaction.request);
-        let step = TxnStep::Abort { attempt: self.attempt.clone(), request, failure };
+        let (request, digest) = (Some(self.transaction.request), self.transaction.digest());
+        let step = TxnStep::Abort { attempt: self.attempt.clone(), request, digest, failure };
         match self.steps.send(step, self.deadlines.response).await.reply {
             decided @ Ok(StepReply::Decided { .. }) => Verdict::of(decided),
             other => Verdict::Error(error_of(other)),

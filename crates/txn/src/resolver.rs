@@ -150,7 +150,7 @@ async fn decide<R: Ranges>(
     timeout: Duration,
 ) -> Result<&'static str, WireError> {
     let id = attempt.id;
-    let abort = TxnStep::Abort { attempt, request: None, failure: None };
+    let abort = TxnStep::Abort { attempt, request: None, digest: 0, failure: None };
     let commit = match steps.send(abort, Instant::now() + timeout).await.reply {
         Ok(StepReply::Decided { outcome: Outcome::Committed { attempt, at }, .. }) => {
             (attempt == id).then_some(at)

@@ -24,6 +24,9 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 
+const REUSED_ID: &str = "the request id was used for a transaction with other operations: nothing was written; \
+                         use a new id for each transaction";
+
 pub type Caller = oneshot::Sender<Result<Finished, WireError>>;
 
 /// A transaction in progress. It has at least one operation.
@@ -72,6 +75,7 @@ impl<R: Ranges> Run<R> {
                     return;
                 }
                 Verdict::GuardFailed(failure) => Ok(Finished::GuardFailed(failure)),
+                Verdict::Mismatch => Err(WireError::new(Code::Invalid, REUSED_ID)),
                 Verdict::Error(error) => Err(with_doubt(error, is_in_doubt)),
                 Verdict::Again(setback) => {
                     let until = self.deadlines.response;

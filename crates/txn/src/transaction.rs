@@ -1,8 +1,8 @@
 //! Requests and their outcomes.
 
 use isotherm_rangestate::ops::{Op, OpResult};
-use isotherm_rangestate::txn::{GuardFailure, Position};
-use isotherm_types::WriteId;
+use isotherm_rangestate::txn::{GuardFailure, Position, digest_of};
+use isotherm_types::{TRANSACTION_SEQ, WriteId};
 
 /// A transaction whose limits were checked.
 #[derive(Debug, Clone)]
@@ -13,6 +13,13 @@ pub struct Transaction {
     pub ops: Vec<Op>,
     /// Without results the response follows the commit at once.
     pub wants_results: bool,
+}
+
+impl Transaction {
+    /// Zero unless the caller chose the identity: a client never reuses one of its own.
+    pub(crate) fn digest(&self) -> u64 {
+        if self.request.seq == TRANSACTION_SEQ { digest_of(&self.ops) } else { 0 }
+    }
 }
 
 /// The outcome of a transaction, which is the same for all repetitions.

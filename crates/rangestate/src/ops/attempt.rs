@@ -75,6 +75,17 @@ pub enum Outcome {
     Failed(GuardFailure),
     /// This attempt is aborted. Another one may commit.
     Aborted,
+    /// The identity of the request belongs to a transaction with other operations. All attempts are aborted.
+    Mismatch,
+}
+
+/// What the home remembers of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settlement {
+    /// Committed or failed.
+    pub outcome: Outcome,
+    /// Digest of its operations.
+    pub digest: u64,
 }
 
 /// Why a request cannot join the queues of its keys now.

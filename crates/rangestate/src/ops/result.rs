@@ -1,7 +1,7 @@
 //! Results of operations. They are stored by the number of the variant, so a new one comes after the last stored one.
 //! `Earlier` and `Txn` stay behind them all: serde counts a skipped variant when it encodes, but not when it decodes.
 
-use super::attempt::{Conflict, GuardFailure, Outcome};
+use super::attempt::{Conflict, GuardFailure, Outcome, Settlement};
 use bytes::Bytes;
 use isotherm_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -55,8 +55,8 @@ pub enum OpResult {
     Queued,
     /// The operation took effect, but its result is not available.
     Forgotten,
-    /// The remembered outcome of a transaction. No operation returns it.
-    Settled(Outcome),
+    /// The remembered outcome of a transaction. No operation returns it. Boxed to keep all results small.
+    Settled(Box<Settlement>),
     /// A numbered operation that took effect in an earlier attempt. Never stored: results are remembered as they
     /// were first returned. A stored one could be nested until its reader's stack overflows.
     #[serde(skip)]

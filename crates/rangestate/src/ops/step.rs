@@ -89,6 +89,8 @@ pub enum TxnStep {
         attempt: Attempt,
         /// Identity of the request. It is the same in all steps of the attempt.
         request: WriteId,
+        /// Digest of all operations of the request, which a repetition must match.
+        digest: u64,
         /// The operations that were not prepared, in order.
         ops: Vec<TxnOp>,
         /// The prepared keys. Without any, there is no record and no time limit.
@@ -104,6 +106,8 @@ pub enum TxnStep {
         attempt: Attempt,
         /// Identity of the request. Without it, "aborted" says only that remaining undecided intents are void.
         request: Option<WriteId>,
+        /// As in a Commit. Ignored without `request`.
+        digest: u64,
         /// Becomes the outcome of the request, unless that has one.
         failure: Option<GuardFailure>,
     },

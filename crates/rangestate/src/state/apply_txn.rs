@@ -16,6 +16,7 @@ type Applied<T> = Result<Result<T, WriteReply>, StorageError>;
 struct Commit {
     attempt: Attempt,
     request: WriteId,
+    digest: u64,
     ops: Vec<TxnOp>,
     others: Vec<Key>,
     before: Option<Timestamp>,
@@ -28,11 +29,14 @@ impl Entry<'_> {
         let at = Position { ts: self.ts, index };
         let reply = match step {
             TxnStep::Prepare { attempt, ops } => self.prepare(&attempt, ops, at)?,
-            TxnStep::Commit { attempt, request, ops, others, before, wants_results } => {
-                self.commit(Commit { attempt, request, ops, others, before, wants_results }, at)?
+            TxnStep::Commit { attempt, request, digest, ops, others, before, wants_results } => {
+                self.commit(
+                    Commit { attempt, request, digest, ops, others, before, wants_results },
+                    at,
+                )?
             }
-            TxnStep::Abort { attempt, request, failure } => {
-                let outcome = self.abort(&attempt, request.as_ref(), failure);
+            TxnStep::Abort { attempt, request, digest, failure } => {
+                let outcome = self.abort(&attempt, request.as_ref(), digest, failure);
                 outcome.map(|outcome| StepReply::Decided { outcome, results: Vec::new() })
             }
             // The next write of these keys could otherwise lie below their newest version.
@@ -112,10 +116,10 @@ impl Entry<'_> {
         at: Position,
         results: &mut Results,
     ) -> Applied<Outcome> {
-        let Commit { attempt, request, ops, others, before, wants_results } = commit;
+        let Commit { attempt, request, digest, ops, others, before, wants_results } = commit;
         let (has_others, faults) = (!others.is_empty(), self.rules.txn_faults);
         if let Some(earlier) =
-            self.earlier_outcome(&attempt, Some(&request), has_others).transpose()
+            self.earlier_outcome(&attempt, Some(&request), digest, has_others).transpose()
         {
             return Ok(earlier);
         }
@@ -134,7 +138,9 @@ impl Entry<'_> {
         let admitted = match self.admit_all(&attempt, ops, at, true)? {
             Admission::Admitted(admitted) => admitted,
             Admission::Failed(failure) => {
-                return Ok(Ok(self.record_failure(&attempt, &request, failure, has_others)));
+                return Ok(
+                    Ok(self.record_failure(&attempt, &request, digest, failure, has_others)),
+                );
             }
             Admission::Refused(reply) => return Ok(Err(reply)),
         };
@@ -150,18 +156,19 @@ impl Entry<'_> {
             intent.keeps_results = wants_results;
             self.execute_or_queue(&key, intent, results)?;
         }
-        Ok(Ok(self.record_commit(&attempt, &request, at, others)))
+        Ok(Ok(self.record_commit(&attempt, &request, digest, at, others)))
     }
 
     fn abort(
         &mut self,
         attempt: &Attempt,
         request: Option<&WriteId>,
+        digest: u64,
         failure: Option<GuardFailure>,
     ) -> Result<Outcome, WriteReply> {
-        Ok(match (self.earlier_outcome(attempt, request, true)?, request.zip(failure)) {
+        Ok(match (self.earlier_outcome(attempt, request, digest, true)?, request.zip(failure)) {
             (None | Some(Outcome::Aborted), Some((request, failure))) => {
-                self.record_failure(attempt, request, failure, true)
+                self.record_failure(attempt, request, digest, failure, true)
             }
             (Some(outcome), _) => outcome,
             (None, None) => {

@@ -6,7 +6,7 @@
 use super::entry::Entry;
 use crate::command::{OpResult, WriteReply};
 use crate::locks::TxnRecord;
-use crate::txn::{Attempt, AttemptId, GuardFailure, Outcome, Position};
+use crate::txn::{Attempt, AttemptId, GuardFailure, Outcome, Position, Settlement};
 use isotherm_types::{Key, Timestamp, WriteId};
 
 impl Entry<'_> {
@@ -17,6 +17,7 @@ impl Entry<'_> {
         &mut self,
         attempt: &Attempt,
         request: Option<&WriteId>,
+        digest: u64,
         may_have_intents: bool,
     ) -> Result<Option<Outcome>, WriteReply> {
         let record = self.table.record(attempt.id).map(|record| record.commit);
@@ -27,14 +28,19 @@ impl Entry<'_> {
             let needs_record = self.rules.txn_faults.missing_record_aborts;
             let known = self.recall(request.session, request.seq);
             match known.map(|known| (known.ts, known.results.first().cloned())) {
-                Some((_, Some(OpResult::Settled(Outcome::Committed { attempt, .. }))))
-                    if needs_record && self.table.record(attempt).is_none() => {}
-                Some((settled_at, Some(OpResult::Settled(outcome)))) => {
-                    if may_have_intents {
-                        self.fence(attempt, request, settled_at);
-                    }
-                    return Ok(Some(outcome));
+                Some((_, Some(OpResult::Settled(first)))) if first.digest != digest => {
+                    return self.refuse_mismatch(attempt, request, *first).map(Some);
                 }
+                Some((settled_at, Some(OpResult::Settled(first)))) => match first.outcome {
+                    Outcome::Committed { attempt, .. }
+                        if needs_record && self.table.record(attempt).is_none() => {}
+                    outcome => {
+                        if may_have_intents {
+                            self.fence(attempt, request, settled_at);
+                        }
+                        return Ok(Some(outcome));
+                    }
+                },
                 // An ordinary write has used this identity.
                 Some(_) => return Err(WriteReply::Stale),
                 None if needs_record || self.rules.no_session_floor => {}
@@ -43,6 +49,24 @@ impl Entry<'_> {
             }
         }
         Ok(record.map(|_| Outcome::Aborted))
+    }
+
+    /// Refuses a request whose identity belongs to the transaction `first`.
+    fn refuse_mismatch(
+        &mut self,
+        attempt: &Attempt,
+        request: &WriteId,
+        first: Settlement,
+    ) -> Result<Outcome, WriteReply> {
+        // It may have had an outcome of its own, which was forgotten before `first` came.
+        if request.issued_at < self.floor {
+            return Err(WriteReply::Expired);
+        }
+        // Remembered again, so that a late Commit is refused until it is expired. An aborted record would not suffice:
+        // a Commit within one range has no time limit.
+        self.settle(request, first.digest, first.outcome);
+        self.fence(attempt, request, self.ts);
+        Ok(Outcome::Mismatch)
     }
 
     /// Ensures that a late Commit fails also after the outcome from `settled_at` is forgotten. One that was issued
@@ -65,13 +89,14 @@ impl Entry<'_> {
         &mut self,
         attempt: &Attempt,
         request: &WriteId,
+        digest: u64,
         failure: GuardFailure,
         may_have_intents: bool,
     ) -> Outcome {
         if may_have_intents {
             self.fence(attempt, request, self.ts);
         }
-        self.settle(request, Outcome::Failed(failure))
+        self.settle(request, digest, Outcome::Failed(failure))
     }
 
     /// Settles a request that has no outcome as committed at `at`.
@@ -79,6 +104,7 @@ impl Entry<'_> {
         &mut self,
         attempt: &Attempt,
         request: &WriteId,
+        digest: u64,
         at: Position,
         others: Vec<Key>,
     ) -> Outcome {
@@ -87,11 +113,12 @@ impl Entry<'_> {
             let keep_until = if request.issued_at < at.ts { at.ts } else { attempt.time_limit };
             self.store_record(attempt, keep_until, Some(at), others);
         }
-        self.settle(request, Outcome::Committed { attempt: attempt.id, at })
+        self.settle(request, digest, Outcome::Committed { attempt: attempt.id, at })
     }
 
-    fn settle(&mut self, request: &WriteId, outcome: Outcome) -> Outcome {
-        self.remember(request.session, request.seq, OpResult::Settled(outcome));
+    fn settle(&mut self, request: &WriteId, digest: u64, outcome: Outcome) -> Outcome {
+        let settlement = Box::new(Settlement { outcome, digest });
+        self.remember(request.session, request.seq, OpResult::Settled(settlement));
         outcome
     }
 

@@ -116,6 +116,7 @@ fn step(words: &[&str]) -> Option<TxnStep> {
         lowest_outstanding_seq: 0,
         issued_at: time(&mut words, "issued").unwrap_or_default(),
     };
+    let digest: u64 = option(&mut words, "digest").unwrap_or(0);
     let before = time(&mut words, "before");
     let commit = time(&mut words, "at").map(|ts| Position { ts, index: 0 });
     let failure = option(&mut words, "failed")
@@ -130,9 +131,9 @@ fn step(words: &[&str]) -> Option<TxnStep> {
         "prepare" => TxnStep::Prepare { attempt, ops: ops() },
         "commit" => {
             let (ops, others) = (ops(), keys(second));
-            TxnStep::Commit { attempt, request, ops, others, before, wants_results: true }
+            TxnStep::Commit { attempt, request, digest, ops, others, before, wants_results: true }
         }
-        "abort" => TxnStep::Abort { attempt, request: id.map(|_| request), failure },
+        "abort" => TxnStep::Abort { attempt, request: id.map(|_| request), digest, failure },
         "resolve" => {
             let results = second.iter().copied().map(number::<u32>).collect();
             TxnStep::Resolve { attempt: attempt.id, commit, keys: keys(first), results }

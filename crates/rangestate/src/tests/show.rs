@@ -70,6 +70,7 @@ fn step_reply(reply: &StepReply) -> String {
                 (format!("{} committed @{}", attempt.1, at.ts.physical_ms()), results)
             }
             Outcome::Failed(failure) => (format!("settled: {}", failed(failure)), results),
+            Outcome::Mismatch => ("mismatch".to_owned(), results),
             Outcome::Aborted => ("aborted".to_owned(), results),
         },
         StepReply::Resolved { results } => ("resolved".to_owned(), results),

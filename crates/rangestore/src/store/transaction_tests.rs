@@ -187,6 +187,7 @@ async fn commit_over_several_ranges_does_not_wait_for_its_results() {
     let commit = TxnStep::Commit {
         attempt: attempt(2),
         request: cluster.write_id(),
+        digest: 0,
         ops: vec![TxnOp { number: 0, op: Op::Get(Get { key: "home".into() }) }],
         others: vec!["z".into()],
         before: None,
@@ -320,6 +321,7 @@ async fn range_that_remembers_too_much_accepts_transactions_again_without_a_plai
     let commit = TxnStep::Commit {
         attempt: attempt(1),
         request: cluster.write_id(),
+        digest: 0,
         ops: (0..9).map(|number| TxnOp { number, op: Write::incr("k", 1).into() }).collect(),
         others: Vec::new(),
         before: None,

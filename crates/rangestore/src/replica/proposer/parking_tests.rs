@@ -93,7 +93,12 @@ fn parked_write_ends_with_its_attempt_or_its_time() {
     let mut parking = Parking::default();
     let [aborted, late] =
         [1, 2].map(|number| park(&mut parking, prepare(number, put("k", "v")), conflict("k")));
-    assert!(!parking.holds(&TxnStep::Abort { attempt: attempt(1), request: None, failure: None }));
+    assert!(!parking.holds(&TxnStep::Abort {
+        attempt: attempt(1),
+        request: None,
+        digest: 0,
+        failure: None
+    }));
     assert!(advance(&mut parking, &["k"]).is_empty());
     assert!(has_yielded(aborted));
     assert!(parking.advance(Instant::now() + HOUR, |_| None, |_| None).is_empty());
