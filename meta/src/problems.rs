@@ -271,15 +271,20 @@ impl Problems {
         let settings = Settings::parse(view.state.settings(), view.state.founding());
         let mut problems = Vec::new();
         problems.extend(view.outdated_state());
-        problems.extend(self.oracle.doubt());
+        let doubt = self.oracle.doubt();
+        let waits_for_clock = doubt.is_some() && self.oracle.check_clock().is_err();
+        problems.extend(doubt);
         problems.extend(view.state.recoveries().problems());
         problems.extend(nodes.bootstrap_problem());
-        problems.extend(unavailable_problem(ranges));
-        problems.extend(nodes.down());
-        problems.extend(nodes.replaced());
-        problems.extend(wait_problem(view));
-        problems.extend(degraded_problem(ranges, &settings));
-        problems.extend(catch_up_problem(ranges));
+        // Nodes cannot start while the clock is in doubt. They look lost, and the remedies for that destroy data.
+        if !waits_for_clock {
+            problems.extend(unavailable_problem(ranges));
+            problems.extend(nodes.down());
+            problems.extend(nodes.replaced());
+            problems.extend(wait_problem(view));
+            problems.extend(degraded_problem(ranges, &settings));
+            problems.extend(catch_up_problem(ranges));
+        }
         problems.extend(nodes.damaged_ranges());
         problems.extend(nodes.read_only());
         problems.extend(nodes.full(settings.scheduler.disk_full));
@@ -290,7 +295,9 @@ impl Problems {
         // The end of the window is at most a few seconds ahead of the time.
         problems.extend(history_problem(&view.state, view.state.window().high));
         problems.extend(surplus_problem(&view.state, &settings));
-        problems.extend(nodes.unknown());
+        if !waits_for_clock {
+            problems.extend(nodes.unknown());
+        }
         problems
     }
 

@@ -49,6 +49,7 @@ async fn launch_after_weekend(operator: &mut Operated) {
 fn advice(operator: &Operated) -> String {
     let status = operator.until("status", |output| output.out.contains(CONFIRM)).out;
     assert!(status.contains("no timestamps are issued"), "{status}");
+    assert!(!status.contains("recover plan") && !status.contains("node decommission"), "{status}");
     status[status.find(CONFIRM).unwrap()..].split('`').next().unwrap().to_owned()
 }
 
@@ -94,6 +95,8 @@ async fn recovered_meta_service_expires_rows_only_after_its_clock_was_confirmed(
     launch_after_weekend(&mut operator).await;
     let confirm = advice(&operator);
     assert_ne!(operator.run("put b 1 --timeout 500ms").code, 0);
+    let refused = operator.run(&format!("{CONFIRM} 2020-01-01T00:00:00Z"));
+    assert!(refused.code == 2 && refused.err.contains("confirms nothing"), "{refused:?}");
     operator.ok(&confirm);
     operator.eventually_ok("put b 1");
     assert!(client(&operator.cluster).get("a").await.unwrap().is_none());

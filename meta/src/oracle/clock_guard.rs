@@ -67,6 +67,20 @@ impl ClockGuard {
     }
 }
 
+/// Refuses a confirmation that would have no effect on this wall clock.
+pub fn check_confirmation(value: &str, wall_us: u64) -> Result<(), String> {
+    let Some(confirmed) = time(value)? else { return Ok(()) };
+    let wall = Duration::from_secs((wall_us / 1_000_000).min(SHOWN_SECS_MAX));
+    if confirmed.duration_since(UNIX_EPOCH).unwrap_or_default().abs_diff(wall) <= CONFIRMED_WITHIN {
+        return Ok(());
+    }
+    Err(format!(
+        "{value} confirms nothing: the clock of the meta leader shows {}, more than an hour from it. Correct that \
+         clock, or if it is right, confirm its time",
+        humantime::format_rfc3339_seconds(UNIX_EPOCH + wall)
+    ))
+}
+
 /// A wall clock that the oracle does not follow.
 #[derive(Debug, Clone, Copy)]
 pub struct Doubt {

@@ -3,6 +3,7 @@
 use super::addresses::{cluster_named, member_list};
 use super::grpc::Service;
 use crate::member::unexpected;
+use crate::oracle::{check_confirmation, wall_us};
 use crate::settings;
 use crate::state::{CatalogCommand, Command, Kind, Reply};
 use isotherm_net::AuditKind;
@@ -10,7 +11,7 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_transport::Principal;
 use isotherm_types::limits::{CATALOG_VALUE_BYTES_MAX, SETTING_BYTES_MAX};
-use isotherm_types::{ClusterId, HistoryProtection, NodeId};
+use isotherm_types::{ClusterId, Expiry, HistoryProtection, NodeId};
 use std::collections::BTreeSet;
 
 /// The grants of a user, or the revoked names, that a new value adds or removes.
@@ -84,6 +85,10 @@ impl Service {
         self.parts.meta.leading()?;
         let pb::SetSettingRequest { name, value, expected } = request;
         settings::check(&name, &value)?;
+        if name == Expiry::CONFIRMED_TIME_SETTING {
+            check_confirmation(&value, wall_us())
+                .map_err(|why| WireError::new(pb::error::Code::Invalid, why))?;
+        }
         let in_turn = self.parts.meta.lock_settings().await;
         // In this order: if there is no catalog yet, these settings still have the users.
         let settings = self.parts.meta.settings();
