@@ -39,6 +39,9 @@ pub fn duration(
 
 /// Parses the time after which a key expires.
 pub fn time_to_live(typed: &str) -> Result<Duration, String> {
+    if typed.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
+        return Err("the unit M is ambiguous: write min or months".to_owned());
+    }
     duration(Duration::from_millis(1)..=Duration::from_millis(TTL_MS_MAX))(typed)
 }
 

@@ -179,7 +179,7 @@ pub enum Command {
     },
     /// Remove a key, all keys with a prefix, or all keys
     Delete(Delete),
-    /// Set a key if it has the expected value (compare and set)
+    /// Set a key if it has the expected value (compare and set); like put, it replaces or removes the deadline
     #[command(allow_negative_numbers = true)]
     Cas {
         key: String,

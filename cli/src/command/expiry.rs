@@ -4,9 +4,12 @@ use super::client;
 use crate::args::Global;
 use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
 use crate::output::{self, Format};
-use isotherm_client::{Action, ActionResult, Client, Ttl, Write, WriteResult};
+use isotherm_client::{
+    Action, ActionResult, Client, ClientError, ErrorKind, Ttl, Write, WriteResult,
+};
+use isotherm_types::Timestamp;
 use serde_json::json;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 pub async fn show(global: &Global, key: &str) -> Result<(), Failure> {
     let bytes = global.encoding().parse(key)?;
@@ -19,6 +22,7 @@ pub async fn show(global: &Global, key: &str) -> Result<(), Failure> {
     match (global.plain(), remaining) {
         (Format::Json, _) => output::json(&json!({
             "expires_at": at.map(|at| output::digits(at.get())),
+            "expires_time": at.map(date),
             "ttl_ms": remaining.map(|left| left.as_millis() as u64),
         })),
         (Format::Table, Some(left)) => output::line(&humantime::format_duration(left).to_string()),
@@ -33,7 +37,7 @@ pub async fn set(global: &Global, key: &str, ttl: Option<Duration>) -> Result<()
         Some(ttl) => Action::expire(bytes, ttl),
         None => Action::persist(bytes),
     };
-    match client(global)?.execute(action, None).await? {
+    match client(global)?.execute(action, None).await.map_err(write_failure)? {
         ActionResult::ExpirySet { existed: false, .. } => Err(no_such_key(key)),
         ActionResult::ExpirySet { ts, had_expiry, .. } => match global.plain() {
             Format::Json => {
@@ -51,10 +55,25 @@ pub async fn write_with_ttl(
     ttl: Option<Duration>,
 ) -> Result<WriteResult, Failure> {
     let Some(ttl) = ttl else { return Ok(client.write_as(write, None).await?) };
-    match client.execute(Action::from(write).ttl(ttl), None).await? {
+    match client.execute(Action::from(write).ttl(ttl), None).await.map_err(write_failure)? {
         ActionResult::Written(result) => Ok(result),
         _ => Err(other_result()),
     }
+}
+
+/// Before an upgrade is finalized, the exit code is that for an old node, and not that of a failed guard or comparison.
+pub fn write_failure(error: ClientError) -> Failure {
+    if error.kind == ErrorKind::Condition && error.message.contains("upgrade finalize") {
+        return Failure::usage(error.message);
+    }
+    error.into()
+}
+
+fn date(at: Timestamp) -> String {
+    /// The end of the year 9999, after which RFC 3339 has no times.
+    const MS_MAX: u64 = 253_402_300_799_999;
+    let since = Duration::from_millis(at.physical_ms().min(MS_MAX));
+    humantime::format_rfc3339_millis(UNIX_EPOCH + since).to_string()
 }
 
 /// The failure for a result of another kind than its request.

@@ -120,9 +120,10 @@ fn report(
 ) -> Result<(), Failure> {
     let seconds = started.elapsed().as_secs_f64();
     let (rows, bytes) = (manifest.rows, output::bytes(manifest.bytes));
+    let live = rows.saturating_sub(expired);
     let note = match expired {
         0 => String::new(),
-        _ => format!(", without {} that expired", output::count(expired as usize, "row")),
+        _ => format!(", without {expired} more that expired"),
     };
     match global.format() {
         Format::Json => output::json(&json!({
@@ -137,11 +138,11 @@ fn report(
             "seconds": seconds,
         })),
         Format::Table if is_dry => output::line(&format!(
-            "{rows} rows as of {}, {bytes}, can be restored{note}",
+            "{live} rows as of {}, {bytes}, can be restored{note}",
             manifest.time
         )),
         Format::Table => output::line(&format!(
-            "{rows} rows as of {}, {bytes} in {seconds:.1} s{note}; the cluster has computed the same digest",
+            "{live} rows as of {}, {bytes} in {seconds:.1} s{note}; the cluster has computed the same digest",
             manifest.time
         )),
     }

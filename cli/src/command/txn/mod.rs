@@ -6,7 +6,7 @@ mod parse_tests;
 mod words;
 
 use super::client;
-use super::expiry::other_result;
+use super::expiry::{other_result, write_failure};
 use crate::args::{Global, Txn};
 use crate::failure::{CONDITION, Failure};
 use crate::output::{self, Format};
@@ -29,7 +29,7 @@ pub async fn run(global: &Global, args: Txn) -> Result<(), Failure> {
         options = options.with_request(RequestId { id, since: args.request_since.map(Timestamp) });
     }
     let actions: Vec<_> = operations.iter().map(|operation| operation.action.clone()).collect();
-    match client(global)?.transact_with(actions, options).await? {
+    match client(global)?.transact_with(actions, options).await.map_err(write_failure)? {
         TransactOutcome::Committed { ts, results, .. } => {
             let mut results = operations.iter().zip(&results);
             if global.plain() == Format::Table {
@@ -68,6 +68,11 @@ fn print(operation: &Operation, result: &ActionResult, encoding: Encoding) -> Re
         ActionResult::Got(None) => output::values(encoding, &[key]),
         ActionResult::Written(WriteResult::Incremented(sum)) => {
             output::line(&format!("{}\t{}", encoding.show(key), sum.value))
+        }
+        ActionResult::ExpirySet { existed: false, .. } => {
+            let (line, name, key) = (operation.line, operation.name, encoding.show(key));
+            output::stderr_line(&format!("warning: line {line}: {name} {key}: no such key"));
+            Ok(())
         }
         ActionResult::Forgotten if matches!(operation.name, "get" | "add") => {
             output::stderr_line(&format!(

@@ -67,6 +67,8 @@ async fn restore_leaves_out_and_counts_the_rows_that_have_expired() {
         assert!(report["rows"] == 3 && report["expired"] == 1, "{flags}: {report}");
     }
     assert!(f.client.get("m").await.unwrap().is_none());
+    let text = f.ok("restore b --resume --dry-run -o table").out;
+    assert!(text.contains("2 rows as of") && text.contains("without 1 more"), "{text}");
     assert_eq!(f.ok("restore b --from n --overwrite --yes").json()["expired"], 0);
 }
 

@@ -3,6 +3,7 @@
 use super::row::{Row, row};
 
 const ONCE: &str = "txn $DIR/transfer --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6";
+const REUSED: &str = "txn --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6";
 
 /// `a` and `z` are in different ranges.
 pub const TRANSACTIONS: &[Row] = &[
@@ -23,6 +24,10 @@ pub const TRANSACTIONS: &[Row] = &[
     )
     .reads("get a\nadd z 1\n"),
     // None of these writes anything.
+    row(REUSED, 2, "", "isotherm: …other operations…").reads("put a 1\n"),
+    row(REUSED, 2, "", "isotherm: …other operations…").reads("put a 1\nput z 1\n"),
+    row(REUSED, 2, "", "isotherm: …other operations…").reads("put a 1\ncheck z --absent\n"),
+    row("txn", 0, "", "warning: line 1: persist b: no such key\n").reads("persist b\n"),
     row("txn $DIR/transfer", 5, "", "isotherm: line 2: add a: the sum would be below --min; nothing was written\n"),
     row(
         "txn -o json",
@@ -43,6 +48,7 @@ pub const TRANSACTIONS: &[Row] = &[
 pub const EXPIRY: &[Row] = &[
     row("put e/put v --ttl 0s", 2, "", "error: …--ttl…from 1ms to 100years…"),
     row("put e/put v --ttl -1s", 2, "", "error: …--ttl…such as 10s…"),
+    row("put e/put v --ttl 1M", 2, "", "error: …--ttl…ambiguous…"),
     row("incr e/put --ttl 60", 2, "", "error: …--ttl…such as 10s…"),
     row("expire e/put 101years", 2, "", "error: …from 1ms to 100years…"),
     row("expire e/put 1h", 4, "", "isotherm: e/put: no such key\n"),
@@ -50,7 +56,12 @@ pub const EXPIRY: &[Row] = &[
     row("ttl e/put", 4, "", "isotherm: e/put: no such key\n"),
     row("put e/put v --ttl 90min", 0, "", ""),
     row("ttl e/put", 0, "1h #m…", ""),
-    row("ttl e/put -o json", 0, "{\"expires_at\":\"#\",\"ttl_ms\":#}\n", ""),
+    row(
+        "ttl e/put -o json",
+        0,
+        "{\"expires_at\":\"#\",\"expires_time\":\"#-#-#T…Z\",\"ttl_ms\":#}\n",
+        "",
+    ),
     row("get e/put -o json", 0, "{\"expires_at\":\"#\",\"key\":\"e/put\",…}\n", ""),
     row("scan --prefix e/ -o json", 0, "{\"expires_at\":\"#\",\"key\":\"e/put\",…}\n", ""),
     row("persist e/put -o json", 0, "{\"had_deadline\":true,\"ts\":\"#\"}\n", ""),
@@ -58,7 +69,12 @@ pub const EXPIRY: &[Row] = &[
     row("expire e/put 150min", 0, "", ""),
     row("ttl e/put", 0, "2h #m…", ""),
     row("put e/put w", 0, "", ""),
-    row("ttl e/put -o json", 0, "{\"expires_at\":null,\"ttl_ms\":null}\n", ""),
+    row(
+        "ttl e/put -o json",
+        0,
+        "{\"expires_at\":null,\"expires_time\":null,\"ttl_ms\":null}\n",
+        "",
+    ),
     row("cas e/cas v --absent --ttl 90min", 0, "", ""),
     row("ttl e/cas", 0, "1h #m…", ""),
     // Only the first increment sets the deadline.

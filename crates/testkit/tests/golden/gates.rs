@@ -41,6 +41,7 @@ async fn transactions_and_deadlines_are_refused_until_the_upgrade_is_finalized()
     ];
     for args in commands {
         let refused = script.run(args);
+        assert!(args[0] == "import" || refused.code == 2, "{args:?}: {refused:?}");
         assert!(
             refused.code != 0 && refused.err.contains("upgrade finalize"),
             "{args:?}: {refused:?}"
