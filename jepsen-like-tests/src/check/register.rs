@@ -252,7 +252,16 @@ fn action(operation: &Operation, known: bool, numbers: &mut Numbers) -> Option<A
                 Action::Refused { expected, met }
             }
         }
-        Function::Incr | Function::Scan | Function::Sum | Function::Txn => return None,
+        Function::Incr
+        | Function::Scan
+        | Function::Sum
+        | Function::Txn
+        | Function::Transact
+        | Function::Execute
+        | Function::Update
+        | Function::View
+        | Function::Entry
+        | Function::Snapshot => return None,
     })
 }
 
