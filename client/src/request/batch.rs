@@ -105,7 +105,7 @@ impl Client {
         &self,
         actions: Vec<Action>,
         request: Option<RequestId>,
-    ) -> BoxFuture<'_, Result<Vec<Outcome<ActionResult>>, ClientError>> {
+    ) -> BoxFuture<'_, Result<Vec<Result<ActionResult, ClientError>>, ClientError>> {
         Box::pin(self.outcomes(actions, request))
     }
 
@@ -113,7 +113,7 @@ impl Client {
         &self,
         writes: Vec<Write>,
         request: Option<RequestId>,
-    ) -> BoxFuture<'_, Result<Vec<Outcome<WriteResult>>, ClientError>> {
+    ) -> BoxFuture<'_, Result<Vec<Result<WriteResult, ClientError>>, ClientError>> {
         Box::pin(self.outcomes(writes, request))
     }
 
