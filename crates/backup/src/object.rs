@@ -254,6 +254,9 @@ mod tests {
     #[test]
     fn changed_file_is_refused() {
         let (rows, file, entry) = sample(20);
+        // The recorded inputs include an intact object of the first format.
+        let plain: Vec<_> =
+            rows.iter().map(|row| Change { expires_at: None, ..row.clone() }).collect();
         isotherm_fuzz::fuzz("backup_object", [file.clone()], |input| {
             if input == file {
                 return;
@@ -263,7 +266,7 @@ mod tests {
             let forged = ObjectEntry { size, sha256, ..entry.clone() };
             let Ok(reader) = ObjectReader::new(&forged, input.to_vec()) else { return };
             let read: Result<Vec<_>> = reader.collect();
-            assert!(read.is_err() || read.is_ok_and(|read| read == rows));
+            assert!(read.is_err() || read.is_ok_and(|read| read == rows || read == plain));
         });
     }
 

@@ -103,7 +103,9 @@ async fn refusals(secured: &Secured, method: &MethodDescriptor, token: Option<&s
             {
                 true
             }
-            other => format!("{other:?}").contains("do not allow"),
+            other => ["do not allow", "only nodes may"]
+                .iter()
+                .any(|why| format!("{other:?}").contains(why)),
         });
     }
     refused
@@ -138,7 +140,9 @@ async fn every_method_is_refused_without_the_right_for_it() {
         println!("| {name} | {all} | {} |", refused.map(|count| count.to_string()).join(" | "));
         let with_keys = if WITHOUT_KEYS.contains(&method.name()) { 0 } else { all };
         assert_eq!(refused[..3], [all, all, with_keys], "{name}");
-        for_data += usize::from(refused[2..] == [all, 0]);
+        // The owner of the keys may not send a step of a transaction either.
+        let steps = usize::from(method.output().name() == "RangeResponses");
+        for_data += usize::from(refused[2..] == [all, steps]);
     }
     assert_eq!(for_data, 15, "methods that only the owner of the keys may call");
 }
