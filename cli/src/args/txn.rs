@@ -21,7 +21,7 @@ pub struct Txn {
     #[arg(default_value = "-", help = FILE_HELP)]
     pub file: PathBuf,
     /// A random UUID, or 32 hexadecimal digits. A retry with the same id is not applied again while the
-    /// cluster has the outcome: for a minute, or seconds under heavy load.
+    /// cluster has the outcome: for a minute, or seconds under heavy load. Keep the id secret: it fetches the results.
     /// Other operations under the same id are refused, but this is detected only if the first keys of both
     /// transactions are in one range: otherwise both may be applied
     #[arg(long, value_name = "ID", value_parser = request_id)]

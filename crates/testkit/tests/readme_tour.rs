@@ -25,10 +25,14 @@ fn page(name: &str) -> String {
     fs::read_to_string(path).unwrap()
 }
 
+fn code_blocks(text: &str) -> impl Iterator<Item = &str> {
+    // Every second part is a code block.
+    text.split("```").skip(1).step_by(2)
+}
+
 fn steps(tour: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    // Every second part is a code block.
-    for block in tour.split("```").skip(1).step_by(2) {
+    for block in code_blocks(tour).filter(|block| !block.starts_with("rust")) {
         for line in block.lines().skip(1) {
             match line.strip_prefix("$ ") {
                 Some(command) => {
@@ -173,6 +177,29 @@ fn first_cluster_page_shows_the_output_of_its_commands() {
     let steps = steps(&page("docs/book/start/first-cluster.md"));
     assert!(steps.len() > 15, "{} commands", steps.len());
     assert_prints_as_shown(&steps);
+}
+
+#[test]
+fn pages_on_transactions_and_expiry_show_the_output_of_their_commands() {
+    let mut all = steps("```console\n$ isotherm up --detach\n…\n```");
+    for name in ["transactions", "expiry"] {
+        let of_page = steps(&page(&format!("docs/book/programming/{name}.md")));
+        assert!(of_page.len() > 3, "{name}: {} commands", of_page.len());
+        all.extend(of_page);
+    }
+    assert_prints_as_shown(&all);
+}
+
+#[test]
+fn page_on_transactions_quotes_the_ledger_example() {
+    let text = page("docs/book/programming/transactions.md");
+    let example = page("client/examples/ledger.rs");
+    let quotes: Vec<_> =
+        code_blocks(&text).filter_map(|block| block.strip_prefix("rust,noplayground")).collect();
+    assert!(!quotes.is_empty());
+    for quote in quotes {
+        assert!(example.contains(quote), "the example lacks{quote}");
+    }
 }
 
 fn assert_prints_as_shown(steps: &[Step]) {
