@@ -9,7 +9,7 @@ use crate::metrics as names;
 use isotherm_query::{Part, ScanReason};
 use isotherm_rangestate::state::Deadlines;
 use isotherm_rangestate::txn::{STEP_KEYS_MAX, TxnStep};
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Fault, Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,9 @@ impl Replica {
                 break;
             }
             // Apply would skip a key that waits for a transaction, and the keys behind it would never get their turn.
-            if !self.locks.has_intent_before(&key, deadline) {
+            if !self.locks.has_intent_before(&key, deadline)
+                || self.ctx.faults.is_on(Fault::SweepIgnoresIntents)
+            {
                 bytes += key.len();
                 keys.push(key);
             }

@@ -10,7 +10,8 @@ use isotherm_client::{
 };
 use isotherm_rangestate::ops::OpResult;
 use isotherm_types::{Key, Timestamp};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 /// Spread over the key space, so that most splits separate some.
 const KEYS: [&str; 6] = ["+mixed", "9mixed", "Hmixed", "Wmixed", "gmixed", "wmixed"];
@@ -84,16 +85,40 @@ pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
             };
             vec![Seen::Returned(key.into(), ts, result)]
         }
-        _ => transact(client, key, rng).await,
+        4 => race_for_a_balance(client, key, rng).await,
+        _ => {
+            let mut actions = vec![action(client, key, rng).await];
+            for _ in 0..rng.usize(1..=2) {
+                let key = any_key(rng);
+                actions.push(action(client, key, rng).await);
+            }
+            transact(client, key, actions, rng).await
+        }
     }
 }
 
-async fn transact(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Seen> {
-    let mut actions = vec![action(client, home, rng).await];
-    for _ in 0..rng.usize(1..=2) {
-        let key = any_key(rng);
-        actions.push(action(client, key, rng).await);
+/// A debit needs a whole balance, and a plain decrement follows its Prepare. Random operations hardly ever meet so.
+async fn race_for_a_balance(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Seen> {
+    let account = Key::from(format!("{}/balance", any_key(rng)));
+    let began = Instant::now();
+    if client.put(account.clone(), "5").await.is_err() {
+        return Vec::new();
     }
+    let delay = began.elapsed().mul_f64(rng.f64());
+    let debit = vec![Action::get(home), Action::add(account.clone(), -5).min(0)];
+    let decrement = async {
+        sleep(delay).await;
+        client.incr(account, -1).await
+    };
+    tokio::join!(transact(client, home, debit, rng), decrement).0
+}
+
+async fn transact(
+    client: &Client,
+    home: &'static str,
+    mut actions: Vec<Action>,
+    rng: &mut Rng,
+) -> Vec<Seen> {
     let marker = Key::from(format!("{home}/{:016x}", rng.u64(..)));
     actions.push(Action::get(marker.clone()));
     let options = TransactOptions::default();
