@@ -54,8 +54,10 @@ pub(super) fn write_request(batch: pb::WriteBatch) -> Result<WriteRequest, Range
         return Err(invalid(format!("a batch has {n} operations: 1 to {max} are allowed")));
     }
     let id = batch.write_id();
-    let writes = batch.ops.into_iter().map(checked_write).collect::<Result<Vec<_>, _>>()?;
-    let request = WriteRequest::new(id, writes);
+    let mut request = WriteRequest { id, ops: Vec::with_capacity(batch.ops.len()) };
+    for op in batch.ops {
+        request.ops.push(checked_write(op)?.into());
+    }
     if !request.is_well_formed() {
         return Err(invalid("get, check and add are allowed only in a transaction"));
     }

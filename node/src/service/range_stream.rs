@@ -540,7 +540,6 @@ fn operation(
     let RangeRequest { id, range_id, version, timeout_ms, body, timed } = request.into_inner();
     let (range, timeout) = (RangeId(range_id), timeout_of(timeout_ms));
     let timer = timed.then(StageTimer::start);
-    let context = context.clone();
     match body {
         Some(range_request::Body::Read(read)) => {
             let read = point_read(read)?;
@@ -553,6 +552,7 @@ fn operation(
             }
             // Reads at a timestamp are not combined, because each can fail with its own error. Timed ones are
             // not, because they would share their times.
+            let context = context.clone();
             Ok(Some(
                 async move {
                     let timer = timer.as_deref();
@@ -567,24 +567,35 @@ fn operation(
                 .boxed(),
             ))
         }
-        Some(range_request::Body::Write(batch)) if batch.bulk => {
-            Ok(Some(bulk_operation(context, id, (range, version), write_request(batch)?, timeout)))
-        }
+        Some(range_request::Body::Write(batch)) if batch.bulk => Ok(Some(bulk_operation(
+            context.clone(),
+            id,
+            (range, version),
+            write_request(batch)?,
+            timeout,
+        ))),
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;
             if timer.is_none() && WriteGroups::accepts(&write) {
                 writes.add(id, (range, version), write, timeout);
                 return Ok(None);
             }
-            Ok(Some(write_operation(context, id, (range, version), write, timeout, timer)))
+            Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::NumberedWrite(batch)) => {
             let write = numbered_request(batch)?;
-            Ok(Some(write_operation(context, id, (range, version), write, timeout, timer)))
+            Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::Transact(request)) => {
             let (home, request) = ((range, version), transaction(request)?);
-            Ok(Some(transact_operation(context, transactions.clone(), id, home, request, timeout)))
+            Ok(Some(transact_operation(
+                context.clone(),
+                transactions.clone(),
+                id,
+                home,
+                request,
+                timeout,
+            )))
         }
         Some(range_request::Body::Step(step)) => {
             let write = transactions.admit(&step, context.message.bytes())?;
@@ -592,10 +603,11 @@ fn operation(
                 writes.add(id, (range, version), write, timeout);
                 return Ok(None);
             }
-            Ok(Some(write_operation(context, id, (range, version), write, timeout, None)))
+            Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, None)))
         }
         Some(range_request::Body::Scan(read)) => {
             let (read, scans) = (page_read(read)?, scans.clone());
+            let context = context.clone();
             Ok(Some(
                 async move {
                     let until = Instant::now() + timeout;
