@@ -7,12 +7,12 @@ use crate::ops::{
 };
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Key};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// One write of a request. Its conditions are evaluated when the entry is applied, with the same result on
 /// every replica.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredOp<Numbered>", into = "StoredOp<Numbered>")]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(from = "StoredOp<Numbered>")]
 pub struct WriteOp {
     /// Position in the caller's batch, if the result is remembered separately from the rest of the request,
     /// because the caller gave the batch its own identity. Then all operations of the request have a number,
@@ -134,6 +134,16 @@ impl<N> StoredOp<N> {
             Self::Txn(op) => Op::Txn(op),
             Self::Numbered(numbered) => return Err(numbered),
         })
+    }
+}
+
+impl Serialize for WriteOp {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // The same bytes as `StoredOp::Put`, without a clone of the most frequent operation.
+        if let Self { number: None, write: Op::Put(put) } = self {
+            return serializer.serialize_newtype_variant("StoredOp", 0, "Put", put);
+        }
+        StoredOp::<Numbered>::from(self.clone()).serialize(serializer)
     }
 }
 
