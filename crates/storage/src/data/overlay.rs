@@ -299,7 +299,11 @@ impl Overlay {
         index: u32,
     ) -> Result<()> {
         let is_recording = self.changes.is_some();
-        let key_state = self.key_state(user_key)?;
+        // Nearly every key was read ahead, and `key_state` would look it up twice.
+        let key_state = match self.rows.get_mut(&user_key[..]) {
+            Some(key_state) => key_state,
+            None => self.key_state(user_key)?,
+        };
         let old_deadline = key_state.deadline();
         // A write exactly at the deadline ends the old version there by itself.
         if let Some(deadline) = old_deadline.filter(|deadline| *deadline < ts) {
