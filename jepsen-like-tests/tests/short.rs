@@ -76,6 +76,10 @@ async fn reads_of_ranges_at_different_times_are_rejected() {
 /// The simulation runs all workloads of transactions under faults, and costs less time.
 #[tokio::test(flavor = "multi_thread")]
 async fn transfers_across_ranges_are_exact_while_ranges_split() {
-    let report = report(Workload::Ledger, Fault::Split, 4, 8).await;
+    let mut options = RunOptions::new(Workload::Ledger, &[Fault::Split], 5, 8);
+    // All clients share the accounts, so one stalled process holds up all of them, until its intents are aborted.
+    options.calm_max = std::time::Duration::from_secs(3);
+    let report = run(&options).await.unwrap();
+    println!("{}", report.line());
     assert!(report.valid, "{}", report.line());
 }

@@ -48,7 +48,8 @@ fn leaders(operator: &Operated) -> [Member; 2] {
 async fn kill_amid_transfers(operator: &mut Operated, running: &[Member], victim: Member) {
     let (client, began) = (client(&operator.cluster), Instant::now());
     let (mut transfers, mut intents) = (JoinSet::new(), 0.0);
-    while intents < 20.0 {
+    loop {
+        let round = Instant::now();
         assert!(began.elapsed() < PATIENCE, "{intents} intents: {:?}", transfers.try_join_next());
         for _ in 0..4 {
             let (client, actions) =
@@ -61,6 +62,15 @@ async fn kill_amid_transfers(operator: &mut Operated, running: &[Member], victim
             intents +=
                 metric(operator.cluster.process(*node).http(), "isotherm_transaction_intents")
                     .await;
+        }
+        if intents >= 20.0 {
+            // After a slow round the counted intents may be gone. Unlike a kill, a pause can be undone.
+            let process = operator.cluster.process_mut(victim);
+            process.pause().unwrap();
+            if round.elapsed() < Duration::from_millis(500) {
+                break;
+            }
+            process.resume().unwrap();
         }
     }
     operator.kill(&[victim]);

@@ -109,7 +109,8 @@ async fn former_follower_that_leads_after_a_cold_start_counts_the_downtime() {
     for hours in 21..24 {
         operator.eventually_ok(&format!("config set expiry.downtime_max {hours}h"));
     }
-    let leader = operator.status_when(|_| true)["meta"]["leader"].as_u64().unwrap() as usize - 1;
+    let status = operator.status_when(|status| status["meta"]["leader"].as_u64() > Some(0));
+    let leader = status["meta"]["leader"].as_u64().unwrap() as usize - 1;
     operator.kill(&[Meta(0), Meta(1), Meta(2)]);
     let followers = [Meta((leader + 1) % 3), Meta((leader + 2) % 3)];
     for member in followers {

@@ -4,6 +4,7 @@
 use crate::context::{DiskRoom, Progress, RangeError, StoreTuning, TimestampSource, Wait};
 use crate::replica::{PageRead, PointRead};
 use crate::testing::{Cluster, attempt, prepare, put, step_reply};
+use futures::FutureExt;
 use futures::future::join_all;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
 use isotherm_rangestate::ops::{Add, Get, Op, PutExpiring};
@@ -95,10 +96,18 @@ async fn read_waits_for_a_committed_transaction_but_not_for_later_ones() {
     store.ctx.faults.set(Fault::ReadIgnoresIntents, 1);
     assert_eq!(cluster.get("k").await.unwrap(), "10", "the control misses the commit");
     store.ctx.faults.set(Fault::ReadIgnoresIntents, 0);
+    let began = std::time::Instant::now();
     let read = tokio::spawn(start_read(&cluster).await.finish());
-    cluster.wait_for("the read waits", || store.transaction_waits()[0].waiting_reads == 1).await;
+    let has_waited = || store.transaction_waits()[0].waiting_reads == 1 || read.is_finished();
+    cluster.wait_for("the read waits", has_waited).await;
     start_writes(&cluster, vec![prepare(2, debit(1)), resolve(1, commit)]).await;
-    assert_eq!(read.await.unwrap().unwrap().unwrap().value, "7");
+    // The read may give up only if the Resolve came after its two seconds.
+    let is_late = began.elapsed() >= Duration::from_secs(2);
+    let row = match read.await.unwrap() {
+        Err(RangeError::Waiting(_)) if is_late => cluster.read("k", commit.map(|at| at.ts)).await,
+        row => row.unwrap(),
+    };
+    assert_eq!(row.unwrap().value, "7");
     cluster.stop().await;
 }
 
@@ -166,12 +175,14 @@ async fn queued_operations_return_their_values_in_commit_order() {
     start_writes(&cluster, vec![prepare(1, debit(1)), prepare(2, debit(2))]).await;
     let increment = plain(&cluster, Write::incr("k", 4));
     let queued = start_writes(&cluster, vec![increment.clone()]).await.remove(0);
-    let queued = tokio::spawn(queued.finish());
+    // Not a task, which would time out during slow syncs of the next entries.
+    let mut queued = Box::pin(queued.finish());
+    assert_eq!(queued.as_mut().now_or_never(), None);
     let (earlier, later) = (commit_now(&cluster).await, commit_now(&cluster).await);
     let last = start_writes(&cluster, vec![resolve(1, later)]).await.remove(0);
     assert_eq!(send(&cluster, resolve(2, earlier)).await, resolved(12));
     assert_eq!(step_reply(last.finish().await.unwrap()), resolved(11));
-    let outcome = queued.await.unwrap().unwrap();
+    let outcome = queued.await.unwrap();
     assert_eq!(outcome.results, [OpResult::Incr { value: 14 }]);
     assert_eq!(cluster.write_as(increment.id, increment.ops).await, outcome);
     cluster.stop().await;

@@ -18,11 +18,11 @@ fn place(f: &Fixture, backup: &str) -> Place {
     Place::parse(f.path(backup).to_str().unwrap()).unwrap()
 }
 
-/// Makes the backup `b` of the rows `a`, `m` and `z`. `m` expires three seconds after its timestamp.
-async fn back_up_short_row(f: &Fixture) {
+/// Makes the backup `b` of the rows `a`, `m` and `z`. `m` expires so many `seconds` after its timestamp.
+async fn back_up_short_row(f: &Fixture, seconds: u64) {
     f.client.put("a", "1").await.unwrap();
     f.client.put_with_ttl("z", "1", HOUR).await.unwrap();
-    let at = f.client.put_with_ttl("m", "1", Duration::from_secs(3)).await.unwrap();
+    let at = f.client.put_with_ttl("m", "1", Duration::from_secs(seconds)).await.unwrap();
     assert_eq!(f.ok(&format!("backup create b --at {at}")).json()["rows"], 3);
 }
 
@@ -55,7 +55,7 @@ async fn incremental_backup_has_deadlines_that_were_set_renewed_or_removed() {
 async fn restore_leaves_out_and_counts_the_rows_that_have_expired() {
     let f = Fixture::start().await;
     f.split("k").await;
-    back_up_short_row(&f).await;
+    back_up_short_row(&f, 1).await;
     eventually(Duration::from_secs(30), async || {
         f.client.get("m").await.unwrap().map_or(Ok(()), |row| Err(format!("{row:?}")))
     })
@@ -75,7 +75,7 @@ async fn restore_leaves_out_and_counts_the_rows_that_have_expired() {
 #[tokio::test(flavor = "multi_thread")]
 async fn row_may_expire_between_its_restore_and_the_comparison() {
     let f = Fixture::start().await;
-    back_up_short_row(&f).await;
+    back_up_short_row(&f, 3).await;
     let backup = ChosenBackup::find(&place(&f, "b"), None).await.unwrap();
     let options = RestoreOptions { into: Some("copy/".into()), ..RestoreOptions::default() };
     let plan = RestorePlan::check(&f.client, &backup, options).await.unwrap();

@@ -16,7 +16,7 @@ use isotherm_types::{
     ClusterVersion, Expiry, Fault, KeyRange, NodeId, RangeDescriptor, RangeId, Timestamp,
 };
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
 const HOUR_MS: u64 = 3_600_000;
@@ -75,7 +75,13 @@ async fn total(cluster: &Cluster, at: Timestamp) -> Option<u64> {
     let query = Query::parse(&QueryText { functions, value, ..QueryText::default() }).unwrap();
     let part =
         Part { range: R, version: replica.descriptor().epoch.version, span: KeyRange::all() };
-    let indexed = replica.read_index(&part, at, &query).await.unwrap().ok()?;
+    let began = Instant::now();
+    let mut indexed = replica.read_index(&part, at, &query).await.unwrap();
+    // A read stops waiting for its sweep after two seconds. An earlier refusal counts.
+    if indexed.is_err() && began.elapsed() >= Duration::from_secs(2) {
+        indexed = replica.read_index(&part, at, &query).await.unwrap();
+    }
+    let indexed = indexed.ok()?;
     indexed.rest.is_empty().then(|| indexed.known.iter().map(|(_, total)| total.rows()).sum())
 }
 
