@@ -11,6 +11,7 @@ use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use isotherm_types::ReplicaId;
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -29,6 +30,7 @@ pub struct Instance<S: ReplicaStateMachine> {
     pub(crate) raft: Raft<Adapter<S>>,
     pub(super) metrics: MetricsReceiver,
     pub(super) long_lease: Arc<LongLease>,
+    pub(super) vote_requests: Arc<AtomicU64>,
     switches: watch::Sender<Switches>,
     timer: AbortOnDropHandle<()>,
     /// Until this time the replica neither grants nor requests votes. The lease that its last vote granted is
@@ -58,11 +60,13 @@ impl<S: ReplicaStateMachine> Instance<S> {
         let metrics = raft.metrics();
         let built = Instant::now();
         let (switches, watched) = watch::channel(switches);
+        let vote_requests = Arc::<AtomicU64>::default();
         let timer = Timer {
             me: replica.get(),
             raft: raft.clone(),
             metrics: metrics.clone(),
             long_lease: long_lease.clone(),
+            vote_requests: vote_requests.clone(),
             schedule,
         };
         let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
@@ -74,6 +78,7 @@ impl<S: ReplicaStateMachine> Instance<S> {
             raft,
             metrics,
             long_lease,
+            vote_requests,
             switches,
             timer,
             votes_withheld_until: None,

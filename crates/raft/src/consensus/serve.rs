@@ -7,6 +7,7 @@ use crate::sender::{FrameSink, FrameSource};
 use crate::types::{Snapshot, SnapshotResponse, Vote};
 use bytes::Bytes;
 use isotherm_types::ReplicaId;
+use std::sync::atomic::Ordering;
 
 impl<S: ReplicaStateMachine> Instance<S> {
     /// Serves one call. An error is a refusal: the caller gets no response of openraft. Without disk space,
@@ -19,6 +20,9 @@ impl<S: ReplicaStateMachine> Instance<S> {
         gate: VoteGate,
         has_disk_space: bool,
     ) -> Result<Bytes, String> {
+        if matches!(method, Method::Vote) {
+            self.vote_requests.fetch_add(1, Ordering::Relaxed);
+        }
         network::serve_call(&self.raft, &self.long_lease, method, payload, gate, has_disk_space)
             .await
     }

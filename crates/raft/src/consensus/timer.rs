@@ -18,6 +18,7 @@ use openraft::RaftState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -113,6 +114,8 @@ pub(super) struct Timer<S: ReplicaStateMachine> {
     pub raft: Raft<Adapter<S>>,
     pub metrics: MetricsReceiver,
     pub long_lease: Arc<LongLease>,
+    /// Counts the requests for a vote that the instance has received.
+    pub vote_requests: Arc<AtomicU64>,
     pub schedule: Schedule,
 }
 
@@ -163,8 +166,14 @@ impl<S: ReplicaStateMachine> Timer<S> {
                 is_on_time = false;
                 continue;
             }
+            let vote_requests = self.vote_requests.load(Ordering::Relaxed);
             let turn = self.raft.with_raft_state(move |state| schedule.turn(me, state, timeout));
             let Turn { leaderless_at, head_start } = turn.await?;
+            // The turn may be older than a vote for another candidate. A campaign now would depose it just as it wins,
+            // and the group would wait out its lease.
+            if self.vote_requests.load(Ordering::Relaxed) != vote_requests {
+                continue;
+            }
             let lease_end =
                 self.long_lease.end().map_or(leaderless_at, |end| end.max(leaderless_at));
             let (now, due) = (Instant::now(), lease_end + LEASE_SKEW + head_start);
