@@ -1,0 +1,37 @@
+//! Operations on strings, counters and hashes, with the semantics of Redis 7.0.
+//!
+//! [`ValueOp::evaluate`] takes a row, and returns its [`Change`] and a [`ValueResult`]. Replicas call it when they
+//! apply the log, so **what an operation does never changes**: other behaviour needs a new variant and a cluster
+//! version. No IO, no clock, no hardware floats.
+//!
+//! | module | what |
+//! |---|---|
+//! | `stored`, `op`, `result` | rows, operations and their results |
+//! | `evaluate` | what each operation does, with `string_ops` and `hash_ops` |
+//! | [`hash`] | the encoding of hashes |
+//! | `integer`, `float` | numbers as text |
+//! | [`sizes`] | the largest encoded sizes |
+
+mod evaluate;
+mod float;
+#[cfg(test)]
+mod fuzz_tests;
+#[cfg(test)]
+mod golden_tests;
+pub mod hash;
+mod hash_ops;
+mod integer;
+mod limits;
+mod op;
+mod result;
+pub mod sizes;
+mod stored;
+mod string_ops;
+#[cfg(test)]
+mod tests;
+
+pub use float::check_float;
+pub use integer::parse_integer;
+pub use op::{Deadline, ExpireIf, Presence, ValueOp};
+pub use result::{ValueError, ValueResult};
+pub use stored::{Change, Stored};
