@@ -1,21 +1,19 @@
 //! A checksum of rows that does not depend on their order, or on how they are divided.
 
-use isotherm_types::Timestamp;
+use isotherm_types::{Timestamp, ValueKind};
 use std::fmt;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Set in the hashed length of the key if a type and a deadline follow it. No key is that long.
-const HAS_DEADLINE: u32 = 1 << 31;
-/// The only type of rows so far.
-const PLAIN: u8 = 0;
+const HAS_HEADER: u32 = 1 << 31;
 
 /// The sum of the xxh3-128 hashes of all rows, modulo 2¹²⁸.
 ///
 /// The hash of a row covers the length of its key (4 bytes, big-endian), the key and the value. A sum, and not an
 /// exclusive or, so that two equal rows do not cancel each other. It finds accidents, not attacks.
 ///
-/// For a row with a deadline the highest bit of the length is set, and the type of the row (1 byte, 0) and the deadline
-/// (8 bytes, big-endian) precede the key.
+/// For a row that has a deadline or is not a string, the highest bit of the length is set, and the type of the row
+/// (1 byte) and the deadline (8 bytes, big-endian; 0 for none) precede the key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Digest(pub u128);
 
@@ -33,14 +31,26 @@ impl Digest {
         expires_at: Option<Timestamp>,
         buffer: &mut Vec<u8>,
     ) {
+        self.add_typed(key, value, ValueKind::String, expires_at, buffer);
+    }
+
+    /// Adds a row of any type.
+    pub fn add_typed(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        expires_at: Option<Timestamp>,
+        buffer: &mut Vec<u8>,
+    ) {
         buffer.clear();
         let len = key.len() as u32;
-        match expires_at {
-            None => buffer.extend_from_slice(&len.to_be_bytes()),
-            Some(deadline) => {
-                buffer.extend_from_slice(&(len | HAS_DEADLINE).to_be_bytes());
-                buffer.push(PLAIN);
-                buffer.extend_from_slice(&deadline.get().to_be_bytes());
+        match (kind, expires_at) {
+            (ValueKind::String, None) => buffer.extend_from_slice(&len.to_be_bytes()),
+            _ => {
+                buffer.extend_from_slice(&(len | HAS_HEADER).to_be_bytes());
+                buffer.push(kind.as_byte());
+                buffer.extend_from_slice(&expires_at.map_or(0, Timestamp::get).to_be_bytes());
             }
         }
         buffer.extend_from_slice(key);

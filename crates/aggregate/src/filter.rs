@@ -4,11 +4,12 @@
 //! condition  = and { "or" and }
 //! and        = not { "and" not }
 //! not        = "not" not | "(" condition ")" | operand comparison operand
-//! operand    = "value" | "key" | "json:" path | number | 'text' | "text" | true | false | null
+//! operand    = "value" | "key" | "json:" path | "field:" name | number | 'text' | "text" | true | false | null
 //! ```
 //! A comparison is false if one side is missing or if the types differ.
 
 use crate::error::excerpt;
+use crate::field_names::FieldNames;
 use crate::json_paths::JsonPaths;
 use crate::lexer::{Token, tokens};
 use crate::number::Number;
@@ -41,16 +42,23 @@ enum Operand {
     Key,
     /// Slot of a path in [`JsonPaths`].
     Json(usize),
+    /// Slot of a name in [`FieldNames`].
+    Field(usize),
     Literal(Scalar<'static>),
 }
 
 impl Filter {
-    /// Parses a condition, and adds its JSON paths to `paths`.
-    pub(crate) fn parse(text: &str, paths: &mut JsonPaths) -> Result<Self> {
+    /// Parses a condition, and adds its JSON paths to `paths` and its fields to `fields`.
+    pub(crate) fn parse(
+        text: &str,
+        paths: &mut JsonPaths,
+        fields: &mut FieldNames,
+    ) -> Result<Self> {
         if text.len() > FILTER_BYTES_MAX {
             return Err(bad(format!("the condition has more than {FILTER_BYTES_MAX} bytes")));
         }
-        let mut parser = Parser { tokens: tokens(text)?, at: 0, depth: 0, comparisons: 0, paths };
+        let mut parser =
+            Parser { tokens: tokens(text)?, at: 0, depth: 0, comparisons: 0, paths, fields };
         let node = parser.or()?;
         match parser.next() {
             None => Ok(Self(node)),
@@ -95,6 +103,7 @@ impl Operand {
             Self::Key => Some(row.key_scalar()),
             Self::Value => row.value_scalar(),
             Self::Json(slot) => row.json_scalar(*slot),
+            Self::Field(slot) => row.field_scalar(*slot),
             Self::Literal(literal) => Some(literal),
         }
     }
@@ -122,6 +131,7 @@ struct Parser<'p> {
     depth: usize,
     comparisons: usize,
     paths: &'p mut JsonPaths,
+    fields: &'p mut FieldNames,
 }
 
 impl Parser<'_> {
@@ -200,18 +210,21 @@ impl Parser<'_> {
             Some(Token::Word(word)) => word,
             Some(token) => {
                 return Err(bad(format!(
-                    "expected value, key, json:PATH or a literal, but found {}",
+                    "expected value, key, json:PATH, field:NAME or a literal, but found {}",
                     shown(&token)
                 )));
             }
             None => {
                 return Err(bad(
-                    "expected value, key, json:PATH or a literal, but the condition ends",
+                    "expected value, key, json:PATH, field:NAME or a literal, but the condition ends",
                 ));
             }
         };
         if let Some(path) = word.strip_prefix("json:") {
             return Ok(Operand::Json(self.paths.add(&JsonPath::parse(path)?)));
+        }
+        if let Some(slot) = self.fields.parse(&word)? {
+            return Ok(Operand::Field(slot));
         }
         Ok(match word.as_str() {
             "value" => Operand::Value,
@@ -223,7 +236,7 @@ impl Parser<'_> {
                 Some(number) => Operand::Literal(Scalar::of_number(number)),
                 None => {
                     return Err(bad(format!(
-                        "{:?} is no value, key, json:PATH or literal (put text in quotes)",
+                        "{:?} is no value, key, json:PATH, field:NAME or literal (put text in quotes)",
                         excerpt(&word)
                     )));
                 }
@@ -238,9 +251,10 @@ mod tests {
 
     use super::*;
     use crate::{Query, QueryText};
+    use isotherm_types::ValueKind;
 
     fn parse(text: &str) -> Result<Filter> {
-        Filter::parse(text, &mut JsonPaths::default())
+        Filter::parse(text, &mut JsonPaths::default(), &mut FieldNames::default())
     }
 
     fn holds(condition: &str, key: &str, value: &str, source: &str) -> bool {
@@ -251,7 +265,7 @@ mod tests {
             ..QueryText::default()
         });
         let query = query.unwrap();
-        let row = Row::new(&query.values, key.as_bytes(), value.as_bytes());
+        let row = Row::new(&query.values, key.as_bytes(), value.as_bytes(), ValueKind::String);
         query.filter.as_ref().unwrap().accepts(&row)
     }
 

@@ -3,7 +3,7 @@
 use crate::numbers::Needs;
 use crate::row::Row;
 use crate::{Partial, Query, Result};
-use isotherm_types::Timestamp;
+use isotherm_types::{Timestamp, ValueKind};
 
 /// Rows after which the growth of the `distinct` sketch is measured.
 const MEASURE_EVERY: u64 = 1024;
@@ -40,8 +40,20 @@ impl<'q> Fold<'q> {
         value: &[u8],
         expires_at: Option<Timestamp>,
     ) -> Result<()> {
+        self.add_typed(key, value, ValueKind::String, expires_at)
+    }
+
+    /// Adds a row of any type.
+    #[inline]
+    pub fn add_typed(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        expires_at: Option<Timestamp>,
+    ) -> Result<()> {
         let query = self.query;
-        let row = Row::new(&query.values, key, value);
+        let row = Row::new(&query.values, key, value, kind);
         if let Some(filter) = &query.filter
             && !filter.accepts(&row)
         {
@@ -52,7 +64,7 @@ impl<'q> Fold<'q> {
         group.rows += 1;
         if let Some(skipped) = self.needs.digest {
             let key = key.get(skipped as usize..).unwrap_or_default();
-            group.digest.add_expiring(key, value, expires_at, &mut self.buffer);
+            group.digest.add_typed(key, value, kind, expires_at, &mut self.buffer);
         }
         if !self.needs.numbers && !self.needs.distinct {
             return Ok(());
@@ -82,11 +94,7 @@ impl<'q> Fold<'q> {
 
     #[inline]
     fn group(&mut self, row: &Row<'_, '_>) -> Result<usize> {
-        let name = match &self.query.group_by {
-            // All rows are in one group, which has no name.
-            None => None,
-            Some(by) => by.group(row.key, self.query.rules, || row.json(self.query.group_slot?)),
-        };
+        let name = self.query.group_of(row);
         if let Some(last) = self.last
             && self.partial.groups[last].name.as_deref() == name.as_deref()
         {

@@ -3,6 +3,7 @@
 use crate::tests::{fold, query};
 use crate::{Decimal, Fold, Functions, GroupBy, Partial, Query, QueryText, Rules, ValueSource};
 use isotherm_fuzz::fuzz;
+use isotherm_types::ValueKind;
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
@@ -21,6 +22,7 @@ fn query_of_any_text_is_refused_or_computed() {
         "min,max,stddev,distinct,p99.9\njson:a.b[0]\nvalue.a != null or json(x) = \"y\"\njson:c\n\
          k\n{\"a\":{\"b\":[1.5]},\"c\":\"g\"}",
         "p50\nf64be\nkey >= 'b'\nsplit:/:2\nb/c/d\n12345678",
+        "sum\nfield:n\nfield:[\"n\"] > 1\nfield:g\nk\n\0\0\0\x01n\0\0\0\x015",
     ];
     fuzz("query", samples, |input| {
         let Ok(text) = std::str::from_utf8(input) else { return };
@@ -34,7 +36,10 @@ fn query_of_any_text_is_refused_or_computed() {
         let Ok(query) = Query::parse(&text) else { return };
         let mut fold = Fold::new(&query);
         while let (Some(key), Some(value)) = (lines.next(), lines.next()) {
-            if fold.add(key.as_bytes(), value.as_bytes()).is_err() {
+            let (key, value) = (key.as_bytes(), value.as_bytes());
+            if fold.add(key, value).is_err()
+                || fold.add_typed(key, value, ValueKind::Hash, None).is_err()
+            {
                 return;
             }
         }

@@ -85,7 +85,7 @@ impl FromStr for GroupBy {
             let text = excerpt(text);
             AggregateError::query(format!(
                 "cannot group by {text:?}: {why}; use prefix:BYTES, split:SEPARATOR:FIELD (the first \
-                 field is 1) or json:PATH"
+                 field is 1), json:PATH or field:NAME"
             ))
         };
         if let Some(bytes) = text.strip_prefix("prefix:") {

@@ -7,9 +7,10 @@
 //!
 //! | value | numbers | sum |
 //! |---|---|---|
-//! | `text`, `i64`, `i64le`, `i64be`, `json:PATH` | [`Decimal`]: multiples of 10⁻¹⁸ in 128 bits; other decimals digit by digit, from 10⁻³⁴² to the largest double | exact: 192 bits, and decimal limbs for the others |
+//! | `text`, `i64`, `i64le`, `i64be`, `json:PATH`, `field:NAME` | [`Decimal`]: multiples of 10⁻¹⁸ in 128 bits; other decimals digit by digit, from 10⁻³⁴² to the largest double | exact: 192 bits, and decimal limbs for the others |
 //! | `f64`, `f64le`, `f64be`, `json-f64:PATH` | IEEE doubles | [`FloatSum`], exact, rounded once |
 //!
+//! `field:NAME` reads only hashes, and the other kinds read only strings.
 //! `avg` and `stddev` (of the sample, as in PostgreSQL) are computed from exact sums of values and squares.
 //! `digest` identifies a set of rows ([`Digest`]).
 //! `distinct` is a HyperLogLog sketch (Flajolet et al. 2007; Heule et al. 2013), quantiles come from a
@@ -24,6 +25,9 @@ mod digest;
 mod error;
 #[cfg(test)]
 mod exact_tests;
+mod field_names;
+#[cfg(test)]
+mod field_tests;
 mod filter;
 mod float_sum;
 mod fold;

@@ -1,10 +1,13 @@
 //! Queries.
 
+use crate::field_names::FieldNames;
 use crate::json_paths::JsonPaths;
 use crate::number::Number;
+use crate::row::Row;
 use crate::value_reader::ValueReader;
 use crate::{AggregateError, Decimal, Filter, Functions, GroupBy, Result, Rules, ValueSource};
 use isotherm_types::limits::QUERY_TEXT_BYTES_MAX;
+use std::borrow::Cow;
 
 /// Default limit of groups.
 pub const GROUPS_MAX_DEFAULT: u32 = 10_000;
@@ -37,6 +40,8 @@ pub struct Query {
     pub(crate) rules: Rules,
     /// Slot of the JSON path that names the groups.
     pub(crate) group_slot: Option<usize>,
+    /// Slot of the field that names the groups. Then there is no `group_by`.
+    pub(crate) group_field: Option<usize>,
 }
 
 impl Query {
@@ -60,13 +65,21 @@ impl Query {
         }
         let some = |text: &String| (!text.trim().is_empty()).then_some(()).is_some();
         let functions: Functions = text.functions.parse()?;
-        let source: ValueSource = or(&text.value, "text").parse()?;
+        let mut fields = FieldNames::default();
+        let source_field = fields.parse(&text.value)?;
+        let source: ValueSource = match source_field {
+            Some(_) => ValueSource::Text,
+            None => or(&text.value, "text").parse()?,
+        };
         let mut paths = JsonPaths::default();
-        let filter = some(&text.filter).then(|| Filter::parse(&text.filter, &mut paths));
+        let filter =
+            some(&text.filter).then(|| Filter::parse(&text.filter, &mut paths, &mut fields));
         let filter = filter.transpose()?;
-        let group_by =
-            some(&text.group_by).then(|| text.group_by.parse::<GroupBy>()).transpose()?;
-        let mut values = ValueReader::new(source, paths);
+        let group_field = fields.parse(&text.group_by)?;
+        let group_by = (group_field.is_none() && some(&text.group_by))
+            .then(|| text.group_by.parse::<GroupBy>())
+            .transpose()?;
+        let mut values = ValueReader::new(source, paths, fields, source_field);
         let group_slot = match &group_by {
             Some(GroupBy::Json(path, _)) => Some(values.paths.add(path)),
             _ => None,
@@ -82,6 +95,7 @@ impl Query {
             },
             rules: Rules::default(),
             group_slot,
+            group_field,
         })
     }
 
@@ -100,6 +114,20 @@ impl Query {
         self.values.source.number(part)
     }
 
+    /// The name of the group of a row; `None` is the group `null`, or the only group.
+    #[inline]
+    pub(crate) fn group_of<'r>(&self, row: &Row<'_, 'r>) -> Option<Cow<'r, [u8]>> {
+        match &self.group_by {
+            Some(by) => by.group(row.key, self.rules, || row.json(self.group_slot?)),
+            None => row.field_value(self.group_field?).map(Cow::Borrowed),
+        }
+    }
+
+    /// Whether the query names a field of hashes. Software without hashes refuses to parse such a query.
+    pub fn reads_fields(&self) -> bool {
+        self.values.fields.count() > 0
+    }
+
     /// The rules that the query is computed by.
     pub fn rules(&self) -> Rules {
         self.rules
@@ -112,7 +140,7 @@ impl Query {
 
     /// Whether rows are grouped.
     pub fn is_grouped(&self) -> bool {
-        self.group_by.is_some()
+        self.group_by.is_some() || self.group_field.is_some()
     }
 
     /// Whether the result is the number of all rows.
@@ -122,7 +150,7 @@ impl Query {
 
     /// Whether the query reads only the keys of rows.
     pub fn is_keys_only(&self) -> bool {
-        let keys_group = !matches!(self.group_by, Some(GroupBy::Json(..)));
+        let keys_group = self.group_slot.is_none() && self.group_field.is_none();
         keys_group && self.filter.is_none() && !self.functions.any(|f| f != crate::Function::Count)
     }
 }

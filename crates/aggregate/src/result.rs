@@ -72,7 +72,7 @@ impl Partial {
 
     /// Computes the final result group by group.
     pub fn finish_by_group(mut self, query: &Query) -> Finishing {
-        if query.group_by.is_none() && self.groups() == 0 {
+        if !query.is_grouped() && self.groups() == 0 {
             let needs = crate::numbers::Needs::of(query);
             self.find(None, needs, 1).expect("room for one");
         }

@@ -1,7 +1,9 @@
 //! A row, and a cache of its parts that a query has read.
 
+use crate::ValueSource;
 use crate::scalar::Scalar;
 use crate::value_reader::ValueReader;
+use isotherm_types::ValueKind;
 use std::cell::OnceCell;
 
 /// A row under a query. Each part is computed at most once: the value is parsed once for all JSON paths, and
@@ -10,9 +12,18 @@ pub(crate) struct Row<'q, 'r> {
     reader: &'q ValueReader,
     pub key: &'r [u8],
     value: &'r [u8],
+    kind: ValueKind,
     key_scalar: Scalar<'r>,
     value_scalar: OnceCell<Option<Scalar<'r>>>,
     places: OnceCell<Vec<Place<'r>>>,
+    fields: OnceCell<Vec<Field<'r>>>,
+}
+
+/// Value and scalar of one field of a hash.
+#[derive(Default)]
+struct Field<'r> {
+    value: Option<&'r [u8]>,
+    scalar: OnceCell<Option<Scalar<'r>>>,
 }
 
 /// Text and scalar at one JSON path.
@@ -23,10 +34,10 @@ struct Place<'r> {
 }
 
 impl<'q, 'r> Row<'q, 'r> {
-    pub fn new(reader: &'q ValueReader, key: &'r [u8], value: &'r [u8]) -> Self {
+    pub fn new(reader: &'q ValueReader, key: &'r [u8], value: &'r [u8], kind: ValueKind) -> Self {
         let key_scalar = Scalar::Text(key.into());
         let (value_scalar, places) = (OnceCell::new(), OnceCell::new());
-        Self { reader, key, value, key_scalar, value_scalar, places }
+        Self { reader, key, value, kind, key_scalar, value_scalar, places, fields: OnceCell::new() }
     }
 
     fn place(&self, slot: usize) -> &Place<'r> {
@@ -34,7 +45,9 @@ impl<'q, 'r> Row<'q, 'r> {
             let paths = &self.reader.paths;
             let mut places: Vec<Place<'r>> = Vec::new();
             places.resize_with(paths.count(), Place::default);
-            paths.find(self.value, |slot, text| places[slot].text = Some(text));
+            if self.kind == ValueKind::String {
+                paths.find(self.value, |slot, text| places[slot].text = Some(text));
+            }
             places
         });
         &places[slot]
@@ -51,6 +64,31 @@ impl<'q, 'r> Row<'q, 'r> {
         place.scalar.get_or_init(|| place.text.and_then(Scalar::of_json)).as_ref()
     }
 
+    fn field(&self, slot: usize) -> &Field<'r> {
+        let fields = self.fields.get_or_init(|| {
+            let names = &self.reader.fields;
+            let mut fields: Vec<Field<'r>> = Vec::new();
+            fields.resize_with(names.count(), Field::default);
+            if self.kind == ValueKind::Hash {
+                names.find(self.value, |slot, value| fields[slot].value = Some(value));
+            }
+            fields
+        });
+        &fields[slot]
+    }
+
+    /// The value of a field, if the row is a hash that has it.
+    pub fn field_value(&self, slot: usize) -> Option<&'r [u8]> {
+        self.field(slot).value
+    }
+
+    /// The value of a field as one side of a comparison.
+    pub fn field_scalar(&self, slot: usize) -> Option<&Scalar<'r>> {
+        let field = self.field(slot);
+        let scalar = || Some(Scalar::of_value(field.value?, &ValueSource::Text));
+        field.scalar.get_or_init(scalar).as_ref()
+    }
+
     /// The key as one side of a comparison.
     pub fn key_scalar(&self) -> &Scalar<'r> {
         &self.key_scalar
@@ -64,9 +102,10 @@ impl<'q, 'r> Row<'q, 'r> {
 
     /// The part of the value that is converted to a number; `None` if it does not exist.
     pub fn part(&self) -> Option<&'r [u8]> {
-        match self.reader.source_slot {
-            Some(slot) => self.json(slot).map(str::as_bytes),
-            None => Some(self.value),
+        match (self.reader.source_slot, self.reader.source_field) {
+            (Some(slot), _) => self.json(slot).map(str::as_bytes),
+            (None, Some(slot)) => self.field_value(slot),
+            (None, None) => (self.kind == ValueKind::String).then_some(self.value),
         }
     }
 }

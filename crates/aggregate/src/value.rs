@@ -130,7 +130,7 @@ impl FromStr for ValueSource {
                 let text = excerpt(text);
                 return Err(AggregateError::query(format!(
                     "{text:?} is no kind of value: use text, i64, f64 (numbers as text), i64le, \
-                     i64be, f64le, f64be (8 bytes), json:PATH or json-f64:PATH"
+                     i64be, f64le, f64be (8 bytes), json:PATH, json-f64:PATH or field:NAME"
                 )));
             }
         })

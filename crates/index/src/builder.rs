@@ -7,7 +7,7 @@ use crate::limits::{
 };
 use crate::span_index::SpanIndex;
 use isotherm_aggregate::{LiveAggregate, Query};
-use isotherm_types::Timestamp;
+use isotherm_types::{Timestamp, ValueKind};
 
 /// Length of the keys that an index without rows expects.
 const USUAL_KEY_BYTES: usize = 32;
@@ -38,6 +38,11 @@ impl IndexBuilder {
 
     /// Adds the next row. Returns whether the index may go on: not if it has too many groups.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
+        self.add_typed(key, value, ValueKind::String)
+    }
+
+    /// As [`Self::add`], for a row of any type.
+    pub fn add_typed(&mut self, key: &[u8], value: &[u8], kind: ValueKind) -> bool {
         let query = self.build.definition.query();
         let leaf_rows = *self.leaf_rows.get_or_insert_with(|| leaf_rows(query, key));
         if self.leaves.last().is_none_or(|leaf| leaf.rows() >= leaf_rows) {
@@ -46,7 +51,7 @@ impl IndexBuilder {
         let Some(Leaf { aggregate: Some(aggregate), .. }) = self.leaves.last_mut() else {
             return false;
         };
-        aggregate.add(&query.item(key, value));
+        aggregate.add(&query.item_typed(key, value, kind));
         self.rows += 1;
         self.last_key.clear();
         self.last_key.extend_from_slice(key);

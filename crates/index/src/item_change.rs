@@ -15,8 +15,10 @@ pub struct ItemChange {
 impl ItemChange {
     /// `None` if the change does not concern the index, such as an overwrite if it only counts rows.
     pub fn of(change: &RowChange, query: &Query) -> Option<Self> {
-        let item = |value: &Option<Key>| value.as_ref().map(|v| query.item(&change.key, v));
-        let (old, new) = (item(&change.old), item(&change.new));
+        let item = |value: &Option<Key>, kind| {
+            value.as_ref().map(|v| query.item_typed(&change.key, v, kind))
+        };
+        let (old, new) = (item(&change.old, change.old_kind), item(&change.new, change.new_kind));
         (old != new).then(|| Self { key: change.key.clone(), ts: change.ts, old, new })
     }
 

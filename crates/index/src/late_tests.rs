@@ -6,7 +6,7 @@ use crate::limits::CHANGES_BYTES_MAX;
 use crate::{IndexBuilder, IndexDefinition, RangeIndexes};
 use fastrand::Rng;
 use isotherm_aggregate::{Fold, Partial, Query};
-use isotherm_types::{Key, KeyRange, RowChange, Timestamp};
+use isotherm_types::{Key, KeyRange, RowChange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -35,7 +35,14 @@ impl Model {
         let (last, old) = versions.last().cloned().unwrap_or_default();
         let (ts, new) = (ts.max(last), value.map(|value| Key::from(value.to_string())));
         versions.push((ts, new.clone()));
-        vec![RowChange { key, ts, old, new }]
+        vec![RowChange {
+            key,
+            ts,
+            old,
+            new,
+            old_kind: ValueKind::String,
+            new_kind: ValueKind::String,
+        }]
     }
 
     fn rows(&self, span: &KeyRange, at: Timestamp) -> Vec<(Key, Key)> {

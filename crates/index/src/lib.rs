@@ -29,6 +29,8 @@ mod build;
 mod builder;
 mod change_ring;
 mod definition;
+#[cfg(test)]
+mod field_tests;
 mod item_change;
 #[cfg(test)]
 mod late_tests;

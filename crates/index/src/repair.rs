@@ -2,7 +2,7 @@
 
 use crate::definition::IndexDefinition;
 use isotherm_aggregate::LiveAggregate;
-use isotherm_types::KeyRange;
+use isotherm_types::{KeyRange, ValueKind};
 use std::sync::Arc;
 
 /// A leaf whose rows are to be read again.
@@ -31,6 +31,17 @@ impl Repair {
 
     /// Adds a row.
     pub fn add(&self, aggregate: &mut LiveAggregate, key: &[u8], value: &[u8]) {
-        aggregate.add(&self.definition.query().item(key, value));
+        self.add_typed(aggregate, key, value, ValueKind::String);
+    }
+
+    /// Adds a row of any type.
+    pub fn add_typed(
+        &self,
+        aggregate: &mut LiveAggregate,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+    ) {
+        aggregate.add(&self.definition.query().item_typed(key, value, kind));
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::{IndexBuilder, IndexDefinition, IndexState, RangeIndexes};
 use isotherm_aggregate::{Fold, Partial, Query, QueryText};
-use isotherm_types::{Key, KeyRange, RowChange, Timestamp};
+use isotherm_types::{Key, KeyRange, RowChange, Timestamp, ValueKind};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +57,14 @@ impl Model {
             None => rows.remove(key),
         };
         self.versions.push(rows);
-        let change = RowChange { key: key.clone(), ts: self.now(), old, new: value };
+        let change = RowChange {
+            key: key.clone(),
+            ts: self.now(),
+            old,
+            new: value,
+            old_kind: ValueKind::String,
+            new_kind: ValueKind::String,
+        };
         self.indexes.apply(vec![change]);
     }
 
@@ -191,10 +198,24 @@ fn queue_needs_only_as_many_leaves_as_it_has_rows() {
     for n in 0..5_000_u64 {
         let (key, ts) = (Key::from(format!("{n:09}")), Timestamp::from_physical_ms(n));
         rows.insert(key.clone(), Key::from_static(b"1"));
-        indexes.apply(vec![RowChange { key, ts, old: None, new: Some(Key::from_static(b"1")) }]);
+        indexes.apply(vec![RowChange {
+            key,
+            ts,
+            old: None,
+            new: Some(Key::from_static(b"1")),
+            old_kind: ValueKind::String,
+            new_kind: ValueKind::String,
+        }]);
         if n >= 50 {
             let (key, old) = rows.pop_first().unwrap();
-            indexes.apply(vec![RowChange { key, ts, old: Some(old), new: None }]);
+            indexes.apply(vec![RowChange {
+                key,
+                ts,
+                old: Some(old),
+                new: None,
+                old_kind: ValueKind::String,
+                new_kind: ValueKind::String,
+            }]);
         }
         if let Some(build) = indexes.next_build(None) {
             let mut builder = IndexBuilder::new(build.clone(), ts).with_leaf_rows(10);

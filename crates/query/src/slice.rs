@@ -3,7 +3,7 @@
 use crate::results::{Folded, Work};
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Fold, Query};
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -48,22 +48,23 @@ impl SliceFold<'_, '_> {
     /// `cost`: of examining the row, in units of one byte read. Breaks when the slice must end.
     #[inline]
     pub fn see(&mut self, key: &[u8], value: Option<&[u8]>, cost: u64) -> ControlFlow<()> {
-        self.see_expiring(key, value, None, cost)
+        self.see_typed(key, value, ValueKind::String, None, cost)
     }
 
-    /// As [`Self::see`], with the deadline of the visible version, which digests cover.
+    /// As [`Self::see`], with the type and the deadline of the visible version.
     #[inline]
-    pub fn see_expiring(
+    pub fn see_typed(
         &mut self,
         key: &[u8],
         value: Option<&[u8]>,
+        kind: ValueKind,
         expires_at: Option<Timestamp>,
         cost: u64,
     ) -> ControlFlow<()> {
         if let Some(value) = value {
             self.rows += 1;
             self.bytes += (key.len() + value.len()) as u64;
-            if let Err(error) = self.fold.add_expiring(key, value, expires_at) {
+            if let Err(error) = self.fold.add_typed(key, value, kind, expires_at) {
                 self.error = Some(error);
                 return ControlFlow::Break(());
             }

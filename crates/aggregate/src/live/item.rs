@@ -3,6 +3,7 @@
 use crate::number::Number;
 use crate::row::Row;
 use crate::{Function, Query};
+use isotherm_types::ValueKind;
 
 /// The group and the number of a row under a query without a condition.
 #[derive(Debug, Clone)]
@@ -43,11 +44,13 @@ impl Query {
 
     /// What this query uses of a row. The query must have no condition.
     pub fn item(&self, key: &[u8], value: &[u8]) -> Item {
-        let row = Row::new(&self.values, key, value);
-        let group = self.group_by.as_ref().and_then(|by| {
-            let name = by.group(key, self.rules, || row.json(self.group_slot?))?;
-            Some(name.into_owned().into_boxed_slice())
-        });
+        self.item_typed(key, value, ValueKind::String)
+    }
+
+    /// As [`Self::item`], for a row of any type.
+    pub fn item_typed(&self, key: &[u8], value: &[u8], kind: ValueKind) -> Item {
+        let row = Row::new(&self.values, key, value, kind);
+        let group = self.group_of(&row).map(|name| name.into_owned().into_boxed_slice());
         let needs_number = self.functions.any(Function::is_numeric);
         let number = needs_number.then(|| row.part().and_then(|part| self.number(part))).flatten();
         Item { group, number }
@@ -70,7 +73,9 @@ impl Query {
             && index.filter.is_none()
             && self.rules == index.rules
             && self.group_by == index.group_by
-            && (!needs_numbers || self.values.source == index.values.source)
+            && self.values.fields.name(self.group_field)
+                == index.values.fields.name(index.group_field)
+            && (!needs_numbers || self.values.has_same_source(&index.values))
             && self.functions.iter().all(has)
     }
 }

@@ -33,9 +33,9 @@ impl LiveAggregate {
     /// The aggregate of no rows, for an index that is defined by `index`.
     pub fn new(index: &Query) -> Self {
         let kept = Kept::of(index);
-        let groups = match index.group_by {
-            None => Groups::One(Tally::new(kept)),
-            Some(_) => Groups::Many { groups: IndexMap::new(), bytes: 0 },
+        let groups = match index.is_grouped() {
+            false => Groups::One(Tally::new(kept)),
+            true => Groups::Many { groups: IndexMap::new(), bytes: 0 },
         };
         Self { kept, rows: 0, groups }
     }

@@ -81,7 +81,7 @@ impl Replica {
                 let (mut fold, mut folded) = (Fold::new(&query), Ok(()));
                 let last = rows.visit(&span, at, true, |row| {
                     if let (Ok(()), Some(value)) = (&folded, row.value) {
-                        folded = fold.add(row.key, value);
+                        folded = fold.add_typed(row.key, value, row.kind, row.expires_at);
                     }
                     budget.spend(row.cost)
                 });

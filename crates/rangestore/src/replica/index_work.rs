@@ -4,7 +4,7 @@ use super::Replica;
 use crate::metrics as names;
 use isotherm_index::{IndexBuilder, IndexDefinition, Repair};
 use isotherm_storage::DataSnapshot;
-use isotherm_types::{Fault, KeyRange, Timestamp};
+use isotherm_types::{Fault, KeyRange, Timestamp, ValueKind};
 use std::sync::Arc;
 
 /// Rows that an index needs.
@@ -26,11 +26,11 @@ pub enum WorkRows {
 
 impl WorkRows {
     /// Adds the next row. `false`: the index cannot take it.
-    pub fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
+    pub fn add(&mut self, key: &[u8], value: &[u8], kind: ValueKind) -> bool {
         match self {
-            Self::Build(_, builder) => builder.add(key, value),
+            Self::Build(_, builder) => builder.add_typed(key, value, kind),
             Self::Repair(repair, aggregate) => {
-                repair.add(aggregate, key, value);
+                repair.add_typed(aggregate, key, value, kind);
                 true
             }
             Self::Count(rows) => {

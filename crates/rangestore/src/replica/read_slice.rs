@@ -52,7 +52,7 @@ fn fold(
         if row.value.is_some() {
             seen.see(row.key);
         }
-        fold.see_expiring(row.key, row.value, row.expires_at, row.cost)
+        fold.see_typed(row.key, row.value, row.kind, row.expires_at, row.cost)
     })?;
     Ok((fold.finish(last), examined, seen))
 }

@@ -196,7 +196,7 @@ impl Indexer {
             let read = self.ctx.scans.run(move |budget| {
                 let mut fits = true;
                 let last = snapshot.visit(&span, at, true, |row| {
-                    fits = row.value.is_none_or(|value| rows.add(row.key, value));
+                    fits = row.value.is_none_or(|value| rows.add(row.key, value, row.kind));
                     if fits { budget.spend(row.cost) } else { ControlFlow::Break(()) }
                 });
                 (last.map(|last| last.and_then(|last| span.after(&last))), fits, snapshot, rows)
