@@ -361,6 +361,10 @@ impl Settings {
             let why = || format!("the user {own} has tokens: revoke them first");
             return if has_tokens { refused(why()) } else { Ok(()) };
         }
+        // Hashes came with the catalog, so a cluster without it may have nodes that cannot parse this index.
+        if value.parse().is_ok_and(|index: IndexDefinition| index.query().reads_fields()) {
+            return refused(format!("an index cannot use field:NAME until you {FINALIZE}"));
+        }
         let Kind { prefix, what, count_max, is_changeable, .. } = kind;
         if !current.is_empty() && current != value && !is_changeable {
             let why = format!("there is another {what} {own}: drop it first, or use another name");
@@ -431,6 +435,17 @@ mod tests {
         let set =
             crate::state::Command::SetSetting { name: REPLICA_COUNT.into(), value: "5".into() };
         assert!(set.since() > isotherm_types::ClusterVersion::PROTECTED_HISTORY);
+    }
+
+    #[test]
+    fn index_of_a_field_is_refused_before_the_upgrade() {
+        let settings = Settings::parse(&BTreeMap::new(), None);
+        for (value, group_by) in [("field:n", ""), ("", "field:g")] {
+            let all = isotherm_types::KeyRange::all();
+            let index = IndexDefinition::new(all, "sum", value, group_by).unwrap().to_string();
+            let refused = settings.check_change("index.total", &index, None).unwrap_err();
+            assert_eq!(refused.reason, Reason::Condition);
+        }
     }
 
     #[test]

@@ -62,13 +62,13 @@ pub struct Aggregate {
     #[arg(long = "fn", value_name = "FUNCTIONS", default_value = "count")]
     pub functions: String,
     /// Encoding of the number in a value: text, i64, f64 (all as text), i64le, i64be, f64le, f64be (8 bytes),
-    /// json:PATH, json-f64:PATH
+    /// json:PATH, json-f64:PATH, field:NAME (of a hash)
     #[arg(long, value_name = "KIND", default_value = "text")]
     pub value: String,
     /// Include only rows that meet a condition, such as: value > 10 and not json:country = 'CH'
     #[arg(long = "where", value_name = "CONDITION")]
     pub filter: Option<String>,
-    /// Group the rows by prefix:BYTES, split:SEPARATOR:FIELD (the first field is 1) or json:PATH
+    /// Group the rows by prefix:BYTES, split:SEPARATOR:FIELD (the first field is 1), json:PATH or field:NAME
     #[arg(long, value_name = "GROUP")]
     pub group_by: Option<String>,
     /// Maximum number of groups; more are an error [default: 10000]

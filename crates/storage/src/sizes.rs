@@ -151,6 +151,7 @@ mod tests {
             "crates/raft",
             "crates/rangestore",
             "crates/rangestore layouts",
+            "crates/values",
             "meta",
             "crates/storage",
             "cli",
@@ -210,6 +211,7 @@ mod tests {
                 "crates/raft/src/sizes.rs",
                 "crates/rangestate/src/sizes.rs",
                 "crates/rangestore/src/sizes.rs",
+                "crates/values/src/sizes.rs",
                 "meta/src/state/sizes.rs"
             ]
         );
