@@ -17,7 +17,7 @@ mod tests {
         DataBatch, DataEngine, DataOptions, LogEngine, LogOp, LogOptions, LogRecord, Overlay,
         ReplicaKey, RocksLog, StateKind, StorageError,
     };
-    use isotherm_types::{Key, KeyRange, RangeId, ReplicaId, Timestamp};
+    use isotherm_types::{Key, KeyRange, RangeId, ReplicaId, Timestamp, ValueKind};
     use std::collections::BTreeMap;
     use std::path::{Path, PathBuf};
     use std::sync::mpsc;
@@ -124,6 +124,7 @@ mod tests {
             key: key.to_owned().into(),
             ts,
             value,
+            kind: ValueKind::String,
             expires_at: None,
         };
         assert_eq!(rows, [row("a", Timestamp(3), None), row("b", Timestamp(2), value())]);

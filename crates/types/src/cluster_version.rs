@@ -56,6 +56,8 @@ impl ClusterVersion {
     pub const TRANSACTIONS: Self = Self::CATALOG;
     /// Rows can have a deadline.
     pub const EXPIRY: Self = Self::CATALOG;
+    /// Ranges apply the operations of Redis commands, and rows can be hashes.
+    pub const VALUE_OPS: Self = Self::CATALOG;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(10);

@@ -24,6 +24,7 @@ mod session;
 pub mod sizes;
 mod timestamp;
 mod timing;
+mod value_kind;
 
 pub use cluster_version::ClusterVersion;
 pub use descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole, UnknownRole};
@@ -41,3 +42,4 @@ pub use row_change::RowChange;
 pub use session::{REQUEST_SEQ, SessionId, TRANSACTION_SEQ, WriteId, numbered_seq};
 pub use timestamp::Timestamp;
 pub use timing::RaftTiming;
+pub use value_kind::ValueKind;

@@ -6,6 +6,8 @@ use std::time::Duration;
 pub const KEY_BYTES_MAX: usize = 4 * 1024;
 /// Longest value, in bytes.
 pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
+/// Largest hash with all its fields, encoded, in bytes. Every change of a field rewrites the row.
+pub const HASH_BYTES_MAX: usize = 128 * 1024;
 /// Most keys in one `GetMany` request of the public API.
 pub const GET_MANY_KEYS_MAX: usize = 1000;
 /// Most bytes of values in the response to it. A single value may exceed it.

@@ -1,6 +1,6 @@
 //! Changes of rows.
 
-use crate::{Key, Timestamp};
+use crate::{Key, Timestamp, ValueKind};
 
 /// A row that a write has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,4 +13,8 @@ pub struct RowChange {
     pub old: Option<Key>,
     /// Value after the write; `None`: the row was deleted.
     pub new: Option<Key>,
+    /// Type of `old`; the default without one.
+    pub old_kind: ValueKind,
+    /// Type of `new`; the default without one.
+    pub new_kind: ValueKind,
 }

@@ -3,16 +3,19 @@
 use super::row::{Kind, RawRow};
 use crate::key::{self, LocalKey};
 use isotherm_fuzz::fuzz;
-use isotherm_types::{RangeId, Timestamp};
+use isotherm_types::{RangeId, Timestamp, ValueKind};
 
 #[test]
 fn damaged_row_is_refused_or_encoded_to_the_same_bytes() {
     let ts = Timestamp(1 << 40);
-    let row = |kind, expires_at, value| RawRow { kind, ts, index: 7, expires_at, value }.encode();
+    let row = |kind, value_kind, expires_at, value| {
+        RawRow { kind, ts, index: 7, expires_at, value_kind, value }.encode()
+    };
     let samples = [
-        row(Kind::Value, None, b"a value"),
-        row(Kind::Tombstone, None, b""),
-        row(Kind::Value, Some(Timestamp(1 << 41)), b"a value"),
+        row(Kind::Value, ValueKind::String, None, b"a value"),
+        row(Kind::Tombstone, ValueKind::String, None, b""),
+        row(Kind::Value, ValueKind::String, Some(Timestamp(1 << 41)), b"a value"),
+        row(Kind::Value, ValueKind::Hash, None, b"fields"),
     ];
     fuzz("row", samples, |input| {
         if let Ok(row) = RawRow::decode(input) {

@@ -6,7 +6,7 @@ use super::row_memory::RowMemory;
 use super::{DataBatch, DataEngine, RowCount};
 use crate::{Result, key};
 use bytes::Bytes;
-use isotherm_types::{Key, RowChange, Timestamp};
+use isotherm_types::{Key, RowChange, Timestamp, ValueKind};
 use std::collections::HashMap;
 
 /// Memory that a row takes beside its key and its value, roughly, in bytes.
@@ -86,24 +86,26 @@ struct Version {
     ts: Timestamp,
     index: u32,
     expires_at: Option<Timestamp>,
+    value_kind: ValueKind,
     value: Bytes,
 }
 
 impl Version {
     fn decode(bytes: &[u8]) -> Result<Self> {
-        let raw = RawRow::decode(bytes)?;
-        let value = Bytes::copy_from_slice(raw.value);
-        Ok(Self { kind: raw.kind, ts: raw.ts, index: raw.index, expires_at: raw.expires_at, value })
+        let RawRow { kind, ts, index, expires_at, value_kind, value } = RawRow::decode(bytes)?;
+        let value = Bytes::copy_from_slice(value);
+        Ok(Self { kind, ts, index, expires_at, value_kind, value })
     }
 
     fn encode(&self, ts: Timestamp) -> Vec<u8> {
-        let Self { kind, index, expires_at, .. } = *self;
-        RawRow { kind, ts, index, expires_at, value: &self.value }.encode()
+        let Self { kind, index, expires_at, value_kind, .. } = *self;
+        RawRow { kind, ts, index, expires_at, value_kind, value: &self.value }.encode()
     }
 
     fn visible(&self) -> Option<Row> {
         (self.kind == Kind::Value).then(|| Row {
             value: self.value.clone(),
+            kind: self.value_kind,
             ts: self.ts,
             index: self.index,
             expires_at: self.expires_at,
@@ -261,7 +263,7 @@ impl Overlay {
         Ok(current.filter(|v| v.kind == Kind::Value).map_or(0, |v| v.value.len() as u64))
     }
 
-    /// Sets a value without a deadline, or removes it (`None`).
+    /// Sets a string without a deadline, or removes it (`None`).
     #[inline]
     pub fn set(
         &mut self,
@@ -270,10 +272,10 @@ impl Overlay {
         ts: Timestamp,
         index: u32,
     ) -> Result<()> {
-        self.replace(user_key, value, None, ts, index)
+        self.replace(user_key, value, ValueKind::String, None, ts, index)
     }
 
-    /// Sets a value and its deadline. With a deadline at or below `ts`, it removes the value at `ts` instead.
+    /// Sets a string and its deadline. With a deadline at or below `ts`, it removes the value at `ts` instead.
     #[inline]
     pub fn set_expiring(
         &mut self,
@@ -283,9 +285,23 @@ impl Overlay {
         ts: Timestamp,
         index: u32,
     ) -> Result<()> {
+        self.set_typed(user_key, value, ValueKind::String, expires_at, ts, index)
+    }
+
+    /// The same for a value of any type.
+    #[inline]
+    pub fn set_typed(
+        &mut self,
+        user_key: &Key,
+        value: Bytes,
+        kind: ValueKind,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<()> {
         match expires_at {
             Some(deadline) if deadline <= ts => self.set(user_key, None, ts, index),
-            _ => self.replace(user_key, Some(value), expires_at, ts, index),
+            _ => self.replace(user_key, Some(value), kind, expires_at, ts, index),
         }
     }
 
@@ -294,6 +310,7 @@ impl Overlay {
         &mut self,
         user_key: &Key,
         value: Option<Bytes>,
+        value_kind: ValueKind,
         expires_at: Option<Timestamp>,
         ts: Timestamp,
         index: u32,
@@ -307,8 +324,8 @@ impl Overlay {
         let old_deadline = key_state.deadline();
         // A write exactly at the deadline ends the old version there by itself.
         if let Some(deadline) = old_deadline.filter(|deadline| *deadline < ts) {
-            self.replace(user_key, None, None, deadline, 0)?;
-            return self.replace(user_key, value, expires_at, ts, index);
+            self.replace(user_key, None, ValueKind::String, None, deadline, 0)?;
+            return self.replace(user_key, value, value_kind, expires_at, ts, index);
         }
         let old = key_state.current.take_if(|old| old.kind == Kind::Value);
         if value.is_none() && old.is_none() {
@@ -319,10 +336,13 @@ impl Overlay {
             ts,
             old: old.as_ref().map(|old| old.value.clone()),
             new: value.clone(),
+            old_kind: old.as_ref().map_or(ValueKind::String, |old| old.value_kind),
+            new_kind: value_kind,
         });
         let added = i64::from(value.is_some()) - i64::from(old.is_some());
         let kind = if value.is_some() { Kind::Value } else { Kind::Tombstone };
-        let version = Version { kind, ts, index, expires_at, value: value.unwrap_or_default() };
+        let version =
+            Version { kind, ts, index, expires_at, value_kind, value: value.unwrap_or_default() };
         let (new_len, old_len) = (version.value.len(), old.as_ref().map_or(0, |v| v.value.len()));
         key_state.current = Some(version);
         let is_first = !std::mem::replace(&mut key_state.changed, true);

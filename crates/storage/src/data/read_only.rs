@@ -8,7 +8,7 @@ use super::snapshot::{LockRow, decode_locks};
 use crate::Result;
 use crate::key::{LocalKey, bounds, decode_whole};
 use bytes::Bytes;
-use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, RangeId, Timestamp, ValueKind};
 use rocksdb::{IteratorMode, ReadOptions};
 use std::path::Path;
 
@@ -27,6 +27,8 @@ pub struct StoredRow {
     pub ts: Timestamp,
     /// Value that was written; `None` for a tombstone.
     pub value: Option<Bytes>,
+    /// Type of the value.
+    pub kind: ValueKind,
     /// Deadline of the value.
     pub expires_at: Option<Timestamp>,
 }
@@ -86,8 +88,8 @@ impl ReadOnlyData {
 
 impl StoredRow {
     fn decode(key: &[u8], row: &[u8]) -> Result<Self> {
-        let RawRow { kind, ts, value, expires_at, .. } = RawRow::decode(row)?;
+        let RawRow { kind, ts, value, value_kind, expires_at, .. } = RawRow::decode(row)?;
         let value = (kind == Kind::Value).then(|| Bytes::copy_from_slice(value));
-        Ok(Self { key: decode_whole(key)?.into(), ts, value, expires_at })
+        Ok(Self { key: decode_whole(key)?.into(), ts, value, kind: value_kind, expires_at })
     }
 }

@@ -4,26 +4,27 @@
 //! the timestamp of the version; in `history` it is the END of the version (its start is in the key). Index
 //! is the position of the write in its log entry: `(ts, index)` identifies a version.
 //!
-//! Format 2 has `[type: u8 = 0][deadline: u64]` before the value. Only values with a deadline use it, and only ranges
-//! at `ClusterVersion::EXPIRY` have those. So each row has one encoding, and its checksum is the same in every release.
+//! Format 2 has `[type: u8][deadline: u64]` before the value, where a deadline of 0 means none. Only hashes and values
+//! with a deadline use it, which need `ClusterVersion::VALUE_OPS` and `ClusterVersion::EXPIRY`. So each row has one
+//! encoding, and its checksum is the same in every release.
 
 use crate::{Result, StorageError};
 use bytes::Bytes;
-use isotherm_types::Timestamp;
+use isotherm_types::{Timestamp, ValueKind};
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 14;
 const EXTENDED_FORMAT: u8 = 2;
 /// What format 2 adds to the header.
 const EXTENSION_BYTES: usize = 9;
-/// The type of a value that is a string of bytes. Other numbers are reserved.
-const TYPE_BYTES: u8 = 0;
 
 /// A visible version of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     /// Value that was written.
     pub value: Bytes,
+    /// Type of the value.
+    pub kind: ValueKind,
     /// Timestamp of the write.
     pub ts: Timestamp,
     /// Position of the write in its log entry.
@@ -47,6 +48,7 @@ pub(super) struct RawRow<'a> {
     pub ts: Timestamp,
     pub index: u32,
     pub expires_at: Option<Timestamp>,
+    pub value_kind: ValueKind,
     pub value: &'a [u8],
 }
 
@@ -57,30 +59,31 @@ impl<'a> RawRow<'a> {
         let Some((header, rest)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
             return Err(too_short());
         };
-        let (kind, (expires_at, value)) = match (header[0], header[1]) {
-            (FORMAT, 0) => (Kind::Value, (None, rest)),
-            (FORMAT, 1) => (Kind::Tombstone, (None, rest)),
+        let (kind, (value_kind, expires_at, value)) = match (header[0], header[1]) {
+            (FORMAT, 0) => (Kind::Value, (ValueKind::String, None, rest)),
+            (FORMAT, 1) => (Kind::Tombstone, (ValueKind::String, None, rest)),
             (EXTENDED_FORMAT, 0) => (Kind::Value, split_extension(rest)?),
             (FORMAT | EXTENDED_FORMAT, kind) => return Err(unknown("kind", kind)),
             (format, _) => return Err(unknown("format", format)),
         };
         let ts = u64::from_be_bytes(header[2..10].try_into().expect("eight bytes"));
         let index = u32::from_be_bytes(header[10..14].try_into().expect("four bytes"));
-        Ok(Self { kind, ts: Timestamp(ts), index, expires_at, value })
+        Ok(Self { kind, ts: Timestamp(ts), index, expires_at, value_kind, value })
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let (format, extension) = match self.expires_at {
-            None => (FORMAT, 0),
-            Some(_) => (EXTENDED_FORMAT, EXTENSION_BYTES),
+        let (format, extension) = match (self.value_kind, self.expires_at) {
+            (ValueKind::String, None) => (FORMAT, 0),
+            _ => (EXTENDED_FORMAT, EXTENSION_BYTES),
         };
         let mut out = Vec::with_capacity(HEADER_BYTES + extension + self.value.len());
         out.push(format);
         out.push(self.kind as u8);
         out.extend_from_slice(&self.ts.get().to_be_bytes());
         out.extend_from_slice(&self.index.to_be_bytes());
-        if let Some(deadline) = self.expires_at {
-            out.push(TYPE_BYTES);
+        if format == EXTENDED_FORMAT {
+            let deadline = self.expires_at.unwrap_or(Timestamp::ZERO);
+            out.push(self.value_kind.as_byte());
             out.extend_from_slice(&deadline.get().to_be_bytes());
         }
         out.extend_from_slice(self.value);
@@ -97,6 +100,7 @@ impl<'a> RawRow<'a> {
     pub fn visible(&self) -> Option<Row> {
         (self.kind == Kind::Value).then(|| Row {
             value: Bytes::copy_from_slice(self.value),
+            kind: self.value_kind,
             ts: self.ts,
             index: self.index,
             expires_at: self.expires_at,
@@ -104,14 +108,15 @@ impl<'a> RawRow<'a> {
     }
 }
 
-/// The deadline and the value of a row in format 2, from the bytes after its header.
-fn split_extension(bytes: &[u8]) -> Result<(Option<Timestamp>, &[u8])> {
+/// The type, the deadline and the value of a row in format 2, from the bytes after its header.
+fn split_extension(bytes: &[u8]) -> Result<(ValueKind, Option<Timestamp>, &[u8])> {
     let (extension, value) = bytes.split_first_chunk::<EXTENSION_BYTES>().ok_or_else(too_short)?;
     let [value_type, deadline @ ..] = *extension;
-    match (value_type, u64::from_be_bytes(deadline)) {
-        (TYPE_BYTES, 0) => Err(StorageError::corrupt("row", "its deadline is zero")),
-        (TYPE_BYTES, deadline) => Ok((Some(Timestamp(deadline)), value)),
-        _ => Err(unknown("type", value_type)),
+    match (ValueKind::from_byte(value_type), u64::from_be_bytes(deadline)) {
+        (Some(ValueKind::String), 0) => Err(StorageError::corrupt("row", "its deadline is zero")),
+        (Some(kind), 0) => Ok((kind, None, value)),
+        (Some(kind), deadline) => Ok((kind, Some(Timestamp(deadline)), value)),
+        (None, _) => Err(unknown("type", value_type)),
     }
 }
 

@@ -6,7 +6,7 @@ use super::snapshot::DataSnapshot;
 use super::versions::{cost, raw_version_at};
 use crate::Result;
 use crate::key::{self, bounds};
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use rocksdb::{DBRawIterator, ReadOptions};
 use std::ops::ControlFlow;
 
@@ -17,6 +17,8 @@ pub struct Visited<'a> {
     pub key: &'a [u8],
     /// Value at the timestamp of the visit; `None` if the row is not visible.
     pub value: Option<&'a [u8]>,
+    /// Type of that value. It has no meaning without one.
+    pub kind: ValueKind,
     /// Deadline of that value.
     pub expires_at: Option<Timestamp>,
     /// Cost of examining the row, in units of one byte read.
@@ -65,19 +67,21 @@ impl DataSnapshot {
                 |row: RawRow<'_>| row.kind == Kind::Value && !row.is_expired(expired_upto);
             let step = if row.ts <= at {
                 let value = visible(row).then_some(row.value);
+                let kind = row.value_kind;
                 let expires_at = value.and(row.expires_at);
                 let key = key::borrow(encoded, &mut unescaped)?;
-                see(Visited { key, value, expires_at, cost: cost(bytes.len(), false) })
+                see(Visited { key, value, kind, expires_at, cost: cost(bytes.len(), false) })
             } else {
                 let history = history.get_or_insert_with(|| {
                     self.raw.iterate_with(HISTORY, bounds(span), options(is_large))
                 });
                 let row = raw_version_at(history, encoded, at)?.filter(|row| visible(*row));
                 let value = row.map(|row| row.value);
+                let kind = row.map_or(ValueKind::String, |row| row.value_kind);
                 let expires_at = row.and_then(|row| row.expires_at);
                 let read = bytes.len() + value.map_or(0, <[u8]>::len);
                 let key = key::borrow(encoded, &mut unescaped)?;
-                see(Visited { key, value, expires_at, cost: cost(read, true) })
+                see(Visited { key, value, kind, expires_at, cost: cost(read, true) })
             };
             if step.is_break() {
                 return Ok(Some(Key::copy_from_slice(key::borrow(encoded, &mut unescaped)?)));
