@@ -22,10 +22,9 @@ pub struct Results<'a> {
 impl<'a> Results<'a> {
     /// Starts with the results that follow from the commit alone.
     pub fn new(ops: &'a [Op]) -> Self {
-        let implied = |op: &Op| match op {
-            Op::Put(_) | Op::PutExpiring(_) => Some(OpResult::Put),
-            Op::Check(_) => Some(OpResult::Checked),
-            _ => None,
+        let implied = |op: &Op| match op.queued_result() {
+            OpResult::Queued => None,
+            result => Some(result),
         };
         Self { ops, known: ops.iter().map(implied).collect(), value_bytes: 0 }
     }
@@ -37,9 +36,8 @@ impl<'a> Results<'a> {
             let Some(slot) = slot else { continue };
             let (bytes, without_value) = match &result {
                 OpResult::Queued => continue,
-                OpResult::Got { value: Some(value), .. } => (value.len(), OpResult::Forgotten),
                 OpResult::Cas { current: Some(value), .. } => (value.len(), OpResult::CasLost),
-                _ => (0, OpResult::Forgotten),
+                other => (other.value_bytes(), OpResult::Forgotten),
             };
             if self.value_bytes + bytes > VALUE_BYTES_MAX {
                 *slot = Some(without_value);

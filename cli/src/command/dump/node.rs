@@ -9,7 +9,7 @@ use isotherm_rangestore::inspect::{
     NodeFiles, Preview, StoredEntry, StoredLock, StoredOp, StoredReplica, StoredValue,
 };
 use isotherm_storage::inspect::ReadOnlyDir;
-use isotherm_types::RangeId;
+use isotherm_types::{RangeId, ValueKind};
 use serde_json::{Value, json};
 
 const REPLICA_HEADER: [&str; 10] =
@@ -293,6 +293,9 @@ fn value_json(global: &Global, args: &Dump, row: &StoredValue) -> Value {
     global.encoding().field(&mut object, "key", &row.key);
     object.insert("ts".to_owned(), digits(row.ts.get()));
     object.insert("is_deleted".to_owned(), row.value.is_none().into());
+    if row.kind != ValueKind::String {
+        object.insert("type".to_owned(), row.kind.as_str().into());
+    }
     if let Some(deadline) = row.expires_at {
         object.insert("expires_at".to_owned(), digits(deadline.get()));
     }

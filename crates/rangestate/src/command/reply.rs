@@ -66,6 +66,15 @@ pub enum TooLarge {
         /// Maximum of all replaced values together, in bytes.
         limit: u64,
     },
+    /// The values that are copied to change a part of them.
+    #[error(
+        "each change of a hash or of a part of a string rewrites the whole value, and this batch could \
+         rewrite more than {limit} bytes, which is the limit: send fewer operations in one batch"
+    )]
+    Rewritten {
+        /// Maximum of all rewritten values together, in bytes.
+        limit: u64,
+    },
 }
 
 /// Why an entry was a no-op. This attempt certainly changed nothing.

@@ -53,8 +53,9 @@ impl WriteRequest {
     #[inline]
     pub fn is_well_formed(&self) -> bool {
         let is_plain =
-            |op: &WriteOp| !matches!(op.write, Op::Get(_) | Op::Check(_) | Op::Add(_) | Op::Txn(_));
-        self.as_step().map_or_else(|| self.ops.iter().all(is_plain), TxnStep::is_within_limits)
+            |op: &WriteOp| !op.write.is_read_only() && !matches!(op.write, Op::Add(_) | Op::Txn(_));
+        let is_valid = |step: &TxnStep| step.is_within_limits() && !step.has_undecidable_guard();
+        self.as_step().map_or_else(|| self.ops.iter().all(is_plain), is_valid)
     }
 
     /// Whether the results of its operations are remembered one by one.

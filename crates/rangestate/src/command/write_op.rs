@@ -3,7 +3,7 @@
 use crate::ops::step::TxnStep;
 use crate::ops::{
     Add, Cas, CasExpiring, CasRemove, Check, Delete, Get, Incr, IncrExpiring, Op, Put, PutExpiring,
-    RemoveVersion, SetExpiry,
+    RemoveVersion, SetExpiry, Value,
 };
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Key};
@@ -79,6 +79,7 @@ enum StoredOp<N> {
     Check(Check),
     Add(Add),
     Txn(Box<TxnStep>),
+    Value(Value),
 }
 
 /// The content of [`StoredOp::Numbered`]. It cannot contain another one: a damaged entry could otherwise nest
@@ -110,6 +111,7 @@ impl<N> From<Op> for StoredOp<N> {
             Op::Check(op) => Self::Check(op),
             Op::Add(op) => Self::Add(op),
             Op::Txn(op) => Self::Txn(op),
+            Op::Value(op) => Self::Value(op),
         }
     }
 }
@@ -132,6 +134,7 @@ impl<N> StoredOp<N> {
             Self::Check(op) => Op::Check(op),
             Self::Add(op) => Op::Add(op),
             Self::Txn(op) => Op::Txn(op),
+            Self::Value(op) => Op::Value(op),
             Self::Numbered(numbered) => return Err(numbered),
         })
     }
@@ -209,5 +212,7 @@ mod tests {
         assert_eq!(plain(Write::RemoveVersion { key, ts }), [5, 1, b'k', 9]);
         let numbered = WriteOp { number: Some(7), write: Write::delete("k").into() };
         assert_eq!(stored(&numbered), [6, 7, 1, 1, b'k']);
+        let op = Box::new(isotherm_values::ValueOp::Incr(-2));
+        assert_eq!(stored(&Op::Value(Value { key: "k".into(), op }).into()), [15, 1, b'k', 12, 3]);
     }
 }

@@ -39,6 +39,7 @@ impl Access {
     pub fn count(&mut self, op: &Op, times: i32) {
         match op {
             Op::Get(_) => {}
+            Op::Value(_) if op.is_read_only() => {}
             Op::Check(_) => self.checks += times,
             Op::Add(_) => self.adds += times,
             Op::Incr(_) | Op::IncrExpiring(_) => self.increments += times,

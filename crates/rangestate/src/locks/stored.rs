@@ -12,6 +12,9 @@ const RECORD: u8 = b'r';
 
 /// What a record and each of its keys count beside their bytes. The limits on a range use it, so it never changes.
 const OVERHEAD_BYTES: u64 = 64;
+/// The row that a queued operation will rewrite is unknown, so it counts this fraction of the largest one. In full, 256
+/// changes of small hashes would fill the queues of a range. It never changes either.
+const REWRITTEN_DIVISOR: usize = 8;
 
 /// The operations of one request on one key, which are admitted but have not executed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +63,8 @@ impl Intent {
     pub(super) fn size_bytes(&self) -> u64 {
         let home = self.attempt.as_ref().map_or(0, |attempt| attempt.home.len());
         let ops: usize = self.ops.iter().map(|op| op.op.size_bytes()).sum();
-        (home + ops) as u64 + self.met_bytes
+        let rewritten: usize = self.ops.iter().map(|op| op.op.rewritten_bytes_max()).sum();
+        (home + ops + rewritten / REWRITTEN_DIVISOR) as u64 + self.met_bytes
     }
 
     fn suffix(&self) -> [u8; 17] {

@@ -3,7 +3,7 @@
 use super::{Bounds, Dump, OpResult, Operation, Refusal, Rows};
 use bytes::Bytes;
 use isotherm_storage::{Row, StorageError};
-use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp, ValueKind};
 use serde::{Deserialize, Serialize};
 
 /// Adds to a decimal 64-bit integer; an absent key counts as 0.
@@ -67,5 +67,9 @@ pub(super) fn increment(
 
 /// The number in a row, 0 without a row, and `None` for any other value.
 pub(crate) fn counter_value(row: Option<&Row>) -> Option<i64> {
-    row.map_or(Some(0), |row| std::str::from_utf8(&row.value).ok()?.parse().ok())
+    let Some(row) = row else { return Some(0) };
+    match row.kind {
+        ValueKind::String => std::str::from_utf8(&row.value).ok()?.parse().ok(),
+        ValueKind::Hash => None,
+    }
 }

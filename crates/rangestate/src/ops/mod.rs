@@ -20,6 +20,7 @@ pub(crate) mod result;
 mod rows;
 mod set_expiry;
 pub(crate) mod step;
+mod value;
 
 pub use add::Add;
 pub use cas::Cas;
@@ -38,6 +39,7 @@ pub use remove_version::RemoveVersion;
 pub use result::{OpResult, Refusal};
 pub(crate) use rows::{Rows, TrialRow};
 pub use set_expiry::SetExpiry;
+pub use value::Value;
 
 use isotherm_storage::StorageError;
 use isotherm_types::request::Write;
@@ -135,7 +137,8 @@ operations!(
     SetExpiry,
     Get,
     Check,
-    Add
+    Add,
+    Value
 );
 
 impl Op {
@@ -150,9 +153,23 @@ impl Op {
         matches!(self, Self::Check(_) | Self::Add(_))
     }
 
-    /// Whether it is a get or a check.
+    /// Whether it is a read or a check.
     pub fn is_read_only(&self) -> bool {
-        matches!(self, Self::Get(_) | Self::Check(_))
+        match self {
+            Self::Get(_) | Self::Check(_) => true,
+            Self::Value(value) => value.op.is_read_only(),
+            _ => false,
+        }
+    }
+
+    /// Maximum size of the value that it builds from the old one, in bytes. A small operation can copy a large row.
+    #[inline]
+    pub fn rewritten_bytes_max(&self) -> usize {
+        match self {
+            Self::Value(value) => value.rewritten_bytes_max(),
+            Self::Txn(step) => step.ops().iter().map(|op| op.op.rewritten_bytes_max()).sum(),
+            _ => 0,
+        }
     }
 
     /// The deadline that it may set.
@@ -162,15 +179,17 @@ impl Op {
             | Self::CasExpiring(CasExpiring { expiry, .. })
             | Self::IncrExpiring(IncrExpiring { expiry, .. }) => Some(*expiry),
             Self::SetExpiry(SetExpiry { expiry, .. }) | Self::Add(Add { expiry, .. }) => *expiry,
+            Self::Value(value) => value.op.expiry(),
             _ => None,
         }
     }
 
     /// Its result while it waits in a queue. Some results do not depend on the row.
-    pub(crate) fn queued_result(&self) -> OpResult {
+    pub fn queued_result(&self) -> OpResult {
         match self {
             Self::Put(_) | Self::PutExpiring(_) => OpResult::Put,
             Self::Check(_) => OpResult::Checked,
+            Self::Value(value) => value.queued_result(),
             _ => OpResult::Queued,
         }
     }

@@ -33,7 +33,7 @@ pub(super) trait Operation {
 pub(crate) struct Bounds {
     /// Bytes that it adds to a request, beside its key.
     pub argument_bytes: usize,
-    /// Maximum size of the value that it sets, in bytes.
+    /// Maximum size of the value that it sets, in bytes, without what it keeps of an old string.
     pub written_bytes: usize,
     /// Whether its result can contain the current value.
     pub may_return_value: bool,

@@ -4,6 +4,7 @@
 use super::attempt::{Conflict, GuardFailure, Outcome, Settlement};
 use bytes::Bytes;
 use isotherm_types::Timestamp;
+use isotherm_values::ValueResult;
 use serde::{Deserialize, Serialize};
 
 /// Result of one operation.
@@ -57,6 +58,8 @@ pub enum OpResult {
     Forgotten,
     /// The remembered outcome of a transaction. No operation returns it. Boxed to keep all results small.
     Settled(Box<Settlement>),
+    /// What an operation on a string or a hash returned.
+    Value(Box<ValueResult>),
     /// A numbered operation that took effect in an earlier attempt. Never stored: results are remembered as they
     /// were first returned. A stored one could be nested until its reader's stack overflows.
     #[serde(skip)]
@@ -78,6 +81,7 @@ impl OpResult {
             Self::Cas { current: Some(value), .. } | Self::Got { value: Some(value), .. } => {
                 value.len()
             }
+            Self::Value(result) => result.value_bytes(),
             _ => 0,
         }
     }

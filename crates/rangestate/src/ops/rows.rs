@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use isotherm_storage::{Overlay, Row, StorageError};
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, Timestamp, ValueKind};
 
 /// The newest versions of rows.
 pub(crate) trait Rows {
     /// The row that a write at `ts` meets. An expired one is deleted, so no write below `ts` may follow.
     fn get(&mut self, key: &Key, ts: Timestamp) -> Result<Option<Row>, StorageError>;
 
-    /// Sets a value without a deadline, or removes it.
+    /// Sets a string without a deadline, or removes it.
     fn set(
         &mut self,
         key: &Key,
@@ -19,6 +19,18 @@ pub(crate) trait Rows {
     ) -> Result<(), StorageError>;
 
     /// Sets a value and its deadline. A deadline that has passed removes the row at `ts`.
+    fn set_typed(
+        &mut self,
+        key: &Key,
+        value: Bytes,
+        kind: ValueKind,
+        expires_at: Option<Timestamp>,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<(), StorageError>;
+
+    /// The same for a string.
+    #[inline]
     fn set_until(
         &mut self,
         key: &Key,
@@ -26,7 +38,9 @@ pub(crate) trait Rows {
         expires_at: Option<Timestamp>,
         ts: Timestamp,
         index: u32,
-    ) -> Result<(), StorageError>;
+    ) -> Result<(), StorageError> {
+        self.set_typed(key, value, ValueKind::String, expires_at, ts, index)
+    }
 }
 
 impl Rows for Overlay {
@@ -47,15 +61,16 @@ impl Rows for Overlay {
     }
 
     #[inline]
-    fn set_until(
+    fn set_typed(
         &mut self,
         key: &Key,
         value: Bytes,
+        kind: ValueKind,
         expires_at: Option<Timestamp>,
         ts: Timestamp,
         index: u32,
     ) -> Result<(), StorageError> {
-        self.set_expiring(key, value, expires_at, ts, index)
+        Overlay::set_typed(self, key, value, kind, expires_at, ts, index)
     }
 }
 
@@ -78,16 +93,17 @@ impl Rows for TrialRow {
         value.map_or(Ok(()), |value| self.set_until(key, value, None, ts, index))
     }
 
-    fn set_until(
+    fn set_typed(
         &mut self,
         _: &Key,
         value: Bytes,
+        kind: ValueKind,
         expires_at: Option<Timestamp>,
         ts: Timestamp,
         index: u32,
     ) -> Result<(), StorageError> {
         // The commit timestamp is not known yet, but differs from every one that a caller has read.
-        let row = Row { value, ts: Timestamp::MAX, index, expires_at };
+        let row = Row { value, kind, ts: Timestamp::MAX, index, expires_at };
         self.0 = expires_at.is_none_or(|deadline| ts < deadline).then_some(row);
         Ok(())
     }

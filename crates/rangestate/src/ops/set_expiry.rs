@@ -38,7 +38,7 @@ impl Operation for SetExpiry {
         let expires_at = self.expiry.map(|expiry| expiry.deadline(ts));
         // Guards are tested before the commit timestamp is known, so it must not decide whether there is a new version.
         if expires_at != row.expires_at || matches!(self.expiry, Some(Expiry::AfterMs(_))) {
-            overlay.set_until(&self.key, row.value, expires_at, ts, index)?;
+            overlay.set_typed(&self.key, row.value, row.kind, expires_at, ts, index)?;
         }
         Ok(OpResult::ExpirySet { existed: true, had_expiry: row.expires_at.is_some() })
     }

@@ -11,6 +11,7 @@ use isotherm_types::limits::{
 };
 use isotherm_types::{Key, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// Most keys that a step lists, and most records of a Forget.
 pub const STEP_KEYS_MAX: usize = TRANSACTION_KEYS_MAX;
@@ -190,6 +191,19 @@ impl TxnStep {
                 .all(|op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX)
             && ops().map(Op::size_bytes).sum::<usize>() <= TRANSACTION_BYTES_MAX
             && self.keys().chain(self.foreign_keys()).all(|key| key.len() <= KEY_BYTES_MAX)
+    }
+
+    /// Whether the outcome of a guard could depend on the commit timestamp, which is unknown when it is tested.
+    pub(crate) fn has_undecidable_guard(&self) -> bool {
+        let mut uncertain = BTreeSet::<&Key>::new();
+        for TxnOp { op, .. } in self.ops() {
+            if matches!(op, Op::Value(value) if value.compares_deadlines()) {
+                uncertain.insert(op.key());
+            } else if op.is_guard() && uncertain.contains(&op.key()) {
+                return true;
+            }
+        }
+        false
     }
 
     pub(super) fn bounds(&self) -> Bounds {

@@ -76,7 +76,7 @@ impl ReplicaState {
                 continue;
             }
             let is_limited = bounded && !rules.no_result_bound;
-            if is_limited && let Err(why) = bounds::check(&write.ops, entry.overlay)? {
+            if is_limited && let Err(why) = bounds::check(&write.ops, entry.overlay, ts)? {
                 replies.push(WriteReply::TooLarge(why));
                 continue;
             }
@@ -96,6 +96,7 @@ impl ReplicaState {
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
             entry.here.row.push((write.id.session, write.id.seq, known));
         }
+        self.value_sizes.note_value(entry.overlay.take_largest_set());
         let Entry { here: EntryResults { row, .. }, batch, .. } = entry;
         if !row.is_empty() {
             let key = LocalKey::Dedup { origin: self.descriptor.id, ts };
@@ -177,7 +178,7 @@ impl ReplicaState {
             |(op, earlier): (WriteOp, &Option<OpResult>)| earlier.is_none().then(|| (seq(&op), op));
         let (seqs, new): (Vec<_>, Vec<_>) =
             write.ops.into_iter().zip(&earlier).filter_map(is_new).unzip();
-        if let Err(why) = bounds::check(&new, entry.overlay)? {
+        if let Err(why) = bounds::check(&new, entry.overlay, ts)? {
             return Ok(WriteReply::TooLarge(why));
         }
         let done = match entry.write(session, new, first)? {

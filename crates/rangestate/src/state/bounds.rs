@@ -9,9 +9,12 @@
 //! [`ClusterVersion::BOUNDED_WRITES`]: isotherm_types::ClusterVersion::BOUNDED_WRITES
 
 use crate::command::{OpResult, TooLarge, WriteOutcome};
-use crate::ops::Op;
+use crate::ops::{Op, TrialRow};
 use bytes::Bytes;
 use isotherm_storage::{Overlay, StorageError};
+use isotherm_types::Timestamp;
+use isotherm_types::limits::VALUE_BYTES_MAX;
+use isotherm_values::ValueResult;
 use std::collections::HashMap;
 
 /// Maximum of the current values, in bytes, that the failed conditions of one request can return together. A
@@ -19,6 +22,11 @@ use std::collections::HashMap;
 pub const RESPONSE_BYTES_MAX: u64 = crate::locks::RESPONSE_BYTES_MAX as u64;
 /// Maximum of the values, in bytes, that one request replaces, and so moves to the history.
 pub const REPLACED_BYTES_MAX: u64 = 32 << 20;
+/// Maximum of the values, in bytes, that one request builds from older ones. Indexes need all of them at once.
+const REWRITTEN_BYTES_MAX: u64 = 64 << 20;
+/// The same if every row had its largest size, because queued operations can meet other rows than the current ones. A
+/// whole transaction on hashes fits.
+const WORST_REWRITTEN_BYTES_MAX: u64 = 256 << 20;
 /// Keys that are read together while the sizes of their values are added up.
 const KEYS_PER_READ: usize = 16;
 /// Values up to this size are remembered as the result of a failed condition.
@@ -32,13 +40,15 @@ const OPS_PER_WEIGHT: usize = 8;
 /// operation, but comes in requests with thousands of them.
 const NUMBERED_PER_WEIGHT: usize = 4;
 
-/// Checks the limits for the operations of one request. Leaves the values that it touches in `overlay`: of a
+/// Checks the limits for the operations of one request at `ts`. Leaves the values that it touches in `overlay`: of a
 /// refused request at most [`REPLACED_BYTES_MAX`] and the values of [`KEYS_PER_READ`] keys.
 pub fn check(
     request: &[impl AsRef<Op>],
     overlay: &mut Overlay,
+    ts: Timestamp,
 ) -> Result<Result<(), TooLarge>, StorageError> {
     let [_, _, ..] = request[..] else { return Ok(Ok(())) };
+    let has_value_ops = request.iter().any(|op| matches!(op.as_ref(), Op::Value(_)));
     // Per key the largest value that a condition on it can meet: the current one, or one that this request
     // writes.
     let mut largest: HashMap<&[u8], u64> = HashMap::with_capacity(request.len());
@@ -57,7 +67,7 @@ pub fn check(
                 }
             };
             let bounds = op.bounds();
-            if bounds.may_return_value {
+            if bounds.may_return_value && !has_value_ops {
                 returned += largest_value;
             }
             largest.insert(key, largest_value.max(bounds.written_bytes as u64));
@@ -69,12 +79,59 @@ pub fn check(
             }
         }
     }
+    if has_value_ops { check_value_ops(request, overlay, ts) } else { Ok(Ok(())) }
+}
+
+/// Checks what a request with an [`Op::Value`] returns and rewrites. Estimates would refuse long pipelines on small
+/// rows, so a request that could exceed a limit is evaluated on copies of its rows.
+fn check_value_ops(
+    request: &[impl AsRef<Op>],
+    overlay: &mut Overlay,
+    ts: Timestamp,
+) -> Result<Result<(), TooLarge>, StorageError> {
+    let (mut returned, mut rewritten) = (0_u64, 0_u64);
+    for op in request {
+        let op: &Op = op.as_ref();
+        returned += u64::from(op.may_return_value()) * VALUE_BYTES_MAX as u64;
+        rewritten += op.rewritten_bytes_max() as u64;
+    }
+    if rewritten > WORST_REWRITTEN_BYTES_MAX {
+        return Ok(Err(TooLarge::Rewritten { limit: WORST_REWRITTEN_BYTES_MAX }));
+    }
+    if returned <= RESPONSE_BYTES_MAX && rewritten <= REWRITTEN_BYTES_MAX {
+        return Ok(Ok(()));
+    }
+    (returned, rewritten) = (0, 0);
+    let mut copies: HashMap<&[u8], TrialRow> = HashMap::new();
+    for op in request {
+        let op: &Op = op.as_ref();
+        let key = &op.key()[..];
+        let mut copy = match copies.remove(key) {
+            Some(copy) => copy,
+            None => {
+                TrialRow(overlay.get(key)?.filter(|row| row.expires_at.is_none_or(|at| ts < at)))
+            }
+        };
+        returned += op.clone().evaluate(&mut copy, ts, 0)?.value_bytes() as u64;
+        if let Some(row) = &mut copy.0 {
+            // The removal of a version must see the real timestamp.
+            row.ts = row.ts.min(ts);
+            rewritten += row.value.len().min(op.rewritten_bytes_max()) as u64;
+        }
+        copies.insert(key, copy);
+        if returned > RESPONSE_BYTES_MAX {
+            return Ok(Err(TooLarge::Response { limit: RESPONSE_BYTES_MAX }));
+        }
+        if rewritten > REWRITTEN_BYTES_MAX {
+            return Ok(Err(TooLarge::Rewritten { limit: REWRITTEN_BYTES_MAX }));
+        }
+    }
     Ok(Ok(()))
 }
 
 /// The part of a result that is remembered. At most 64 bytes per operation: the current value that a failed
 /// condition returned is included only if it is small. A retry whose value is not remembered learns only that
-/// the condition failed. The same limit holds for the value of a get.
+/// the condition failed. The same limit holds for the values of other results.
 pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
     for result in &mut outcome.results {
         if let OpResult::Got { value: Some(value), expires_at } = result {
@@ -82,6 +139,13 @@ pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
             if value.len() + deadline_bytes > REMEMBERED_VALUE_BYTES_MAX {
                 *result = OpResult::Forgotten;
             } else {
+                *value = Bytes::copy_from_slice(value);
+            }
+        }
+        if let OpResult::Value(returned) = result {
+            if returned.value_bytes() > REMEMBERED_VALUE_BYTES_MAX {
+                *result = OpResult::Forgotten;
+            } else if let ValueResult::Value(value) = &mut **returned {
                 *value = Bytes::copy_from_slice(value);
             }
         }

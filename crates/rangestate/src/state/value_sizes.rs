@@ -6,6 +6,8 @@ use parking_lot::Mutex;
 
 /// Largest value that counts as small, in bytes.
 const SMALL_VALUE_BYTES_MAX: usize = 128 << 10;
+// Otherwise any change of a hash would make the entries of its range short.
+const _: () = assert!(isotherm_types::limits::HASH_BYTES_MAX <= SMALL_VALUE_BYTES_MAX);
 
 /// Ordered so that the maximum describes two ranges together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +40,14 @@ impl ValueSizes {
     pub fn note_writes(&self, writes: &[WriteRequest]) {
         let mut ops = writes.iter().flat_map(|write| &write.ops);
         if ops.any(|op| op.write.bounds().written_bytes > SMALL_VALUE_BYTES_MAX) {
+            self.0.lock().largest = Largest::Large;
+        }
+    }
+
+    /// Notes the size of a value that apply has set. Only apply knows it for an append. Entries that are formed
+    /// meanwhile meet at most the appended bytes more than expected.
+    pub(super) fn note_value(&self, bytes: usize) {
+        if bytes > SMALL_VALUE_BYTES_MAX {
             self.0.lock().largest = Largest::Large;
         }
     }

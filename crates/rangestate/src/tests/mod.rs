@@ -6,6 +6,7 @@ pub(crate) mod parse;
 mod queues;
 mod ranges;
 mod show;
+mod value_limits;
 
 use crate::state::{ApplyRules, TxnFaults};
 use ranges::Ranges;

@@ -3,11 +3,12 @@
 use crate::command::{WriteOp, WriteRequest};
 use crate::ops::{
     Add, Cas, CasExpiring, CasRemove, Check, Delete, Expected, Get, Incr, IncrExpiring, Op, Put,
-    PutExpiring, RemoveVersion, SetExpiry,
+    PutExpiring, RemoveVersion, SetExpiry, Value,
 };
 use crate::txn::{Age, Attempt, AttemptId, GuardFailure, GuardReason, Position, TxnOp, TxnStep};
 use bytes::Bytes;
 use isotherm_types::{Expiry, REQUEST_SEQ, SessionId, TRANSACTION_SEQ, Timestamp, WriteId};
+use isotherm_values::{Deadline, ExpireIf, Presence, ValueOp};
 use std::str::FromStr;
 
 pub fn number<T: FromStr>(word: &str) -> T {
@@ -44,6 +45,9 @@ pub fn op(words: &[&str]) -> Op {
     let (min, max) = (option(&mut words, "min"), option(&mut words, "max"));
     let key = bytes(words[1]);
     match words[..] {
+        [name, ..] if name.starts_with(char::is_uppercase) => {
+            Op::Value(Value { key, op: Box::new(value_op(&words, expiry)) })
+        }
         ["expire", _] => Op::SetExpiry(SetExpiry { key, expiry }),
         ["get", _] => Op::Get(Get { key }),
         ["add", _, by] => Op::Add(Add { key, by: number(by), min, max, expiry }),
@@ -68,6 +72,29 @@ pub fn op(words: &[&str]) -> Op {
             }
             (op, Some(_)) => panic!("{op:?} takes no deadline"),
         },
+    }
+}
+
+fn value_op(words: &[&str], expiry: Option<Expiry>) -> ValueOp {
+    match *words {
+        ["GET", _] => ValueOp::Get,
+        ["GETDEL", _] => ValueOp::GetDelete,
+        ["SET", _, value] => {
+            let deadline = expiry.map_or(Deadline::Clear, Deadline::Set);
+            ValueOp::Set { value: bytes(value), only_if: Presence::Any, deadline, get: false }
+        }
+        ["APPEND", _, part] => ValueOp::Append(bytes(part)),
+        ["SETRANGE", _, offset, part] => {
+            ValueOp::SetRange { offset: number(offset), value: bytes(part) }
+        }
+        ["INCRBY", _, by] => ValueOp::Incr(number(by)),
+        ["EXPIRE", _, "GT"] => ValueOp::Expire {
+            expiry: expiry.unwrap(),
+            only_if: ExpireIf { gt: true, ..ExpireIf::default() },
+        },
+        ["HINCRBY", _, field, by] => ValueOp::HashIncr { field: bytes(field), by: number(by) },
+        ["HDEL", _, field] => ValueOp::HashDelete(vec![bytes(field)]),
+        _ => panic!("unknown operation {words:?}"),
     }
 }
 

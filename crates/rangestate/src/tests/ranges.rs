@@ -99,7 +99,8 @@ impl Ranges {
         for row in snapshot.scan(&KeyRange::all(), at, false, false) {
             let (key, row) = row.unwrap();
             let until = show::until(row.expires_at);
-            lines.push(format!("{} = {}{until}", show::bytes(&key), show::bytes(&row.value)));
+            let value = show::typed(Some(&row.value[..]), row.kind);
+            lines.push(format!("{} = {value}{until}", show::bytes(&key)));
         }
         if lines.is_empty() { vec!["no rows".to_owned()] } else { lines }
     }

@@ -3,7 +3,8 @@
 use crate::command::{NotApplied, OpResult, RangeReply, WriteReply};
 use crate::ops::{Dump, Op};
 use crate::txn::{GuardFailure, Outcome, StepReply};
-use isotherm_types::{RangeDescriptor, RowChange, Timestamp};
+use isotherm_types::{RangeDescriptor, RowChange, Timestamp, ValueKind};
+use isotherm_values::{ValueResult, hash};
 
 pub fn bytes(value: &[u8]) -> String {
     match value {
@@ -19,8 +20,16 @@ fn optional(value: Option<&[u8]>) -> String {
     value.map_or_else(|| "-".to_owned(), bytes)
 }
 
+pub fn typed(value: Option<&[u8]>, kind: ValueKind) -> String {
+    let (Some(value), ValueKind::Hash) = (value, kind) else { return optional(value) };
+    let fields =
+        hash::fields(value).map(|(name, value)| format!("{}={}", bytes(name), bytes(value)));
+    format!("{{{}}}", fields.collect::<Vec<_>>().join(" "))
+}
+
 pub fn change(change: &RowChange) -> String {
-    let (old, new) = (optional(change.old.as_deref()), optional(change.new.as_deref()));
+    let old = typed(change.old.as_deref(), change.old_kind);
+    let new = typed(change.new.as_deref(), change.new_kind);
     format!("  {}: {old} -> {new} @{}", bytes(&change.key), change.ts.physical_ms())
 }
 
@@ -49,6 +58,11 @@ fn op_result(result: &OpResult) -> String {
         OpResult::Got { value, expires_at } => {
             format!("got {}{}", optional(value.as_deref()), until(*expires_at))
         }
+        OpResult::Value(result) => match &**result {
+            ValueResult::Integer(number) => number.to_string(),
+            ValueResult::Value(value) => format!("got {}", bytes(value)),
+            other => format!("{other:?}"),
+        },
         OpResult::Txn(reply) => step_reply(reply),
         other => format!("{other:?}"),
     }

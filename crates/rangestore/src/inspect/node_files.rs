@@ -9,7 +9,9 @@ use isotherm_codec as codec;
 use isotherm_raft::inspect::{LogSummary, entries};
 use isotherm_storage::inspect::{ReadOnlyData, ReadOnlyDir, ReadOnlyLog, StoredRow};
 use isotherm_storage::{LocalKey, ReplicaKey, StorageError};
-use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId, Timestamp};
+use isotherm_types::{
+    Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaId, Timestamp, ValueKind,
+};
 use std::collections::BTreeSet;
 use std::io;
 
@@ -29,6 +31,8 @@ pub struct StoredValue {
     pub ts: Timestamp,
     /// Value that was written; `None` for a tombstone.
     pub value: Option<Preview>,
+    /// Type of the value.
+    pub kind: ValueKind,
     /// Deadline of the value.
     pub expires_at: Option<Timestamp>,
 }
@@ -108,10 +112,11 @@ impl NodeFiles {
         count: usize,
     ) -> Result<Vec<StoredValue>, StorageError> {
         let Some(data) = &self.data else { return Ok(Vec::new()) };
-        let short = |StoredRow { key, ts, value, expires_at }: StoredRow| StoredValue {
+        let short = |StoredRow { key, ts, value, kind, expires_at }: StoredRow| StoredValue {
             key,
             ts,
             value: value.map(|value| Preview::of(&value)),
+            kind,
             expires_at,
         };
         data.rows(span).take(count).map(|row| row.map(short)).collect()

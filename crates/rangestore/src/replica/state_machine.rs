@@ -25,6 +25,8 @@ use tokio::sync::{SemaphorePermit, watch};
 const LARGE_BYTES: usize = 64 << 10;
 /// … or operations would keep other tasks from their worker.
 const LARGE_OPS: usize = 512;
+/// The same for the rows that its operations may rewrite.
+const LARGE_REWRITTEN_BYTES: usize = 8 << 20;
 /// The same for decoding an entry, which is much faster.
 const LARGE_DECODE_BYTES: usize = 512 << 10;
 /// So many operations load at most 8 MiB of old values …
@@ -80,8 +82,17 @@ impl RangeStateMachine {
             .flat_map(|step| step.work.writes())
             .map(|w| w.as_step().map_or(w.ops.len(), |step| step.keys().count()))
             .sum();
+        let rewritten: usize = work
+            .iter()
+            .flat_map(|step| step.work.writes())
+            .flat_map(|w| &w.ops)
+            .map(|op| op.write.rewritten_bytes_max())
+            .sum();
         let ctx = &self.replica.ctx;
-        let is_slow = bytes >= LARGE_BYTES || ops >= LARGE_OPS || ctx.write_stall.is_near();
+        let is_slow = bytes >= LARGE_BYTES
+            || rewritten >= LARGE_REWRITTEN_BYTES
+            || ops >= LARGE_OPS
+            || ctx.write_stall.is_near();
         let replies = if structural {
             let run = move || apply_structural(&replica, generation, work);
             isotherm_task::blocking(run).await.map_err(io::Error::other)??

@@ -4,7 +4,7 @@ use super::apply::apply_plain;
 use super::{Instance, Replica};
 use isotherm_rangestate::command::RangeReply;
 use isotherm_rangestate::state::{ReplicaState, Step, Work};
-use isotherm_types::{Key, ReplicaId, RowChange};
+use isotherm_types::{Key, ReplicaId, RowChange, ValueKind};
 use parking_lot::MutexGuard;
 use std::io;
 use std::sync::Arc;
@@ -30,7 +30,15 @@ impl Replica {
     pub fn miscount_index(&self, key: &'static str) {
         let (key, row) = (Key::from_static(key.as_bytes()), Some(Key::from_static(b"1")));
         let ts = self.state.lock().applied.last_ts;
-        self.indexes.lock().apply(vec![RowChange { key, ts, old: None, new: row }]);
+        let (old_kind, new_kind) = (ValueKind::String, ValueKind::String);
+        self.indexes.lock().apply(vec![RowChange {
+            key,
+            ts,
+            old: None,
+            new: row,
+            old_kind,
+            new_kind,
+        }]);
     }
 
     /// Applies another entry without content, as the newest consensus instance would.

@@ -129,7 +129,9 @@ mod tests {
     use super::*;
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
+    use isotherm_rangestate::ops::{Op, Value};
     use isotherm_types::request::Write;
+    use isotherm_values::ValueOp;
     use std::collections::BTreeSet;
 
     const WAIT: Duration = Duration::from_secs(20);
@@ -181,8 +183,16 @@ mod tests {
         let cluster = Cluster::start(1, StoreTuning::default()).await;
         let range = cluster.seed(&[("", "")]).await.remove(0);
         let small = 128 << 10;
-        let cases =
-            [(small, put("k", "1"), 1), (1, Write::delete("k"), 8), (small + 1, put("k", "1"), 8)];
+        let value = |key: &'static str, op| Op::Value(Value { key: key.into(), op: Box::new(op) });
+        let cases = [
+            (small, Op::from(put("k", "1")), 1),
+            (1, Write::delete("k").into(), 8),
+            (1, value("k", ValueOp::Append("x".into())), 8),
+            (1, value("k", ValueOp::Persist), 1),
+            (1, value("k", ValueOp::Incr(1)), 1),
+            (1, value("h", ValueOp::HashIncr { field: "f".into(), by: 1 }), 1),
+            (small + 1, put("k", "1").into(), 8),
+        ];
         for (old_bytes, write, entries) in cases {
             cluster.write(vec![put("k", &"0".repeat(old_bytes))]).await;
             // The runtime has one thread, so all groups are queued before the proposer runs.
@@ -199,7 +209,7 @@ mod tests {
             let results = futures::future::join_all(groups).await;
             let results = results.into_iter().flat_map(Result::unwrap);
             let timestamps: BTreeSet<_> = results.map(|result| result.unwrap().ts).collect();
-            assert_eq!(timestamps.len(), entries);
+            assert_eq!(timestamps.len(), entries, "{write:?}");
         }
         cluster.stop().await;
     }

@@ -5,7 +5,7 @@ use super::row::{Kind, RawRow};
 use super::tests::{collect, history_rows, open, value_at, write};
 use super::{DataEngine, DataSnapshot, InMemory, Overlay, Row};
 use bytes::Bytes;
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
@@ -22,8 +22,8 @@ fn rows(snapshot: &DataSnapshot, span: &KeyRange, at: Timestamp) -> Vec<(Key, Ro
         if let Some(value) = seen.value {
             let (key, row) = rest.next().expect("the scan has the row too");
             assert_eq!(
-                (seen.key, value, seen.expires_at),
-                (&key[..], &row.value[..], row.expires_at)
+                (seen.key, value, seen.kind, seen.expires_at),
+                (&key[..], &row.value[..], row.kind, row.expires_at)
             );
         }
         ControlFlow::Continue(())
@@ -33,14 +33,20 @@ fn rows(snapshot: &DataSnapshot, span: &KeyRange, at: Timestamp) -> Vec<(Key, Ro
 }
 
 #[test]
-fn only_rows_with_a_deadline_have_format_2() {
-    let row =
-        RawRow { kind: Kind::Value, ts: Timestamp(5), index: 6, expires_at: None, value: b"v" };
+fn only_hashes_and_rows_with_a_deadline_have_format_2() {
+    let row = RawRow {
+        kind: Kind::Value,
+        ts: Timestamp(5),
+        index: 6,
+        expires_at: None,
+        value_kind: ValueKind::String,
+        value: b"v",
+    };
     assert_eq!(row.encode(), b"\x01\0\0\0\0\0\0\0\0\x05\0\0\0\x06v");
     let encoded = RawRow { expires_at: Some(Timestamp(7)), ..row }.encode();
     assert_eq!(encoded, b"\x02\0\0\0\0\0\0\0\0\x05\0\0\0\x06\0\0\0\0\0\0\0\0\x07v");
     for (at, byte, why) in
-        [(0, 3, "format 3"), (1, 1, "kind 1"), (14, 1, "type 1"), (22, 0, "zero")]
+        [(0, 3, "format 3"), (1, 1, "kind 1"), (14, 2, "type 2"), (22, 0, "zero")]
     {
         let mut damaged = encoded.clone();
         damaged[at] = byte;
@@ -48,6 +54,8 @@ fn only_rows_with_a_deadline_have_format_2() {
         assert!(error.contains(why), "{error}");
     }
     assert!(RawRow::decode(&encoded[..22]).is_err());
+    let hash = RawRow { value_kind: ValueKind::Hash, ..row }.encode();
+    assert_eq!(hash, b"\x02\0\0\0\0\0\0\0\0\x05\0\0\0\x06\x01\0\0\0\0\0\0\0\0v");
 }
 
 #[test]
@@ -148,8 +156,10 @@ fn write_randomly(engine: &DataEngine, seed: u8, model: &mut BTreeMap<Key, Write
             _ => {
                 let value = Bytes::from(index.to_string());
                 let expires_at = (rng.u8(..4) > 0).then(|| Timestamp(writes.now + rng.u64(..7)));
-                overlay.set_expiring(&key, value.clone(), expires_at, ts, index).unwrap();
-                writes.all.push((ts, Some(Row { value, ts, index, expires_at })));
+                let kind =
+                    if index.is_multiple_of(3) { ValueKind::Hash } else { ValueKind::String };
+                overlay.set_typed(&key, value.clone(), kind, expires_at, ts, index).unwrap();
+                writes.all.push((ts, Some(Row { value, kind, ts, index, expires_at })));
             }
         }
         for at in (0..writes.now + 8).map(Timestamp) {

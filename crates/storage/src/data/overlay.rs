@@ -42,6 +42,8 @@ pub struct Overlay {
     bytes: usize,
     /// Size of the rows that were read since the pending writes were last taken.
     read_bytes: usize,
+    /// Size of the largest value that was set since this was last taken.
+    largest_set: usize,
     /// Memory of `rows` and of `unused`.
     memory: (usize, usize),
     share: RowMemory,
@@ -134,6 +136,7 @@ impl Overlay {
             changed: Vec::new(),
             bytes: 0,
             read_bytes: 0,
+            largest_set: 0,
             memory: (0, 0),
             share: engine.row_memory(),
             changes: None,
@@ -168,6 +171,12 @@ impl Overlay {
     #[inline]
     pub fn take_deadline_changes(&mut self) -> Vec<DeadlineChange> {
         std::mem::take(&mut self.deadline_changes)
+    }
+
+    /// Takes the size of the largest value that was set, in bytes.
+    #[inline]
+    pub fn take_largest_set(&mut self) -> usize {
+        std::mem::take(&mut self.largest_set)
     }
 
     /// Reads many keys at once into memory, for later reads.
@@ -356,6 +365,7 @@ impl Overlay {
         }
         self.memory.0 = self.memory.0 + new_len - old_len;
         self.bytes += bytes;
+        self.largest_set = self.largest_set.max(new_len);
         if is_first {
             self.changed.push(user_key.clone());
         }

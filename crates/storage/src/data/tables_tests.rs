@@ -4,7 +4,7 @@
 use super::row::{Kind, RawRow};
 use super::{DataBatch, DataEngine, DataOptions, SnapshotCf, SnapshotFile};
 use crate::key;
-use isotherm_types::{KeyRange, Timestamp};
+use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 use rocksdb::{BlockBasedOptions, Options, SstFileWriter};
 use std::path::Path;
@@ -20,9 +20,15 @@ fn open(dir: &Path) -> DataEngine {
 
 /// Rows with the even numbers as their keys.
 fn rows() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let row =
-        RawRow { kind: Kind::Value, ts: Timestamp(1), index: 0, expires_at: None, value: b"1" }
-            .encode();
+    let row = RawRow {
+        kind: Kind::Value,
+        ts: Timestamp(1),
+        index: 0,
+        expires_at: None,
+        value_kind: ValueKind::String,
+        value: b"1",
+    }
+    .encode();
     (0..ROWS).map(move |n| (key::encode(&(2 * n).to_be_bytes()), row.clone()))
 }
 

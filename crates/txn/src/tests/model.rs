@@ -6,7 +6,7 @@ use isotherm_rangestate::ops::{
 };
 use isotherm_rangestate::txn::{GuardReason, Position};
 use isotherm_storage::Row;
-use isotherm_types::{Expiry, Key, Timestamp};
+use isotherm_types::{Expiry, Key, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Default)]
@@ -58,7 +58,8 @@ impl Model {
             Expiry::AfterMs(ms) => Timestamp::from_physical_ms(ts.physical_ms() + ms),
             Expiry::At(at) => Timestamp::from_physical_ms(at.physical_ms()),
         });
-        let version = |value, expires_at| Row { value, ts, index, expires_at };
+        let version =
+            |value, expires_at| Row { value, kind: ValueKind::String, ts, index, expires_at };
         let result = match op {
             Op::Put(Put { value, .. }) | Op::PutExpiring(PutExpiring { value, .. }) => {
                 row = Some(version(value.clone(), deadline));
@@ -100,6 +101,7 @@ impl Model {
             }
             Op::Get(_) => OpResult::Got { value: current, expires_at: old_deadline },
             Op::Check(_) => OpResult::Checked,
+            Op::Value(op) => panic!("the runs do not generate {op:?}"),
             Op::Txn(step) => panic!("{step:?} is no operation on a row"),
         };
         self.0.remove(op.key());

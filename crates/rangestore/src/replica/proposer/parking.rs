@@ -252,7 +252,11 @@ impl Parked {
     fn would_block_others(&self) -> bool {
         let Some(TxnStep::Prepare { ops, .. }) = self.request.as_step() else { return false };
         let mut ops = ops.iter().filter(|op| Some(op.op.key()) == self.blocked_on.as_ref());
-        ops.any(|op| !matches!(op.op, Op::Add(_) | Op::Incr(_) | Op::Get(_)))
+        ops.any(|op| match &op.op {
+            Op::Add(_) | Op::Incr(_) | Op::Get(_) => false,
+            Op::Value(value) => !value.op.is_read_only(),
+            _ => true,
+        })
     }
 }
 

@@ -1,0 +1,102 @@
+//! The operations of Redis commands. `isotherm_values` defines what they do.
+
+use super::{Bounds, Dump, OpResult, Operation, Rows};
+use isotherm_storage::{Row, StorageError};
+use isotherm_types::limits::VALUE_BYTES_MAX;
+use isotherm_types::{ClusterVersion, Key, Timestamp};
+use isotherm_values::{Change, Presence, Stored, ValueOp, ValueResult};
+use serde::{Deserialize, Serialize};
+
+/// Reads or changes a string or a hash. A refusal is a result, and cancels no transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Value {
+    /// Key to read or write.
+    pub key: Key,
+    /// What to do. Boxed to keep all operations small.
+    pub op: Box<ValueOp>,
+}
+
+impl Value {
+    pub(super) fn rewritten_bytes_max(&self) -> usize {
+        match &*self.op {
+            ValueOp::Append(_)
+            | ValueOp::SetRange { .. }
+            | ValueOp::HashSet { .. }
+            | ValueOp::HashDelete(_)
+            | ValueOp::HashIncr { .. }
+            | ValueOp::HashIncrFloat { .. } => self.op.written_bytes_max(),
+            _ => 0,
+        }
+    }
+
+    pub(super) fn queued_result(&self) -> OpResult {
+        match &*self.op {
+            ValueOp::Set { value, only_if: Presence::Any, get: false, .. }
+                if value.len() <= VALUE_BYTES_MAX =>
+            {
+                OpResult::Value(Box::new(ValueResult::Integer(1)))
+            }
+            _ => OpResult::Queued,
+        }
+    }
+
+    /// Whether it compares deadlines, so that the commit timestamp can decide whether it writes.
+    pub(super) fn compares_deadlines(&self) -> bool {
+        matches!(&*self.op, ValueOp::Expire { only_if, .. } if only_if.gt || only_if.lt)
+    }
+}
+
+impl Operation for Value {
+    const SINCE: ClusterVersion = ClusterVersion::VALUE_OPS;
+
+    fn bounds(&self) -> Bounds {
+        let written_bytes = match &*self.op {
+            ValueOp::GetExpire(_) | ValueOp::Expire { .. } | ValueOp::Persist => 0,
+            ValueOp::Append(part) => part.len(),
+            ValueOp::SetRange { offset, value } => {
+                offset.saturating_add(value.len() as u64).min(VALUE_BYTES_MAX as u64) as usize
+            }
+            other => other.written_bytes_max(),
+        };
+        Bounds {
+            argument_bytes: self.op.argument_bytes(),
+            written_bytes,
+            may_return_value: self.op.may_return_value(),
+            frees_disk_space: self.op.only_removes(),
+        }
+    }
+
+    fn evaluate(
+        self,
+        overlay: &mut impl Rows,
+        ts: Timestamp,
+        index: u32,
+    ) -> Result<OpResult, StorageError> {
+        let Self { key, op } = self;
+        let row = overlay.get(&key, ts)?;
+        let row = row.map(|Row { value, kind, expires_at, .. }| Stored { value, kind, expires_at });
+        let (change, result) = op.evaluate(row.as_ref(), ts);
+        match change {
+            Change::None => {}
+            Change::Set(new) => {
+                overlay.set_typed(&key, new.value, new.kind, new.expires_at, ts, index)?
+            }
+            Change::Delete => overlay.set(&key, None, ts, index)?,
+        }
+        Ok(OpResult::Value(Box::new(result)))
+    }
+
+    fn dump(&self) -> Dump {
+        let value = match &*self.op {
+            ValueOp::Set { value, .. }
+            | ValueOp::Append(value)
+            | ValueOp::SetRange { value, .. }
+            | ValueOp::IncrFloat(value)
+            | ValueOp::HashIncrFloat { by: value, .. }
+            | ValueOp::Replace(Stored { value, .. }) => Some(value.clone()),
+            ValueOp::Incr(by) | ValueOp::HashIncr { by, .. } => Some(by.to_string().into()),
+            _ => None,
+        };
+        Dump { kind: self.op.name(), value }
+    }
+}

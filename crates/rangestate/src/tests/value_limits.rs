@@ -1,0 +1,65 @@
+//! The limits on operations on strings and hashes. Their requests are too long for golden scripts.
+
+use super::parse;
+use super::ranges::Ranges;
+use isotherm_types::{RangeId, Timestamp};
+
+/// The reply to a request.
+fn write(ranges: &mut Ranges, request: &str) -> String {
+    let words: Vec<&str> = ["write"].into_iter().chain(request.split(' ')).collect();
+    ranges.run(&words).remove(0)
+}
+
+fn times(count: usize, op: &str) -> String {
+    vec![op; count].join(" , ")
+}
+
+#[test]
+fn small_operations_are_limited_by_the_rows_that_they_rewrite_and_return() {
+    let mut ranges = Ranges::new(Vec::new());
+    let grow = "SETRANGE a 1048575 x";
+    for (request, refusal) in [
+        (times(65, grow), "Rewritten { limit: 67108864 }"),
+        (times(257, "APPEND a x"), "Rewritten { limit: 268435456 }"),
+        (format!("commit 1 {grow} , {}", times(5, "GET a")), "Response { limit: 4194304 }"),
+    ] {
+        assert_eq!(write(&mut ranges, &request), format!("TooLarge({refusal})"));
+    }
+    assert_eq!(ranges.run(&["rows"]), ["no rows"]);
+    write(&mut ranges, &times(2000, "HINCRBY h f 1"));
+    write(&mut ranges, &format!("commit 2 {}", times(256, "APPEND a x , GET a")));
+    assert_eq!(ranges.run(&["rows"]), ["a = x*256", "h = {f=2000}"]);
+}
+
+#[test]
+fn queued_operations_count_what_they_may_rewrite() {
+    let mut ranges = Ranges::new(Vec::new());
+    assert_eq!(
+        write(&mut ranges, &format!("prepare 1 {}", times(255, "APPEND a x"))),
+        "@1.0 prepared"
+    );
+    assert_eq!(write(&mut ranges, "APPEND a x"), "@2.0 Queued");
+    assert_eq!(write(&mut ranges, "APPEND a x"), "Busy");
+}
+
+#[test]
+fn values_count_as_small_until_appends_make_one_large() {
+    let mut ranges = Ranges::new(Vec::new());
+    for (op, are_small) in [("APPEND a x*131072", true), ("APPEND a x", false)] {
+        write(&mut ranges, op);
+        assert_eq!(ranges.replicas[&RangeId(1)].0.value_sizes.are_small(), are_small, "{op}");
+    }
+}
+
+#[test]
+fn read_outside_of_a_step_and_guard_that_depends_on_the_commit_time_are_malformed() {
+    for (request, is_well_formed) in [
+        ("GET a", false),
+        ("GETDEL a", true),
+        ("prepare 1 check a at 1 , EXPIRE a GT ttl=5 , check b at 1 , GET a", true),
+        ("prepare 1 EXPIRE a GT ttl=5 , check a at 1", false),
+    ] {
+        let parsed = parse::requests(&request.split(' ').collect::<Vec<_>>(), Timestamp::ZERO);
+        assert_eq!(parsed[0].is_well_formed(), is_well_formed, "{request}");
+    }
+}
