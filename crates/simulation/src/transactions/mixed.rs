@@ -1,4 +1,4 @@
-//! A workload of random transactions and plain writes on a few small counters, which often expire.
+//! A workload of random transactions and plain writes on a few small counters and hashes, which often expire.
 //!
 //! Only the replay can check it. Guards, deadlines and plain writes meet in one queue, as in no other workload.
 
@@ -9,18 +9,21 @@ use isotherm_client::{
     Action, ActionResult, Client, TransactOptions, TransactOutcome, WriteResult,
 };
 use isotherm_rangestate::ops::OpResult;
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Expiry, Key, Timestamp};
+use isotherm_values::{Deadline, Presence, ValueOp};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// Spread over the key space, so that most splits separate some.
 const KEYS: [&str; 6] = ["+mixed", "9mixed", "Hmixed", "Wmixed", "gmixed", "wmixed"];
+/// Mostly hashes. On the other keys, these would make most guards fail.
+const TYPED_KEYS: [&str; 3] = ["5typed", "Ptyped", "ptyped"];
 
 /// What a client was told.
 pub enum Seen {
     Rows(Snapshot),
-    /// The result of an operation on a key at a timestamp.
-    Returned(Key, Timestamp, ActionResult),
+    /// The result of an operation on a key, and its timestamp if the client learns that.
+    Returned(Key, Option<Timestamp>, ActionResult),
     /// Whether the only transaction that reads this key has committed; `None`: unknown.
     Ended(Key, Option<bool>),
 }
@@ -32,7 +35,9 @@ impl Seen {
             Self::Rows(snapshot) => replay.compare(snapshot)?,
             Self::Returned(key, at, returned) => {
                 let all = replay.results(key);
-                let is_found = all.iter().any(|(ts, result)| ts == at && agree(returned, result));
+                let is_found = all
+                    .iter()
+                    .any(|(ts, result)| at.is_none_or(|at| at == *ts) && agree(returned, result));
                 ensure!(
                     is_found,
                     "a client got {returned:?} for {key:?} at {at:?}, but the replay {all:?}"
@@ -61,6 +66,7 @@ fn agree(returned: &ActionResult, replayed: &OpResult) -> bool {
             *replayed == OpResult::Incr { value: sum.value }
         }
         ActionResult::Got(got) => matches!(replayed, OpResult::Got { value, .. } if value == got),
+        ActionResult::Value(got) => matches!(replayed, OpResult::Value(result) if **result == *got),
         ActionResult::Checked => *replayed == OpResult::Checked,
         ActionResult::ExpirySet { existed, had_expiry, .. } => {
             *replayed == OpResult::ExpirySet { existed: *existed, had_expiry: *had_expiry }
@@ -72,7 +78,7 @@ fn agree(returned: &ActionResult, replayed: &OpResult) -> bool {
 /// Performs one random request.
 pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
     let key = any_key(rng);
-    match rng.u8(..10) {
+    match rng.u8(..13) {
         0 => Snapshot::read(client).await.into_iter().map(Seen::Rows).collect(),
         1..=3 => {
             let Ok(result) = client.execute(write(key, rng), None).await else { return Vec::new() };
@@ -83,8 +89,9 @@ pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
                 ActionResult::Written(WriteResult::Incremented(sum)) => sum.ts,
                 _ => return Vec::new(),
             };
-            vec![Seen::Returned(key.into(), ts, result)]
+            vec![Seen::Returned(key.into(), Some(ts), result)]
         }
+        10..=12 => typed_step(client, key, rng).await,
         4 => race_for_a_balance(client, key, rng).await,
         _ => {
             let mut actions = vec![action(client, key, rng).await];
@@ -94,6 +101,41 @@ pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
             }
             transact(client, key, actions, rng).await
         }
+    }
+}
+
+/// Operations of Redis commands, alone or in a transaction.
+async fn typed_step(client: &Client, counter: &'static str, rng: &mut Rng) -> Vec<Seen> {
+    let first = typed_action(counter, rng);
+    if first.is_read_only() || rng.u8(..3) > 0 {
+        let actions = vec![first, typed_action(counter, rng), typed_action(counter, rng)];
+        return transact(client, counter, actions, rng).await;
+    }
+    let key = first.key().clone();
+    let Ok(result) = client.execute(first, None).await else { return Vec::new() };
+    vec![Seen::Returned(key, None, result)]
+}
+
+fn typed_action(counter: &'static str, rng: &mut Rng) -> Action {
+    let hash = TYPED_KEYS[rng.usize(..TYPED_KEYS.len())];
+    let string = if rng.u8(..4) == 0 { hash } else { counter };
+    let (field, ttl_ms) = (Key::from(rng.u8(..3).to_string()), rng.u64(10..=500));
+    match rng.u8(..12) {
+        0 => Action::value_op(string, ValueOp::Get),
+        1 => Action::value_op(string, ValueOp::GetDelete),
+        2 => Action::value_op(string, ValueOp::Incr(rng.i64(-4..=4))),
+        3 => {
+            let only_if = if rng.bool() { Presence::Any } else { Presence::Absent };
+            let deadline = Deadline::Set(Expiry::AfterMs(ttl_ms));
+            Action::value_op(
+                string,
+                ValueOp::Set { value: "5".into(), only_if, deadline, get: false },
+            )
+        }
+        4 => Action::expire(hash, Duration::from_millis(ttl_ms)),
+        5 => Action::value_op(hash, ValueOp::HashAll),
+        6 => Action::value_op(hash, ValueOp::HashDelete(vec![field])),
+        _ => Action::value_op(hash, ValueOp::HashIncr { field, by: rng.i64(1..=4) }),
     }
 }
 
@@ -127,7 +169,7 @@ async fn transact(
     let has_committed = match client.transact_with(actions.clone(), options).await {
         Ok(TransactOutcome::Committed { ts, results }) => {
             for (action, result) in actions.iter().zip(results) {
-                seen.push(Seen::Returned(action.key().clone(), ts, result));
+                seen.push(Seen::Returned(action.key().clone(), Some(ts), result));
             }
             Some(true)
         }

@@ -8,13 +8,15 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use isotherm_client::{Client, Entry, ScanOptions};
 use isotherm_rangestate::ops::{Expected, Op, OpResult, Refusal};
-use isotherm_types::{Expiry, Key, Timestamp};
+use isotherm_types::{Expiry, Key, Timestamp, ValueKind};
+use isotherm_values::{Deadline, Presence, ValueError, ValueOp, ValueResult, hash};
 use std::collections::BTreeMap;
 
 /// A value of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {
     value: Bytes,
+    kind: ValueKind,
     ts: Timestamp,
     expires_at: Option<Timestamp>,
 }
@@ -30,8 +32,8 @@ impl Snapshot {
     pub async fn read(client: &Client) -> anyhow::Result<Self> {
         let (mut scan, mut rows) = (client.scan(ScanOptions::default()), BTreeMap::new());
         while let Some(page) = scan.next_entries().await? {
-            for (key, Entry { value, ts, expires_at, .. }) in page.entries {
-                rows.insert(key, Version { value, ts, expires_at });
+            for (key, Entry { value, kind, ts, expires_at, .. }) in page.entries {
+                rows.insert(key, Version { value, kind, ts, expires_at });
             }
         }
         Ok(Self { at: scan.at().context("the scan has no timestamp")?, rows })
@@ -121,6 +123,7 @@ impl Slot {
             Op::IncrExpiring(incr) => self.increment(incr.by, Some(incr.expiry)),
             Op::SetExpiry(set) => self.set_expiry(set.expiry),
             Op::Get(_) => OpResult::Got { value: self.value(), expires_at: self.deadline() },
+            Op::Value(value) => OpResult::Value(Box::new(self.value_op(&value.op)?)),
             Op::Add(add) => {
                 let bounds = add.min.unwrap_or(i64::MIN)..=add.max.unwrap_or(i64::MAX);
                 let result = self.increment(add.by, add.expiry);
@@ -142,6 +145,73 @@ impl Slot {
         })
     }
 
+    fn value_op(&mut self, op: &ValueOp) -> anyhow::Result<ValueResult> {
+        let kind = self.row.as_ref().map(|row| row.kind);
+        let refused = ValueResult::Refused(ValueError::WrongKind);
+        Ok(match op {
+            ValueOp::Get | ValueOp::GetDelete | ValueOp::Incr(_)
+                if kind == Some(ValueKind::Hash) =>
+            {
+                refused
+            }
+            ValueOp::HashAll | ValueOp::HashIncr { .. } | ValueOp::HashDelete(_)
+                if kind == Some(ValueKind::String) =>
+            {
+                refused
+            }
+            ValueOp::Get | ValueOp::HashAll => {
+                self.value().map_or(ValueResult::Absent, ValueResult::Value)
+            }
+            ValueOp::GetDelete => {
+                self.row.take().map_or(ValueResult::Absent, |row| ValueResult::Value(row.value))
+            }
+            ValueOp::Set { only_if: Presence::Absent, get: false, .. } if kind.is_some() => {
+                ValueResult::Integer(0)
+            }
+            ValueOp::Set {
+                value,
+                only_if: Presence::Any | Presence::Absent,
+                deadline: Deadline::Set(expiry),
+                get: false,
+            } => {
+                self.put(value.clone(), Some(*expiry));
+                ValueResult::Integer(1)
+            }
+            ValueOp::Incr(by) => match self.increment(*by, None) {
+                OpResult::Incr { value } => ValueResult::Integer(value),
+                other => bail!("all strings are small counters, but an increment gives {other:?}"),
+            },
+            ValueOp::HashIncr { field, by } => self.change_hash(|fields| {
+                let count = fields.entry(field.clone()).or_default();
+                *count += by;
+                Some(*count)
+            })?,
+            ValueOp::HashDelete(names) => self.change_hash(|fields| {
+                let removed = names.iter().filter_map(|name| fields.remove(name)).count();
+                (removed > 0).then_some(removed as i64)
+            })?,
+            _ => bail!("the replay does not know {op:?}"),
+        })
+    }
+
+    /// Changes a hash of counters. `change` returns the result, or `None` if it writes nothing.
+    fn change_hash(
+        &mut self,
+        change: impl FnOnce(&mut BTreeMap<Bytes, i64>) -> Option<i64>,
+    ) -> anyhow::Result<ValueResult> {
+        let (old, mut fields) = (self.value().unwrap_or_default(), BTreeMap::new());
+        for (name, count) in hash::fields(&old) {
+            fields
+                .insert(Bytes::copy_from_slice(name), std::str::from_utf8(count)?.parse::<i64>()?);
+        }
+        let Some(result) = change(&mut fields) else { return Ok(ValueResult::Integer(0)) };
+        let value = hash::encode(fields.iter().map(|(name, count)| (name, count.to_string())));
+        let row =
+            Version { value, kind: ValueKind::Hash, ts: self.ts, expires_at: self.deadline() };
+        self.row = (!fields.is_empty()).then_some(row);
+        Ok(ValueResult::Integer(result))
+    }
+
     fn value(&self) -> Option<Bytes> {
         self.row.as_ref().map(|row| row.value.clone())
     }
@@ -152,7 +222,7 @@ impl Slot {
 
     fn put(&mut self, value: Bytes, expiry: Option<Expiry>) -> OpResult {
         let expires_at = expiry.map(|expiry| expiry.deadline(self.ts));
-        self.row = Some(Version { value, ts: self.ts, expires_at });
+        self.row = Some(Version { value, kind: ValueKind::String, ts: self.ts, expires_at });
         OpResult::Put
     }
 
@@ -179,10 +249,11 @@ impl Slot {
 
     fn set_expiry(&mut self, expiry: Option<Expiry>) -> OpResult {
         let (existed, before) = (self.row.is_some(), self.deadline());
-        if let Some(value) = self.value()
-            && before != expiry.map(|expiry| expiry.deadline(self.ts))
+        let after = expiry.map(|expiry| expiry.deadline(self.ts));
+        if let Some(row) = &mut self.row
+            && (before != after || matches!(expiry, Some(Expiry::AfterMs(_))))
         {
-            self.put(value, expiry);
+            (row.ts, row.expires_at) = (self.ts, after);
         }
         OpResult::ExpirySet { existed, had_expiry: before.is_some() }
     }
