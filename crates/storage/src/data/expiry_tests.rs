@@ -11,7 +11,9 @@ use std::ops::ControlFlow;
 
 fn put(overlay: &mut Overlay, key: &'static str, ts: u64, deadline: Option<u64>) {
     let (key, value) = (Key::from(key), Bytes::from("v"));
-    overlay.set_expiring(&key, value, deadline.map(Timestamp), Timestamp(ts), 0).unwrap();
+    overlay
+        .set_typed(&key, value, ValueKind::String, deadline.map(Timestamp), Timestamp(ts), 0)
+        .unwrap();
 }
 
 /// The rows of a scan, after checking that a visit has the same.

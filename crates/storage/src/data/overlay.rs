@@ -284,20 +284,7 @@ impl Overlay {
         self.replace(user_key, value, ValueKind::String, None, ts, index)
     }
 
-    /// Sets a string and its deadline. With a deadline at or below `ts`, it removes the value at `ts` instead.
-    #[inline]
-    pub fn set_expiring(
-        &mut self,
-        user_key: &Key,
-        value: Bytes,
-        expires_at: Option<Timestamp>,
-        ts: Timestamp,
-        index: u32,
-    ) -> Result<()> {
-        self.set_typed(user_key, value, ValueKind::String, expires_at, ts, index)
-    }
-
-    /// The same for a value of any type.
+    /// Sets a value, its type and its deadline. With a deadline at or below `ts`, it removes the value at `ts` instead.
     #[inline]
     pub fn set_typed(
         &mut self,
