@@ -65,7 +65,7 @@ pub use isotherm_types::load::Rates;
 pub use isotherm_types::request::Write;
 pub use isotherm_types::{
     ClusterId, ClusterVersion, Key, KeyRange, KeyRangeError, NodeId, RangeDescriptor, RangeEpoch,
-    RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole, Timestamp, UnknownRole,
+    RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole, Timestamp, UnknownRole, ValueKind,
 };
 
 // Those of other libraries, so that a program need not depend on the same versions of them.
@@ -84,6 +84,8 @@ pub use error::{ClientError, ErrorKind};
 pub use identity::Identity;
 pub use isotherm_aggregate as aggregate;
 pub use isotherm_net::{CertificateError, Grant, Right, secure};
+#[doc(hidden)]
+pub use isotherm_values as values;
 #[doc(hidden)]
 pub use local_node::LocalNode;
 pub use options::ClientOptions;

@@ -7,6 +7,7 @@ use isotherm_proto::internal as pb;
 use isotherm_types::limits::TTL_MS_MAX;
 use isotherm_types::request::Write;
 use isotherm_types::{Expiry, Key, Timestamp};
+use isotherm_values::ValueOp;
 use std::time::Duration;
 
 /// One operation on one key, for [`crate::Client::transact`] and [`crate::Client::execute`]. Every [`Write`] converts
@@ -40,6 +41,7 @@ pub(super) enum Kind {
     CheckAbsent(Key),
     CheckWrittenAt(Key, Timestamp),
     CheckValue(Key, Bytes),
+    Value(Key, Box<ValueOp>),
     Add {
         key: Key,
         by: i64,
@@ -120,6 +122,12 @@ impl Action {
         Self::new(Kind::SetExpiry(key.into()))
     }
 
+    /// An operation of the Redis front end, and no part of the stable API. One that only reads needs a transaction.
+    #[doc(hidden)]
+    pub fn value_op(key: impl Into<Key>, op: ValueOp) -> Self {
+        Self::new(Kind::Value(key.into(), Box::new(op)))
+    }
+
     /// The smallest sum that an [`Action::add`] allows.
     pub fn min(mut self, bound: i64) -> Self {
         match &mut self.kind {
@@ -170,13 +178,17 @@ impl Action {
             | Kind::CheckAbsent(key)
             | Kind::CheckWrittenAt(key, _)
             | Kind::CheckValue(key, _)
+            | Kind::Value(key, _)
             | Kind::Add { key, .. } => key,
         }
     }
 
     /// Whether it is a get or a check.
     pub fn is_read_only(&self) -> bool {
-        !matches!(self.kind, Kind::Write(_) | Kind::SetExpiry(_) | Kind::Add { .. })
+        match &self.kind {
+            Kind::Value(_, op) => op.is_read_only(),
+            kind => !matches!(kind, Kind::Write(_) | Kind::SetExpiry(_) | Kind::Add { .. }),
+        }
     }
 
     /// Bytes of key and values together, by which batches and transactions are limited.
@@ -186,6 +198,7 @@ impl Action {
             Kind::SetExpiry(key) | Kind::Get(key) | Kind::CheckAbsent(key) => key.len(),
             Kind::CheckWrittenAt(key, _) | Kind::Add { key, .. } => key.len() + 8,
             Kind::CheckValue(key, value) => key.len() + value.len(),
+            Kind::Value(key, op) => key.len() + op.argument_bytes(),
         }
     }
 
@@ -198,6 +211,9 @@ impl Action {
             | Kind::CheckValue(_, value) => SizeLimit::ValueBytes.check(value.len())?,
             Kind::Add { min: Some(min), max: Some(max), .. } if min > max => {
                 return invalid(&format!("the minimum {min} is above the maximum {max}"));
+            }
+            Kind::Value(_, op) => {
+                op.validate().map_err(|why| ClientError::new(ErrorKind::Invalid, why))?
             }
             _ => {}
         }
@@ -231,6 +247,10 @@ impl Action {
             Kind::CheckAbsent(_) => Wire::CheckAbsent(pb::Unit {}),
             Kind::CheckWrittenAt(_, ts) => Wire::CheckWrittenAt(ts.get()),
             Kind::CheckValue(_, value) => Wire::CheckValue(value.clone()),
+            Kind::Value(_, op) => {
+                let encoded = Bytes::from(isotherm_codec::encode(&**op));
+                if op.is_read_only() { Wire::ValueRead(encoded) } else { Wire::ValueWrite(encoded) }
+            }
             Kind::Add { by, min, max, .. } => {
                 Wire::Add(pb::Add { by: *by, min: *min, max: *max, expiry })
             }

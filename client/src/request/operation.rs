@@ -9,6 +9,7 @@ use bytes::Bytes;
 use isotherm_proto::internal::{self as pb, op_result, range_response};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, Timestamp};
+use isotherm_values::ValueResult;
 
 /// An operation on one key.
 pub(super) trait Operation: Clone + Send + Sync + 'static {
@@ -63,7 +64,7 @@ impl Operation for Action {
     }
 
     fn check(&self) -> Result<(), ClientError> {
-        if !matches!(self.kind, Kind::Write(_) | Kind::SetExpiry(_)) {
+        if self.is_read_only() || matches!(self.kind, Kind::Add { .. }) {
             let message = "a get, a check or an add needs a transaction: use `transact`";
             return Err(ClientError::new(ErrorKind::Invalid, message));
         }
@@ -136,5 +137,10 @@ fn action_result(kind: op_result::Kind, ts: Timestamp) -> ActionResult {
             return ActionResult::ExpirySet { ts, existed, had_expiry };
         }
         op_result::Kind::Forgotten(pb::Unit {}) => return ActionResult::Forgotten,
+        op_result::Kind::ValueResult(encoded) => {
+            // The operation was applied even if its result is unreadable, so this must not be a definite error.
+            return isotherm_codec::decode::<ValueResult, _>(&encoded)
+                .map_or(ActionResult::Forgotten, ActionResult::Value);
+        }
     })
 }

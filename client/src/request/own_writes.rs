@@ -5,7 +5,8 @@ use super::action::{Action, Kind};
 use super::types::Entry;
 use bytes::Bytes;
 use isotherm_types::request::Write;
-use isotherm_types::{Expiry, Timestamp};
+use isotherm_types::{Expiry, Timestamp, ValueKind};
+use isotherm_values::{Change, Stored};
 
 /// Stands for the commit timestamp, and for deadlines that count from it.
 const LATER: Timestamp = Timestamp::MAX;
@@ -21,9 +22,11 @@ pub(super) fn apply(row: Option<Entry>, action: &Action, now: Timestamp) -> Opti
         Expiry::AfterMs(_) => LATER,
         Expiry::At(_) => expiry.deadline(now),
     });
-    let written = |value: Bytes, expires_at: Option<Timestamp>| {
-        expires_at.is_none_or(|at| now < at).then_some(Entry { value, ts: LATER, expires_at })
+    let typed = |value: Bytes, kind: ValueKind, expires_at: Option<Timestamp>| {
+        expires_at.is_none_or(|at| now < at).then_some(Entry { value, ts: LATER, expires_at, kind })
     };
+    let written = |value, expires_at| typed(value, ValueKind::String, expires_at);
+    let kind = row.as_ref().map_or(ValueKind::String, |row| row.kind);
     let current = row.as_ref().map(|row| row.value.clone());
     let old_deadline = row.as_ref().and_then(|row| row.expires_at);
     match &action.kind {
@@ -34,13 +37,22 @@ pub(super) fn apply(row: Option<Entry>, action: &Action, now: Timestamp) -> Opti
         }
         Kind::Write(Write::CasRemove { expected, .. }) => row.filter(|_| *expected != current),
         Kind::Write(Write::RemoveVersion { ts, .. }) => row.filter(|row| row.ts != *ts),
+        Kind::Write(Write::Incr { .. }) | Kind::Add { .. } if kind != ValueKind::String => row,
         Kind::Write(Write::Incr { by, .. }) | Kind::Add { by, .. } => {
             match current.as_deref().map_or(Some(0), integer).and_then(|n| n.checked_add(*by)) {
                 Some(sum) => written(Bytes::from(sum.to_string()), old_deadline.or(deadline)),
                 None => row,
             }
         }
-        Kind::SetExpiry(_) if deadline != old_deadline => written(current?, deadline),
+        Kind::SetExpiry(_) if deadline != old_deadline => typed(current?, kind, deadline),
+        Kind::Value(_, op) => {
+            let stored = current.map(|value| Stored { value, kind, expires_at: old_deadline });
+            match (**op).clone().evaluate(stored.as_ref(), now).0 {
+                Change::None => row,
+                Change::Set(new) => typed(new.value, new.kind, new.expires_at),
+                Change::Delete => None,
+            }
+        }
         Kind::Write(Write::Cas { .. })
         | Kind::SetExpiry(_)
         | Kind::Get(_)

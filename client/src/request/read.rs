@@ -9,7 +9,7 @@ use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_proto::Retry;
 use isotherm_proto::internal::{PointResult, ReadPoint, range_request, range_response};
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, Timestamp, ValueKind};
 
 impl Client {
     /// The newest value of `key`.
@@ -62,7 +62,7 @@ impl Client {
                     };
                     let body = range_request::Body::Read(read);
                     match connection.attempt(&route, &attempts, body).await {
-                        Ok(range_response::Body::Read(found)) => return Ok(row(connection, found)),
+                        Ok(range_response::Body::Read(found)) => return row(connection, found),
                         Ok(_) => return Err(unexpected_response()),
                         Err(failed) => retry_read(failed)?,
                     }
@@ -76,11 +76,20 @@ impl Client {
     }
 }
 
-fn row(connection: &Connection, found: PointResult) -> Option<Entry> {
+fn row(connection: &Connection, found: PointResult) -> Result<Option<Entry>, ClientError> {
     let ts = Timestamp(found.ts);
     connection.observe_ts(ts);
     let expires_at = found.expires_at.map(Timestamp);
-    found.found.then_some(Entry { value: found.value, ts, expires_at })
+    let kind = value_kind(found.kind)?;
+    Ok(found.found.then_some(Entry { value: found.value, ts, expires_at, kind }))
+}
+
+/// An unknown type is an error, because a copy of the row would otherwise become a string.
+pub(super) fn value_kind(number: u32) -> Result<ValueKind, ClientError> {
+    u8::try_from(number).ok().and_then(ValueKind::from_byte).ok_or_else(|| {
+        let message = format!("a value has the unknown type {number}: upgrade this client");
+        ClientError::new(ErrorKind::Internal, message)
+    })
 }
 
 /// Refuses timestamp 0, which means "now" in internal messages.

@@ -5,7 +5,7 @@
 //! and a scan that takes long, protects the history that it needs (`protected_timestamp.rs`).
 
 use super::protected_timestamp::Keeper;
-use super::read::{check_at, retry_read, retry_routing, unexpected_response};
+use super::read::{check_at, retry_read, retry_routing, unexpected_response, value_kind};
 use super::types::{Entry, EntryPage, Row, ScanOptions, ScanPage};
 use crate::ClientError;
 use crate::client::Client;
@@ -54,15 +54,19 @@ impl Scan {
         })
     }
 
-    /// As [`Scan::next_page`], with the deadlines of the rows.
+    /// As [`Scan::next_page`], with the deadlines and types of the rows.
     pub fn next_entries(&mut self) -> BoxFuture<'_, Result<Option<EntryPage>, ClientError>> {
         Box::pin(async move {
             let entry = |row: pb::Row| {
                 let (ts, expires_at) = (Timestamp(row.ts), row.expires_at.map(Timestamp));
-                (row.key, Entry { value: row.value, ts, expires_at })
+                value_kind(row.kind)
+                    .map(|kind| (row.key, Entry { value: row.value, ts, expires_at, kind }))
             };
             let Some((at, rows)) = self.read_page().await? else { return Ok(None) };
-            Ok(Some(EntryPage { at, entries: rows.into_iter().map(entry).collect() }))
+            Ok(Some(EntryPage {
+                at,
+                entries: rows.into_iter().map(entry).collect::<Result<_, _>>()?,
+            }))
         })
     }
 

@@ -1,7 +1,8 @@
 //! Arguments and results of the data operations.
 
 use bytes::Bytes;
-use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp, ValueKind};
+use isotherm_values::ValueResult;
 use std::time::Duration;
 
 /// A value with the timestamp of its write.
@@ -13,7 +14,7 @@ pub struct Row {
     pub ts: Timestamp,
 }
 
-/// A value with the timestamp of its write and its deadline.
+/// A value with the timestamp of its write, its deadline and its type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
@@ -23,6 +24,8 @@ pub struct Entry {
     pub ts: Timestamp,
     /// The first timestamp at which the key is absent; `None`: it does not expire.
     pub expires_at: Option<Timestamp>,
+    /// Whether `value` is a string, or the encoded fields of a hash that a Redis client wrote.
+    pub kind: ValueKind,
 }
 
 impl Entry {
@@ -85,6 +88,9 @@ pub enum ActionResult {
     },
     /// The action was applied, but its result was not requested, or was too large to keep for a retry.
     Forgotten,
+    /// Result of `Action::value_op`.
+    #[doc(hidden)]
+    Value(ValueResult),
 }
 
 /// The result of a delete.

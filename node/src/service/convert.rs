@@ -2,6 +2,7 @@
 //! validates it too, but a node does not rely on that.
 
 use bytes::Bytes;
+use isotherm_client::values::ValueOp;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{self as pb, failed_guard, op_result, write_op};
@@ -114,14 +115,27 @@ pub(super) fn step_request(encoded: &[u8]) -> Result<WriteRequest, RangeError> {
 }
 
 fn checked_expiry(expiry: Option<pb::Expiry>) -> Result<Expiry, RangeError> {
+    let expiry = expiry.and_then(|expiry| Expiry::try_from(expiry).ok());
+    checked_ttl(
+        expiry.ok_or_else(|| invalid("an expiry has neither a time to live nor a deadline"))?,
+    )
+}
+
+fn checked_ttl(expiry: Expiry) -> Result<Expiry, RangeError> {
     let max = limits::TTL_MS_MAX;
-    match expiry.and_then(|expiry| Expiry::try_from(expiry).ok()) {
-        Some(Expiry::AfterMs(ms)) if !(1..=max).contains(&ms) => {
+    match expiry {
+        Expiry::AfterMs(ms) if !(1..=max).contains(&ms) => {
             Err(invalid(format!("a time to live is {ms} ms: 1 to {max} are allowed")))
         }
-        Some(expiry) => Ok(expiry),
-        None => Err(invalid("an expiry has neither a time to live nor a deadline")),
+        expiry => Ok(expiry),
     }
+}
+
+fn checked_value_op(encoded: &[u8]) -> Result<Box<ValueOp>, RangeError> {
+    let op: ValueOp = isotherm_codec::decode(encoded).map_err(|e| invalid(e.to_string()))?;
+    op.validate().map_err(invalid)?;
+    op.expiry().map(checked_ttl).transpose()?;
+    Ok(Box::new(op))
 }
 
 fn checked_write(op: pb::WriteOp) -> Result<Op, RangeError> {
@@ -157,6 +171,15 @@ fn checked_write(op: pb::WriteOp) -> Result<Op, RangeError> {
             Op::SetExpiry(ops::SetExpiry { key, expiry: Some(checked_expiry(Some(expiry))?) })
         }
         Kind::Persist(_) => Op::SetExpiry(ops::SetExpiry { key, expiry: None }),
+        Kind::ValueWrite(encoded) => Op::Value(ops::Value { key, op: checked_value_op(&encoded)? }),
+        Kind::ValueRead(encoded) => {
+            let op = checked_value_op(&encoded)?;
+            // Only the sender's right to read the key was checked.
+            if !op.is_read_only() {
+                return Err(invalid(format!("{} can write, but was sent as a read", op.name())));
+            }
+            Op::Value(ops::Value { key, op })
+        }
         Kind::Get(_) => Op::Get(ops::Get { key }),
         Kind::CheckAbsent(_) => check(key, Expected::Absent),
         Kind::CheckWrittenAt(ts) => check(key, Expected::WrittenAt(Timestamp(ts))),
@@ -198,6 +221,9 @@ fn result_of_op(result: OpResult) -> pb::OpResult {
             value,
             expires_at: expires_at.map(Timestamp::get),
         }),
+        OpResult::Value(result) => {
+            op_result::Kind::ValueResult(isotherm_codec::encode(&*result).into())
+        }
         OpResult::Checked => op_result::Kind::Checked(pb::Unit {}),
         OpResult::ExpirySet { existed, had_expiry } => {
             op_result::Kind::ExpirySet(pb::ExpiryResult { existed, had_expiry })
@@ -264,6 +290,7 @@ pub(super) fn point_result(row: Option<Row>) -> pb::PointResult {
             ts: row.ts.get(),
             index: row.index,
             expires_at: row.expires_at.map(Timestamp::get),
+            kind: row.kind.as_byte().into(),
         },
         None => pb::PointResult::default(),
     }
@@ -299,6 +326,7 @@ pub(super) fn page_result(page: Page) -> pb::PageResult {
         value: row.value,
         ts: row.ts.get(),
         expires_at: row.expires_at.map(Timestamp::get),
+        kind: row.kind.as_byte().into(),
     };
     pb::PageResult {
         at: page.at.get(),

@@ -1,6 +1,7 @@
 //! Damaged requests to a range.
 
 use super::convert::{numbered_request, page_read, point_read, transaction, write_request};
+use isotherm_client::values::ValueOp;
 use isotherm_fuzz::fuzz;
 use isotherm_proto::internal as pb;
 use isotherm_rangestore::{Op, WriteRequest};
@@ -15,13 +16,19 @@ fn batch() -> pb::WriteBatch {
         Write::incr("k", -2),
         Write::RemoveVersion { key: "k".into(), ts: Timestamp(9) },
     ];
+    let op = ValueOp::HashSet { fields: vec![("f".into(), "v".into())], only_new: false };
+    let kind = Some(pb::write_op::Kind::ValueWrite(isotherm_codec::encode(&op).into()));
     pb::WriteBatch {
         session_issuer: 7,
         session_number: 8,
         seq: 9,
         lowest_outstanding_seq: 5,
         issued_at: 77,
-        ops: writes.iter().map(pb::WriteOp::from).collect(),
+        ops: writes
+            .iter()
+            .map(pb::WriteOp::from)
+            .chain([pb::WriteOp { key: "k".into(), kind }])
+            .collect(),
         txn: 0,
         bulk: false,
     }
@@ -36,14 +43,16 @@ fn check_request(request: &WriteRequest, batch: &pb::WriteBatch) {
         assert!((1..=limits::KEY_BYTES_MAX).contains(&op.write.key().len()));
         match Write::try_from(sent.clone()) {
             Ok(write) => assert_eq!(Op::from(write), op.write),
-            Err(_) => assert!(op.write.expiry().is_some() || matches!(op.write, Op::SetExpiry(_))),
+            Err(_) => assert!(
+                op.write.expiry().is_some() || matches!(op.write, Op::SetExpiry(_) | Op::Value(_))
+            ),
         }
     }
 }
 
 #[test]
 fn damaged_batch_is_refused_or_keeps_the_limits() {
-    let numbers = vec![0, 1, 5, limits::BATCH_OPS_MAX as u32 - 1];
+    let numbers = vec![0, 1, 5, 6, limits::BATCH_OPS_MAX as u32 - 1];
     let numbered = pb::NumberedBatch { batch: Some(batch()), numbers };
     fuzz("write_request", [batch().encode_to_vec(), numbered.encode_to_vec()], |input| {
         if let Ok(sent) = pb::WriteBatch::decode(input)

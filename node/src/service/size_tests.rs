@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 use super::{convert, range_stream};
 use bytes::Bytes;
+use isotherm_client::values::{Deadline, ValueOp};
 use isotherm_proto::internal::{self as pb, write_op::Kind};
 use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, TEXT_BYTES_MAX,
@@ -139,6 +140,31 @@ fn guard_outside_of_a_transaction_is_refused() {
     let guard = pb::WriteOp { key: text(1), kind: Some(Kind::CheckAbsent(pb::Unit {})) };
     let refused = convert::write_request(batch(vec![put(1, 1), guard])).unwrap_err().to_string();
     assert!(refused.contains("only in a transaction"), "{refused}");
+}
+
+#[test]
+fn value_operation_is_validated_and_cannot_pose_as_a_read() {
+    let encoded = |op: ValueOp| Bytes::from(isotherm_codec::encode(&op));
+    let (read, write) = (|op| Kind::ValueRead(encoded(op)), |op| Kind::ValueWrite(encoded(op)));
+    let expire = |ms| ValueOp::GetExpire(Deadline::Set(isotherm_types::Expiry::AfterMs(ms)));
+    let append = |bytes| write(ValueOp::Append(text(bytes)));
+    let alone = |kind| batch(vec![pb::WriteOp { key: text(1), kind: Some(kind) }]);
+    let check =
+        |kind| convert::transaction(pb::Transact { batch: Some(alone(kind)), skip_results: false });
+    for (good, bad, case) in [
+        (read(ValueOp::Get), read(ValueOp::GetDelete), "a write as a read"),
+        (write(ValueOp::Incr(1)), Kind::ValueWrite(text(3)), "no record"),
+        (append(VALUE_BYTES_MAX), append(VALUE_BYTES_MAX + 1), "a large value"),
+        (write(expire(TTL_MS_MAX)), write(expire(TTL_MS_MAX + 1)), "a long time to live"),
+    ] {
+        assert_eq!(check(good).err(), None, "{case}");
+        assert!(check(bad).is_err(), "{case}");
+    }
+    assert!(convert::write_request(alone(write(ValueOp::Get))).is_err(), "a read in a batch");
+    // The store tells the meta service about deadlines by this.
+    assert!(
+        convert::write_request(alone(write(expire(1)))).unwrap().ops[0].write.expiry().is_some()
+    );
 }
 
 #[test]

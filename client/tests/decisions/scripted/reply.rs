@@ -93,7 +93,7 @@ pub fn done(received: &Received, ts: u64) -> Reply {
 
 pub fn found(value: &'static str, ts: u64) -> Reply {
     let value = value.as_bytes().into();
-    let result = pb::PointResult { found: true, value, ts, index: 0, expires_at: None };
+    let result = pb::PointResult { found: true, value, ts, index: 0, expires_at: None, kind: 0 };
     Reply::Body(range_response::Body::Read(result))
 }
 
@@ -105,6 +105,7 @@ pub fn page(at: u64, start: &str, end: &str, keys: &[&str]) -> Reply {
         value: "v".into(),
         ts: 1,
         expires_at: None,
+        kind: 0,
     };
     let rows = keys.iter().map(row).collect();
     let page = pb::PageResult { at, covered: Some((&span).into()), rows };

@@ -14,6 +14,8 @@ fn access_of(op: &internal::WriteOp) -> Access {
         Some(
             Kind::Get(_) | Kind::CheckAbsent(_) | Kind::CheckWrittenAt(_) | Kind::CheckValue(_),
         ) => Access::Read,
+        // The node refuses it if it can write, when it decodes it.
+        Some(Kind::ValueRead(_)) => Access::Read,
         _ => Access::Write,
     }
 }
@@ -49,6 +51,13 @@ impl UsesData for internal::RangeRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn value_operation_needs_the_right_of_its_field() {
+        let access = [Kind::ValueRead("op".into()), Kind::ValueWrite("op".into())]
+            .map(|kind| access_of(&internal::WriteOp { key: "k".into(), kind: Some(kind) }));
+        assert_eq!(access, [Access::Read, Access::Write]);
+    }
 
     #[test]
     fn routed_transaction_uses_the_keys_of_its_guards_too() {

@@ -16,7 +16,7 @@ use crate::write_kind::OTHER_REQUEST;
 use isotherm_client::{Deleted, Entry, Incremented, Ttl, Write, WriteResult};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_server::Kv;
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use prost::Message;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
@@ -225,6 +225,13 @@ fn expiry_response(TtlSet { ts, existed, had_deadline }: TtlSet) -> pb::ExpiryRe
     pb::ExpiryResponse { ts: ts.get(), existed, had_deadline }
 }
 
+fn value_type(kind: ValueKind) -> pb::ValueType {
+    match kind {
+        ValueKind::String => pb::ValueType::String,
+        ValueKind::Hash => pb::ValueType::Hash,
+    }
+}
+
 fn get_response(row: Option<Entry>) -> pb::GetResponse {
     match row {
         Some(row) => pb::GetResponse {
@@ -232,6 +239,7 @@ fn get_response(row: Option<Entry>) -> pb::GetResponse {
             value: row.value,
             ts: row.ts.get(),
             expires_at: row.expires_at.map(Timestamp::get),
+            value_type: value_type(row.kind).into(),
         },
         None => pb::GetResponse::default(),
     }
@@ -252,6 +260,7 @@ impl ScanMessage for pb::ScanPage {
             value: row.value,
             ts: row.ts.get(),
             expires_at: row.expires_at.map(Timestamp::get),
+            value_type: value_type(row.kind).into(),
         };
         Self { at: at.get(), rows: rows.into_iter().map(row).collect(), resume_key }
     }

@@ -42,6 +42,8 @@ impl TryFrom<internal::WriteOp> for Write {
             | Kind::IncrExpiring(_)
             | Kind::Expire(_)
             | Kind::Persist(_)
+            | Kind::ValueWrite(_)
+            | Kind::ValueRead(_)
             | Kind::Get(_)
             | Kind::CheckAbsent(_)
             | Kind::CheckWrittenAt(_)

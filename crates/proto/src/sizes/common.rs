@@ -18,7 +18,7 @@ pub(super) const WRITES: usize = REQUEST_BYTES_MAX + BATCH_OPS_MAX * OP_FRAMING;
 /// A request with a single write.
 pub(super) const ONE_WRITE: usize = REQUEST_BYTES_MAX + OP_FRAMING;
 /// Rows of a page. The last row may exceed the limit of the page. Framing per row: three lengths, a
-/// timestamp and a deadline.
+/// timestamp, a deadline and a type.
 pub(super) const PAGE: usize =
     SCAN_PAGE_BYTES_MAX + KEY_BYTES_MAX + VALUE_BYTES_MAX + SCAN_PAGE_KEYS_MAX as usize * 40;
 /// A range descriptor, whose bounds are keys.

@@ -118,6 +118,21 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Bytes(VALUE_BYTES_MAX),
         "node/src/service/convert.rs",
     ),
+    (
+        "isotherm.internal.v1.WriteOp.value_write",
+        Bytes(REQUEST_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.WriteOp.value_read",
+        Bytes(REQUEST_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.OpResult.value_result",
+        Bytes(2 * VALUE_BYTES_MAX),
+        "a value, or fields of a hash",
+    ),
     ("isotherm.internal.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     (
         "isotherm.internal.v1.TransactResult.results",

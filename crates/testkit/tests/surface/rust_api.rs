@@ -122,7 +122,7 @@ impl<'a> Describer<'a> {
             Item::Enum(item) => {
                 self.derives(&item.attrs);
                 self.facts.push(format!("enum{}", text(&item.generics)));
-                for variant in &item.variants {
+                for variant in item.variants.iter().filter(|v| !is_hidden(&v.attrs)) {
                     let of = format!("variant {}", variant.ident);
                     self.fields(&of, &variant.fields, &variant.attrs, true);
                 }
@@ -334,6 +334,7 @@ fn changes_that_break_rust_programs_are_told_from_additions() {
         ("u32,", "u32, private: u8,", false),
         ("A(Open),", "A(Open), C,", false),
         ("B,", "C,", false),
+        ("B,", "#[doc(hidden)] B,", false),
         ("pub enum Closed", "#[non_exhaustive] pub enum Closed", false),
         ("#[derive(Clone)]", "", false),
         ("pub fn", "pub(crate) fn", false),
