@@ -4,6 +4,7 @@ use super::at::ReadTime;
 use super::client;
 use super::delete_span::{Outcome, delete_span};
 use super::expiry::{other_result, write_with_ttl};
+use super::hash;
 use super::signals::stop_signal;
 use super::trace::Traced;
 use crate::args::{Delete, Global};
@@ -11,7 +12,7 @@ use crate::failure::{CONDITION, Failure, NOT_FOUND, REFUSED, UNEXPECTED};
 use crate::output::{self, Format};
 use crate::text::At;
 use isotherm_client::{Write as KeyWrite, WriteResult};
-use isotherm_types::{KeyRange, limits};
+use isotherm_types::{KeyRange, ValueKind, limits};
 use serde_json::{Map, Value, json};
 use std::fs::File;
 use std::io::{BufRead, IsTerminal, Read, Write};
@@ -92,6 +93,9 @@ pub async fn get(
     let Some(row) = row else {
         return Err(Failure::new(NOT_FOUND, format!("{key}: no such key")));
     };
+    if row.kind == ValueKind::Hash && (out.is_some() || global.plain() == Format::Table) {
+        hash::warn(encoding, &bytes);
+    }
     if let Some(out) = out {
         let shown = out.display();
         return std::fs::write(out, &row.value)
@@ -102,6 +106,7 @@ pub async fn get(
             let mut object = Map::new();
             encoding.field(&mut object, "key", &bytes);
             encoding.field(&mut object, "value", &row.value);
+            hash::describe(&mut object, encoding, row.kind, Some(&row.value[..]));
             object.insert("ts".to_owned(), output::digits(row.ts.get()));
             object.extend(
                 row.expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))),

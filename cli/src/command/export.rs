@@ -1,12 +1,12 @@
 //! `export`: prints the rows of a span, as of one timestamp, in a format that `import` reads.
 
 use super::at::ReadTime;
-use super::{client, limit_step, span};
+use super::{client, hash, limit_step, span};
 use crate::args::{Export, FileFormat, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use crate::text::{Encoding, escape_high_controls, is_unsafe};
-use isotherm_client::ScanOptions;
+use isotherm_client::{ScanOptions, ValueKind};
 use serde_json::{Map, Value};
 use std::io::{IsTerminal, Write};
 use std::time::Instant;
@@ -48,7 +48,7 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
                     global.encoding().show(&key)
                 ));
             }
-            rows.row(&key, &row.value, row.ts.get())?;
+            rows.row(&key, &row.value, row.kind, row.ts.get())?;
             count += 1;
         }
     }
@@ -105,17 +105,25 @@ impl<W: Write> Rows<W> {
         }
     }
 
-    fn row(&mut self, key: &[u8], value: &[u8], ts: u64) -> Result<(), Failure> {
+    fn row(&mut self, key: &[u8], value: &[u8], kind: ValueKind, ts: u64) -> Result<(), Failure> {
         if self.format == FileFormat::Jsonl {
             let mut object = Map::new();
             self.encoding.field(&mut object, "key", key);
-            self.encoding.field(&mut object, "value", value);
+            // A hash has no `value`, which an older `import` would store as a string.
+            if kind == ValueKind::String {
+                self.encoding.field(&mut object, "value", value);
+            }
+            hash::describe(&mut object, self.encoding, kind, Some(value));
             object.insert("ts".to_owned(), output::digits(ts));
             let mut line = Value::from(object).to_string();
             if self.is_terminal {
                 line = escape_high_controls(&line).into_owned();
             }
             return self.record([line]);
+        }
+        if kind == ValueKind::Hash {
+            let why = format!("the row of {} is a hash: use --format jsonl", key.escape_ascii());
+            return Err(Failure::new(UNEXPECTED, why));
         }
         let mut record = [self.field(key, key)?, self.field(key, value)?];
         for cell in &mut record {
@@ -191,7 +199,7 @@ mod tests {
         let mut writer = Rows::new(&mut out, format, encoding, false);
         writer.begin().unwrap();
         for (key, value) in rows {
-            writer.row(key, value, 7).map_err(|failure| failure.message)?;
+            writer.row(key, value, ValueKind::String, 7).map_err(|failure| failure.message)?;
         }
         writer.end().unwrap();
         Ok(out)
@@ -205,7 +213,7 @@ mod tests {
         drop(sender);
         std::iter::from_fn(|| queue.try_recv().ok())
             .map(|line| match line {
-                Line::Row(_, key, value) => (key.to_vec(), value.to_vec()),
+                Line::Row(_, key, value, _) => (key.to_vec(), value.to_vec()),
                 Line::Bad(number, why) => panic!("line {number}: {why}"),
             })
             .collect()

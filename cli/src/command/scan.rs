@@ -1,11 +1,11 @@
 //! `scan`: prints the rows of a span.
 
 use super::at::ReadTime;
-use super::{client, limit_step, span};
+use super::{client, hash, limit_step, span};
 use crate::args::{Global, Scan};
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use isotherm_client::{Entry, ScanOptions};
+use isotherm_client::{Entry, ScanOptions, ValueKind};
 use serde_json::{Map, Value};
 use std::time::Instant;
 
@@ -23,6 +23,7 @@ pub async fn run(global: &Global, args: Scan) -> Result<(), Failure> {
         ..ScanOptions::default()
     };
     let mut scan = client.scan(options);
+    let mut may_warn = !args.keys_only && global.plain() == Format::Table;
     loop {
         limit_step(global, &client, started);
         let page = match scan.next_entries().await {
@@ -31,6 +32,9 @@ pub async fn run(global: &Global, args: Scan) -> Result<(), Failure> {
             Err(error) => return Err(read_time.failure(&client, error).await),
         };
         for (key, row) in page.entries {
+            if row.kind == ValueKind::Hash && std::mem::take(&mut may_warn) {
+                hash::warn(global.encoding(), &key);
+            }
             print(global, &key, &row, args.keys_only)?;
         }
     }
@@ -45,6 +49,7 @@ fn print(global: &Global, key: &[u8], row: &Entry, keys_only: bool) -> Result<()
             if !keys_only {
                 encoding.field(&mut object, "value", &row.value);
             }
+            hash::describe(&mut object, encoding, row.kind, (!keys_only).then_some(&row.value[..]));
             object.insert("ts".to_owned(), output::digits(row.ts.get()));
             object.extend(
                 row.expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))),

@@ -41,7 +41,7 @@ fn piece() -> Piece {
         sha256: "ab".repeat(32),
     };
     let objects = vec![object(0, "k", "km"), object(1, "km", "l")];
-    Piece { objects, rows: 4, bytes: 60, digest: "1234".to_owned(), has_deadlines: false }
+    Piece { objects, rows: 4, bytes: 60, digest: "1234".to_owned(), is_extended: false }
 }
 
 fn manifest(base: Option<Base>) -> Manifest {
@@ -92,7 +92,7 @@ fn damaged_plan_is_refused_or_read_the_same_again() {
 #[test]
 fn damaged_piece_is_refused_or_added_to_a_manifest() {
     let (plan, before) = (plan(None), manifest(None));
-    let largest = Piece { rows: u64::MAX, bytes: u64::MAX, has_deadlines: true, ..piece() };
+    let largest = Piece { rows: u64::MAX, bytes: u64::MAX, is_extended: true, ..piece() };
     let samples = vec![json(&piece()), json(&largest)];
     fuzz_file("backup_piece", &plan.piece_name(0), samples, |place| {
         let Ok(Some(piece)) = place.piece(&plan, 0) else { return };

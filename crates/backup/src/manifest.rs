@@ -15,9 +15,9 @@ pub(crate) const MANIFEST: &str = "manifest.json";
 const COMPLETE: u32 = 1;
 /// Format of backups that are based on another one. Software that does not know them must not restore them alone.
 const BASED: u32 = 2;
-/// Format of backups with deadlines, complete or based. It only makes older software refuse them early: if that software
-/// completes a backup that the nodes have copied, objects with deadlines get a manifest of an older format.
-const DEADLINES: u32 = 3;
+/// Format of backups with deadlines or hashes, complete or based. It only makes older software refuse them early: if that software
+/// completes a backup that the nodes have copied, such objects get a manifest of an older format.
+const EXTENDED: u32 = 3;
 
 /// The field of the file with the SHA-256 of all other fields. The first backups had none. Later formats must compute
 /// it in the same way, or this software reports them as damaged.
@@ -100,8 +100,8 @@ impl Manifest {
         // The damaged record of a piece can have any numbers.
         self.rows = self.rows.saturating_add(piece.rows);
         self.bytes = self.bytes.saturating_add(piece.bytes);
-        if piece.has_deadlines {
-            self.format = DEADLINES;
+        if piece.is_extended {
+            self.format = EXTENDED;
         }
         self.objects.extend(piece.objects);
     }
@@ -141,8 +141,7 @@ impl Manifest {
             return Err(damaged("its checksum does not match".to_owned()));
         }
         // A newer format can have other fields, so this check precedes decoding.
-        if let Some(format) =
-            json["format"].as_u64().filter(|format| *format > u64::from(DEADLINES))
+        if let Some(format) = json["format"].as_u64().filter(|format| *format > u64::from(EXTENDED))
         {
             return Err(BackupError::NewerFormat { place: place.to_owned(), format });
         }
@@ -153,10 +152,10 @@ impl Manifest {
 
     /// Whether the objects cover the span without a gap, and all texts have the right form.
     fn check(&self) -> Result<(), String> {
-        if ![COMPLETE, BASED, DEADLINES].contains(&self.format) {
+        if ![COMPLETE, BASED, EXTENDED].contains(&self.format) {
             return Err(format!("unknown format {}", self.format));
         }
-        let is_based = self.format == BASED || (self.format == DEADLINES && self.base.is_some());
+        let is_based = self.format == BASED || (self.format == EXTENDED && self.base.is_some());
         if is_based != self.base.as_ref().is_some_and(|base| is_name(&base.name)) {
             return Err("it does not name the backup that it is based on".to_owned());
         }

@@ -8,22 +8,20 @@
 //! Numbers are big-endian. A row is never divided. The largest length of a value means that the row was removed since the
 //! backup that this one is based on.
 //!
-//! An object begins with "ISOROWS2" if one of its rows has a deadline. In such a row the highest bit of the length of the key
-//! is set, and the type of the row (u8, always 0) and the deadline (a timestamp, u64) precede the key.
+//! An object begins with "ISOROWS2" if one of its rows has a deadline or is a hash. In such a row the highest bit of the length
+//! of the key is set, and the type (u8; 0: string, 1: hash) and the deadline (a timestamp, u64; 0: none) precede the key.
 
 use crate::{BackupError, ObjectEntry, Result};
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, Timestamp, ValueKind};
 use sha2::{Digest, Sha256};
 
 const MAGIC: &[u8; 8] = b"ISOROWS1";
-const MAGIC_DEADLINES: &[u8; 8] = b"ISOROWS2";
+const MAGIC_EXTENDED: &[u8; 8] = b"ISOROWS2";
 /// In the length of a key: a type and a deadline follow the header.
 const EXTENDED: u32 = 1 << 31;
 const EXTENSION_BYTES: usize = 9;
-/// The only type of rows so far.
-const PLAIN: u8 = 0;
 /// A block ends with the row that reaches this size.
 const BLOCK_BYTES: usize = 256 << 10;
 /// Largest accepted block before compression: the largest row, and a full block before it.
@@ -44,6 +42,8 @@ pub struct Change {
     pub ts: Timestamp,
     /// Value of the row; `None`: it was removed.
     pub value: Option<Bytes>,
+    /// Type of the value.
+    pub kind: ValueKind,
     /// Its deadline.
     pub expires_at: Option<Timestamp>,
 }
@@ -69,9 +69,11 @@ impl ObjectWriter {
         key: &[u8],
         ts: Timestamp,
         value: Option<&[u8]>,
+        kind: ValueKind,
         expires_at: Option<Timestamp>,
     ) {
-        let key_len = key.len() as u32 | expires_at.map_or(0, |_| EXTENDED);
+        let is_extended = expires_at.is_some() || kind != ValueKind::String;
+        let key_len = key.len() as u32 | if is_extended { EXTENDED } else { 0 };
         let value_len = value.map_or(REMOVED, |value| value.len() as u32);
         let value = value.unwrap_or_default();
         self.rows += 1;
@@ -79,10 +81,10 @@ impl ObjectWriter {
         self.block.extend_from_slice(&key_len.to_be_bytes());
         self.block.extend_from_slice(&value_len.to_be_bytes());
         self.block.extend_from_slice(&ts.get().to_be_bytes());
-        if let Some(deadline) = expires_at {
-            self.out[..MAGIC.len()].copy_from_slice(MAGIC_DEADLINES);
-            self.block.push(PLAIN);
-            self.block.extend_from_slice(&deadline.get().to_be_bytes());
+        if is_extended {
+            self.out[..MAGIC.len()].copy_from_slice(MAGIC_EXTENDED);
+            self.block.push(kind.as_byte());
+            self.block.extend_from_slice(&expires_at.map_or(0, Timestamp::get).to_be_bytes());
         }
         self.block.extend_from_slice(key);
         self.block.extend_from_slice(value);
@@ -143,7 +145,7 @@ impl ObjectReader {
         if hex::encode(Sha256::digest(&file)) != entry.sha256 {
             return damaged("its SHA-256 is not that of the manifest");
         }
-        if !file.starts_with(MAGIC) && !file.starts_with(MAGIC_DEADLINES) {
+        if !file.starts_with(MAGIC) && !file.starts_with(MAGIC_EXTENDED) {
             return damaged("unknown format: newer software wrote it");
         }
         let file = Bytes::from(file).slice(MAGIC.len()..);
@@ -190,17 +192,19 @@ impl ObjectReader {
             return Err("a row is cut");
         }
         let header = self.block.split_to(ROW_HEADER_BYTES + extension);
-        let expires_at = match header[ROW_HEADER_BYTES..].split_first() {
-            None => None,
-            Some((&PLAIN, deadline)) => {
-                Some(Timestamp(u64::from_be_bytes(deadline.try_into().expect("eight bytes"))))
+        let (kind, expires_at) = match header[ROW_HEADER_BYTES..].split_first() {
+            None => (ValueKind::String, None),
+            Some((&kind, deadline)) => {
+                let kind = ValueKind::from_byte(kind)
+                    .ok_or("a row has an unknown type: newer software wrote it")?;
+                let deadline = u64::from_be_bytes(deadline.try_into().expect("eight bytes"));
+                (kind, (deadline != 0).then_some(Timestamp(deadline)))
             }
-            Some(_) => return Err("a row has an unknown type: newer software wrote it"),
         };
         let (key, value) = (self.block.split_to(key), self.block.split_to(value));
         self.left = self.left.checked_sub(1).ok_or("it has more rows than the manifest says")?;
         let value = (!is_removed).then_some(value);
-        Ok(Some(Change { key, ts: Timestamp(ts), value, expires_at }))
+        Ok(Some(Change { key, ts: Timestamp(ts), value, kind, expires_at }))
     }
 }
 
@@ -224,18 +228,20 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Rows with values of different lengths, some with deadlines, and some removed ones.
+    /// Rows with values of different lengths, some with deadlines, some hashes, and some removed ones.
     fn sample(count: u64) -> (Vec<Change>, Vec<u8>, ObjectEntry) {
         let row = |n: u64| Change {
             key: format!("p/{n:05}").into(),
             ts: Timestamp(n + 7),
             value: (n % 50 != 49).then(|| vec![n as u8; n as usize % 300].into()),
+            kind: if n % 35 == 23 { ValueKind::Hash } else { ValueKind::String },
             expires_at: (n % 10 == 3).then_some(Timestamp(n + 1000)),
         };
         let rows: Vec<_> = (0..count).map(row).collect();
         let mut writer = ObjectWriter::default();
-        rows.iter()
-            .for_each(|row| writer.push(&row.key, row.ts, row.value.as_deref(), row.expires_at));
+        rows.iter().for_each(|row| {
+            writer.push(&row.key, row.ts, row.value.as_deref(), row.kind, row.expires_at)
+        });
         let (file, entry) = writer.finish("a.rows".to_owned(), b"p/", b"p0");
         (rows, file, entry)
     }
@@ -273,7 +279,7 @@ mod tests {
     #[test]
     fn object_has_the_first_format_unless_a_row_has_a_deadline() {
         let mut writer = ObjectWriter::default();
-        writer.push(b"k", Timestamp(7), Some(b"v"), None);
+        writer.push(b"k", Timestamp(7), Some(b"v"), ValueKind::String, None);
         assert_eq!(writer.block, b"\0\0\0\x01\0\0\0\x01\0\0\0\0\0\0\0\x07kv");
         assert!(sample(3).1.starts_with(b"ISOROWS1"));
         assert!(sample(4).1.starts_with(b"ISOROWS2"));
@@ -282,8 +288,8 @@ mod tests {
     #[test]
     fn row_of_an_unknown_type_is_refused() {
         let mut writer = ObjectWriter::default();
-        writer.push(b"k", Timestamp(7), Some(b"v"), Some(Timestamp(9)));
-        writer.block[ROW_HEADER_BYTES] = 1;
+        writer.push(b"k", Timestamp(7), Some(b"v"), ValueKind::String, Some(Timestamp(9)));
+        writer.block[ROW_HEADER_BYTES] = 2;
         let (file, entry) = writer.finish("a.rows".to_owned(), b"", b"");
         let error = ObjectReader::new(&entry, file).unwrap().next().unwrap().unwrap_err();
         assert!(error.to_string().contains("unknown type"), "{error}");

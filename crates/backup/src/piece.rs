@@ -45,7 +45,7 @@ pub struct Piece {
     pub bytes: u64,
     /// Digest of its rows, in digits.
     pub digest: String,
-    /// Whether one of its rows has a deadline.
+    /// Whether one of its rows has a deadline or is a hash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_deadlines: bool,
+    pub is_extended: bool,
 }

@@ -3,7 +3,7 @@
 use crate::object::{Change, ObjectReader};
 use crate::{Manifest, ObjectEntry, Place, Result};
 use bytes::Bytes;
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 
 /// A row of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub struct StoredRow {
     pub key: Key,
     /// Value of the row.
     pub value: Bytes,
+    /// Type of the value.
+    pub kind: ValueKind,
     /// Its deadline, which may have passed since the backup.
     pub expires_at: Option<Timestamp>,
 }
@@ -38,12 +40,12 @@ impl Rows {
             let mut newest = None;
             for layer in &mut self.layers {
                 if let Some(change) = layer.next.take_if(|change| change.key == key) {
-                    newest = newest.or(Some((change.value, change.expires_at)));
+                    newest = newest.or(Some((change.value, change.kind, change.expires_at)));
                     layer.advance()?;
                 }
             }
-            if let Some((Some(value), expires_at)) = newest {
-                return Ok(Some(StoredRow { key, value, expires_at }));
+            if let Some((Some(value), kind, expires_at)) = newest {
+                return Ok(Some(StoredRow { key, value, kind, expires_at }));
             }
         }
     }
@@ -115,7 +117,13 @@ mod tests {
         place.create().unwrap();
         let mut writer = ObjectWriter::default();
         for (key, value) in changes {
-            writer.push(key.as_bytes(), Timestamp(1), value.map(str::as_bytes), None);
+            writer.push(
+                key.as_bytes(),
+                Timestamp(1),
+                value.map(str::as_bytes),
+                ValueKind::String,
+                None,
+            );
         }
         let (file, object) = writer.finish(Plan::object_name(1, 0, 0), b"", b"");
         place.write_object(&object.name, file).unwrap();
@@ -130,7 +138,7 @@ mod tests {
             rows,
             bytes,
             digest: String::new(),
-            has_deadlines: false,
+            is_extended: false,
         });
         place.complete(&manifest).unwrap();
     }

@@ -3,7 +3,7 @@
 use crate::piece_writer::PieceWriter;
 use crate::{BegunBackup, CopyError, Result};
 use isotherm_backup::{Piece, StoredRow};
-use isotherm_client::{Client, ScanOptions};
+use isotherm_client::{Client, Entry, ScanOptions};
 use isotherm_task::blocking;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,8 @@ impl Copier {
             let Some(page) = scan.next_entries().await? else { break };
             let rows = page.entries.len() as u64;
             let entries = page.entries.into_iter().map(|(key, entry)| {
-                (StoredRow { key, value: entry.value, expires_at: entry.expires_at }, entry.ts)
+                let Entry { value, kind, expires_at, ts, .. } = entry;
+                (StoredRow { key, value, kind, expires_at }, ts)
             });
             // Comparing, compressing and writing rows would delay other tasks.
             writer = blocking(move || writer.add(entries)).await??;

@@ -3,7 +3,7 @@
 use crate::BegunBackup;
 use isotherm_backup::{ObjectEntry, ObjectWriter, Piece, Plan, Result, Rows, StoredRow};
 use isotherm_client::aggregate::Digest;
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::iter::Peekable;
 use std::mem;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub struct PieceWriter {
     rows: u64,
     bytes: u64,
     digest: Digest,
-    has_deadlines: bool,
+    is_extended: bool,
     buffer: Vec<u8>,
 }
 
@@ -44,7 +44,7 @@ impl PieceWriter {
             rows: 0,
             bytes: 0,
             digest: Digest::default(),
-            has_deadlines: false,
+            is_extended: false,
             buffer: Vec::new(),
             backup,
             span,
@@ -52,16 +52,16 @@ impl PieceWriter {
     }
 
     /// Adds the next rows of the cluster, each with the timestamp of its last write. Rows that the base has with the same
-    /// value and deadline are counted, but not written.
+    /// value, type and deadline are counted, but not written.
     pub fn add(mut self, rows: impl IntoIterator<Item = (StoredRow, Timestamp)>) -> Result<Self> {
         let prefix_len = self.backup.prefix_len();
         for (row, ts) in rows {
             let key = &row.key;
-            self.has_deadlines |= row.expires_at.is_some();
+            self.is_extended |= row.expires_at.is_some() || row.kind != ValueKind::String;
             self.rows += 1;
             self.bytes += (key.len() + row.value.len()) as u64;
             let rest = key.get(prefix_len..).unwrap_or_default();
-            self.digest.add_expiring(rest, &row.value, row.expires_at, &mut self.buffer);
+            self.digest.add_typed(rest, &row.value, row.kind, row.expires_at, &mut self.buffer);
             let mut before = None;
             while let Some(old) = self.next_old(Some(key))? {
                 if old.key == *key {
@@ -84,8 +84,8 @@ impl PieceWriter {
         }
         let end = self.span.end().clone();
         self.end_object(&end)?;
-        let Self { objects, rows, bytes, digest, has_deadlines, .. } = self;
-        let piece = Piece { objects, rows, bytes, digest: digest.to_string(), has_deadlines };
+        let Self { objects, rows, bytes, digest, is_extended, .. } = self;
+        let piece = Piece { objects, rows, bytes, digest: digest.to_string(), is_extended };
         self.backup.place.finish_piece(&self.backup.plan, self.number, &piece)?;
         Ok(piece)
     }
@@ -107,6 +107,7 @@ impl PieceWriter {
             key,
             ts,
             row.map(|row| &row.value[..]),
+            row.map_or(ValueKind::String, |row| row.kind),
             row.and_then(|row| row.expires_at),
         );
         Ok(())
@@ -144,7 +145,12 @@ mod tests {
         let row = |(key, value): &(&str, &str)| {
             let value = value.as_bytes().to_vec().into();
             (
-                StoredRow { key: Key::copy_from_slice(key.as_bytes()), value, expires_at: None },
+                StoredRow {
+                    key: Key::copy_from_slice(key.as_bytes()),
+                    value,
+                    kind: ValueKind::String,
+                    expires_at: None,
+                },
                 Timestamp(4),
             )
         };

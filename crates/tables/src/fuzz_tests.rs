@@ -4,10 +4,11 @@ use crate::{CellEncoding, Compression, Format, Line, Options, Thousands, read};
 use isotherm_fuzz::fuzz;
 use serde::de::IgnoredAny;
 
-const SAMPLES: [&str; 3] = [
+const SAMPLES: [&str; 4] = [
     "key,value\na,1\nb,\"x\"\"y\nz\"\n\"open,2\n",
     "a\t1\nb\tx\ty\n\nc\t-3\r\n",
     "{\"key\":\"a\",\"value\":{\"b\":[1]}}\n{\"key_base64\":\"YQ==\",\"value\":null}\n",
+    r#"{"key":"a","hash_fields":[{"name":"b","value_base64":"YQ=="}]}"#,
 ];
 const RECORD_SAMPLES: [&str; 3] = [
     "sep=;\rTitle\r\rKey; Sum\ra; 1.300,5\rTotal; 007\r",
@@ -64,7 +65,7 @@ fn every_record_of_any_file_is_json() {
         lines.extend(lines_of(Options { thousands, skip_total: Some(true), ..records() }, input));
         lines.extend(lines_of(Options { key_template, ..records() }, b"key,b\n1,2\n"));
         for line in lines {
-            if let Line::Row(_, _, value) = line {
+            if let Line::Row(_, _, value, _) = line {
                 assert!(serde_json::from_slice::<IgnoredAny>(&value).is_ok(), "{value:?}");
             }
         }

@@ -3,9 +3,11 @@
 //! A field that is not a string is imported as its JSON text, so that numbers keep all digits and objects the
 //! order of their fields.
 
+use crate::json_hash::{self, HASH_FIELDS};
 use crate::message::{listed, quoted, utf8};
 use crate::options::{CellEncoding, Options};
-use crate::sink::{Parsed, Sink};
+use crate::sink::{Sink, Typed};
+use isotherm_types::ValueKind;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -20,6 +22,8 @@ pub struct Objects<'a> {
     /// The names of the key and of the key in base64, or those of the template. Then, except for records, the names of
     /// the value and of the value in base64.
     names: Vec<String>,
+    /// The position of [`HASH_FIELDS`] in `names`, before the value. `None` if an option says what the value is.
+    hash_at: Option<usize>,
 }
 
 impl<'a> Objects<'a> {
@@ -29,13 +33,15 @@ impl<'a> Objects<'a> {
             Some(template) => template.columns().to_vec(),
             None => pair(options.key.as_deref().unwrap_or("key")),
         };
+        let hash_at = (!options.record && options.value.is_none()).then_some(names.len());
+        names.extend(hash_at.map(|_| HASH_FIELDS.to_owned()));
         if !options.record {
             names.extend(pair(options.value.as_deref().unwrap_or("value")));
         }
-        Self { options, names }
+        Self { options, names, hash_at }
     }
 
-    pub fn row(&self, text: &[u8], sink: &mut Sink<'_>) -> Parsed {
+    pub fn row(&self, text: &[u8], sink: &mut Sink<'_>) -> Typed {
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(format!("not a JSON object: {}", quoted(text)));
         }
@@ -49,7 +55,7 @@ impl<'a> Objects<'a> {
         Ok(row)
     }
 
-    fn parse(&self, text: &[u8], ignores_case: bool) -> Parsed {
+    fn parse(&self, text: &[u8], ignores_case: bool) -> Typed {
         let mut parser = serde_json::Deserializer::from_slice(text);
         let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser);
         let found = found.and_then(|found| parser.end().map(|()| found));
@@ -78,9 +84,12 @@ impl<'a> Objects<'a> {
             Some(template) => cells.decode(&template.fill(part)?)?,
             None => bytes(0)?,
         };
+        if let Some(raw) = self.hash_at.and_then(|at| found[at]) {
+            return Ok((key, json_hash::parse(raw.get(), cells)?, ValueKind::Hash));
+        }
         match self.options.record {
-            true => Ok((key, compact(utf8(text)?))),
-            false => Ok((key, bytes(self.names.len() - 2)?)),
+            true => Ok((key, compact(utf8(text)?), ValueKind::String)),
+            false => Ok((key, bytes(self.names.len() - 2)?, ValueKind::String)),
         }
     }
 }

@@ -39,7 +39,7 @@ pub fn read(input: Input<'_>, in_array: bool, skipped: u64, sink: &mut Sink<'_>)
         count += 1;
         progress.bytes.set(0);
         let row = row.map_err(|why| format!("item {count}: {why}"));
-        sink.send(progress.line.get() - breaks, row);
+        sink.send_typed(progress.line.get() - breaks, row);
         sink.is_open
     };
     let parsed: serde_json::Result<()> = if in_array {

@@ -15,7 +15,7 @@ pub fn read(mut file: FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
             sink.send(line.number, Err(too_long()));
         } else if !line.text.trim_ascii().is_empty() {
             let row = objects.row(line.text, sink);
-            sink.send(line.number, row);
+            sink.send_typed(line.number, row);
         }
     }
     Ok(())

@@ -18,6 +18,7 @@ mod file_lines;
 mod fuzz_tests;
 mod header;
 mod input;
+mod json_hash;
 mod json_object;
 mod json_stream;
 mod jsonl;
@@ -32,6 +33,7 @@ mod template;
 mod tests;
 
 pub use checking::check;
+pub use json_hash::HASH_FIELDS;
 pub use lines::read;
 pub use options::{CellEncoding, Charset, Compression, Format, LineEnds, Options, Thousands};
 pub use sink::Line;

@@ -4,8 +4,8 @@ use crate::duplicates::SeenKeys;
 use crate::message::quoted;
 use crate::options::Options;
 use bytes::Bytes;
-use isotherm_types::Key;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use isotherm_types::{Key, ValueKind};
 
 /// Number of columns that get the same warning.
 const WARNED_COLUMNS_MAX: usize = 10;
@@ -13,8 +13,8 @@ const WARNED_COLUMNS_MAX: usize = 10;
 /// A row or an error, each with the number of its first line, from 1.
 #[derive(Debug)]
 pub enum Line {
-    /// A key and its value.
-    Row(u64, Key, Bytes),
+    /// A key and its value, with the type of the value.
+    Row(u64, Key, Bytes, ValueKind),
     /// Why the line is left out.
     Bad(u64, String),
 }
@@ -23,7 +23,7 @@ impl Line {
     /// Bytes of its key and value, or of its error.
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Row(_, key, value) => key.len() + value.len(),
+            Self::Row(_, key, value, _) => key.len() + value.len(),
             Self::Bad(_, why) => why.len(),
         }
     }
@@ -31,6 +31,9 @@ impl Line {
 
 /// The key without the prefix and the value, or the error of a bad line.
 pub type Parsed = Result<(Vec<u8>, Vec<u8>), String>;
+
+/// The same with the type of the value.
+pub type Typed = Result<(Vec<u8>, Vec<u8>, ValueKind), String>;
 
 /// The kind of a warning, and its column.
 pub type Topic = (&'static str, usize);
@@ -85,8 +88,12 @@ impl<'a> Sink<'a> {
     }
 
     pub fn send(&mut self, number: u64, parsed: Parsed) {
+        self.send_typed(number, parsed.map(|(key, value)| (key, value, ValueKind::String)));
+    }
+
+    pub fn send_typed(&mut self, number: u64, parsed: Typed) {
         if self.is_open {
-            let line = parsed.and_then(|(key, value)| self.checked(number, key, value));
+            let line = parsed.and_then(|(key, value, kind)| self.checked(number, key, value, kind));
             self.sent += 1;
             self.is_open = (self.send)(line.unwrap_or_else(|why| Line::Bad(number, why)));
         }
@@ -98,7 +105,13 @@ impl<'a> Sink<'a> {
         }
     }
 
-    fn checked(&mut self, number: u64, key: Vec<u8>, value: Vec<u8>) -> Result<Line, String> {
+    fn checked(
+        &mut self,
+        number: u64,
+        key: Vec<u8>,
+        value: Vec<u8>,
+        kind: ValueKind,
+    ) -> Result<Line, String> {
         let options = self.options;
         let prefix = &options.prefix[..];
         if key.is_empty() {
@@ -122,6 +135,6 @@ impl<'a> Sink<'a> {
             self.warn(("repeated key", 0), number, &key, why);
         }
         // Without spare capacity, which the bounds of queues would not count.
-        Ok(Line::Row(number, Key::from(key), Bytes::from(value.into_boxed_slice())))
+        Ok(Line::Row(number, Key::from(key), Bytes::from(value.into_boxed_slice()), kind))
     }
 }

@@ -5,6 +5,7 @@ mod deadlines;
 mod directory;
 mod failed_create;
 mod fixture;
+mod hashes;
 mod library;
 mod memory;
 mod mock_s3;

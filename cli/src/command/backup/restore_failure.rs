@@ -44,7 +44,7 @@ impl From<RestoreError> for Failure {
                 );
                 Self::new(CONDITION, why)
             }
-            RestoreError::NeedsExpiry => {
+            RestoreError::NeedsExpiry | RestoreError::NeedsHashes => {
                 let why =
                     format!("{error}: upgrade the cluster, and run `isotherm upgrade finalize`");
                 Self::new(CONDITION, why)

@@ -60,9 +60,10 @@ fn digest_of(chain: &[(Place, Manifest)]) -> isotherm_backup::Result<String> {
     let prefix_len = chain[0].1.prefix().len();
     for row in Rows::new(chain, &KeyRange::all())? {
         let row = row?;
-        digest.add_expiring(
+        digest.add_typed(
             row.key.get(prefix_len..).unwrap_or_default(),
             &row.value,
+            row.kind,
             row.expires_at,
             &mut buffer,
         );

@@ -3,9 +3,12 @@
 use super::bad_lines::BadLines;
 use super::source::{self, Input};
 use crate::args::Global;
+use crate::command::hash;
 use crate::failure::Failure;
 use crate::output::{self, Format};
+use crate::text::escape_high_controls;
 use isotherm_tables::{Line, Options};
+use isotherm_types::ValueKind;
 use serde_json::{Map, Value};
 
 /// Number of rows, and of bad lines, that are shown.
@@ -19,10 +22,10 @@ pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> R
     let mut shown: Result<(), Failure> = Ok(());
     let send = |line: Line| {
         match line {
-            Line::Row(_, key, value) => {
+            Line::Row(_, key, value, kind) => {
                 rows += 1;
                 if rows <= SHOWN_MAX {
-                    shown = show(global, &key, &value);
+                    shown = show(global, &key, &value, kind);
                 }
             }
             Line::Bad(number, why) => {
@@ -43,14 +46,19 @@ pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> R
     bad.result()
 }
 
-fn show(global: &Global, key: &[u8], value: &[u8]) -> Result<(), Failure> {
+fn show(global: &Global, key: &[u8], value: &[u8], kind: ValueKind) -> Result<(), Failure> {
     let encoding = global.encoding();
     match global.format() {
+        Format::Table if kind == ValueKind::Hash => {
+            let fields = hash::fields(encoding, value).to_string();
+            output::line(&format!("{}\thash {}", encoding.show(key), escape_high_controls(&fields)))
+        }
         Format::Table => output::line(&format!("{}\t{}", encoding.show(key), encoding.show(value))),
         Format::Json => {
             let mut object = Map::new();
             encoding.field(&mut object, "key", key);
             encoding.field(&mut object, "value", value);
+            hash::describe(&mut object, encoding, kind, Some(value));
             output::json(&Value::from(object))
         }
     }

@@ -72,8 +72,8 @@ impl LineWriter {
 
     async fn add(&mut self, line: Line) -> Result<(), ClientError> {
         match line {
-            Line::Row(number, key, value) => {
-                self.lanes.push_expiring(number, key, value, self.expiry).await
+            Line::Row(number, key, value, kind) => {
+                self.lanes.push_row(number, key, value, kind, self.expiry).await
             }
             Line::Bad(number, why) => {
                 self.bad += 1;

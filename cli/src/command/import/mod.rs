@@ -95,7 +95,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
             sample.push(line);
         }
         let keys = sample.iter().filter_map(|line| match line {
-            Line::Row(_, key, _) => Some(key.clone()),
+            Line::Row(_, key, ..) => Some(key.clone()),
             Line::Bad(..) => None,
         });
         presplit(&client, keys.collect(), pieces).await?;

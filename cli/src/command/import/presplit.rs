@@ -28,7 +28,7 @@ pub async fn sample(file: &Path, options: &Arc<Options>) -> Result<Vec<Key>, Fai
     let mut keys = Vec::new();
     let mut row_count = 0;
     while let Some(line) = queue.recv().await {
-        let Line::Row(_, key, _) = line else { continue };
+        let Line::Row(_, key, ..) = line else { continue };
         row_count += 1;
         if keys.len() < SAMPLE_ROWS {
             keys.push(key);

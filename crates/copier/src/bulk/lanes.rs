@@ -7,8 +7,9 @@
 
 use super::throttle::Throttle;
 use bytes::Bytes;
-use isotherm_client::{Action, BulkPace, Client, ClientError, ErrorKind};
-use isotherm_types::{Expiry, Key};
+use isotherm_client::values::{Stored, ValueOp, ValueResult};
+use isotherm_client::{Action, ActionResult, BulkPace, Client, ClientError, ErrorKind};
+use isotherm_types::{Expiry, Key, ValueKind};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
 use std::ops::Range;
@@ -46,15 +47,44 @@ const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
 /// Batches in flight while the nodes have other clients. More would only wait there.
 const CONTENDED_BATCHES: usize = 3;
 
-type Row = (Key, Bytes, Option<Expiry>);
+type Row = (Key, Bytes, ValueKind, Option<Expiry>);
 
-fn put((key, value, expiry): Row) -> Action {
+fn actions(rows: Vec<Row>) -> Vec<Action> {
+    let mut actions = Vec::with_capacity(rows.len());
+    for (key, value, kind, expiry) in rows {
+        if kind == ValueKind::String {
+            actions.push(put(key, value, expiry));
+            continue;
+        }
+        // `Replace` takes only an absolute deadline.
+        let (expires_at, ttl) = match expiry {
+            None => (None, None),
+            Some(Expiry::At(deadline)) => (Some(deadline), None),
+            Some(Expiry::AfterMs(ms)) => (None, Some(Duration::from_millis(ms))),
+        };
+        let stored = Stored { value, kind, expires_at };
+        actions.push(Action::value_op(key.clone(), ValueOp::Replace(stored)));
+        actions.extend(ttl.map(|ttl| Action::expire(key, ttl)));
+    }
+    actions
+}
+
+fn put(key: Key, value: Bytes, expiry: Option<Expiry>) -> Action {
     let put = Action::put(key, value);
     match expiry {
         None => put,
         Some(Expiry::AfterMs(ms)) => put.ttl(Duration::from_millis(ms)),
         Some(Expiry::At(deadline)) => put.expires_at(deadline),
     }
+}
+
+fn check_written(results: Vec<ActionResult>) -> Result<(), ClientError> {
+    results.into_iter().try_for_each(|result| match result {
+        ActionResult::Value(ValueResult::Refused(why)) => {
+            Err(ClientError::new(ErrorKind::Invalid, format!("a hash was refused: {why}")))
+        }
+        _ => Ok(()),
+    })
 }
 
 /// Rows of one request, in the order of their lines.
@@ -67,12 +97,12 @@ struct Batch {
 }
 
 impl Batch {
-    fn push(&mut self, line: u64, key: Key, value: Bytes, expiry: Option<Expiry>) {
+    fn push(&mut self, line: u64, key: Key, value: Bytes, kind: ValueKind, expiry: Option<Expiry>) {
         if self.rows.is_empty() {
             self.first_line = line;
         }
         self.bytes += key.len() + value.len();
-        self.rows.push((key, value, expiry));
+        self.rows.push((key, value, kind, expiry));
     }
 
     /// The last row of each key, in the order of the keys, in which nodes insert them faster.
@@ -156,15 +186,16 @@ impl Lanes {
     /// Adds a row; waits while the next batch of its lane is full. If the future is dropped, the row was not
     /// added.
     pub async fn push(&mut self, line: u64, key: Key, value: Bytes) -> Result<(), ClientError> {
-        self.push_expiring(line, key, value, None).await
+        self.push_row(line, key, value, ValueKind::String, None).await
     }
 
-    /// As [`Lanes::push`], for a row that may expire. A TTL counts from the time at which the row is written.
-    pub async fn push_expiring(
+    /// As [`Lanes::push`], for a row of any type that may expire. A TTL counts from the time at which the row is written.
+    pub async fn push_row(
         &mut self,
         line: u64,
         key: Key,
         value: Bytes,
+        kind: ValueKind,
         expiry: Option<Expiry>,
     ) -> Result<(), ClientError> {
         let mut hasher = DefaultHasher::new();
@@ -175,7 +206,7 @@ impl Lanes {
         }
         self.last_line = line;
         if let Some(lane) = self.lanes.get_mut(at) {
-            lane.next.push(line, key, value, expiry);
+            lane.next.push(line, key, value, kind, expiry);
         }
         self.send(at, false);
         Ok(())
@@ -218,8 +249,8 @@ impl Lanes {
                 sleep_until(start).await;
             }
             let (lines, began) = (batch.rows.len(), Instant::now());
-            let puts = batch.into_rows().into_iter().map(put).collect();
-            let outcome = client.execute_bulk(puts, &admission).await.map(drop);
+            let puts = actions(batch.into_rows());
+            let outcome = client.execute_bulk(puts, &admission).await.and_then(check_written);
             Sent { lane: at, lines, time: began..Instant::now(), outcome }
         });
     }
@@ -277,11 +308,17 @@ mod tests {
     fn batch_has_the_last_row_of_each_key_in_the_order_of_the_keys() {
         let mut batch = Batch::default();
         for (line, key, value) in [(3, "b", "9"), (4, "a", "2"), (5, "b", "3"), (6, "c", "4")] {
-            batch.push(line, Key::from(key), Bytes::from(value), Some(Expiry::AfterMs(line)));
+            batch.push(
+                line,
+                Key::from(key),
+                Bytes::from(value),
+                ValueKind::String,
+                Some(Expiry::AfterMs(line)),
+            );
         }
         assert_eq!((batch.rows.len(), batch.first_line), (4, 3));
         let expected = [("a", "2", 4), ("b", "3", 5), ("c", "4", 6)].map(|(key, value, ms)| {
-            (Key::from(key), Bytes::from(value), Some(Expiry::AfterMs(ms)))
+            (Key::from(key), Bytes::from(value), ValueKind::String, Some(Expiry::AfterMs(ms)))
         });
         assert_eq!(batch.into_rows(), expected);
     }

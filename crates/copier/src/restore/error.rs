@@ -56,6 +56,12 @@ pub enum RestoreError {
         ClusterVersion::EXPIRY
     )]
     NeedsExpiry,
+    /// The backup has hashes, and the version of the cluster has none.
+    #[error(
+        "nothing was restored, because the backup has hashes, which need cluster version {}",
+        ClusterVersion::VALUE_OPS
+    )]
+    NeedsHashes,
     /// The cluster has refused a part of the policy.
     #[error("users or audited prefixes are missing")]
     PolicyRefused,

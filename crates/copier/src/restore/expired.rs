@@ -41,9 +41,10 @@ impl RestorePlan {
                 let begun = &spans[..spans.partition_point(|(span, _)| *span.start() <= key)];
                 if begun.last().is_some_and(|(span, at)| span.contains(&key) && deadline <= *at) {
                     rows += 1;
-                    digest.add_expiring(
+                    digest.add_typed(
                         &key[target.new.len()..],
                         &row.value,
+                        row.kind,
                         row.expires_at,
                         &mut buffer,
                     );

@@ -11,9 +11,10 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use isotherm_backup::{BackupError, Manifest, Place, Rows};
 use isotherm_client::aggregate::Digest;
-use isotherm_client::{Client, ErrorKind, ScanOptions, Write};
+use isotherm_client::values::ValueOp;
+use isotherm_client::{Action, Client, ErrorKind, ScanOptions, Write};
 use isotherm_task::blocking;
-use isotherm_types::{ClusterVersion, Key, KeyRange, Timestamp, limits};
+use isotherm_types::{ClusterVersion, Key, KeyRange, Timestamp, ValueKind, limits};
 use tokio_util::sync::CancellationToken;
 
 /// Trial writes that are in flight at once. The response to each can contain a value.
@@ -55,6 +56,8 @@ pub struct Content {
     pub digest: Digest,
     /// The earliest of their deadlines.
     pub first_deadline: Option<Timestamp>,
+    /// Whether one of them is a hash.
+    pub has_hashes: bool,
 }
 
 /// A restore whose preconditions hold. They held at the time of the check, so it should be run soon.
@@ -102,6 +105,9 @@ impl RestorePlan {
         check_writes(client, if is_admin { &target } else { &whole }, is_admin).await?;
         if content.first_deadline.is_some() {
             check_expiry(client, &target, is_admin).await?;
+        }
+        if content.has_hashes {
+            check_hashes(client, &target, is_admin).await?;
         }
         // A bound need not be the key of a row, so it can become too long although all rows fit.
         let mut bounds: Vec<Key> =
@@ -201,12 +207,36 @@ async fn check_expiry(
         return (version >= ClusterVersion::EXPIRY).then_some(()).ok_or(RestoreError::NeedsExpiry);
     }
     // Other clients may not ask for the version. This write needs the same one, and finds no row to change.
-    let absent = Key::from([&target.new[..], &rand::random::<u128>().to_be_bytes()[..]].concat());
-    client.persist(absent).await.map_err(|mut error| {
+    client.persist(absent_key(target)).await.map_err(|mut error| {
 error.message = format!("no row was changed, because the backup has rows that expire, and a trial of that failed: {error}");
 error
 })?;
     Ok(())
+}
+
+/// The same for hashes.
+async fn check_hashes(
+    client: &Client,
+    target: &Target,
+    is_admin: bool,
+) -> Result<(), RestoreError> {
+    if is_admin {
+        let version = client.admin().upgrade_status().await?.cluster_version;
+        return (version >= ClusterVersion::VALUE_OPS)
+            .then_some(())
+            .ok_or(RestoreError::NeedsHashes);
+    }
+    let trial = Action::value_op(absent_key(target), ValueOp::Persist);
+    client.execute(trial, None).await.map_err(|mut error| {
+        let why = "the backup has hashes, and a trial of that failed";
+        error.message = format!("no row was changed, because {why}: {error}");
+        error
+    })?;
+    Ok(())
+}
+
+fn absent_key(target: &Target) -> Key {
+    Key::from([&target.new[..], &rand::random::<u128>().to_be_bytes()[..]].concat())
 }
 
 /// The thread ends if the future is dropped.
@@ -237,14 +267,16 @@ fn check_rows(
             return Err(RestoreError::KeyLength(key.len()));
         }
         rows += 1;
-        sum.add_expiring(&key[target.new.len()..], &row.value, row.expires_at, &mut buffer);
+        sum.add_typed(&key[target.new.len()..], &row.value, row.kind, row.expires_at, &mut buffer);
         if target.span.contains(&key) {
             content.rows += 1;
+            content.has_hashes |= row.kind == ValueKind::Hash;
             content.bytes += (row.key.len() + row.value.len()) as u64;
             content.first_deadline = content.first_deadline.into_iter().chain(row.expires_at).min();
-            content.digest.add_expiring(
+            content.digest.add_typed(
                 &key[target.new.len()..],
                 &row.value,
+                row.kind,
                 row.expires_at,
                 &mut buffer,
             );

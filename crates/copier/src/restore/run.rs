@@ -127,7 +127,7 @@ async fn write(
             // Copies, because a small row would keep its whole block in memory.
             let (key, value) =
                 (Bytes::copy_from_slice(&row.key), Bytes::copy_from_slice(&row.value));
-            if !rows.send(StoredRow { key, value, expires_at: row.expires_at }) {
+            if !rows.send(StoredRow { key, value, kind: row.kind, expires_at: row.expires_at }) {
                 break;
             }
         }
@@ -135,7 +135,7 @@ async fn write(
     });
     let mut number = 0;
     let added = async {
-        while let Some(StoredRow { key, value, expires_at }) = queue.recv().await {
+        while let Some(StoredRow { key, value, kind, expires_at }) = queue.recv().await {
             let key = target.key(&key);
             if !target.span.contains(&key)
                 || expires_at.is_some_and(|deadline| deadline <= skip_until)
@@ -143,7 +143,7 @@ async fn write(
                 continue;
             }
             number += 1;
-            lanes.push_expiring(number, key, value, expires_at.map(Expiry::At)).await?;
+            lanes.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
             if number % 1000 == 0 {
                 on_event(Event::Progress(lanes.rows()));
             }

@@ -42,3 +42,19 @@ fn key_and_value_fields_are_selected_by_name() {
     let missing = lines_of(Jsonl, Some("c"), Some("b"), text).remove(0).unwrap_err();
     assert!(missing.1.contains("no field \"c\""), "{missing:?}");
 }
+
+#[test]
+fn malformed_hash_is_a_bad_line() {
+    let large = format!(r#"[{{"name":"a","value":"{}"}}]"#, "v".repeat(128 << 10));
+    for (fields, why) in [
+        ("[]", "no fields"),
+        (r#"{"a":"1"}"#, "must list objects"),
+        (r#"[{"name":"a"}]"#, "must list objects"),
+        (r#"[{"name":"a","value":"1"},{"name_base64":"YQ==","value":"2"}]"#, "twice"),
+        (large.as_str(), "more than 131072 bytes"),
+    ] {
+        let line = format!("{{\"key\":\"k\",\"value\":\"v\",\"hash_fields\":{fields}}}\n");
+        let lines = lines_of(Jsonl, None, None, line.as_bytes());
+        assert!(matches!(&lines[..], [Err((1, found))] if found.contains(why)), "{why}: {lines:?}");
+    }
+}

@@ -47,7 +47,7 @@ fn outcome_of(options: &Options, input: impl Read) -> (Vec<String>, String) {
     let (mut rows, mut notes) = (Vec::new(), Vec::<String>::new());
     let send = |line: Line| {
         rows.push(match line {
-            Line::Row(_, key, value) => {
+            Line::Row(_, key, value, _) => {
                 format!("{}={}", String::from_utf8_lossy(&key), String::from_utf8_lossy(&value))
             }
             Line::Bad(number, why) => format!("line {number}: {why}"),
@@ -84,7 +84,7 @@ fn lines_of(
     let mut lines = Vec::new();
     let send = |line: Line| {
         lines.push(match line {
-            Line::Row(_, k, v) => Ok(format!("{}={}", k.escape_ascii(), v.escape_ascii())),
+            Line::Row(_, k, v, _) => Ok(format!("{}={}", k.escape_ascii(), v.escape_ascii())),
             Line::Bad(number, why) => Err((number, why)),
         });
         true
