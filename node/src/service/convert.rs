@@ -56,8 +56,8 @@ pub(super) fn write_request(batch: pb::WriteBatch) -> Result<WriteRequest, Range
     }
     let id = batch.write_id();
     let mut request = WriteRequest { id, ops: Vec::with_capacity(batch.ops.len()) };
-    for op in batch.ops {
-        request.ops.push(checked_write(op)?.into());
+    for op in checked_writes(batch.ops) {
+        request.ops.push(op?.into());
     }
     if !request.is_well_formed() {
         return Err(invalid("get, check and add are allowed only in a transaction"));
@@ -95,7 +95,7 @@ pub(super) fn transaction(request: pb::Transact) -> Result<Transaction, RangeErr
     };
     check(batch.ops.len(), "operations", limits::TRANSACTION_OPS_MAX)?;
     let id = batch.write_id();
-    let ops = batch.ops.into_iter().map(checked_write).collect::<Result<Vec<_>, _>>()?;
+    let ops = checked_writes(batch.ops).collect::<Result<Vec<_>, _>>()?;
     if ops.len() > limits::TRANSACTION_KEYS_MAX {
         let keys: BTreeSet<&[u8]> = ops.iter().map(|op| &op.key()[..]).collect();
         check(keys.len(), "keys", limits::TRANSACTION_KEYS_MAX)?;
@@ -136,6 +136,21 @@ fn checked_value_op(encoded: &[u8]) -> Result<Box<ValueOp>, RangeError> {
     op.validate().map_err(invalid)?;
     op.expiry().map(checked_ttl).transpose()?;
     Ok(Box::new(op))
+}
+
+/// Fails as soon as value operations exceed the size of any request: decoded lists take far more memory than their message.
+fn checked_writes(ops: Vec<pb::WriteOp>) -> impl Iterator<Item = Result<Op, RangeError>> {
+    let (mut bytes, max) = (0_usize, limits::REQUEST_BYTES_MAX);
+    ops.into_iter().map(move |op| {
+        let op = checked_write(op)?;
+        if matches!(op, Op::Value(_)) {
+            bytes += op.size_bytes();
+        }
+        if bytes > max {
+            return Err(invalid(format!("a request has more than {max} bytes")));
+        }
+        Ok(op)
+    })
 }
 
 fn checked_write(op: pb::WriteOp) -> Result<Op, RangeError> {

@@ -168,6 +168,16 @@ fn value_operation_is_validated_and_cannot_pose_as_a_read() {
 }
 
 #[test]
+fn value_operations_beyond_the_size_of_a_request_are_not_decoded() {
+    let op = |encoded| pb::WriteOp { key: text(1), kind: Some(Kind::ValueWrite(encoded)) };
+    let append = Bytes::from(isotherm_codec::encode(&ValueOp::Append(text(VALUE_BYTES_MAX))));
+    let mut ops = vec![op(append); REQUEST_BYTES_MAX / VALUE_BYTES_MAX];
+    ops.push(op(text(3)));
+    let refused = convert::write_request(batch(ops)).unwrap_err().to_string();
+    assert!(refused.contains("more than 8388608 bytes"), "{refused}");
+}
+
+#[test]
 fn oversized_read_is_refused() {
     let point =
         |bytes| convert::point_read(pb::ReadPoint { key: text(bytes), ..Default::default() });
