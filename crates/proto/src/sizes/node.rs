@@ -2,7 +2,7 @@
 
 use super::bound::Bound::{Bytes, Cut, Items, Texts};
 use super::bound::{FieldLimit, MessageLimit};
-use super::common::{ONE_WRITE, PAGE, WORD, WRITES};
+use super::common::{ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
 use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, GATHERED_BYTES_MAX, INDEXES_MAX,
     KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX,
@@ -120,17 +120,17 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     (
         "isotherm.internal.v1.WriteOp.value_write",
-        Bytes(REQUEST_BYTES_MAX),
+        Bytes(VALUE_BYTES_MAX + OP_FRAMING),
         "node/src/service/convert.rs",
     ),
     (
         "isotherm.internal.v1.WriteOp.value_read",
-        Bytes(REQUEST_BYTES_MAX),
+        Bytes(VALUE_BYTES_MAX + OP_FRAMING),
         "node/src/service/convert.rs",
     ),
     (
         "isotherm.internal.v1.OpResult.value_result",
-        Bytes(2 * VALUE_BYTES_MAX),
+        Bytes(VALUE_BYTES_MAX + OP_FRAMING),
         "a value, or fields of a hash",
     ),
     ("isotherm.internal.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
