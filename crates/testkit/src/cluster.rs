@@ -20,6 +20,7 @@ use crate::member::Member;
 use crate::ports::PortBlock;
 use crate::power_loss_disk::{PowerLossDisk, sweep_stale_disks};
 use crate::process::{Process, ProcessSpec};
+use crate::redis::RedisClient;
 use crate::spawner::Spawner;
 
 /// Environment variable that keeps the logs and data of a cluster after the test, if set.
@@ -53,6 +54,8 @@ pub struct ClusterOptions {
     pub cut_network: bool,
     /// Gives every member a [`FakeClock`].
     pub fake_clocks: bool,
+    /// Gives every node a Redis port.
+    pub redis: bool,
     /// Directory with an authority in `ca` and an administrator in `admin`; `None`: connections are not encrypted. The
     /// default is `ISOTHERM_TEST_CERTS`.
     pub certs: Option<PathBuf>,
@@ -74,6 +77,7 @@ impl Default for ClusterOptions {
             disk_mib: None,
             cut_network: false,
             fake_clocks: false,
+            redis: false,
             certs: certificates::from_environment(),
             binary: None,
         }
@@ -92,6 +96,7 @@ pub struct ProcessCluster {
     network: Option<CutNetwork>,
     clocks: BTreeMap<Member, FakeClock>,
     ports: PortBlock,
+    redis: BTreeMap<Member, SocketAddr>,
     /// What further processes are started with.
     options: ClusterOptions,
     binary: PathBuf,
@@ -133,6 +138,7 @@ impl ProcessCluster {
             network,
             clocks: BTreeMap::new(),
             ports,
+            redis: BTreeMap::new(),
             options: options.clone(),
             binary: binary.clone(),
             forgotten: Vec::new(),
@@ -144,7 +150,7 @@ impl ProcessCluster {
         for member in members {
             let parent = cluster.data_parent(member, options)?;
             let spec = cluster.spec(member, options, &binary, &addresses, &parent);
-            cluster.processes.insert(member, Process::new(spec));
+            cluster.insert(member, spec)?;
         }
         cluster.start_all()?;
         Ok(cluster)
@@ -180,8 +186,29 @@ impl ProcessCluster {
         let options = self.options.clone();
         let parent = self.data_parent(member, &options)?;
         let spec = self.spec(member, &options, &self.binary, &addresses, &parent);
-        self.processes.insert(member, Process::new(spec));
+        self.insert(member, spec)?;
         Ok(member)
+    }
+
+    fn insert(&mut self, member: Member, mut spec: ProcessSpec) -> anyhow::Result<()> {
+        if self.options.redis && matches!(member, Member::Node(_)) {
+            let address = SocketAddr::new(spec.listen.ip(), self.ports.next_address()?.port());
+            spec.args.extend(["--redis-listen".into(), address.to_string().into()]);
+            self.redis.insert(member, address);
+        }
+        self.processes.insert(member, Process::new(spec));
+        Ok(())
+    }
+
+    /// The Redis port of `node`; panics without [`ClusterOptions::redis`].
+    pub fn redis_address(&self, node: Member) -> SocketAddr {
+        *self.redis.get(&node).expect("the node was started with a Redis port")
+    }
+
+    /// A new connection to the Redis port of `node`; panics if that fails.
+    pub async fn redis(&self, node: Member) -> RedisClient {
+        let connected = RedisClient::connect(self.redis_address(node)).await;
+        connected.unwrap_or_else(|error| panic!("the Redis port of {node}: {error}"))
     }
 
     /// `ID=HOST:PORT` of a member of the meta service, for `--join` and `meta add`.

@@ -21,6 +21,7 @@ mod packet_loss;
 mod ports;
 mod power_loss_disk;
 mod process;
+pub mod redis;
 mod skip;
 mod slow_links;
 mod spawner;
