@@ -15,7 +15,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-net", &[]),
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
     // messages follow from them.
-    ("isotherm-aggregate", &["types"]),
+    ("isotherm-aggregate", &["types", "values"]),
     // Reads rows through a trait, which the range store implements.
     ("isotherm-query", &["aggregate", "task", "types"]),
     // Aggregates that follow changes, in memory only.
@@ -23,17 +23,19 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["types"]),
     // Reads files, and does not know where the rows go.
-    ("isotherm-tables", &["types"]),
+    ("isotherm-tables", &["types", "values"]),
     // Pure functions: no clock, no thread, no network.
     ("isotherm-scheduler", &["types"]),
     ("isotherm-proto", &["types"]),
     ("isotherm-codec", &[]),
+    // Pure and deterministic, because replicas apply it.
+    ("isotherm-values", &["codec", "types"]),
     ("isotherm-storage", &["codec", "task", "types"]),
     ("isotherm-telemetry", &["net", "task", "types"]),
     ("isotherm-transport", &["net", "proto", "task", "types"]),
     ("isotherm-raft", &["codec", "storage", "task", "types"]),
     // Synchronous, so it has no tasks. Of `raft` it uses only types and their sizes.
-    ("isotherm-rangestate", &["codec", "index", "raft", "storage", "types"]),
+    ("isotherm-rangestate", &["codec", "index", "raft", "storage", "types", "values"]),
     // Needs `proto` for what stores send each other. It sends through a trait, not through the transport.
     (
         "isotherm-rangestore",
@@ -48,11 +50,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "storage",
             "task",
             "types",
+            "values",
         ],
     ),
     // The only crate that depends on both Raft and the transport.
     ("isotherm-raft-transport", &["raft", "transport", "types"]),
-    ("isotherm-client", &["aggregate", "index", "net", "task", "transport", "proto", "types"]),
+    (
+        "isotherm-client",
+        &["aggregate", "index", "net", "task", "transport", "proto", "types", "codec", "values"],
+    ),
     // Writes what the client reads into the files of a backup, in a node or in a command.
     ("isotherm-copier", &["backup", "client", "net", "task", "types"]),
     // Asks the processes directly, and works without routes.
@@ -63,6 +69,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-console", &["client", "types"]),
     // The gateway of a node is a client of its own cluster.
     ("isotherm-gateway", &["aggregate", "client", "net", "proto", "task", "transport", "types"]),
+    // Executes through the gateway, and reaches other nodes through a trait, which the node implements.
+    (
+        "isotherm-redis",
+        &["client", "codec", "gateway", "net", "task", "transport", "types", "values"],
+    ),
     (
         "isotherm-node",
         &[
@@ -87,6 +98,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "txn",
             "proto",
             "types",
+            "redis",
         ],
     ),
     (
@@ -151,6 +163,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "telemetry",
             "transport",
             "types",
+            "values",
         ],
     ),
     ("isotherm-benches", &["client", "proto", "types"]),
@@ -161,6 +174,7 @@ const EXCLUSIVE: &[(&str, &[&str])] = &[
     // A benchmark reads the files of a node directly, to compare.
     ("rocksdb", &["isotherm-storage", "isotherm-benches"]),
     ("openraft", &["isotherm-raft"]),
+    ("mlua", &["isotherm-redis"]),
     // Encodes persisted data and the partial aggregates on the wire, both after a format byte.
     ("bincode", &["isotherm-codec", "isotherm-aggregate"]),
 ];
