@@ -16,7 +16,7 @@ use isotherm_types::limits::{
     CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, ORDINARY_SETTINGS_MAX, PROTECTIONS_MAX, TOKENS_MAX,
     USERS_MAX,
 };
-use isotherm_types::{Expiry, HibernateAfter, HistoryProtection, ReadConfirm};
+use isotherm_types::{Expiry, HibernateAfter, HistoryProtection, ReadConfirm, RedisSettings};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
@@ -168,6 +168,20 @@ const DEFINITIONS: &[Definition] = &[
                clocks drift by less than 20 % and are not stopped with the machine, `quorum` asks a \
                quorum each time: for virtual machines that their host pauses.",
         apply: |_, value| value.parse::<ReadConfirm>().map(drop),
+    },
+    Definition {
+        name: RedisSettings::PREFIXES,
+        default: "",
+        help: "Prefixes of the rows of Redis databases, such as `0=cache/,1=quota/`, with %2C for a comma. Any other \
+               database N has `redis/N/`, and no prefix may begin with another. A change moves no rows, and \
+               `FLUSHDB` deletes all rows with the prefix.",
+        apply: |_, value| RedisSettings::parse(value, false).map(drop),
+    },
+    Definition {
+        name: RedisSettings::SCRIPTS,
+        default: "false",
+        help: "Whether Redis clients may run Lua scripts inside of the nodes: `true` or `false`.",
+        apply: |_, value| boolean(value).map(drop),
     },
     Definition {
         name: REPLICA_COUNT,
@@ -531,6 +545,17 @@ mod tests {
         assert!(long.contains("at most 256 bytes"), "{long}");
         assert!(refused("n".repeat(TEXT_MAX), "1s".to_owned()).contains("there is no setting"));
         assert!(refused("n".repeat(TEXT_MAX + 1), "1s".to_owned()).contains("at most 256 bytes"));
+    }
+
+    #[test]
+    fn redis_settings_are_checked_and_change_only_after_the_upgrade() {
+        for (name, good, bad) in
+            [("redis.prefixes", "0=a/", "0=redis/"), ("redis.scripts", "true", "on")]
+        {
+            assert!(check(name, good).is_ok() && check(name, bad).is_err(), "{name}");
+            let set = crate::state::Command::SetSetting { name: name.into(), value: good.into() };
+            assert_eq!(set.since(), isotherm_types::ClusterVersion::VALUE_OPS);
+        }
     }
 
     #[test]

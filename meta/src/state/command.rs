@@ -10,7 +10,7 @@ use super::replica_count::REPLICA_COUNT;
 use isotherm_codec as codec;
 use isotherm_types::{
     ClusterId, ClusterVersion, Expiry, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
-    RangeDescriptor, RangeId, Timestamp,
+    RangeDescriptor, RangeId, RedisSettings, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -127,6 +127,11 @@ impl Command {
             Self::SetSetting { name, .. } if name == REPLICA_COUNT => ClusterVersion::REPLICA_COUNT,
             Self::SetSetting { name, .. } if name == Expiry::IN_USE_SETTING => {
                 ClusterVersion::EXPIRY
+            }
+            Self::SetSetting { name, .. }
+                if name == RedisSettings::PREFIXES || name == RedisSettings::SCRIPTS =>
+            {
+                ClusterVersion::VALUE_OPS
             }
             Self::Found { .. }
             | Self::Bootstrap { .. }
