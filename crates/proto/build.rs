@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "isotherm/internal/v1/meta.proto",
         "isotherm/internal/v1/process.proto",
         "isotherm/internal/v1/raft.proto",
+        "isotherm/internal/v1/redis.proto",
         "isotherm/internal/v1/store.proto",
     ];
     let descriptors = protox::compile(files, ["proto"])?;

@@ -30,6 +30,9 @@ pub struct NodeConfig {
     /// Address of the HTTP server (health and metrics); by default the gRPC port plus 1000.
     #[serde(default)]
     pub http: Option<SocketAddr>,
+    /// Address for Redis clients; by default there is none.
+    #[serde(default)]
+    pub redis_listen: Option<SocketAddr>,
     /// `host:port` under which nodes, the meta service and clients connect to this node; by default `listen`.
     #[serde(default)]
     pub advertise: Option<String>,
@@ -218,6 +221,7 @@ mod tests {
         NodeConfig {
             listen: listen.parse().unwrap(),
             http: None,
+            redis_listen: None,
             advertise: advertise.map(str::to_owned),
             data_dir: "data".into(),
             meta: vec!["127.0.0.1:7001".to_owned()],

@@ -19,6 +19,16 @@ pub enum NodeError {
         /// Error of the operating system.
         source: io::Error,
     },
+    /// The same for the Redis port.
+    #[error(
+        "cannot listen on {address}: {source}; give --redis-listen a free port of this machine"
+    )]
+    BindRedis {
+        /// Address from the configuration.
+        address: SocketAddr,
+        /// Error of the operating system.
+        source: io::Error,
+    },
     /// The data directory cannot be used.
     #[error("cannot open the data directory: {0}")]
     Storage(#[from] StorageError),

@@ -8,6 +8,7 @@ use crate::disk::Disk;
 use crate::high_water::HighWaterRecord;
 use crate::loads::{Loads, Measured};
 use crate::policy::PolicyRecord;
+use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::witness::Witness;
@@ -56,6 +57,7 @@ pub struct Heartbeat {
     pub log: Arc<RocksLog>,
     pub meta: Arc<MetaLink>,
     pub peers: Peers,
+    pub redis: Arc<FrontEnd>,
     pub disk: Arc<Disk>,
     pub state: Arc<HeartbeatState>,
 }
@@ -234,6 +236,7 @@ impl Heartbeat {
         self.peers.keep_only(&response.nodes.iter().map(|node| NodeId(node.id)).collect());
         self.apply_settings(&response.settings, catalog);
         self.store.set_cluster_version(version);
+        self.redis.learn(&response.settings, self.store.cluster_version());
     }
 
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.

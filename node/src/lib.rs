@@ -16,6 +16,7 @@
 //! | `witness` | what the node keeps for a recovery of the meta service |
 //! | `disk` | the free-space watermarks |
 //! | `damage` | damaged data directories |
+//! | `redis` | the Redis port, and what its front end needs from the node |
 //! | `service` | the RPCs: range services for clients that route, `isotherm.v1` for all others |
 
 mod catalog;
@@ -34,6 +35,7 @@ mod meta_members;
 mod metrics;
 mod oracle;
 mod policy;
+mod redis;
 mod registration;
 mod reports;
 mod run;

@@ -12,6 +12,11 @@ pub struct FileLimit(u64);
 const FILES_WITHOUT_LIMIT: u64 = 1 << 20;
 const CONNECTIONS_MIN: u64 = 64;
 const CONNECTIONS_MAX: u64 = 16 << 10;
+const REDIS_CONNECTIONS_MAX: u64 = 64 << 10;
+/// The most tables that the data engine keeps open.
+const TABLE_FILES_MAX: u64 = 4096;
+/// For the log engine, HTTP clients and outgoing connections, 256 each.
+const OTHER_FILES: u64 = 768;
 
 impl FileLimit {
     /// The current limit.
@@ -23,6 +28,14 @@ impl FileLimit {
     /// them, and the process also opens connections itself.
     pub fn connections_max(self) -> usize {
         (self.0 / 4).clamp(CONNECTIONS_MIN, CONNECTIONS_MAX) as usize
+    }
+
+    /// Maximum number of connections to the Redis port: the files that are left when the databases and the gRPC server
+    /// use all of theirs. So Redis clients cannot lock out other nodes.
+    pub fn redis_connections_max(self) -> usize {
+        let reserved =
+            TABLE_FILES_MAX.min(self.0 / 2) + self.connections_max() as u64 + OTHER_FILES;
+        self.0.saturating_sub(reserved).clamp(CONNECTIONS_MIN, REDIS_CONNECTIONS_MAX) as usize
     }
 }
 
@@ -103,6 +116,15 @@ fn cpu_seconds() -> Option<f64> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn redis_clients_get_the_files_that_tables_and_peers_leave() {
+        for (files, clients) in
+            [(1024, 64), (4096, 256), (20_000, 10_136), (65_536, 44_288), (1 << 20, 65_536)]
+        {
+            assert_eq!(FileLimit(files).redis_connections_max(), clients, "{files} files");
+        }
+    }
 
     #[test]
     fn file_limit_is_raised_to_the_maximum() {

@@ -11,6 +11,7 @@ use crate::heartbeat::Heartbeat;
 use crate::log_check::record_start;
 use crate::oracle::Oracle;
 use crate::policy::PolicyRecord;
+use crate::redis::Port;
 use crate::registration::{NodeStart, Registrar, Registration};
 use isotherm_raft_transport::Outbox;
 use isotherm_rangestore::{Store, StoreOptions};
@@ -28,6 +29,7 @@ const PEERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node that responds "starting" to the requests of others.
 pub struct Listening {
     pub server: Server,
+    pub redis: Option<Port>,
     pub registrar: Registrar,
     pub start: NodeStart,
     pub process: Process,
@@ -81,13 +83,20 @@ impl Listening {
             log: log.clone(),
             meta: meta.clone(),
             peers: services.peers.clone(),
+            redis: services.redis.clone(),
             disk,
             state: health.state.clone(),
         };
         let reporting = report(heartbeat, self.registrar, registered, servers.clone());
         // Not `until`: the task may end early, when the meta service refuses the node.
         let reporting = tokio::spawn(guarded("heartbeats", reporting));
-        Ok(Running { reporting, store, server: self.server, process: self.process })
+        Ok(Running {
+            reporting,
+            store,
+            server: self.server,
+            redis: self.redis,
+            process: self.process,
+        })
     }
 }
 

@@ -29,6 +29,7 @@ pub struct Opened {
     http_address: String,
     grpc: Listener,
     grpc_address: SocketAddr,
+    redis: Option<Listener>,
 }
 
 impl Opened {
@@ -38,6 +39,9 @@ impl Opened {
         crate::metrics::register();
         let (grpc, grpc_address) = listen(config.listen)?;
         let (http, http_address) = listen(config.http_addr())?;
+        let bind_redis =
+            |address| bind(address).map_err(|source| NodeError::BindRedis { address, source });
+        let redis = config.redis_listen.map(bind_redis).transpose()?;
         let dir = {
             let path = config.data_dir.clone();
             Arc::new(blocking(move || DataDir::open(path, "node")).await??)
@@ -62,7 +66,7 @@ impl Opened {
         let log = log.map_err(|error| damage::mark_if_damage(&dir, error))?;
         let http_address = config.http_address(http_address, &address);
         let process = Process { notifier, servers, health, address, meta, log, dir, config };
-        Ok(Self { process, http_address, grpc, grpc_address })
+        Ok(Self { process, http_address, grpc, grpc_address, redis })
     }
 
     /// Registers the node at the meta service, or continues with the registration of the last start. Returns
@@ -109,7 +113,13 @@ impl Opened {
             faults = build_info().faults,
             "node started"
         );
-        Ok(Some(Registered { registrar, start, process: self.process, grpc: self.grpc }))
+        Ok(Some(Registered {
+            registrar,
+            start,
+            process: self.process,
+            grpc: self.grpc,
+            redis: self.redis,
+        }))
     }
 }
 

@@ -5,6 +5,7 @@ use super::process::Process;
 use super::server::Server;
 use super::services::Services;
 use crate::NodeError;
+use crate::redis::Port;
 use crate::registration::{NodeStart, Registrar};
 use isotherm_transport::Listener;
 
@@ -15,6 +16,7 @@ pub struct Registered {
     pub start: NodeStart,
     pub process: Process,
     pub grpc: Listener,
+    pub redis: Option<Listener>,
 }
 
 impl Registered {
@@ -22,8 +24,9 @@ impl Registered {
     pub fn listen(self) -> Result<Listening, NodeError> {
         let (services, routes) = Services::new(&self.process, &self.start, &self.registrar)?;
         let stop = self.process.servers.clone();
+        let redis = self.redis.map(|listener| Port::start(services.redis.clone(), listener, &stop));
         let server = Server::start(self.grpc, services, routes, stop);
         let Self { registrar, start, process, .. } = self;
-        Ok(Listening { server, registrar, start, process })
+        Ok(Listening { server, redis, registrar, start, process })
     }
 }

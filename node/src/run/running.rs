@@ -5,6 +5,7 @@ use super::process::Process;
 use super::server::Server;
 use crate::NodeError;
 use crate::damage;
+use crate::redis::Port;
 use isotherm_rangestore::Store;
 use isotherm_storage::{LogEngine, RocksLog};
 use isotherm_transport::exclusion_of;
@@ -23,6 +24,7 @@ pub struct Running {
     pub reporting: JoinHandle<Result<(), NodeError>>,
     pub store: Arc<Store>,
     pub server: Server,
+    pub redis: Option<Port>,
     pub process: Process,
 }
 
@@ -75,6 +77,10 @@ impl Running {
         }
         let left = self.store.admin().transfer_all_away(TRANSFER_TIMEOUT).await;
         tracing::info!(leaderships_left = left, "stopping");
+        // While the replicas and the coordinator of transactions still run.
+        if let Some(port) = self.redis {
+            port.drain().await;
+        }
         close(&self.process.servers, self.store, self.process.log).await?;
         // Ends the notifier, which reports the stop to the service manager.
         stop.cancel();

@@ -5,6 +5,7 @@ use super::process::Process;
 use crate::NodeError;
 use crate::exclusions::Exclusions;
 use crate::oracle::Oracle;
+use crate::redis::FrontEnd;
 use crate::registration::{NodeStart, Registrar, Registration};
 use crate::service::{
     MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, Transactions, WitnessRpc,
@@ -47,6 +48,7 @@ const SERVICES: &[&str] = &[
 pub struct Services {
     pub peers: Peers,
     pub incarnations: Incarnations,
+    pub redis: Arc<FrontEnd>,
     /// Receives the messages of replicas on other nodes.
     inbox: Inbox,
     range_rpc: RangeRpc,
@@ -78,8 +80,7 @@ impl Services {
             incarnations.learn(peer.node, peer.incarnation);
         }
         let (inbox, range_rpc) = (Inbox::default(), RangeRpc::default());
-        let client = connect_client(process, start)?;
-        client.embed_in(Arc::new(Loopback::new(identity.node, &range_rpc, stop.clone())));
+        let client = connect_client(process, start, &range_rpc, ClientOptions::default().timeout)?;
         let raft = raft_server(
             Arc::new(inbox.clone()),
             cluster,
@@ -109,8 +110,15 @@ impl Services {
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
         let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
         let routes = routes.add_service(SurvivorRpc::server(&range_rpc, exclusions));
+        let redis_client = connect_client(process, start, &range_rpc, isotherm_redis::TIMEOUT)?;
+        let redis =
+            FrontEnd::new(identity, redis_client, peers.clone(), memory.clone(), stream_idle);
+        let routes = routes.add_service(crate::redis::service(redis.clone()));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
-        Ok((Self { peers, incarnations, inbox, range_rpc, client, memory, stream_idle }, routes))
+        Ok((
+            Self { peers, incarnations, redis, inbox, range_rpc, client, memory, stream_idle },
+            routes,
+        ))
     }
 
     /// From now on requests reach the replicas in `store`. `registered`: see [`Ready::registered`].
@@ -149,15 +157,21 @@ impl Services {
     }
 }
 
-/// The client inside of this node.
-fn connect_client(process: &Process, start: &NodeStart) -> Result<Client, NodeError> {
+/// A client inside of this node.
+fn connect_client(
+    process: &Process,
+    start: &NodeStart,
+    range_rpc: &RangeRpc,
+    timeout: Duration,
+) -> Result<Client, NodeError> {
     let identity = start.registration.identity;
     let meta = process.config.meta.clone();
-    let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() });
+    let client = Client::connect(ClientOptions { meta, timeout, ..ClientOptions::default() });
     let client = client.map_err(|e| NodeError::Config(e.to_string()))?;
     client.pin(identity.cluster);
     client.learn_node(identity.node, &process.address);
     start.peers.iter().for_each(|peer| client.learn_node(peer.node, &peer.address));
+    client.embed_in(Arc::new(Loopback::new(identity.node, range_rpc, process.servers.clone())));
     Ok(client)
 }
 

@@ -1,0 +1,79 @@
+//! The Redis server of this node, which exists only once the settings of the cluster are known.
+
+use super::host::{Learned, NodeHost};
+use isotherm_client::Client;
+use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_redis::RedisServer;
+use isotherm_storage::Identity;
+use isotherm_transport::Peers;
+use isotherm_types::{ClusterVersion, RedisSettings};
+use parking_lot::RwLock;
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::SetOnce;
+
+/// What the port, the service for other nodes and the heartbeats share.
+pub struct FrontEnd {
+    pub(super) identity: Identity,
+    client: Client,
+    peers: Peers,
+    memory: RequestMemory,
+    stream_idle: Duration,
+    /// Not stored on disk: the prefixes may change while the node is down, and old ones lead to the wrong rows.
+    learned: SetOnce<Arc<RwLock<Learned>>>,
+    /// Created at its first use, so that a cluster without Redis clients does not pay for it.
+    server: OnceLock<RedisServer>,
+}
+
+impl FrontEnd {
+    /// `client` must have the timeout of Redis commands.
+    pub fn new(
+        identity: Identity,
+        client: Client,
+        peers: Peers,
+        memory: RequestMemory,
+        stream_idle: Duration,
+    ) -> Arc<Self> {
+        let (learned, server) = (SetOnce::new(), OnceLock::new());
+        Arc::new(Self { identity, client, peers, memory, stream_idle, learned, server })
+    }
+
+    /// Applies the response to a heartbeat. Prefixes that this version cannot parse are ignored.
+    pub fn learn(&self, settings: &HashMap<String, String>, version: ClusterVersion) {
+        // A meta service that lacks these settings is of a cluster version that allows no commands on data.
+        let prefixes = settings.get(RedisSettings::PREFIXES).map_or("", String::as_str);
+        let scripts = settings.get(RedisSettings::SCRIPTS).is_some_and(|value| value == "true");
+        let Ok(settings) = RedisSettings::parse(prefixes, scripts) else { return };
+        let learned = Learned { settings: Arc::new(settings), version };
+        match self.learned.get() {
+            Some(known) => *known.write() = learned,
+            None => {
+                let _ = self.learned.set(Arc::new(RwLock::new(learned)));
+            }
+        }
+    }
+
+    /// The server; `None` until the settings are known.
+    pub(super) fn server(&self) -> Option<&RedisServer> {
+        self.learned.get().map(|learned| self.server_with(learned))
+    }
+
+    /// Waits until the settings are known.
+    pub(super) async fn wait_for_server(&self) -> &RedisServer {
+        self.server_with(self.learned.wait().await)
+    }
+
+    fn server_with(&self, learned: &Arc<RwLock<Learned>>) -> &RedisServer {
+        self.server.get_or_init(|| {
+            let host = NodeHost::new(
+                self.identity,
+                self.client.clone(),
+                self.peers.clone(),
+                learned.clone(),
+            );
+            let gateway = Gateway::new(self.client.clone(), self.stream_idle);
+            RedisServer::new(gateway, self.memory.clone(), Arc::new(host))
+        })
+    }
+}

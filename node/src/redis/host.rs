@@ -1,0 +1,161 @@
+//! What the Redis front end gets from this node: settings, leaders, and calls to other nodes.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use isotherm_client::Client;
+use isotherm_proto::internal::RedisCall;
+use isotherm_proto::internal::redis_service_client::RedisServiceClient;
+use isotherm_proto::sizes::REDIS_BODY_BYTES_MAX;
+use isotherm_redis::{CallError, Host, Topic};
+use isotherm_storage::Identity;
+use isotherm_transport::{Channel, Peers, channel, status_text};
+use isotherm_types::{ClusterVersion, NodeId, RedisSettings, limits};
+use parking_lot::{Mutex, RwLock};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tonic::{Code, ConnectError, Status};
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+/// Shortest interval between two reads that only check who leads a range.
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What the response to the last heartbeat has said.
+pub struct Learned {
+    pub settings: Arc<RedisSettings>,
+    pub version: ClusterVersion,
+}
+
+/// This node as its Redis front end sees it.
+pub struct NodeHost {
+    identity: Identity,
+    client: Client,
+    peers: Peers,
+    learned: Arc<RwLock<Learned>>,
+    /// By address.
+    channels: Mutex<BTreeMap<String, Channel>>,
+    probed_at: Mutex<Instant>,
+}
+
+impl NodeHost {
+    pub fn new(
+        identity: Identity,
+        client: Client,
+        peers: Peers,
+        learned: Arc<RwLock<Learned>>,
+    ) -> Self {
+        Self {
+            identity,
+            client,
+            peers,
+            learned,
+            channels: Mutex::default(),
+            probed_at: Mutex::new(Instant::now()),
+        }
+    }
+
+    fn channel_to(&self, node: NodeId) -> Result<Channel, String> {
+        let known = self.peers.addresses();
+        let found = known.iter().find(|(id, _)| *id == node);
+        let (_, address) = found.ok_or_else(|| format!("node {node} is unknown"))?;
+        let mut channels = self.channels.lock();
+        if let Some(open) = channels.get(address) {
+            return Ok(open.clone());
+        }
+        channels.retain(|used, _| known.iter().any(|(_, current)| current == used));
+        let opened = channel(address).map_err(|e| e.to_string())?;
+        channels.insert(address.clone(), opened.clone());
+        Ok(opened)
+    }
+
+    /// The client learns of a new leader only from its own requests, and a node that forwards all scripts makes none.
+    fn probe_if_due(&self, key: &[u8]) {
+        let mut probed_at = self.probed_at.lock();
+        if probed_at.elapsed() >= PROBE_INTERVAL {
+            *probed_at = Instant::now();
+            let (client, key) = (self.client.clone(), Bytes::copy_from_slice(key));
+            tokio::spawn(async move {
+                let _ = client.get(key).await;
+            });
+        }
+    }
+}
+
+impl Host for NodeHost {
+    fn id(&self) -> NodeId {
+        self.identity.node
+    }
+
+    fn cluster_version(&self) -> ClusterVersion {
+        self.learned.read().version
+    }
+
+    fn settings(&self) -> Arc<RedisSettings> {
+        self.learned.read().settings.clone()
+    }
+
+    fn leader_of<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Option<NodeId>> {
+        self.probe_if_due(key);
+        Box::pin(self.client.last_leader_of(key, LOOKUP_TIMEOUT))
+    }
+
+    fn call(
+        &self,
+        node: NodeId,
+        topic: Topic,
+        body: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            if body.len() > REDIS_BODY_BYTES_MAX {
+                return Err(CallError::NotSent(
+                    "the request is too large to be forwarded".to_owned(),
+                ));
+            }
+            let channel = self.channel_to(node).map_err(CallError::NotSent)?;
+            let mut peer = RedisServiceClient::new(channel)
+                .max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
+            let call =
+                RedisCall { cluster_id: self.identity.cluster.get(), node_id: node.get(), body };
+            let answered = match topic {
+                Topic::Cursor => tokio::time::timeout(timeout, peer.find_cursor(call)).await,
+                Topic::Script => tokio::time::timeout(timeout, peer.run_script(call)).await,
+            };
+            match answered {
+                Ok(Ok(answer)) => Ok(answer.into_inner().body),
+                Ok(Err(status)) if was_not_run(&status) => {
+                    Err(CallError::NotSent(status_text(&status)))
+                }
+                Ok(Err(status)) => Err(CallError::Unknown(status_text(&status))),
+                Err(_) => Err(CallError::Unknown(format!("node {node} did not respond in time"))),
+            }
+        })
+    }
+}
+
+/// Whether a call has certainly had no effect. `Unavailable` alone does not prove it: a broken connection has this code, too.
+fn was_not_run(status: &Status) -> bool {
+    let mut causes = std::iter::successors(status.source(), |&cause| cause.source());
+    matches!(status.code(), Code::FailedPrecondition | Code::Unimplemented)
+        || causes.any(|cause| cause.is::<ConnectError>())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_refused_call_or_connection_counts_as_not_run() {
+        // Bound, so that no other test gets the port, but not listening.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let closed = channel(&socket.local_addr().unwrap().to_string()).unwrap();
+        let status =
+            RedisServiceClient::new(closed).run_script(RedisCall::default()).await.unwrap_err();
+        assert!(was_not_run(&status), "{status:?}");
+        assert!(was_not_run(&Status::failed_precondition("starting")));
+        assert!(!was_not_run(&Status::unavailable("connection reset")));
+    }
+}

@@ -1,0 +1,45 @@
+//! Answers the Redis front ends of other nodes.
+
+use super::front_end::FrontEnd;
+use isotherm_proto::internal::redis_service_server::{RedisService, RedisServiceServer};
+use isotherm_proto::internal::{RedisAnswer, RedisCall};
+use isotherm_proto::sizes::REDIS_BODY_BYTES_MAX;
+use isotherm_redis::Topic;
+use isotherm_types::limits;
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+/// The service of this node.
+pub fn service(front_end: Arc<FrontEnd>) -> RedisServiceServer<RedisRpc> {
+    RedisServiceServer::new(RedisRpc(front_end))
+        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+}
+
+pub struct RedisRpc(Arc<FrontEnd>);
+
+impl RedisRpc {
+    async fn answer(&self, topic: Topic, call: RedisCall) -> Result<Response<RedisAnswer>, Status> {
+        let own = self.0.identity;
+        if (call.cluster_id, call.node_id) != (own.cluster.get(), own.node.get()) {
+            return Err(Status::failed_precondition("another node has this address now"));
+        }
+        let server =
+            self.0.server().ok_or_else(|| Status::failed_precondition("this node is starting"))?;
+        let body = server.answer(topic, call.body).await;
+        if body.len() > REDIS_BODY_BYTES_MAX {
+            return Err(Status::out_of_range("the reply is too large to be forwarded"));
+        }
+        Ok(Response::new(RedisAnswer { body }))
+    }
+}
+
+#[tonic::async_trait]
+impl RedisService for RedisRpc {
+    async fn find_cursor(&self, call: Request<RedisCall>) -> Result<Response<RedisAnswer>, Status> {
+        self.answer(Topic::Cursor, call.into_inner()).await
+    }
+
+    async fn run_script(&self, call: Request<RedisCall>) -> Result<Response<RedisAnswer>, Status> {
+        self.answer(Topic::Script, call.into_inner()).await
+    }
+}
