@@ -10,13 +10,14 @@ use clap::{Arg, ArgAction, Command};
 use std::ffi::{OsStr, OsString};
 
 /// Variables that are valid for a single process only. `up` does not pass them to the processes it starts.
-pub const PROCESS_VARIABLES: [&str; 10] = [
+pub const PROCESS_VARIABLES: [&str; 11] = [
     "ISOTHERM_AUDIT_DIR",
     "ISOTHERM_CONFIG",
     "ISOTHERM_CERTS",
     "ISOTHERM_ID",
     "ISOTHERM_LISTEN",
     "ISOTHERM_HTTP",
+    "ISOTHERM_REDIS_LISTEN",
     "ISOTHERM_ADVERTISE",
     "ISOTHERM_DATA_DIR",
     "ISOTHERM_CLEAR_DAMAGE",

@@ -41,6 +41,10 @@ pub struct Up {
     /// DIR/certs/admin
     #[arg(long)]
     pub secure: bool,
+    /// Give each node a port for Redis clients; with up to ten nodes they begin 20 above --base-port. A stopped cluster
+    /// can get them later, and keeps them
+    #[arg(long)]
+    pub redis: bool,
     /// Return when the cluster is ready, and leave it running
     #[arg(long)]
     pub detach: bool,

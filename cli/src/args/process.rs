@@ -108,7 +108,7 @@ pub struct NodeCommand {
     #[command(subcommand)]
     pub command: Option<NodeAdmin>,
     #[command(flatten)]
-    pub run: Node,
+    pub run: Box<Node>,
 }
 
 /// `node --listen …`
@@ -117,6 +117,9 @@ pub struct Node {
     /// Address to listen on
     #[arg(long, env = "ISOTHERM_LISTEN", default_value = "127.0.0.1:7410")]
     pub listen: SocketAddr,
+    /// Address to listen on for Redis clients, such as 127.0.0.1:7420; without it the node has no Redis port
+    #[arg(long, env = "ISOTHERM_REDIS_LISTEN")]
+    pub redis_listen: Option<SocketAddr>,
     /// Address of the HTTP server for health and metrics [default: the port of --listen + 1000]
     #[arg(long, env = "ISOTHERM_HTTP")]
     pub http: Option<SocketAddr>,

@@ -174,7 +174,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         },
         Command::Node(node) => match node.command {
             Some(command) => node::run(global, command).await,
-            None => process::node(global, node.run).await,
+            None => process::node(global, *node.run).await,
         },
         Command::Put { key, value, file, ttl, trace } => {
             data::put(global, &key, value.as_deref(), file.as_deref(), ttl, trace).await

@@ -31,8 +31,7 @@ fn start_logs(global: &Global) -> Result<(), Failure> {
 /// Prepares a server that listens at these addresses: without certificates only this machine may reach them.
 fn prepare(
     global: &Global,
-    listen: SocketAddr,
-    http: Option<SocketAddr>,
+    addresses: &[Option<SocketAddr>],
     is_insecure: bool,
 ) -> Result<(), Failure> {
     if global.certs.is_some() {
@@ -42,8 +41,7 @@ fn prepare(
             return Err(Failure::usage(why));
         }
     } else if !is_insecure
-        && let Some(address) =
-            [Some(listen), http].into_iter().flatten().find(|a| !a.ip().is_loopback())
+        && let Some(address) = addresses.iter().flatten().find(|a| !a.ip().is_loopback())
     {
         let why = format!(
             "without certificates, every machine that reaches {address} can read and change all data: create some with \
@@ -98,7 +96,7 @@ async fn serve<F: Future>(
 
 pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
     let data_dir = args.data_dir.ok_or_else(|| Failure::usage("--data-dir is missing"))?;
-    prepare(global, args.listen, args.http, args.security.insecure)?;
+    prepare(global, &[Some(args.listen), args.http], args.security.insecure)?;
     let own = args.advertise.clone().unwrap_or_else(|| args.listen.to_string());
     let peers =
         if args.join.is_empty() { vec![(args.id, own.clone())] } else { members(&args.join)? };
@@ -152,7 +150,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
             "the data directory is missing: isotherm node --data-dir DIR (see isotherm node --help)",
         ));
     };
-    prepare(global, args.listen, args.http, args.security.insecure)?;
+    prepare(global, &[Some(args.listen), args.http, args.redis_listen], args.security.insecure)?;
     let limit = args.memory_bytes.or_else(available_memory);
     let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
     let tuning = NodeTuning {
@@ -184,6 +182,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     let own = args.advertise.clone().unwrap_or_else(|| args.listen.to_string());
     let config = NodeConfig {
         listen: args.listen,
+        redis_listen: args.redis_listen,
         http: args.http,
         advertise: args.advertise,
         data_dir: data_dir.clone(),

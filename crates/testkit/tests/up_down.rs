@@ -2,6 +2,7 @@
 //! flags than the first time, and on ports of another cluster.
 
 use fastrand::Rng;
+use isotherm_testkit::redis::RedisClient;
 use isotherm_testkit::{PortBlock, isotherm_command};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
@@ -463,4 +464,27 @@ fn up_after_a_long_downtime_names_the_command_that_lets_rows_expire() {
     let ended = up.wait();
     assert_eq!(ended.code, Some(0), "{ended:?}");
     ok("get k");
+}
+
+#[tokio::test]
+async fn redis_port_is_added_to_a_stopped_cluster_and_kept() {
+    let sandbox = Sandbox::new();
+    let address = format!("127.0.0.1:{}", sandbox.base_port + 20);
+    let turn_on = || sandbox.run_up("a", &["--detach", "--redis"]);
+    assert!(sandbox.expect_up("a", 2)["redis"].is_null());
+    fails(&turn_on(), 5, "isotherm down");
+    sandbox.expect_down("a");
+    let holder = std::net::TcpListener::bind(&address).unwrap();
+    fails(&turn_on(), 5, &address);
+    drop(holder);
+    let ended = turn_on();
+    assert!(ended.code == Some(0) && ended.out.contains(&address), "{ended:?}");
+    sandbox.expect_down("a");
+
+    assert_eq!(sandbox.expect_up("a", 2)["redis"][0], address);
+    let stored = fs::read(sandbox.dir("a").join("cluster.json")).unwrap();
+    assert_eq!(serde_json::from_slice::<Value>(&stored).unwrap()["nodes"][0]["redis"], address);
+    let plain = isotherm_net::Credentials::plain();
+    let mut client = RedisClient::connect_as(address.parse().unwrap(), &plain).await.unwrap();
+    assert_eq!(client.run("PING").await.text(), "PONG");
 }

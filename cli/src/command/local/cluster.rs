@@ -84,6 +84,7 @@ impl Cluster {
                 id,
                 address,
                 http: format!("127.0.0.1:{}", port + HTTP_PORT_OFFSET),
+                redis: None,
                 pid: 0,
                 log: dir.join(format!("{kind}-{id}.log")),
                 data_dir,
@@ -188,7 +189,7 @@ impl Cluster {
     }
 
     /// A parameter that the cluster was created with, from the command line of the first meta member.
-    fn initial_value(&self, flag: &str) -> Option<usize> {
+    pub fn initial_value(&self, flag: &str) -> Option<usize> {
         self.meta.first()?.argument(flag)?.parse().ok()
     }
 
@@ -322,6 +323,7 @@ mod tests {
             ranges: None,
             replicas: None,
             secure: false,
+            redis: false,
             detach: false,
         };
         let mut cluster = Cluster::plan(&up(3, 9000), dir, "info").unwrap();
@@ -342,6 +344,7 @@ mod tests {
             id: u64::MAX,
             address: "127.0.0.1:65535".to_owned(),
             http: "127.0.0.1:65535".to_owned(),
+            redis: Some("127.0.0.1:65535".to_owned()),
             pid: u32::MAX,
             data_dir: path.clone().into(),
             log: path.clone().into(),

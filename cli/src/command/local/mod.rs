@@ -10,6 +10,7 @@ mod cluster;
 mod lock;
 mod ports;
 mod process;
+mod redis;
 mod start;
 mod without_meta;
 
@@ -57,6 +58,7 @@ pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
     };
     let certs = certs::prepare(&dir, &cluster, args.secure)?;
     cluster.find_running();
+    redis::assign_ports(&mut cluster, args.redis)?;
     if let Some(filter) = &global.log {
         cluster.set_log_filter(filter);
     }
@@ -107,6 +109,7 @@ fn print_ready(
     // With certificates `isotherm console` shows it.
     let http = cluster.wanted().next().map(|member| format!("http://{}", member.http));
     let console = http.filter(|_| certs.is_none());
+    let redis: Vec<_> = cluster.nodes.iter().filter_map(|node| node.redis.as_deref()).collect();
     match global.plain() {
         Format::Json => {
             let mut ready = json!({
@@ -121,15 +124,19 @@ fn print_ready(
             if let Some(certs) = certs {
                 ready["certs"] = json!(certs);
             }
+            if !redis.is_empty() {
+                ready["redis"] = json!(redis);
+            }
             output::json(&ready)
         }
         Format::Table => output::line(&format!(
-            "ready: {}, {} meta, {started} started; --meta {}{}{}; data in {}",
+            "ready: {}, {} meta, {started} started; --meta {}{}{}{}; data in {}",
             output::count(cluster.nodes.len(), "node"),
             meta.len(),
             meta.join(","),
             certs.map_or(String::new(), |certs| format!(" --certs {}", certs.display())),
             console.map_or(String::new(), |address| format!("; console {address}")),
+            if redis.is_empty() { String::new() } else { format!("; redis {}", redis.join(",")) },
             dir.display()
         )),
     }
@@ -139,7 +146,7 @@ fn print_ready(
 /// instead of this cluster.
 fn check_ports(cluster: &Cluster) -> Result<(), Failure> {
     let wanted = cluster.wanted().filter(|process| !process.is_running());
-    let mut wanted = wanted.flat_map(|process| [&process.address, &process.http]);
+    let mut wanted = wanted.flat_map(Process::addresses);
     let Some(taken) = wanted.find(|address| ports::is_taken(address)) else { return Ok(()) };
     let owner = ports::owner(taken).unwrap_or_else(|| "another process".to_owned());
     let why = format!(

@@ -26,6 +26,9 @@ pub struct Process {
     pub id: u64,
     pub address: String,
     pub http: String,
+    /// The address for Redis clients, if it is a node that has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis: Option<String>,
     /// 0 if the process was stopped or not started yet.
     pub pid: u32,
     pub data_dir: PathBuf,
@@ -50,6 +53,11 @@ pub fn by_arguments() -> HashMap<Arguments, u32> {
 }
 
 impl Process {
+    /// All addresses at which it listens.
+    pub fn addresses(&self) -> impl Iterator<Item = &String> {
+        [&self.address, &self.http].into_iter().chain(&self.redis)
+    }
+
     /// Whether it is a member that was removed from the meta service.
     pub fn is_removed(&self) -> bool {
         isotherm_meta::successors_of_removed(&self.data_dir).is_some()
