@@ -2,7 +2,7 @@
 #   docker compose -f deploy/compose.yaml up --detach
 #   docker compose -f deploy/compose.yaml run --rm cli status
 # The command and the Rust client connect to every process by its name, so they run inside of this network. Other gRPC
-# clients on the host use 127.0.0.1:7410.
+# clients on the host use 127.0.0.1:7410, and Redis clients 127.0.0.1:7420.
 x-process: &process
   image: isotherm
   pull_policy: never
@@ -32,17 +32,17 @@ services:
     volumes: ["meta-3:/data"]
   node-1:
     <<: *process
-    command: node --listen 0.0.0.0:7410 --advertise node-1:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
-    # gRPC, and HTTP with the console.
-    ports: ["127.0.0.1:7410:7410", "127.0.0.1:8410:8410"]
+    command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-1:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    # gRPC, HTTP with the console, and Redis, for which 6379 may be taken on the host.
+    ports: ["127.0.0.1:7410:7410", "127.0.0.1:8410:8410", "127.0.0.1:7420:6379"]
     volumes: ["node-1:/data"]
   node-2:
     <<: *process
-    command: node --listen 0.0.0.0:7410 --advertise node-2:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-2:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
     volumes: ["node-2:/data"]
   node-3:
     <<: *process
-    command: node --listen 0.0.0.0:7410 --advertise node-3:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-3:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
     volumes: ["node-3:/data"]
   cli:
     image: isotherm

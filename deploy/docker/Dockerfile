@@ -11,6 +11,8 @@ COPY --from=build /isotherm /usr/bin/isotherm
 COPY --from=build --chown=nonroot:nonroot /data /data
 VOLUME /data
 ENV ISOTHERM_DATA_DIR=/data
+# Of a node: gRPC, HTTP, and Redis with --redis-listen 0.0.0.0:6379.
+EXPOSE 7410 8410 6379
 # Of a node; 127.0.0.1:8400 of a member of the meta service.
 HEALTHCHECK --interval=10s --timeout=3s CMD ["/usr/bin/isotherm", "healthcheck", "127.0.0.1:8410"]
 ENTRYPOINT ["/usr/bin/isotherm"]

@@ -73,7 +73,7 @@ class Chart(unittest.TestCase):
         # helm removes a value that is set to null.
         added = dict.fromkeys(["stopWaitSeconds", "updateStrategy", "podLabels", "podMonitor"])
         extras = dict.fromkeys(["extraArgs", "extraEnv", "envFrom", "extraVolumes", "extraVolumeMounts"])
-        extras.update(serviceAccountName=None, podAnnotations=None)
+        extras.update(serviceAccountName=None, podAnnotations=None, redis=None)
         self.assertEqual(Release(**added, meta=extras, node=extras).specs, Release().specs)
 
     def test_restarts_can_be_left_to_the_operator(self):
@@ -130,6 +130,15 @@ class Chart(unittest.TestCase):
         self.assertNotIn("publishNotReadyAddresses", service)
         self.assertEqual(service["selector"], release.pod("node")["metadata"]["labels"])
 
+    def test_redis_port_is_open_only_on_nodes_and_on_request(self) -> None:
+        usual, release = Release(), Release(node={"redis": True})
+        self.assertNotIn("6379", str(usual.specs))
+        self.assertEqual(release.pod("meta"), usual.pod("meta"))
+        self.assertIn({"name": "ISOTHERM_REDIS_LISTEN", "value": "0.0.0.0:6379"}, release.container("node")["env"])
+        self.assertIn({"name": "redis", "containerPort": 6379}, release.container("node")["ports"])
+        for service in ["db-client", "db-node"]:
+            self.assertIn({"name": "redis", "port": 6379}, release.specs["Service", service]["ports"])
+
 
 class Compose(unittest.TestCase):
     def setUp(self):
@@ -144,6 +153,12 @@ class Compose(unittest.TestCase):
     def test_command_finds_the_meta_service_as_nodes_do(self):
         members = self.services["cli"]["environment"]["ISOTHERM_META"]
         self.assertIn(f"--meta {members} ", self.services["node-1"]["command"])
+
+    def test_redis_port_is_published_only_on_loopback(self) -> None:
+        for node in ["node-1", "node-2", "node-3"]:
+            self.assertIn("--redis-listen 0.0.0.0:6379 ", self.services[node]["command"])
+        published = [port for service in self.services.values() for port in service.get("ports", [])]
+        self.assertEqual([port for port in published if port.endswith(":6379")], ["127.0.0.1:7420:6379"])
 
 
 class Dashboard(unittest.TestCase):

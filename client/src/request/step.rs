@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{range_request, range_response};
 use isotherm_proto::{Retry, WireError};
-use isotherm_types::KeyRange;
+use isotherm_types::{KeyRange, NodeId};
 use std::time::Duration;
 
 /// The encoded reply, or `None` if the keys are not in one range; and whether the outcome of some copy is unknown.
@@ -26,6 +26,14 @@ impl Client {
             Ok(route) => Ok(route.descriptor.span.clone()),
             Err(error) => Err(WireError::new(Code::Unavailable, error.message)),
         }
+    }
+
+    /// The last known leader of the range that has `key`.
+    #[doc(hidden)]
+    pub async fn last_leader_of(&self, key: &[u8], timeout: Duration) -> Option<NodeId> {
+        let attempts = Attempts::new(&self.connection.budget, timeout);
+        let leader = self.connection.locate(&attempts, key).await.ok()?.leader();
+        (leader.get() != 0).then_some(leader)
     }
 
     /// Sends an encoded `step` to the range that has its `lowest` and its `highest` key, until it has a reply, is refused

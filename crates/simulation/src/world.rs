@@ -215,6 +215,7 @@ impl World {
             let (id, usual) = (FIRST_NODE + number - 1, NodeTuning::default());
             let config = NodeConfig {
                 listen: address(id, PORT),
+                redis_listen: None,
                 http: None,
                 advertise: None,
                 data_dir: root.path().join(format!("node-{number}")),

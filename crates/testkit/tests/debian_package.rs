@@ -2,6 +2,8 @@
 
 use crate::common::eventually;
 use crate::common::script::CommandOutput;
+use isotherm_net::Credentials;
+use isotherm_testkit::redis::RedisClient;
 use isotherm_testkit::{PortBlock, Process, ProcessSpec, Spawner, isotherm_binary};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -35,7 +37,7 @@ impl Machines {
         let mut ports = PortBlock::take().unwrap();
         let mut addresses = BTreeMap::new();
         for machine in 1..=3 {
-            for port in [7400, 7410] {
+            for port in [7400, 7410, 7420] {
                 addresses.insert(format!("10.0.0.{machine}:{port}"), ports.next_address().unwrap());
             }
         }
@@ -128,6 +130,11 @@ async fn recipe_for_three_machines_survives_the_loss_of_one() {
     }
     machines.until("get key -o table", |got| got.out.trim() == "value").await;
     machines.until_success("put key other").await;
+
+    let admin = Credentials::load(&machines.dir.path().join("admin"), None).unwrap();
+    let mut redis =
+        RedisClient::connect_as(machines.addresses["10.0.0.2:7420"], &admin).await.unwrap();
+    assert_eq!(redis.run("PING").await.text(), "PONG");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -25,6 +25,8 @@ node:
   # Label of the pod that names its zone, which becomes --label zone=…. With the feature PodTopologyLabelsAdmission,
   # Kubernetes copies topology.kubernetes.io/zone from the machine to the pod. Empty: replicas are not spread over zones.
   zoneLabel: ""
+  # Whether nodes serve Redis clients, at NAME-client:6379. With certificates they need TLS, and a token as the password.
+  redis: false
   resources:
     requests: { cpu: "2", memory: 4Gi }
   # More flags, such as --block-cache-bytes=1073741824

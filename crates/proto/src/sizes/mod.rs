@@ -9,13 +9,15 @@ mod common;
 mod kv;
 mod meta;
 mod node;
+mod redis;
 mod witness;
 
 pub use bound::{Bound, FieldLimit, MessageLimit};
+pub use redis::REDIS_BODY_BYTES_MAX;
 
 /// Every string, bytes and list field with its limit, one table for each file.
-pub const FIELDS: [&[FieldLimit]; 5] =
-    [kv::FIELDS, common::FIELDS, node::FIELDS, meta::FIELDS, witness::FIELDS];
+pub const FIELDS: [&[FieldLimit]; 6] =
+    [kv::FIELDS, common::FIELDS, node::FIELDS, meta::FIELDS, witness::FIELDS, redis::FIELDS];
 
 /// Every message that is smaller than the sum of its fields, one table for each file.
 pub const WHOLE: [&[MessageLimit]; 4] = [kv::WHOLE, common::WHOLE, node::WHOLE, meta::WHOLE];

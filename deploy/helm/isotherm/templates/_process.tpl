@@ -36,6 +36,9 @@ spec:
   ports:
     - { name: grpc, port: {{ .port }} }
     - { name: http, port: {{ $http }} }
+    {{- if .settings.redis }}
+    - { name: redis, port: 6379 }
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -95,6 +98,9 @@ spec:
             - { name: ISOTHERM_LISTEN, value: "0.0.0.0:{{ .port }}" }
             - { name: ISOTHERM_ADVERTISE, value: "$(POD_NAME).{{ $name }}.{{ .root.Release.Namespace }}.svc:{{ .port }}" }
             - { name: ISOTHERM_DATA_DIR, value: /data/{{ .kind }} }
+            {{- if .settings.redis }}
+            - { name: ISOTHERM_REDIS_LISTEN, value: "0.0.0.0:6379" }
+            {{- end }}
             {{- if .root.Values.certificates }}
             - { name: ISOTHERM_CERTS, value: /certs }
             {{- end }}
@@ -112,6 +118,9 @@ spec:
           ports:
             - { name: grpc, containerPort: {{ .port }} }
             - { name: http, containerPort: {{ $http }} }
+            {{- if .settings.redis }}
+            - { name: redis, containerPort: 6379 }
+            {{- end }}
           {{- if $wait }}
           # The pod that restarted before this one is ready before it has caught up.
           lifecycle:

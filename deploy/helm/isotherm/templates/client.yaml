@@ -1,4 +1,4 @@
-# For gRPC clients and the console: only the nodes that are ready.
+# For gRPC clients, Redis clients and the console: only the nodes that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,3 +9,6 @@ spec:
   ports:
     - { name: grpc, port: 7410 }
     - { name: http, port: 8410 }
+    {{- if .Values.node.redis }}
+    - { name: redis, port: 6379 }
+    {{- end }}
