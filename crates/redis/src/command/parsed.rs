@@ -178,6 +178,8 @@ pub(super) type Parsed = Result<Command, Reply>;
 
 /// Applies `op` to the key that follows the name of the command.
 pub(super) fn on_key(args: &[Bytes], op: ValueOp, shape: Shape) -> Parsed {
+    // Refused here, it cannot fail the commands that share its transaction.
+    op.validate().map_err(|reason| Reply::error(format!("ERR {reason}")))?;
     Ok(Command::Data(Data::Ops { ops: vec![(args[1].clone(), op)], shape }))
 }
 

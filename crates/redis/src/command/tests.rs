@@ -165,6 +165,7 @@ fn requests_above_a_limit_are_refused_and_write_nothing() {
     rows.run(&format!("hset h f {}", "x".repeat(1000)));
     for (request, limit) in [
         (format!("mset a 1 b {}", "x".repeat(VALUE_BYTES_MAX + 1)), "maximum allowed size"),
+        (format!("hset a f {}", "x".repeat(VALUE_BYTES_MAX)), "1048576"),
         (format!("keys *{}", "a".repeat(257)), "256"),
         (format!("client setname {}", "a".repeat(1025)), "1024"),
         (format!("command docs{}", " set".repeat(129)), "128"),
