@@ -5,23 +5,35 @@
 
 use crate::error::GatewayError;
 use crate::metrics as names;
-use crate::request::{Access, UsesData};
+use crate::request::{Access, Get, KeyUse, Transact, UsesData};
+use isotherm_client::Action;
 use isotherm_net::{AuditKind, Grant, Policy, Role};
 use isotherm_transport::Principal;
-use isotherm_types::KeyRange;
+use isotherm_types::{Key, KeyRange, Timestamp};
 
 /// Keys are shown with at most so many bytes.
 const SHOWN_BYTES_MAX: usize = 128;
 
 /// A message whose sender may use everything that it names.
+#[derive(Clone)]
 pub struct Authorized<T>(T);
 
 impl<T: UsesData> Authorized<T> {
     /// Checks a message of `sender`, and records its use of audited keys. The error says what the sender may not do.
     pub fn new(message: T, sender: &Principal) -> Result<Self, GatewayError> {
+        Self::check(&message, sender, true)?;
+        Ok(Self(message))
+    }
+
+    /// Refuses early a message that is queued, and passes [`Self::new`] when it runs. Records only a refusal.
+    pub fn precheck(message: &T, sender: &Principal) -> Result<(), GatewayError> {
+        Self::check(message, sender, false)
+    }
+
+    fn check(message: &T, sender: &Principal, records_use: bool) -> Result<(), GatewayError> {
         // The gateway of a node has checked and recorded the requests that it passes on.
         let Some(peer) = sender.peer().filter(|peer| peer.role < Role::Node) else {
-            return Ok(Self(message));
+            return Ok(());
         };
         if peer.role < T::ROLE {
             let (role, name, required) = (peer.role, &peer.name, T::ROLE);
@@ -30,10 +42,10 @@ impl<T: UsesData> Authorized<T> {
             );
             return Err(deny(sender, why));
         }
-        let policy = Policy::current();
+        let policy = Policy::current().filter(|_| records_use);
         let audited = policy.as_deref().map_or(&[][..], Policy::audited);
         if peer.grants.is_none() && audited.is_empty() {
-            return Ok(Self(message));
+            return Ok(());
         }
         let uses = message.uses();
         if let Some(grants) = sender.grants()
@@ -65,12 +77,47 @@ impl<T: UsesData> Authorized<T> {
                     .audit(AuditKind::Data, &[access, ("from", &from), ("to", &shown(span.end()))]),
             }
         }
-        Ok(Self(message))
+        Ok(())
     }
 
     /// The message.
     pub fn into_inner(self) -> T {
         self.0
+    }
+}
+
+impl Authorized<Vec<KeyUse>> {
+    /// The right to each key by itself.
+    pub fn split(self) -> impl Iterator<Item = Authorized<KeyUse>> {
+        self.0.into_iter().map(Authorized)
+    }
+}
+
+impl Authorized<KeyUse> {
+    /// The key that may be used.
+    pub fn key(&self) -> &Key {
+        &self.0.key
+    }
+
+    /// A read of the key, which the right to write includes.
+    pub fn read(&self, at: Option<Timestamp>) -> Authorized<Get> {
+        Authorized(Get { key: self.0.key.clone(), at })
+    }
+
+    /// Fails unless `action` stays within this use.
+    pub fn allow(&self, action: Action) -> Result<Authorized<Action>, GatewayError> {
+        if action.key() == self.key() && (self.0.access == Access::Write || action.is_read_only()) {
+            return Ok(Authorized(action));
+        }
+        Err(GatewayError::Denied(format!("this use of {} was not authorized", shown(action.key()))))
+    }
+}
+
+impl Authorized<Transact> {
+    /// One transaction of actions that may have different senders.
+    pub fn join(actions: Vec<Authorized<Action>>, skip_results: bool) -> Self {
+        let actions = actions.into_iter().map(|action| action.0).collect();
+        Self(Transact { actions, id: None, skip_results })
     }
 }
 
@@ -144,6 +191,19 @@ mod tests {
         assert!(!allows(Access::Read, KeyRange::new("b/", "b1").unwrap()));
         assert!(!allows(Access::Read, KeyRange::all()));
         assert!(!allows(Access::Read, KeyRange::new("b/", "").unwrap()));
+    }
+
+    #[test]
+    fn right_to_a_key_allows_no_other_key_or_access() {
+        let uses = [Access::Read, Access::Write].map(|access| KeyUse { key: "a".into(), access });
+        assert!(Authorized::new(uses.to_vec(), &rights(Some(&[("a", false)]))).is_err());
+        let both = Authorized::new(uses.to_vec(), &rights(Some(&[("a", true)]))).unwrap();
+        let actions = [Action::check_absent("a"), Action::delete("a"), Action::get("ab")];
+        let allowed: Vec<_> = both
+            .split()
+            .map(|right| actions.clone().map(|action| right.allow(action).is_ok()))
+            .collect();
+        assert_eq!(allowed, [[true, false, false], [true, true, false]]);
     }
 
     #[test]

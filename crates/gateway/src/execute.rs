@@ -23,7 +23,7 @@ use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
 use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Most messages that wait for a slow client, and their bytes; the scan stops at this limit.
@@ -82,6 +82,13 @@ impl Gateway {
         Ok(memory)
     }
 
+    /// Reserves memory for rows that a front end keeps. Does not wait, because the caller may hold some already.
+    pub fn try_reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, GatewayError> {
+        let reserved = self.memory.clone().try_acquire_many_owned(bytes.min(MEMORY_BYTES) as u32);
+        reserved
+            .map_err(|_| GatewayError::busy("too many large reads on this node: try again later"))
+    }
+
     /// The row of a key, if it has one.
     pub async fn get(&self, request: Authorized<Get>) -> Result<Option<Entry>, GatewayError> {
         let Get { key, at } = request.into_inner();
@@ -117,6 +124,11 @@ impl Gateway {
             WriteResult::Refused { reason } => Err(GatewayError::new(ErrorKind::Condition, reason)),
             result => Ok(result),
         }
+    }
+
+    /// Applies one action that is neither a read nor a guard.
+    pub async fn execute(&self, request: Authorized<Action>) -> Result<ActionResult, GatewayError> {
+        Ok(self.client.execute(request.into_inner(), None).await?)
     }
 
     /// The outcome of each write.

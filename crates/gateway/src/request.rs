@@ -112,6 +112,28 @@ impl UsesData for Transact {
     }
 }
 
+impl UsesData for Action {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        let access = if self.is_read_only() { Access::Read } else { Access::Write };
+        vec![(access, KeyRange::point(self.key()))]
+    }
+}
+
+/// A key of a command that is checked and audited once, however its requests are then grouped or repeated.
+#[derive(Debug, Clone)]
+pub struct KeyUse {
+    /// The key.
+    pub key: Key,
+    /// What the command does with it.
+    pub access: Access,
+}
+
+impl UsesData for Vec<KeyUse> {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        self.iter().map(|used| (used.access, KeyRange::point(&used.key))).collect()
+    }
+}
+
 /// Asks when this key expires.
 #[derive(Debug)]
 pub struct GetTtl(pub Key);
