@@ -1,0 +1,28 @@
+//! Executes commands on named keys through the gateway.
+//!
+//! | module | what |
+//! |---|---|
+//! | `limits`, `error` | bounds, and replies for failures |
+//! | `database`, `plan` | from the keys of a command to rows that its sender may use |
+//! | `read` | one row, or several at a snapshot |
+//! | `watch` | rows that must not change |
+//! | `write` | operations that their ranges evaluate |
+//! | `draft` | optimistic transactions, which this node evaluates |
+
+mod database;
+mod draft;
+mod error;
+mod limits;
+mod plan;
+mod read;
+mod watch;
+mod write;
+
+pub use database::Database;
+pub use draft::{Draft, Retries};
+pub use error::{error_reply, is_not_applied, is_too_large};
+pub use limits::{TIMEOUT, check_read_bytes};
+pub use plan::{Ops, Plan};
+pub use read::{read_all, read_group, read_one};
+pub use watch::Watched;
+pub use write::{write_all, write_one};

@@ -1,0 +1,154 @@
+//! Commands that only read. This node fetches their rows and evaluates them, so they need no log entry.
+
+use super::database::{Database, Permit};
+use super::error::{error_reply, kind_of};
+use super::limits::{KEY_OVERHEAD_BYTES, check_read_bytes, check_time};
+use super::plan::Ops;
+use crate::resp::Reply;
+use futures::stream::{self, BoxStream, StreamExt};
+use isotherm_client::{Entry, ErrorKind};
+use isotherm_gateway::{Gateway, GatewayError};
+use isotherm_types::Timestamp;
+use isotherm_values::Stored;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+/// Rows that one connection reads at the same time.
+const ROWS_AT_ONCE: usize = 16;
+/// A group of a pipeline ends once it has read this many bytes.
+const GROUP_BYTES: usize = 4 << 20;
+
+/// What a read found.
+pub(super) struct Fetched {
+    pub permit: Permit,
+    pub row: Option<Stored>,
+    /// `None`: the row is absent.
+    pub written_at: Option<Timestamp>,
+    _memory: OwnedSemaphorePermit,
+}
+
+pub(super) fn value_bytes(row: Option<&Stored>) -> usize {
+    row.map_or(0, |row| row.value.len())
+}
+
+fn stored(entry: Entry) -> Stored {
+    Stored { value: entry.value, kind: entry.kind, expires_at: entry.expires_at }
+}
+
+/// The rows of `permits`, in their order.
+pub(super) fn fetch_all<'a>(
+    gateway: &'a Gateway,
+    permits: Vec<&'a Permit>,
+    at: Option<Timestamp>,
+) -> BoxStream<'a, Result<Fetched, GatewayError>> {
+    let started = Instant::now();
+    let reads = stream::iter(permits).map(move |permit| fetch(gateway, permit, at, started));
+    reads.buffered(ROWS_AT_ONCE).boxed()
+}
+
+async fn fetch(
+    gateway: &Gateway,
+    permit: &Permit,
+    at: Option<Timestamp>,
+    started: Instant,
+) -> Result<Fetched, GatewayError> {
+    check_time(started)?;
+    let entry = gateway.get(permit.read(at)).await?;
+    let written_at = entry.as_ref().map(|entry| entry.ts);
+    let row = entry.map(stored);
+    let memory =
+        gateway.try_reserve(KEY_OVERHEAD_BYTES + permit.key().len() + value_bytes(row.as_ref()))?;
+    Ok(Fetched { permit: permit.clone(), row, written_at, _memory: memory })
+}
+
+/// Runs a command by itself.
+pub async fn read_one(database: &Database, command: &Ops) -> Reply {
+    let reply = match command.rows.as_slice() {
+        [(permit, op)] if !op.needs_time() => {
+            database.gateway.get(permit.read(None)).await.map(|entry| {
+                let (_, result) = op.clone().evaluate(entry.map(stored).as_ref(), Timestamp::ZERO);
+                command.shape.reply(vec![result])
+            })
+        }
+        _ => Box::pin(read_at_snapshot(database, command)).await,
+    };
+    reply.unwrap_or_else(|error| error_reply(error, false))
+}
+
+async fn read_at_snapshot(database: &Database, command: &Ops) -> Result<Reply, GatewayError> {
+    let at = database.now().await?;
+    let mut snapshot = Snapshot::new(&database.gateway, &[command], at);
+    snapshot.reply(command).await
+}
+
+/// The replies of all `commands` at `at`.
+pub async fn read_all(
+    gateway: &Gateway,
+    commands: &[&Ops],
+    at: Timestamp,
+) -> Result<Vec<Reply>, GatewayError> {
+    let mut snapshot = Snapshot::new(gateway, commands, at);
+    let mut replies = Vec::with_capacity(commands.len());
+    for command in commands {
+        replies.push(snapshot.reply(command).await?);
+    }
+    Ok(replies)
+}
+
+/// The replies of the first of `commands`, as each would get by itself. There may be none.
+pub async fn read_group(database: &Database, commands: &[&Ops]) -> Vec<Reply> {
+    let Ok(at) = database.now().await else { return Vec::new() };
+    let mut snapshot = Snapshot::new(&database.gateway, commands, at);
+    let mut replies = Vec::with_capacity(commands.len());
+    for command in commands {
+        match snapshot.reply(command).await {
+            Ok(reply) => replies.push(reply),
+            Err(error) => {
+                // Any other error can be due to the size or the age of the group.
+                if kind_of(&error) == Some(ErrorKind::Unavailable) {
+                    replies.push(error_reply(error, false));
+                }
+                break;
+            }
+        }
+        if snapshot.bytes >= GROUP_BYTES {
+            break;
+        }
+    }
+    replies
+}
+
+/// Reads the rows of commands ahead of their evaluation.
+struct Snapshot<'a> {
+    rows: BoxStream<'a, Result<Fetched, GatewayError>>,
+    at: Timestamp,
+    /// The rows with which replies share memory.
+    kept: Vec<Fetched>,
+    bytes: usize,
+}
+
+impl<'a> Snapshot<'a> {
+    fn new(gateway: &'a Gateway, commands: &[&'a Ops], at: Timestamp) -> Self {
+        let rows = commands.iter().copied().flat_map(|command| &command.rows);
+        let permits = rows.map(|(permit, _)| permit).collect();
+        Self { rows: fetch_all(gateway, permits, Some(at)), at, kept: Vec::new(), bytes: 0 }
+    }
+
+    /// Evaluates the next command. After an error the snapshot is unusable.
+    async fn reply(&mut self, command: &Ops) -> Result<Reply, GatewayError> {
+        let (before, mut results) = (self.bytes, Vec::with_capacity(command.count()));
+        for (_, op) in &command.rows {
+            let fetched = self.rows.next().await.expect("each operation has a row")?;
+            results.push(op.clone().evaluate(fetched.row.as_ref(), self.at).1);
+            if op.may_return_value() {
+                self.bytes += value_bytes(fetched.row.as_ref());
+                check_read_bytes(self.bytes)?;
+                self.kept.push(fetched);
+            }
+        }
+        let reply = command.shape.reply(results);
+        self.bytes = self.bytes.max(before + reply.size_bytes());
+        check_read_bytes(self.bytes)?;
+        Ok(reply)
+    }
+}

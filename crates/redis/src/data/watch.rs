@@ -1,0 +1,79 @@
+//! The rows of `WATCH`. The cluster holds nothing for them: `EXEC` checks their timestamps.
+
+use super::database::{Database, Permit};
+use super::error::error_reply;
+use super::limits::{KEY_OVERHEAD_BYTES, check_size};
+use super::read::{Fetched, fetch_all};
+use crate::resp::Reply;
+use bytes::Bytes;
+use futures::StreamExt;
+use isotherm_client::Action;
+use isotherm_gateway::request::Access;
+use isotherm_gateway::{Authorized, Gateway, GatewayError};
+use isotherm_types::limits::TRANSACTION_KEYS_MAX;
+use isotherm_types::{Key, Timestamp};
+use std::collections::BTreeMap;
+
+/// Rows with the timestamps of their last writes; `None`: absent.
+#[derive(Default)]
+pub struct Watched(BTreeMap<Key, (Permit, Option<Timestamp>)>);
+
+impl Watched {
+    /// Adds `keys`. One that is watched already keeps its timestamp.
+    pub async fn add(&mut self, database: &Database, keys: &[Bytes]) -> Result<(), Reply> {
+        let permits = database.permits(database.uses(keys.iter(), Access::Read)?)?;
+        let mut rows = fetch_all(&database.gateway, permits.iter().collect(), None);
+        while let Some(fetched) = rows.next().await {
+            let fetched = fetched.map_err(|error| error_reply(error, false))?;
+            let key = fetched.permit.key().clone();
+            self.0.entry(key).or_insert((fetched.permit, fetched.written_at));
+            check_size(self.0.len(), TRANSACTION_KEYS_MAX, "watched keys")
+                .map_err(|error| error_reply(error, false))?;
+        }
+        Ok(())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Its approximate memory.
+    pub fn size_bytes(&self) -> usize {
+        self.0.keys().map(|key| key.len() + KEY_OVERHEAD_BYTES).sum()
+    }
+
+    /// Whether all rows are unchanged at `at`.
+    pub async fn holds_at(&self, gateway: &Gateway, at: Timestamp) -> Result<bool, GatewayError> {
+        let mut rows = fetch_all(gateway, self.permits(), Some(at));
+        while let Some(fetched) = rows.next().await {
+            if !self.agrees_with(&fetched?) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) fn agrees_with(&self, fetched: &Fetched) -> bool {
+        self.0.get(fetched.permit.key()).is_none_or(|(_, ts)| *ts == fetched.written_at)
+    }
+
+    pub(super) fn permits(&self) -> Vec<&Permit> {
+        self.0.values().map(|(permit, _)| permit).collect()
+    }
+
+    pub(super) fn guards(&self) -> Result<Vec<Authorized<Action>>, GatewayError> {
+        self.0.values().map(|(permit, ts)| unchanged(permit, *ts)).collect()
+    }
+}
+
+/// The guard that a row is as it was read.
+pub(super) fn unchanged(
+    permit: &Permit,
+    written_at: Option<Timestamp>,
+) -> Result<Authorized<Action>, GatewayError> {
+    let key = permit.key().clone();
+    permit.allow(match written_at {
+        Some(ts) => Action::check_written_at(key, ts),
+        None => Action::check_absent(key),
+    })
+}

@@ -1,0 +1,187 @@
+//! From requests to replies.
+
+use super::block::{Block, NOT_IN_MULTI};
+use super::client::Client;
+use super::exec::{run_block, run_plan};
+use super::group::{Groups, Step};
+use super::login::NOT_AUTHENTICATED;
+use super::shared::Shared;
+use crate::command::{Command, Data, SessionCommand, lookup};
+use crate::data::{Ops, Plan};
+use crate::resp::{Reply, Version};
+use bytes::Bytes;
+use isotherm_net::Caller;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// No further request is checked once the replies that need no data have this many bytes.
+const KNOWN_BYTES_MAX: usize = 256 << 10;
+/// Steps for which an idle connection keeps room.
+const IDLE_STEPS: usize = 4;
+
+/// The state of one connection.
+pub struct Session {
+    client: Client,
+    block: Block,
+    /// One for each of the first requests without a reply. They are kept so that each is audited only once.
+    steps: VecDeque<Step>,
+    groups: Groups,
+}
+
+impl Session {
+    pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
+        let client = Client::new(shared, caller);
+        Self { client, block: Block::default(), steps: VecDeque::new(), groups: Groups::default() }
+    }
+
+    pub fn is_authenticated(&self) -> bool {
+        self.client.login.sender().is_some()
+    }
+
+    /// The protocol for the replies of the last group.
+    pub fn version(&self) -> Version {
+        self.client.version
+    }
+
+    /// Whether the client has sent `QUIT`.
+    pub fn is_closed(&self) -> bool {
+        self.client.is_closed
+    }
+
+    /// Takes at least one of the first `requests`, and appends a reply for each. The next call must get the others again.
+    /// If the future is dropped, the session must be, too.
+    pub async fn run_group(
+        &mut self,
+        requests: &mut VecDeque<Vec<Bytes>>,
+        replies: &mut Vec<Reply>,
+    ) {
+        if self.steps.is_empty() {
+            self.prepare(requests);
+        }
+        let before = replies.len();
+        let barrier = self.steps.pop_front_if(|step| matches!(step, Step::Barrier(_)));
+        if let Some(Step::Barrier(command)) = barrier {
+            replies.push(Box::pin(self.run(command)).await.unwrap_or_else(|error| error));
+        } else {
+            let results = self.run_ops().await;
+            self.finish(results, replies);
+        }
+        requests.drain(..replies.len() - before);
+        if self.steps.is_empty() {
+            self.steps.shrink_to(IDLE_STEPS);
+        }
+    }
+
+    /// Makes steps of `requests`, up to the first barrier.
+    fn prepare(&mut self, requests: &VecDeque<Vec<Bytes>>) {
+        let mut bytes = 0;
+        for request in requests {
+            let step =
+                self.check(request).unwrap_or_else(|error| Step::Done(self.refuse(request, error)));
+            if let Step::Done(reply) = &step {
+                bytes += reply.size_bytes();
+            }
+            let is_last = bytes >= KNOWN_BYTES_MAX || matches!(step, Step::Barrier(_));
+            self.steps.push_back(step);
+            if is_last {
+                break;
+            }
+        }
+    }
+
+    /// Its errors discard an open `MULTI`.
+    fn check(&mut self, request: &[Bytes]) -> Result<Step, Reply> {
+        use SessionCommand::{Discard, Exec, Multi, Quit, Reset, Watch};
+        let spec = lookup(request)?;
+        if !spec.before_auth {
+            self.client.login.require(NOT_AUTHENTICATED)?;
+        }
+        let command = spec.parse_for(request, self.client.version).unwrap_or_else(Command::Reply);
+        match command {
+            Command::Session(Discard | Exec | Multi | Quit | Reset | Watch(_)) => {
+                Ok(Step::Barrier(command))
+            }
+            _ if self.block.is_open && !spec.in_multi => Err(Reply::error(NOT_IN_MULTI)),
+            _ if self.block.is_open => {
+                self.block.queue(&self.client, request, command)?;
+                Ok(Step::Done(Reply::status("QUEUED")))
+            }
+            Command::Reply(reply) => Ok(Step::Done(reply)),
+            Command::Data(Data::Ops { ops, shape }) => {
+                Ops::new(&self.client.database(self.client.selected)?, ops, shape).map(Step::Ops)
+            }
+            _ => Ok(Step::Barrier(command)),
+        }
+    }
+
+    fn refuse(&mut self, request: &[Bytes], error: Reply) -> Reply {
+        if request.first().is_some_and(|name| name.eq_ignore_ascii_case(b"exec"))
+            && let Reply::Error(text) = &error
+        {
+            self.block = Block::default();
+            let text = String::from_utf8_lossy(text);
+            let why = text.trim_start_matches("ERR ");
+            return Reply::error(format!("EXECABORT Transaction discarded because of: {why}"));
+        }
+        if self.block.is_open {
+            self.block.fail();
+        }
+        error
+    }
+
+    async fn run_ops(&mut self) -> Vec<Reply> {
+        let Some(Step::Ops(first)) = self.steps.front() else { return Vec::new() };
+        match self.client.database(self.client.selected) {
+            Ok(database) => self.groups.run(&database, first, &self.steps).await,
+            Err(error) => vec![error],
+        }
+    }
+
+    /// Removes the first steps, as far as they have a reply or get one of `results`.
+    fn finish(&mut self, results: Vec<Reply>, replies: &mut Vec<Reply>) {
+        let mut results = results.into_iter().peekable();
+        while let Some(step) = self.steps.pop_front() {
+            match step {
+                Step::Done(reply) => replies.push(reply),
+                Step::Ops(_) if results.peek().is_some() => replies.extend(results.next()),
+                waiting => {
+                    self.steps.push_front(waiting);
+                    break;
+                }
+            }
+        }
+    }
+
+    async fn run(&mut self, command: Command) -> Result<Reply, Reply> {
+        let database = self.client.database(self.client.selected);
+        match command {
+            Command::Reply(reply) => Ok(reply),
+            Command::Data(data) => run_plan(&self.client, Plan::new(&database?, data)?).await,
+            Command::Span(span) => Ok(self.client.shared.spans.run(&database?, span).await),
+            Command::Script(script) => Ok(self.client.shared.scripts.run(&database?, script).await),
+            Command::Session(command) => self.run_session(command).await,
+        }
+    }
+
+    async fn run_session(&mut self, command: SessionCommand) -> Result<Reply, Reply> {
+        use SessionCommand::{Discard, Exec, Multi, Reset, Unwatch, Watch};
+        match (&command, self.block.is_open) {
+            (Multi, true) => return Err(Reply::error("ERR MULTI calls can not be nested")),
+            (Watch(_), true) => return Err(Reply::error("ERR WATCH inside MULTI is not allowed")),
+            (Exec, false) => return Err(Reply::error("ERR EXEC without MULTI")),
+            (Discard, false) => return Err(Reply::error("ERR DISCARD without MULTI")),
+            (Multi, false) => self.block.is_open = true,
+            (Exec, true) => {
+                return run_block(&mut self.client, std::mem::take(&mut self.block)).await;
+            }
+            (Watch(keys), false) => {
+                let watched = self.block.watch(&self.client, keys).await;
+                // A client that has not waited for this reply must not commit without its guard.
+                watched.inspect_err(|_| self.block.fail())?;
+            }
+            (Discard | Reset | Unwatch, _) => self.block = Block::default(),
+            _ => {}
+        }
+        self.client.run(command).await
+    }
+}

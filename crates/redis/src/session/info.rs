@@ -1,0 +1,49 @@
+//! Replies that describe the server. Clients ask for them on every new connection, so they read no data.
+
+use super::shared::Shared;
+use crate::resp::Reply;
+use bytes::Bytes;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// Libraries choose their commands by it.
+const REDIS_VERSION: &str = "7.0.0";
+
+pub(super) fn hello(protocol: i64, id: i64) -> Reply {
+    let fields = [
+        ("server", Reply::bulk("redis")),
+        ("version", Reply::bulk(REDIS_VERSION)),
+        ("proto", Reply::Integer(protocol)),
+        ("id", Reply::Integer(id)),
+        ("mode", Reply::bulk("standalone")),
+        ("role", Reply::bulk("master")),
+        ("modules", Reply::Array(Vec::new())),
+    ];
+    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
+}
+
+pub(super) fn sections(shared: &Shared, wanted: &[Bytes]) -> Reply {
+    let server = format!(
+        "redis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\narch_bits:{}\r\nuptime_in_seconds:{}\r\n\
+         isotherm_version:{}\r\nisotherm_node:{}\r\n",
+        usize::BITS,
+        shared.started.elapsed().as_secs(),
+        env!("CARGO_PKG_VERSION"),
+        shared.host.id().get(),
+    );
+    let clients = format!("connected_clients:{}\r\n", shared.open.load(Relaxed));
+    let stats = format!("total_connections_received:{}\r\n", shared.opened.load(Relaxed));
+    let sections = [
+        ("Server", server.as_str()),
+        ("Clients", clients.as_str()),
+        ("Memory", "maxmemory:0\r\nmaxmemory_policy:noeviction\r\n"),
+        ("Persistence", "loading:0\r\n"),
+        ("Stats", stats.as_str()),
+        ("Replication", "role:master\r\nconnected_slaves:0\r\n"),
+        ("Cluster", "cluster_enabled:0\r\n"),
+    ];
+    let names = |name: &str| wanted.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+    let all = wanted.is_empty() || names("default") || names("all") || names("everything");
+    let shown = sections.into_iter().filter(|(name, _)| all || names(name));
+    let shown: Vec<String> = shown.map(|(name, lines)| format!("# {name}\r\n{lines}")).collect();
+    Reply::Text(shown.join("\r\n").into())
+}

@@ -1,0 +1,40 @@
+//! What all sessions of a node use.
+
+use crate::host::Host;
+use crate::script::Scripts;
+use crate::span::Spans;
+use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_transport::ByteBudget;
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+use tokio::time::Instant;
+
+pub struct Shared {
+    pub gateway: Gateway,
+    pub host: Arc<dyn Host>,
+    pub spans: Spans,
+    pub scripts: Scripts,
+    /// For queued commands and watched keys. Idle clients keep them, so they get only an eighth of the request memory.
+    pub(super) blocks: ByteBudget,
+    pub(super) started: Instant,
+    /// Sessions so far.
+    pub(super) opened: AtomicI64,
+    /// Sessions now.
+    pub(super) open: AtomicI64,
+}
+
+impl Shared {
+    pub fn new(gateway: Gateway, memory: RequestMemory, host: Arc<dyn Host>) -> Self {
+        let half = memory.stream();
+        Self {
+            spans: Spans::new(host.clone()),
+            scripts: Scripts::new(host.clone(), gateway.clone()),
+            gateway,
+            host,
+            blocks: half.share(half.bytes_max() / 4),
+            started: Instant::now(),
+            opened: AtomicI64::new(0),
+            open: AtomicI64::new(0),
+        }
+    }
+}
