@@ -1,0 +1,195 @@
+//! Tokens, grants and the audit log on the Redis port.
+
+use crate::common::eventually;
+use crate::common::operated::PATIENCE;
+use crate::common::operator::Operator;
+use isotherm_net::Credentials;
+use isotherm_testkit::redis::{RedisClient, Reply};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use std::fs;
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+const NODE: Member = Member::Node(0);
+const DENIED: &str = "the rights of shop do not allow";
+
+/// A cluster whose user `shop` may write `own/` and read `seen/`.
+struct Shop {
+    root: Operator,
+    cluster: ProcessCluster,
+    token: String,
+    dir: TempDir,
+}
+
+impl Shop {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let options = ClusterOptions {
+            nodes: 1,
+            replicas: 1,
+            ranges: 1,
+            redis: true,
+            ..ClusterOptions::default()
+        };
+        let (root, cluster) =
+            Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), options);
+        for line in [
+            "config set redis.scripts true",
+            "config set audit.prefixes redis/0/own/",
+            "put redis/0/seen/k 7",
+            "put redis/0/hidden 7",
+            "user create shop",
+            "grant shop write --prefix redis/0/own/",
+            "grant shop read --prefix redis/0/seen/",
+            "token create shop --out shop",
+        ] {
+            root.ok(line);
+        }
+        let token = fs::read_to_string(dir.path().join("shop/token")).unwrap().trim().to_owned();
+        let shop = Self { root, cluster, token, dir };
+        eventually(PATIENCE, || shop.runs_scripts()).await;
+        shop
+    }
+
+    async fn runs_scripts(&self) -> Result<(), String> {
+        let mut redis = self.connect("shop").await;
+        redis.run(&format!("AUTH {}", self.token)).await;
+        let reply = redis.run("EVAL return(1) 0").await;
+        if reply == Reply::Integer(1) { Ok(()) } else { Err(reply.text()) }
+    }
+
+    async fn connect(&self, folder: &str) -> RedisClient {
+        let credentials = Credentials::load(&self.dir.path().join(folder), None).unwrap();
+        RedisClient::connect_as(self.cluster.redis_address(NODE), &credentials).await.unwrap()
+    }
+
+    async fn log_in(&self) -> RedisClient {
+        let mut redis = self.connect("shop").await;
+        assert_eq!(redis.run(&format!("AUTH {}", self.token)).await, Reply::ok());
+        redis
+    }
+
+    /// The node's events of one kind, once they contain `text`.
+    async fn audited(&self, kind: &str, text: &str) -> String {
+        let file = &self.cluster.process(NODE).spec().data_dir.join(format!("audit/{kind}.jsonl"));
+        eventually(PATIENCE, || async move {
+            let events = fs::read_to_string(file).unwrap_or_default();
+            if events.contains(text) { Ok(()) } else { Err(format!("no {text} in {events}")) }
+        })
+        .await;
+        fs::read_to_string(file).unwrap()
+    }
+}
+
+async fn refuses(redis: &mut RedisClient, line: &str, part: &str) {
+    let reply = redis.run(line).await;
+    assert!(reply.is_error(part), "{line}: {reply:?}");
+}
+
+async fn wait_until_closed(mut redis: RedisClient) {
+    let deadline = Instant::now() + PATIENCE;
+    while redis.call(&["PING"]).await.is_ok() {
+        assert!(Instant::now() < deadline, "the connection stays open");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// A valid request with `key` as its first key.
+fn example(name: &str, arity: i64, key: &str) -> String {
+    match (name, arity.unsigned_abs() as usize) {
+        ("scan", _) => "scan 0".to_owned(),
+        ("iso.aggregate", _) => format!("{name} {key} count"),
+        ("rename" | "renamenx" | "lcs", _) => format!("{name} {key} own/k"),
+        (_, 1) => name.to_owned(),
+        (_, words) => format!("{name} {key}{}", " 1".repeat(words - 2)),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_data_command_is_refused_outside_the_grants() {
+    let shop = Shop::start().await;
+    let redis = &mut shop.log_in().await;
+    assert_eq!(redis.run("SET own/k 7").await, Reply::ok());
+    let Reply::Array(table) = redis.run("COMMAND").await else { panic!("no table") };
+    let mut cases = Vec::new();
+    for entry in &table {
+        let Reply::Array(entry) = entry else { panic!("{entry:?}") };
+        let (name, flags, categories) = (entry[0].text(), entry[2].text(), entry[6].text());
+        let arity = entry[1].text().parse().unwrap();
+        if categories.contains("@write") {
+            cases.push((example(&name, arity, "seen/k"), flags));
+        } else if categories.contains("@read") {
+            cases.push((example(&name, arity, "hidden"), flags));
+        } else {
+            assert!(entry[3] == Reply::Integer(0) || name == "watch", "{name} has keys");
+        }
+    }
+    assert!(cases.len() > 50, "{cases:?}");
+    for line in [
+        "MSET own/k 1 seen/k 1",
+        "MSETNX own/new 1 new 1",
+        "DEL own/k seen/k",
+        "MGET own/k hidden",
+        "RENAME own/k seen/k",
+    ] {
+        cases.push((line.to_owned(), String::new()));
+    }
+    for (line, flags) in &cases {
+        refuses(redis, line, &format!("NOPERM {DENIED}")).await;
+        let unless = |flag: &str| if flags.contains(flag) { "ERR" } else { DENIED };
+        assert_eq!(redis.run("MULTI").await, Reply::ok());
+        assert_eq!(redis.run("INCR own/k").await.text(), "QUEUED");
+        refuses(redis, line, unless("no_multi")).await;
+        refuses(redis, "EXEC", "EXECABORT").await;
+        let script = format!("EVAL return(redis.call(unpack(ARGV))) 0 {line}");
+        refuses(redis, &script, unless("noscript")).await;
+    }
+    for line in ["MULTI", "EVAL return(redis.call('del','hidden')) 0"] {
+        redis.run(line).await;
+    }
+    let reply = redis.run("EXEC").await;
+    assert!(reply.text().contains(DENIED), "{reply:?}");
+    refuses(redis, "WATCH hidden", DENIED).await;
+    assert_eq!(redis.run("SELECT 1").await, Reply::ok());
+    refuses(redis, "GET own/k", DENIED).await;
+
+    // The holder of a certificate needs no password.
+    let mut root = shop.connect("root").await;
+    assert_eq!(root.run("KEYS *").await.text(), "[hidden, own/k, seen/k]");
+    assert_eq!(root.run("MGET hidden own/k seen/k").await.text(), "[7, 7, 7]");
+    assert_eq!(root.run("TTL seen/k").await.text(), "-1");
+    shop.audited("refusal", "write the key redis/0/seen/k").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_is_an_audited_password_whose_changes_end_open_connections() {
+    let shop = Shop::start().await;
+    let (mut redis, token) = (shop.connect("shop").await, &shop.token);
+    refuses(&mut redis, "GET own/k", "NOAUTH").await;
+    refuses(&mut redis, "HELLO 3", "NOAUTH").await;
+    refuses(&mut redis, "AUTH wrong", "WRONGPASS").await;
+    refuses(&mut redis, &format!("AUTH root {token}"), "WRONGPASS").await;
+    refuses(&mut redis, "GET own/k", "NOAUTH").await;
+    let hello = redis.run(&format!("HELLO 3 AUTH shop {token}")).await;
+    assert!(matches!(hello, Reply::Map(_)), "{hello:?}");
+    for line in ["MULTI", "MSETNX own/once 1", "EXEC", "GET own/last", "RESET"] {
+        let reply = redis.run(line).await;
+        assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
+    }
+    refuses(&mut redis, "GET own/k", "NOAUTH").await;
+    let events = shop.audited("data", "redis/0/own/last").await;
+    assert_eq!(events.matches("redis/0/own/once").count(), 1, "{events}");
+    shop.audited("login", "\"user\":\"shop\"").await;
+    assert!(!shop.audited("refusal", "named user").await.contains(token.as_str()));
+
+    let mut redis = shop.log_in().await;
+    assert_eq!(redis.run("GET seen/k").await.text(), "7");
+    shop.root.ok("revoke shop read --prefix redis/0/seen/");
+    wait_until_closed(redis).await;
+    let mut redis = shop.log_in().await;
+    refuses(&mut redis, "GET seen/k", DENIED).await;
+    let tokens = shop.root.ok("token list -o json").json();
+    shop.root.ok(&format!("token revoke {}", tokens[0]["id"].as_str().unwrap()));
+    wait_until_closed(redis).await;
+    refuses(&mut shop.connect("shop").await, &format!("AUTH {token}"), "WRONGPASS").await;
+}
