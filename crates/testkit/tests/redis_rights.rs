@@ -149,6 +149,12 @@ async fn every_data_command_is_refused_outside_the_grants() {
     }
     let reply = redis.run("EXEC").await;
     assert!(reply.text().contains(DENIED), "{reply:?}");
+    // A script that exceeds a limit cancels its whole block.
+    let grow = "EVAL return(redis.call('setrange',KEYS[1],999999,'x')) 1 own/c";
+    for line in ["MULTI", "SETRANGE own/a 999999 x", "SETRANGE own/b 999999 x", grow] {
+        redis.run(line).await;
+    }
+    refuses(redis, "EXEC", "bytes in a transaction").await;
     refuses(redis, "WATCH hidden", DENIED).await;
     assert_eq!(redis.run("SELECT 1").await, Reply::ok());
     refuses(redis, "GET own/k", DENIED).await;

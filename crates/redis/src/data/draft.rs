@@ -10,11 +10,10 @@ use super::plan::Plan;
 use super::read::{Fetched, fetch_all, value_bytes};
 use super::watch::{Watched, unchanged};
 use super::write::transact;
-use crate::command::Data;
 use crate::resp::Reply;
 use bytes::Bytes;
 use futures::StreamExt;
-use isotherm_client::{Action, ErrorKind, SizeLimit};
+use isotherm_client::{Action, ErrorKind};
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};
@@ -39,6 +38,7 @@ pub struct Draft {
     positions: BTreeMap<Key, usize>,
     writes: Writes,
     size: Size,
+    was_rolled_back: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -67,20 +67,13 @@ impl Draft {
             positions: BTreeMap::new(),
             writes: Writes::new(),
             size: Size::default(),
+            was_rolled_back: false,
         })
     }
 
     /// The timestamp of its reads, from which times to live count, too.
     pub fn at(&self) -> Timestamp {
         self.at
-    }
-
-    /// Runs a command with the rights of the sender of `database`. One that fails changes nothing.
-    pub async fn run(&mut self, database: &Database, data: Data) -> Reply {
-        match Plan::new(database, data) {
-            Ok(plan) => self.run_plan(&plan).await.unwrap_or_else(|error| error),
-            Err(error) => error,
-        }
     }
 
     /// `Err`: a row is unavailable or a limit is reached, and the draft is unchanged. Redis has no such errors, so
@@ -113,6 +106,11 @@ impl Draft {
     pub fn rollback(&mut self, savepoint: Savepoint) {
         self.writes = savepoint.writes;
         self.truncate(savepoint.size);
+        self.was_rolled_back = true;
+    }
+
+    pub fn was_rolled_back(&self) -> bool {
+        self.was_rolled_back
     }
 
     /// Whether it has reached half of one of its limits.
@@ -221,7 +219,6 @@ impl Draft {
                     return Ok(Reply::Integer(0));
                 }
                 for (permit, value) in pairs {
-                    SizeLimit::ValueBytes.check(value.len())?;
                     let row =
                         Stored { value: value.clone(), kind: ValueKind::String, expires_at: None };
                     set(changes, permit, Some(row));
