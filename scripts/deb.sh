@@ -22,6 +22,7 @@ objcopy --strip-debug --add-gnu-debuglink="$debug" "$root/usr/bin/isotherm"
 install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/isotherm-meta.service deploy/systemd/isotherm-node.service
 install -D -m 640 -t "$root/etc/isotherm" deploy/debian/meta.env deploy/debian/node.env
 install -D -m 644 LICENSE "$root/usr/share/doc/isotherm/copyright"
+install -m 644 NOTICE "$root/usr/share/doc/isotherm/NOTICE"
 mkdir -p "$root/usr/share/bash-completion/completions"
 "$BIN" completions bash >"$root/usr/share/bash-completion/completions/isotherm"
 install -D -m 755 -t "$root/DEBIAN" deploy/debian/postinst deploy/debian/prerm

@@ -7,6 +7,7 @@ RUN make dist && cp "$(make -s dist-binary)" /isotherm && mkdir /data
 
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build /isotherm /usr/bin/isotherm
+COPY --from=build /src/LICENSE /src/NOTICE /usr/share/doc/isotherm/
 # A new volume gets the owner of this directory.
 COPY --from=build --chown=nonroot:nonroot /data /data
 VOLUME /data

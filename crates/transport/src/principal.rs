@@ -26,6 +26,11 @@ impl Principal {
         self.0.as_ref().map(|(peer, _)| peer)
     }
 
+    /// Where it has connected from.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.0.as_ref().map(|(_, address)| *address)
+    }
+
     /// The parts of the data that it may use; `None`: all data.
     pub fn grants(&self) -> Option<&[Grant]> {
         self.peer()?.grants.as_deref()

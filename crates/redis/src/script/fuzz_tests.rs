@@ -6,13 +6,14 @@ use isotherm_fuzz::{check_record, fuzz};
 use std::time::{Duration, Instant};
 
 #[test]
-fn fuzz_forwarded_script() {
-    let request = Request::Run { sender: None, number: 0, prefix: Bytes::new(), call: Call::default() };
+fn damaged_request_is_refused_or_read_the_same_again() {
+    let request =
+        Request::Run { sender: None, number: 0, prefix: Bytes::new(), call: Call::default() };
     fuzz("forwarded_script", [isotherm_codec::encode(&request)], check_record::<Messages, Request>);
 }
 
 #[test]
-fn fuzz_lua_pattern() {
+fn any_pattern_is_matched_or_refused() {
     fuzz("lua_pattern", ["^(a*)%1.-%b()()%f[%w][^]a-c]+$"], |pattern| {
         let source = "return string.find('aa(b)12', ARGV[1])".into();
         let call = Call { source, args: vec![Bytes::copy_from_slice(pattern)], ..Call::default() };

@@ -37,7 +37,9 @@ impl Request {
     /// `None` if it would be too large.
     pub(super) fn new(database: &Database, call: &Call) -> Option<Self> {
         let sender = Sender::of(&database.sender);
-        let bytes = call.size_bytes() + database.prefix.len() + sender.as_ref().map_or(0, Sender::size_bytes);
+        let bytes = call.size_bytes()
+            + database.prefix.len()
+            + sender.as_ref().map_or(0, Sender::size_bytes);
         (bytes <= FORWARDED_BYTES_MAX).then(|| Self::Run {
             sender,
             number: database.number,

@@ -85,15 +85,24 @@ impl Scripts {
 
     fn check_enabled(&self) -> Result<(), Reply> {
         if self.host.cluster_version() < ClusterVersion::VALUE_OPS {
-            return Err(Reply::error("ERR scripts need a newer cluster version: run `isotherm upgrade finalize`"));
+            return Err(Reply::error(
+                "ERR scripts need a newer cluster version: run `isotherm upgrade finalize`",
+            ));
         }
         if !self.host.settings().scripts {
-            return Err(Reply::error("ERR scripts are turned off: run `isotherm config set redis.scripts true`"));
+            return Err(Reply::error(
+                "ERR scripts are turned off: run `isotherm config set redis.scripts true`",
+            ));
         }
         Ok(())
     }
 
-    async fn execute(&self, draft: Option<&mut Draft>, database: &Database, script: Script) -> Result<Reply, Reply> {
+    async fn execute(
+        &self,
+        draft: Option<&mut Draft>,
+        database: &Database,
+        script: Script,
+    ) -> Result<Reply, Reply> {
         self.check_enabled()?;
         authorize(database, &script)?;
         match script {
@@ -140,7 +149,9 @@ impl Scripts {
                 self.load(&source).await?;
                 source
             }
-            Source::Digest(digest) => self.cached(&digest).ok_or_else(|| Reply::error("NOSCRIPT No matching script. Please use EVAL."))?,
+            Source::Digest(digest) => self
+                .cached(&digest)
+                .ok_or_else(|| Reply::error("NOSCRIPT No matching script. Please use EVAL."))?,
         };
         Ok(Call { source, keys: eval.keys, args: eval.args, read_only: eval.read_only })
     }
@@ -165,9 +176,15 @@ impl Scripts {
     }
 
     /// A borrowed draft cannot move to the thread of the script, so the thread sends its commands here.
-    async fn evaluate_in(&self, draft: &mut Draft, database: &Database, call: Call) -> Result<Reply, Reply> {
+    async fn evaluate_in(
+        &self,
+        draft: &mut Draft,
+        database: &Database,
+        call: Call,
+    ) -> Result<Reply, Reply> {
         let (deadline, read_only) = (Instant::now() + RUN_TIMEOUT, call.read_only);
-        let (requests, mut requested) = mpsc::channel::<(Vec<Bytes>, oneshot::Sender<Result<Reply, String>>)>(1);
+        let (requests, mut requested) =
+            mpsc::channel::<(Vec<Bytes>, oneshot::Sender<Result<Reply, String>>)>(1);
         let script = self.threads.reserve().await?.run(move || {
             sandbox::run(&call, CPU_TIME_MAX, deadline, &mut |words| {
                 let (reply, replied) = oneshot::channel();
@@ -178,7 +195,8 @@ impl Scripts {
         let savepoint = draft.savepoint();
         let serve = async {
             while let Some((words, reply)) = requested.recv().await {
-                let _ = reply.send(commands::execute(draft, database, read_only, deadline, words).await);
+                let _ = reply
+                    .send(commands::execute(draft, database, read_only, deadline, words).await);
             }
         };
         let (outcome, ()) = tokio::join!(script, serve);
@@ -197,8 +215,14 @@ fn authorize(database: &Database, script: &Script) -> Result<(), Reply> {
         return Ok(());
     }
     let keys = match script {
-        Script::Eval(eval) => eval.keys.iter().map(|key| database.row_key(key)).collect::<Result<Vec<_>, _>>()?,
-        Script::Flush => return Err(Reply::error("NOPERM only a user with rights to all data may flush the scripts")),
+        Script::Eval(eval) => {
+            eval.keys.iter().map(|key| database.row_key(key)).collect::<Result<Vec<_>, _>>()?
+        }
+        Script::Flush => {
+            return Err(Reply::error(
+                "NOPERM only a user with rights to all data may flush the scripts",
+            ));
+        }
         Script::Load(_) | Script::Exists(_) => Vec::new(),
     };
     let allowed = Authorized::new(GetMany { keys, at: None }, &database.sender);

@@ -35,7 +35,10 @@ pub(super) struct Thread(OwnedSemaphorePermit);
 
 impl Thread {
     /// Runs `work`, which may wait for tasks, and must not commit anything. Fails if it panics.
-    pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Reply> {
+    pub(super) async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Reply> {
         let done = isotherm_task::blocking(move || {
             let _permit = self.0;
             work()

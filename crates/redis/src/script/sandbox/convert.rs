@@ -30,7 +30,11 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, budget: &Budget) -> Result<Value> 
 }
 
 /// A table of `items`.
-pub(super) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>, budget: &Budget) -> Result<Value> {
+pub(super) fn list(
+    lua: &Lua,
+    items: impl IntoIterator<Item = Reply>,
+    budget: &Budget,
+) -> Result<Value> {
     let table = lua.create_table()?;
     for item in items {
         table.raw_push(to_lua(lua, item, budget)?)?;
@@ -84,12 +88,18 @@ impl<'a> Export<'a> {
     }
 
     /// The arguments of `redis.call`; `None` if one is neither a string nor a number. `format` is `string.format`.
-    pub(super) fn command(&mut self, values: MultiValue, format: &Function) -> Result<Option<Vec<Bytes>>> {
+    pub(super) fn command(
+        &mut self,
+        values: MultiValue,
+        format: &Function,
+    ) -> Result<Option<Vec<Bytes>>> {
         let mut words = Vec::with_capacity(values.len());
         for value in values {
             let text = match value {
                 Value::String(text) => text,
-                Value::Integer(_) | Value::Number(_) => format.call::<LuaString>(("%.17g", value))?,
+                Value::Integer(_) | Value::Number(_) => {
+                    format.call::<LuaString>(("%.17g", value))?
+                }
                 _ => return Ok(None),
             };
             words.push(self.copy(&text)?);

@@ -66,7 +66,9 @@ impl<'a> Matcher<'a> {
             let (length, rest) = match pattern {
                 [] => return Ok(Some(at)),
                 [b'$'] => return Ok((at == self.text.len()).then_some(at)),
-                [b'(', b')', rest @ ..] => return self.open(Capture::Position(at), rest, at, depth),
+                [b'(', b')', rest @ ..] => {
+                    return self.open(Capture::Position(at), rest, at, depth);
+                }
                 [b'(', rest @ ..] => return self.open(Capture::Open(at), rest, at, depth),
                 [b')', rest @ ..] => return self.close(rest, at, depth),
                 [b'%', b'b', open, close, rest @ ..] => (self.balanced(*open, *close, at)?, rest),
@@ -100,7 +102,14 @@ impl<'a> Matcher<'a> {
         Ok(self.text.get(at).is_some_and(|byte| contains(class, *byte)))
     }
 
-    fn longest(&mut self, class: &[u8], how: u8, rest: &[u8], at: usize, depth: usize) -> Result<Option<usize>> {
+    fn longest(
+        &mut self,
+        class: &[u8],
+        how: u8,
+        rest: &[u8],
+        at: usize,
+        depth: usize,
+    ) -> Result<Option<usize>> {
         let mut most = 0;
         while (how != b'?' || most == 0) && self.accepts(class, at + most)? {
             most += 1;
@@ -113,7 +122,13 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    fn shortest(&mut self, class: &[u8], rest: &[u8], mut at: usize, depth: usize) -> Result<Option<usize>> {
+    fn shortest(
+        &mut self,
+        class: &[u8],
+        rest: &[u8],
+        mut at: usize,
+        depth: usize,
+    ) -> Result<Option<usize>> {
         loop {
             let end = self.end_of(rest, at, depth)?;
             if end.is_some() || !self.accepts(class, at)? {
@@ -123,7 +138,13 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    fn open(&mut self, capture: Capture, rest: &[u8], at: usize, depth: usize) -> Result<Option<usize>> {
+    fn open(
+        &mut self,
+        capture: Capture,
+        rest: &[u8],
+        at: usize,
+        depth: usize,
+    ) -> Result<Option<usize>> {
         if self.captures.len() == CAPTURES_MAX {
             return Err(Error::runtime("ERR too many captures"));
         }
@@ -136,10 +157,11 @@ impl<'a> Matcher<'a> {
     }
 
     fn close(&mut self, rest: &[u8], at: usize, depth: usize) -> Result<Option<usize>> {
-        let open = self.captures.iter().enumerate().rev().find_map(|(index, capture)| match capture {
-            Capture::Open(start) => Some((index, *start)),
-            _ => None,
-        });
+        let open =
+            self.captures.iter().enumerate().rev().find_map(|(index, capture)| match capture {
+                Capture::Open(start) => Some((index, *start)),
+                _ => None,
+            });
         let (index, start) = open.ok_or_else(|| Error::runtime("ERR invalid pattern capture"))?;
         self.captures[index] = Capture::Text(start, at);
         let end = self.end_of(rest, at, depth)?;

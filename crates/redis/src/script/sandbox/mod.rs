@@ -18,7 +18,9 @@ use bytes::Bytes;
 use convert::Export;
 use library::SCRIPT_NAME;
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmState};
+use mlua::{
+    Error, Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmState,
+};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -58,7 +60,12 @@ pub(super) fn check(source: &[u8]) -> Result<(), Reply> {
 
 /// Runs a script. After `Ok` its writes count, also if it ended with an error of its own, as in Redis. After `Err`
 /// the caller has to discard them.
-pub(super) fn run(call: &Call, cpu_time: Duration, deadline: Instant, commands: &mut Commands<'_>) -> Result<Reply, Reply> {
+pub(super) fn run(
+    call: &Call,
+    cpu_time: Duration,
+    deadline: Instant,
+    commands: &mut Commands<'_>,
+) -> Result<Reply, Reply> {
     let budget = Rc::new(Budget::new(cpu_time, deadline));
     let reply = interpreter().and_then(|lua| evaluate(&lua, call, &budget, commands));
     match budget.stopped() {
@@ -76,16 +83,24 @@ fn interpreter() -> mlua::Result<Lua> {
 fn compile(lua: &Lua, source: &[u8]) -> mlua::Result<Function> {
     if source.len() > SOURCE_BYTES_MAX {
         let advice = "pass its data as arguments";
-        return Err(Error::runtime(format!("ERR the script has more than {SOURCE_BYTES_MAX} bytes; {advice}")));
+        return Err(Error::runtime(format!(
+            "ERR the script has more than {SOURCE_BYTES_MAX} bytes; {advice}"
+        )));
     }
     lua.load(source).set_name(SCRIPT_NAME).set_mode(ChunkMode::Text).into_function()
 }
 
-fn evaluate(lua: &Lua, call: &Call, budget: &Rc<Budget>, commands: &mut Commands<'_>) -> mlua::Result<Reply> {
+fn evaluate(
+    lua: &Lua,
+    call: &Call,
+    budget: &Rc<Budget>,
+    commands: &mut Commands<'_>,
+) -> mlua::Result<Reply> {
     let script = compile(lua, &call.source)?;
     let globals = lua.globals();
     for (name, words) in [("KEYS", &call.keys), ("ARGV", &call.args)] {
-        globals.raw_set(name, convert::list(lua, words.iter().cloned().map(Reply::Bulk), budget)?)?;
+        globals
+            .raw_set(name, convert::list(lua, words.iter().cloned().map(Reply::Bulk), budget)?)?;
     }
     let format: Function = globals.raw_get::<Table>("string")?.raw_get("format")?;
     let redis = lua.create_table()?;
@@ -98,7 +113,9 @@ fn evaluate(lua: &Lua, call: &Call, budget: &Rc<Budget>, commands: &mut Commands
     let commands = RefCell::new(commands);
     let execute = |values: MultiValue| -> mlua::Result<Reply> {
         let Some(words) = Export::new(budget).command(values, &format)? else {
-            return Ok(Reply::error("ERR Lua redis lib command arguments must be strings or integers"));
+            return Ok(Reply::error(
+                "ERR Lua redis lib command arguments must be strings or integers",
+            ));
         };
         let mut commands = commands.borrow_mut();
         (**commands)(words).map_err(|reason| budget.cut_off(&reason))
@@ -108,7 +125,9 @@ fn evaluate(lua: &Lua, call: &Call, budget: &Rc<Budget>, commands: &mut Commands
             Reply::Error(text) => Err(Error::runtime(String::from_utf8_lossy(&text))),
             reply => convert::to_lua(lua, reply, budget),
         })?;
-        let returning = scope.create_function(|lua, values: MultiValue| convert::to_lua(lua, execute(values)?, budget))?;
+        let returning = scope.create_function(|lua, values: MultiValue| {
+            convert::to_lua(lua, execute(values)?, budget)
+        })?;
         redis.raw_set("call", raising)?;
         redis.raw_set("pcall", returning)?;
         runner.call::<(bool, Value, Option<usize>)>(script)

@@ -22,7 +22,9 @@ fn show(reply: &Reply) -> String {
         Reply::Status(text) => format!("+{}", String::from_utf8_lossy(text)),
         Reply::Error(text) => format!("-{}", String::from_utf8_lossy(text)),
         Reply::Integer(number) => format!(":{number}"),
-        Reply::Array(items) => format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(" ")),
+        Reply::Array(items) => {
+            format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(" "))
+        }
         other => format!("{other:?}"),
     }
 }

@@ -1,0 +1,93 @@
+//! Executes the commands that a script calls, with the rights of its sender.
+
+use crate::command::{Command, SessionCommand, Span, lookup, pattern};
+use crate::data::{Database, Draft, Plan};
+use crate::resp::Reply;
+use crate::span::keys_at;
+use bytes::Bytes;
+use std::collections::BTreeSet;
+use std::time::Instant;
+use tokio::time::timeout_at;
+
+const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
+
+/// Returns the reply that the script sees. `Err`: a row is unavailable or a limit is reached, and the caller has to
+/// roll the script back. Redis has no such errors, so scripts are not written to be committed halfway after one.
+pub(super) async fn execute(
+    draft: &mut Draft,
+    database: &Database,
+    read_only: bool,
+    deadline: Instant,
+    words: Vec<Bytes>,
+) -> Result<Reply, String> {
+    let command = match parse(&words, read_only) {
+        Ok(command) => command,
+        Err(error) => return Ok(error),
+    };
+    match timeout_at(deadline.into(), run(draft, database, command)).await {
+        Ok(Err(Reply::Error(text))) if !text.starts_with(b"NOPERM") => {
+            let text = String::from_utf8_lossy(&text);
+            Err(text
+                .trim_start_matches("ERR ")
+                .trim_start_matches("the write was not applied: ")
+                .to_owned())
+        }
+        Ok(Ok(reply) | Err(reply)) => Ok(reply),
+        Err(_) => Err("its keys could not be read in time".to_owned()),
+    }
+}
+
+fn parse(words: &[Bytes], read_only: bool) -> Result<Command, Reply> {
+    if words.is_empty() {
+        return Err(Reply::error(
+            "ERR Please specify at least one argument for this redis lib call",
+        ));
+    }
+    let spec = lookup(words).map_err(|error| match error {
+        Reply::Error(text) if text.starts_with(b"ERR wrong number") => {
+            Reply::error("ERR Wrong number of args calling Redis command from script")
+        }
+        _ => Reply::error("ERR Unknown Redis command called from script"),
+    })?;
+    if !spec.in_script {
+        return Err(Reply::error(NOT_ALLOWED));
+    }
+    if read_only && spec.writes {
+        return Err(Reply::error("ERR Write commands are not allowed from read-only scripts."));
+    }
+    spec.parse(words)
+}
+
+async fn run(draft: &mut Draft, database: &Database, command: Command) -> Result<Reply, Reply> {
+    match command {
+        Command::Reply(reply) => Ok(reply),
+        Command::Data(data) => match Plan::new(database, data) {
+            Ok(plan) => draft.run_plan(&plan).await,
+            Err(refused) => Ok(refused),
+        },
+        Command::Span(Span::Keys(wanted)) => {
+            let mut keys = BTreeSet::from_iter(keys_at(database, &wanted, draft.at()).await?);
+            for (key, exists) in draft.buffered(&database.prefix) {
+                if !exists {
+                    keys.remove(&key);
+                } else if may_read(database, &key) && pattern::matches(&wanted, &key) {
+                    keys.insert(key);
+                }
+            }
+            Ok(Reply::Array(keys.into_iter().map(Reply::Bulk).collect()))
+        }
+        // The time of the snapshot, which agrees with the times to live that the script sees.
+        Command::Session(SessionCommand::Time) => {
+            let ms = draft.at().physical_ms();
+            let parts = [ms / 1000, ms % 1000 * 1000];
+            Ok(Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into()))
+        }
+        _ => Ok(Reply::error(NOT_ALLOWED)),
+    }
+}
+
+/// The draft of a group also has the keys that other users have written.
+fn may_read(database: &Database, key: &[u8]) -> bool {
+    let Some(grants) = database.sender.grants() else { return true };
+    database.row_key(key).is_ok_and(|row| grants.iter().any(|grant| row.starts_with(&grant.prefix)))
+}

@@ -1,0 +1,140 @@
+//! Lua scripts through the Redis port.
+
+use crate::common::eventually;
+use crate::common::operated::{Operated, PATIENCE};
+use futures::future::join_all;
+use isotherm_testkit::redis::{RedisClient, Reply};
+use isotherm_testkit::{ClusterOptions, Member};
+use std::collections::BTreeSet;
+
+const NODE: Member = Member::Node(0);
+/// A fixed window, with the commands that rate limiters use.
+const LIMITER: &str = "
+    local key, seconds = KEYS[1], tonumber(ARGV[1])
+    if redis.call('set', key, 0, 'NX') then redis.call('expire', key, seconds) end
+    assert(redis.call('pttl', key) > 0)
+    return redis.call('incrby', key, 1)";
+
+/// Runs `source`; `rest` has the number of keys, the keys and the arguments.
+async fn eval(client: &mut RedisClient, source: &str, rest: &str) -> Reply {
+    let words: Vec<_> = ["EVAL", source].into_iter().chain(rest.split(' ')).collect();
+    client.call(&words).await.unwrap()
+}
+
+async fn wait_for(operator: &Operated, node: Member, expected: &str) {
+    eventually(PATIENCE, || async move {
+        let mut client = operator.cluster.redis(node).await;
+        let reply =
+            eval(&mut client, "redis.call('set', KEYS[1], 1) return 'ran'", "1 ready").await.text();
+        if reply.ends_with(expected) { Ok(()) } else { Err(reply) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hot_limiter_counts_exactly_through_all_nodes() {
+    let options = ClusterOptions { nodes: 3, ranges: 1, redis: true, ..ClusterOptions::default() };
+    let operator = Operated::start_empty(options).await;
+    operator.ok("config set redis.scripts true");
+    let mut clients = Vec::new();
+    for node in (0..3).map(Member::Node) {
+        wait_for(&operator, node, "ran").await;
+        for _ in 0..8 {
+            clients.push(operator.cluster.redis(node).await);
+        }
+    }
+    let hits = clients.iter_mut().map(|client| async move {
+        let digest = client.call(&["SCRIPT", "LOAD", LIMITER]).await.unwrap().text();
+        let mut replies = Vec::new();
+        for _ in 0..20 {
+            replies.push(client.run(&format!("EVALSHA {digest} 1 hot 3600")).await);
+        }
+        replies
+    });
+    // A stalled machine can time out calls. Their errors have to be true, too.
+    let (mut counts, mut unknown) = (BTreeSet::new(), 0);
+    for reply in join_all(hits).await.concat() {
+        match reply {
+            Reply::Integer(count) => assert!(counts.insert(count), "{count} was returned twice"),
+            error if error.is_error("may have been") => unknown += 1,
+            error => assert!(error.is_error("not applied"), "{error:?}"),
+        }
+    }
+    let total: usize = clients[0].run("GET hot").await.text().parse().unwrap();
+    let confirmed = counts.len();
+    assert!(confirmed >= 400, "only {confirmed} of 480 calls succeeded");
+    assert!((confirmed..=confirmed + unknown).contains(&total), "{total}, {confirmed}, {unknown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_need_the_setting_and_an_endless_one_harms_no_other() {
+    let options = ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        ranges: 1,
+        redis: true,
+        ..ClusterOptions::default()
+    };
+    let operator = &Operated::start_empty(options).await;
+    wait_for(operator, NODE, "`isotherm config set redis.scripts true`").await;
+    operator.ok("config set redis.scripts true");
+    wait_for(operator, NODE, "ran").await;
+    // Only a round in which the other client ends first proves that it did not wait.
+    eventually(PATIENCE, || serve_beside_endless_script(operator)).await;
+    let mut client = operator.cluster.redis(NODE).await;
+    commands_see_the_writes_of_their_script(&mut client).await;
+    script_beyond_a_limit_writes_nothing(&mut client).await;
+}
+
+async fn serve_beside_endless_script(operator: &Operated) -> Result<(), String> {
+    let (mut stuck, mut other) =
+        (operator.cluster.redis(NODE).await, operator.cluster.redis(NODE).await);
+    let source =
+        "redis.call('set', KEYS[1], 1) while true do pcall(function() while true do end end) end";
+    let endless = tokio::spawn(async move { eval(&mut stuck, source, "1 lost").await });
+    for _ in 0..5 {
+        assert_eq!(other.run("GET lost").await, Reply::Null);
+        assert_eq!(
+            eval(&mut other, "return redis.call('get', KEYS[1])", "1 ready").await.text(),
+            "1"
+        );
+    }
+    let ended_first = endless.is_finished();
+    let reply = endless.await.unwrap();
+    assert!(reply.is_error("cut off"), "{reply:?}");
+    assert_eq!(other.run("GET lost").await, Reply::Null);
+    if ended_first { Err("the other client was not served meanwhile".to_owned()) } else { Ok(()) }
+}
+
+async fn commands_see_the_writes_of_their_script(client: &mut RedisClient) {
+    assert_eq!(client.run("MSET w:a 1 w:b 2").await, Reply::ok());
+    for (source, expected) in [
+        ("redis.call('rename', 'w:a', 'w:c') return redis.call('keys', 'w:*')", "[w:b, w:c]"),
+        ("return redis.call('del', unpack(redis.call('keys', 'w:*')))", "2"),
+        ("return tonumber(redis.call('time')[1]) > 1e9", "1"),
+        (
+            "redis.call('set', 'kept', 'x') redis.call('incr', 'kept')",
+            "-ERR value is not an integer",
+        ),
+        ("return redis.call('get', 'kept')", "x"),
+        ("return redis.pcall('multi')", "-ERR This Redis command is not allowed from script"),
+    ] {
+        let reply = eval(client, source, "0").await.text();
+        assert!(reply.starts_with(expected), "{source}: {reply}");
+    }
+    let refused = client.run("EVAL_RO redis.call('del','kept') 0").await;
+    assert!(refused.is_error("read-only scripts"), "{refused:?}");
+}
+
+async fn script_beyond_a_limit_writes_nothing(client: &mut RedisClient) {
+    let large = "for i = 1, 9 do redis.pcall('set', 'large' .. i, ('x'):rep(5e5)) end";
+    let reply = eval(client, large, "0").await;
+    assert!(reply.is_error("cut off"), "{reply:?}");
+    client.run("MULTI").await;
+    client.run("SET n 5").await;
+    eval(client, "return redis.call('incr', 'n')", "0").await;
+    eval(client, "redis.call('incr', 'n') local t = {} t[1] = t return t", "0").await;
+    let replies = client.run("EXEC").await.text();
+    assert!(replies.starts_with("[OK, 6, -ERR the script was cut off"), "{replies}");
+    assert_eq!(client.run("MGET n large1").await.text(), "[6, nil]");
+}
