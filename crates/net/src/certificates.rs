@@ -60,6 +60,7 @@ impl CertificateError {
 pub(crate) struct Certificates {
     grpc: Settings,
     http: Settings,
+    redis: Settings,
     /// This process, as others see it; `None` with a token.
     pub own: Option<Peer>,
     /// When the first certificate of the chain expires, or its authority; `None` with a token.
@@ -104,6 +105,7 @@ impl Certificates {
         match protocol {
             Protocol::Grpc => &self.grpc,
             Protocol::Http => &self.http,
+            Protocol::Redis => &self.redis,
         }
     }
 
@@ -198,7 +200,7 @@ impl Certificates {
                 .map_err(|e| e.to_string())?
                 .with_root_certificates(roots)
                 .with_no_client_auth();
-            let [grpc, http] = Settings::of_both(None, &client);
+            let [grpc, http, redis] = Settings::of_all(None, &client);
             let token = match token {
                 Some(token) => token.to_owned(),
                 None => fs::read_to_string(dir.join(TOKEN)).map_err(|e| named(TOKEN, &e))?,
@@ -213,6 +215,7 @@ impl Certificates {
             return Ok(Self {
                 grpc,
                 http,
+                redis,
                 own: None,
                 valid_until: None,
                 server_refusal: None,
@@ -266,16 +269,16 @@ impl Certificates {
             .with_root_certificates(roots)
             .with_client_auth_cert(own, key)
             .map_err(|e| named(KEY, &e))?;
-        let [grpc, http] = Settings::of_both(Some(&server), &client);
+        let [grpc, http, redis] = Settings::of_all(Some(&server), &client);
         let (own, valid_until) = (Some(peer), Some(valid_until));
-        Ok(Self { grpc, http, own, valid_until, server_refusal, token: None, certified })
+        Ok(Self { grpc, http, redis, own, valid_until, server_refusal, token: None, certified })
     }
 }
 
 impl Settings {
-    /// The settings for gRPC and for HTTP.
-    fn of_both(server: Option<&ServerConfig>, client: &ClientConfig) -> [Self; 2] {
-        [Protocol::Grpc, Protocol::Http].map(|protocol| {
+    /// The settings for gRPC, HTTP and Redis.
+    fn of_all(server: Option<&ServerConfig>, client: &ClientConfig) -> [Self; 3] {
+        [Protocol::Grpc, Protocol::Http, Protocol::Redis].map(|protocol| {
             let (mut server, mut client) = (server.cloned(), client.clone());
             // A resumed session would not check the certificate again, also after it has expired.
             if let Some(server) = &mut server {

@@ -4,6 +4,7 @@ use crate::lifetime::Lifetime;
 use crate::metrics as names;
 use crate::security::{Handshake, Security, security};
 use crate::{AuditKind, Caller, Listener, Policy, Protocol, Role, Stream};
+use socket2::{SockRef, TcpKeepalive};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -33,10 +34,15 @@ const HANDSHAKES_MAX: usize = 512;
 const UNKNOWN_MAX: usize = 1024;
 const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Silence after which TCP probes a Redis client. Its server neither pings nor closes idle connections, so those of a
+/// machine that has failed would count for ever.
+const KEEPALIVE_AFTER: Duration = Duration::from_secs(120);
+
 /// A connection. It counts towards a limit until it is dropped.
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream,
+    protocol: Protocol,
     caller: Caller,
     /// Version of the policy with which `caller` was found to be valid.
     checked: Option<u64>,
@@ -106,7 +112,7 @@ impl<L: Accept> Connections<L> {
     pub async fn next(&mut self) -> (Connection, SocketAddr) {
         loop {
             let (stream, handshake, address) = tokio::select! {
-                (stream, address) = accept(&mut self.listener) => match security() {
+                (stream, address) = accept(&mut self.listener, self.protocol) => match security() {
                     None => (stream, Handshake::default(), address),
                     Some(security) => {
                         self.begin_handshake(security, stream, address);
@@ -167,7 +173,8 @@ impl<L: Accept> Connections<L> {
                 Some(Box::pin(sleep(UNKNOWN_TIMEOUT))),
             ),
         };
-        Some(Connection { stream, caller, checked: None, timeout, lifetime, counted })
+        let protocol = self.protocol;
+        Some(Connection { stream, protocol, caller, checked: None, timeout, lifetime, counted })
     }
 }
 
@@ -177,11 +184,18 @@ fn refused() {
 }
 
 /// Waits for a connection. Cancel-safe.
-async fn accept(listener: &mut impl Accept) -> (Stream, SocketAddr) {
+async fn accept(listener: &mut impl Accept, protocol: Protocol) -> (Stream, SocketAddr) {
     let mut pause = PAUSE;
     loop {
         match listener.accept().await {
-            Ok(accepted) => return accepted,
+            Ok((stream, address)) => {
+                if let (Protocol::Redis, Either::Left(tcp)) = (protocol, &stream) {
+                    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER);
+                    // If the connection is closed already, the next read returns that error.
+                    let _ = SockRef::from(tcp).set_tcp_keepalive(&keepalive);
+                }
+                return (stream, address);
+            }
             // The client closed the connection before it was accepted.
             Err(error) if concerns_one_connection(&error) => {}
             Err(error) => {
@@ -241,20 +255,36 @@ impl Connection {
                 return Err(io::ErrorKind::TimedOut.into());
             }
         }
-        if self.lifetime.as_mut().is_some_and(Lifetime::is_over) {
+        if self.protocol == Protocol::Redis {
+            return Ok(());
+        }
+        if self.is_outdated() {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "outdated certificates"));
         }
+        if self.is_revoked() {
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, "revoked"));
+        }
+        Ok(())
+    }
+
+    /// Whether the connection must end because a certificate of its handshake was replaced or has expired.
+    pub fn is_outdated(&mut self) -> bool {
+        self.lifetime.as_mut().is_some_and(Lifetime::is_over)
+    }
+
+    /// Whether the connection must end because its client was revoked or has other rights now. If so, that is recorded.
+    pub fn is_revoked(&mut self) -> bool {
         let version = Some(Policy::version());
         if self.checked != version {
             if let Some(peer) = self.caller.outdated() {
                 let why = "the client was revoked or has other rights now";
                 self.caller.audit(AuditKind::Refusal, Some(&peer), &[("why", why)]);
                 tracing::warn!(name = %peer.name, why, "connection closed");
-                return Err(io::Error::new(io::ErrorKind::PermissionDenied, "revoked"));
+                return true;
             }
             self.checked = version;
         }
-        Ok(())
+        false
     }
 }
 
@@ -373,6 +403,12 @@ mod tests {
         for ((_client, served), is_valid) in pairs.iter_mut().zip([false, true, true]) {
             assert_eq!(served.read_u8().await.is_ok(), is_valid, "{served:?}");
         }
+        // A Redis server still sends the replies to what it has executed.
+        let (_, revoked) = &mut pairs[0];
+        revoked.protocol = Protocol::Redis;
+        revoked.write_all(b"reply").await.unwrap();
+        assert!(revoked.is_revoked());
+        revoked.protocol = Protocol::Http;
         Policy::default().install();
         assert_eq!(pairs[0].1.read_u8().await.unwrap(), b'y');
     }
