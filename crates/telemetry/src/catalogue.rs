@@ -23,6 +23,7 @@ pub(crate) const GROUPS: &[(&str, &[Metric])] = &[
     ("Storage", STORAGE),
     ("Replicas", REPLICAS),
     ("Requests to a node", REQUESTS),
+    ("The Redis port", REDIS),
     ("The meta service", META),
 ];
 
@@ -224,6 +225,16 @@ const REQUESTS: &[Metric] = &[
         Histogram,
         "isotherm_timestamp_wait_seconds",
         "Time from a request for timestamps to its response",
+    ),
+];
+
+const REDIS: &[Metric] = &[
+    (Gauge, "isotherm_redis_connections", "Open connections of Redis clients"),
+    (Counter, "isotherm_redis_commands_total", "Redis commands that were executed or refused"),
+    (
+        Counter,
+        "isotherm_redis_disconnects_total",
+        "Redis connections that the node has cut off, by reason",
     ),
 ];
 

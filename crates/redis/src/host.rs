@@ -1,0 +1,51 @@
+//! What the node provides to the Redis front end.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use isotherm_types::{ClusterVersion, NodeId, RedisSettings};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The node that the front end runs in.
+pub trait Host: Send + Sync + 'static {
+    /// This node.
+    fn id(&self) -> NodeId;
+
+    /// The version that the cluster uses, as far as this node knows.
+    fn cluster_version(&self) -> ClusterVersion;
+
+    /// The current settings.
+    fn settings(&self) -> Arc<RedisSettings>;
+
+    /// The node that probably leads the range of the row `key`.
+    fn leader_of<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Option<NodeId>>;
+
+    /// Sends `body` to the front end of `node`, at most once, and returns its response.
+    fn call(
+        &self,
+        node: NodeId,
+        topic: Topic,
+        body: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Bytes, CallError>>;
+}
+
+/// What a call between nodes is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Topic {
+    /// The position of a `SCAN` cursor that the other node has made.
+    Cursor,
+    /// A script for the leader of its first key.
+    Script,
+}
+
+/// Why a call between nodes has no response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CallError {
+    /// The other node has not executed it.
+    #[error("{0}")]
+    NotSent(String),
+    /// The other node may have executed it.
+    #[error("{0}")]
+    Unknown(String),
+}

@@ -1,0 +1,5 @@
+//! Names of the metrics of this crate. `crates/telemetry/src/catalogue.rs` has their descriptions.
+
+pub const COMMANDS: &str = "isotherm_redis_commands_total";
+pub const CONNECTIONS: &str = "isotherm_redis_connections";
+pub const DISCONNECTS: &str = "isotherm_redis_disconnects_total";
