@@ -84,7 +84,13 @@ impl Gateway {
                 page_bytes_max: DELETE_PAGE_BYTES,
                 ..ScanOptions::default()
             });
+            let mut hold = None;
             while let Some(page) = scan.next_page().await? {
+                // The scan protects its timestamp only at its next page, which can be too late after many deletes.
+                if hold.is_none() && page.rows.len() > PROMPT_DELETES_MAX && scan.left().is_some() {
+                    // Without the protection, the scan still succeeds within the retention time.
+                    hold = Some(self.client.hold(page.at).await.ok());
+                }
                 let deletes: Vec<_> =
                     page.rows.into_iter().map(|(key, _)| Action::delete(key)).collect();
                 progress.unknown = deletes.len();
