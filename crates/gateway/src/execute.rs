@@ -52,9 +52,9 @@ pub struct TtlSet {
 /// Executes authorized requests. Its clones share their memory limits.
 #[derive(Clone)]
 pub struct Gateway {
-    client: Client,
+    pub(crate) client: Client,
     /// `MEMORY_BYTES` permits, one per byte.
-    memory: Arc<Semaphore>,
+    pub(crate) memory: Arc<Semaphore>,
     idle: Duration,
 }
 
@@ -74,7 +74,7 @@ impl Gateway {
     }
 
     /// Reserves memory for the values of a response.
-    async fn reserve(&self, bytes: u32) -> Result<SemaphorePermit<'_>, GatewayError> {
+    pub(crate) async fn reserve(&self, bytes: u32) -> Result<SemaphorePermit<'_>, GatewayError> {
         let Ok(Ok(memory)) = timeout(MANY_TIMEOUT, self.memory.acquire_many(bytes)).await else {
             let why = "too many reads of several keys on this node: try again later";
             return Err(GatewayError::busy(why));

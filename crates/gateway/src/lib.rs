@@ -16,6 +16,7 @@ mod memory;
 mod metrics;
 pub mod request;
 mod responses;
+mod spans;
 mod streams;
 mod write_kind;
 
@@ -24,4 +25,5 @@ pub use error::GatewayError;
 pub use execute::{Gateway, TtlSet};
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
+pub use spans::{DeletePrefixes, DeleteProgress};
 pub use streams::{AggregateMessage, ScanMessage, StreamMessage};

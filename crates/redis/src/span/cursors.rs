@@ -95,7 +95,7 @@ fn parse_question(body: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 #[cfg(test)]
-mod tests {
+mod fuzz_tests {
     use super::*;
 
     #[test]

@@ -1,0 +1,239 @@
+//! The Redis commands over spans of keys. Related checks share a cluster, each in databases of its own.
+
+use crate::common::operated::{Operated, PATIENCE};
+use crate::common::operator::Operator;
+use crate::common::{client, eventually, ranges};
+use isotherm_net::Credentials;
+use isotherm_testkit::redis::{RedisClient, Reply};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+
+const NODES: [Member; 2] = [Member::Node(0), Member::Node(1)];
+
+fn options() -> ClusterOptions {
+    ClusterOptions { nodes: 2, replicas: 1, ranges: 1, redis: true, ..ClusterOptions::default() }
+}
+
+async fn wait_for_ports(cluster: &ProcessCluster, credentials: &Credentials) {
+    for node in NODES {
+        let address = cluster.redis_address(node);
+        eventually(PATIENCE, || async move {
+            let mut redis =
+                RedisClient::connect_as(address, credentials).await.map_err(|e| e.to_string())?;
+            let reply = redis.run("DEL absent").await;
+            if reply == Reply::Integer(0) { Ok(()) } else { Err(reply.text()) }
+        })
+        .await;
+    }
+}
+
+async fn start() -> Operated {
+    let operator = Operated::start_empty(options()).await;
+    operator.ok("config set scheduler.enabled false");
+    wait_for_ports(&operator.cluster, &Credentials::process()).await;
+    operator
+}
+
+async fn select(operator: &Operated, node: usize, database: u8) -> RedisClient {
+    let mut redis = operator.cluster.redis(NODES[node]).await;
+    expect(&mut redis, &format!("SELECT {database}"), "OK").await;
+    redis
+}
+
+async fn expect(redis: &mut RedisClient, line: &str, reply: &str) {
+    assert_eq!(redis.run(line).await.text(), reply, "{line}");
+}
+
+async fn refused(redis: &mut RedisClient, line: &str, why: &str) {
+    let reply = redis.run(line).await;
+    assert!(reply.is_error(why), "{line}: {:.300}", reply.text());
+}
+
+/// The next cursor, and the keys.
+async fn scan(redis: &mut RedisClient, cursor: u64, options: &str) -> (u64, String) {
+    let reply = redis.run(&format!("SCAN {cursor} {options}")).await;
+    let Reply::Array(parts) = &reply else { panic!("SCAN {cursor} {options}: {reply:?}") };
+    (parts[0].text().parse().unwrap(), parts[1].text())
+}
+
+/// A field of the reply to `ISO.AGGREGATE` in RESP2.
+#[track_caller]
+fn field(reply: &Reply, name: &str) -> Reply {
+    let Reply::Array(items) = reply else { panic!("{reply:?}") };
+    let pair = items.chunks(2).find(|pair| pair[0] == Reply::bulk(name));
+    pair.unwrap_or_else(|| panic!("no {name} in {}", reply.text()))[1].clone()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spans_are_listed_totalled_and_flushed_across_ranges() {
+    let operator = start().await;
+    cursors_work_at_any_node_and_can_be_repeated(&operator).await;
+    totals_are_exact_and_come_from_an_index(&operator).await;
+    large_database_is_refused_by_keys_but_scanned_and_flushed(&operator).await;
+    flush_keeps_every_key_outside_of_its_prefixes(&operator).await;
+}
+
+async fn cursors_work_at_any_node_and_can_be_repeated(operator: &Operated) {
+    operator.ok("range split redis/0/d");
+    let (mut here, mut there) = (select(operator, 0, 0).await, select(operator, 1, 0).await);
+    expect(&mut here, "MSET a 1 b 1 c 1 d 1 e* 1", "OK").await;
+    expect(&mut here, "HSET eh f 1", "1").await;
+    let (first, keys) = scan(&mut here, 0, "COUNT 2").await;
+    assert!(keys == "[a, b]" && first < (1 << 53), "{first} {keys}");
+    for _ in 0..2 {
+        let (second, keys) = scan(&mut there, first, "COUNT 2").await;
+        assert_eq!(keys, "[c, d]");
+        expect(&mut here, &format!("SCAN {second} COUNT 2"), "[0, [e*, eh]]").await;
+    }
+    expect(&mut here, &format!("SCAN {first} MATCH a*"), "[0, []]").await;
+    expect(&mut here, "SCAN 0 MATCH e* COUNT 2", "[0, [e*, eh]]").await;
+    expect(&mut here, "SCAN 0 TYPE hash", "[0, [eh]]").await;
+    expect(&mut here, r"KEYS e\*", "[e*]").await;
+    expect(&mut here, "KEYS [b-d]", "[b, c, d]").await;
+    expect(&mut here, "DBSIZE", "6").await;
+    for unknown in [5, first ^ 1, u64::MAX] {
+        refused(&mut there, &format!("SCAN {unknown}"), "ERR invalid cursor").await;
+    }
+    refused(&mut select(operator, 0, 1).await, &format!("SCAN {first}"), "ERR invalid cursor")
+        .await;
+}
+
+async fn totals_are_exact_and_come_from_an_index(operator: &Operated) {
+    let mut redis = select(operator, 0, 2).await;
+    expect(&mut redis, "MSET n:a:1 9223372036854775807 n:a:2 2 n:b:1 4 other 8", "OK").await;
+    let sum = Reply::bulk("9223372036854775813");
+    let scanned = redis.run("ISO.AGGREGATE n: sum").await;
+    assert_eq!(field(&scanned, "sum"), sum);
+    assert_eq!(field(&scanned, "rows_read"), Reply::bulk("3"));
+
+    operator.ok("index create total --prefix redis/2/n: --fn sum");
+    expect(&mut redis, "INCR n:b:1", "5").await;
+    eventually(PATIENCE, || async move {
+        let total = select(operator, 1, 2).await.run("ISO.AGGREGATE n: sum").await;
+        assert_eq!(field(&total, "sum").text(), "9223372036854775814");
+        if field(&total, "rows_read").text() == "0" { Ok(()) } else { Err(total.text()) }
+    })
+    .await;
+
+    let past = format!("ISO.AGGREGATE n: sum AT {}", field(&scanned, "at").text());
+    assert_eq!(field(&redis.run(&past).await, "sum"), sum);
+    let grouped = ["ISO.AGGREGATE", "n:", "sum", "GROUPBY", "prefix:11", "WHERE", "value < 10"];
+    assert_eq!(
+        field(&redis.call(&grouped).await.unwrap(), "groups").text(),
+        "[[group, redis/2/n:a, sum, 2, rows, 1, skipped, 0], [group, redis/2/n:b, sum, 5, rows, 1, skipped, 0]]"
+    );
+    expect(&mut redis, "HSET h cents 250", "1").await;
+    assert_eq!(
+        field(&redis.run("ISO.AGGREGATE h sum VALUE field:cents").await, "sum").text(),
+        "250"
+    );
+    assert_eq!(field(&redis.run("ISO.AGGREGATE none min").await, "min"), Reply::Null);
+    refused(&mut redis, "ISO.AGGREGATE n: nonsense", "nonsense").await;
+}
+
+async fn large_database_is_refused_by_keys_but_scanned_and_flushed(operator: &Operated) {
+    let rows: Vec<_> = (0..5000).map(|n| format!("redis/3/{n:0900}\t1\n")).collect();
+    let file = operator.path("long.tsv");
+    std::fs::write(&file, rows.concat()).unwrap();
+    operator.ok(&format!("import {}", file.display()));
+    let mut redis = select(operator, 0, 3).await;
+    refused(&mut redis, "KEYS *", "use SCAN").await;
+    let (mut cursor, mut listed) = (0, 0);
+    loop {
+        let (next, keys) = scan(&mut redis, cursor, "COUNT 1000000").await;
+        assert!(keys.len() < (2 << 20), "a page of {} bytes", keys.len());
+        // Each key comes with two bytes of punctuation.
+        listed += keys.len() / 902;
+        cursor = next;
+        if cursor == 0 {
+            break;
+        }
+    }
+    assert_eq!(listed, rows.len());
+    expect(&mut redis, "FLUSHDB", "OK").await;
+    expect(&mut redis, "DBSIZE", "0").await;
+}
+
+async fn flush_keeps_every_key_outside_of_its_prefixes(operator: &Operated) {
+    let outside = ["redis/1", "redis/10", "redis/16/k", "z"];
+    for key in outside.into_iter().chain(["redis/1/", "redis/10/k", "redis/15/k"]) {
+        operator.ok(&format!("put {key} 1"));
+    }
+    let mut redis = select(operator, 1, 1).await;
+    assert_eq!(redis.run("KEYS *").await, Reply::Array(vec![Reply::bulk("")]));
+    expect(&mut redis, "FLUSHDB", "OK").await;
+    expect(&mut redis, "DBSIZE", "0").await;
+    operator.ok("get redis/10/k");
+    expect(&mut redis, "FLUSHALL", "OK").await;
+    let left = client(&operator.cluster).scan(Default::default()).collect().await.unwrap();
+    assert_eq!(left.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), outside);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flush_that_stops_says_how_many_keys_it_deleted() {
+    let mut operator = start().await;
+    operator.ok("put redis/0/a 1");
+    operator.ok("put redis/0/z 1");
+    operator.ok("range split redis/0/m");
+    let native = &client(&operator.cluster);
+    eventually(PATIENCE, || async move {
+        let count = ranges(native).await.len();
+        if count == 2 { Ok(()) } else { Err(format!("{count} ranges")) }
+    })
+    .await;
+    let upper = ranges(native).await.pop().unwrap().descriptor;
+    let from = upper.replicas[0].node;
+    let kept = NODES.iter().position(|node| operator.id(*node) == from.get()).unwrap();
+    let lost = NODES[1 - kept];
+    operator.ok(&format!(
+        "range move {} --from {from} --to n{} --wait",
+        upper.id,
+        operator.id(lost)
+    ));
+    operator.kill(&[lost]);
+    let mut redis = select(&operator, kept, 0).await;
+    refused(&mut redis, "FLUSHDB", "the flush stopped: 1 keys were deleted, and 0 more").await;
+    expect(&mut redis, "GET a", "nil").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn span_needs_a_grant_for_all_of_it_and_a_cursor_belongs_to_its_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let (root, cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), options());
+    for (name, grant) in [
+        ("owner", "--write redis/0/"),
+        ("reader", "--read redis/0/"),
+        ("narrow", "--write redis/0/a"),
+    ] {
+        root.ok(&format!("cert create-client {name} {grant} --ca ca --out {name}"));
+    }
+    let credentials = |name: &str| Credentials::load(&dir.path().join(name), None).unwrap();
+    wait_for_ports(&cluster, &credentials("root")).await;
+    let connect = async |name: &str, node: usize| {
+        RedisClient::connect_as(cluster.redis_address(NODES[node]), &credentials(name))
+            .await
+            .unwrap()
+    };
+    let (mut owner, mut narrow) = (connect("owner", 0).await, connect("narrow", 0).await);
+    expect(&mut owner, "MSET a1 1 a2 2 b 4", "OK").await;
+
+    for line in ["SCAN 0", "SCAN 0 MATCH ?1", "KEYS *", "DBSIZE", "ISO.AGGREGATE b sum", "FLUSHDB"]
+    {
+        refused(&mut narrow, line, "NOPERM").await;
+    }
+    expect(&mut narrow, "KEYS a*", "[a1, a2]").await;
+    assert_eq!(field(&narrow.run("ISO.AGGREGATE a sum").await, "sum").text(), "3");
+    let (cursor, _) = scan(&mut narrow, 0, "MATCH a* COUNT 1").await;
+    refused(&mut narrow, &format!("SCAN {cursor}"), "NOPERM").await;
+    let resume = format!("SCAN {cursor} MATCH a*");
+    for node in 0..NODES.len() {
+        refused(&mut connect("reader", node).await, &resume, "ERR invalid cursor").await;
+        expect(&mut connect("narrow", node).await, &resume, "[0, [a2]]").await;
+    }
+
+    refused(&mut connect("reader", 0).await, "FLUSHDB", "NOPERM").await;
+    refused(&mut owner, "FLUSHALL", "NOPERM").await;
+    expect(&mut owner, "DBSIZE", "3").await;
+    expect(&mut owner, "FLUSHDB", "OK").await;
+    expect(&mut owner, "DBSIZE", "0").await;
+}
