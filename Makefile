@@ -173,7 +173,7 @@ BENCH = BIN=$(DIST_BIN) benches/run
 INDEX_BENCHMARKS := totals index-ranges index-writers index-rebuild index-cost index-sleeping
 WRITE_BENCHMARKS := messages syncs failover increments values cpu ranges aggregates import keys restart steady
 
-bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows rocksdb-scan
+bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows port-load rocksdb-scan
 bench: dist ## measure puts, gets, aggregates and indexes, or only PARTS
 	@$(BENCH) $(or $(PARTS),load scan aggregates $(INDEX_BENCHMARKS))
 
@@ -185,9 +185,9 @@ bench-hotspot: dist ## measure a hot spot that is spread
 deb: dist ## build the package for Debian
 	@BIN=$(DIST_BIN) scripts/deb.sh
 
-compare: DIST_TOOLS = compare disk-sync
+compare: DIST_TOOLS = compare disk-sync port-load
 compare: dist ## compare with etcd and other systems
-	@$(BENCH) compare
+	@$(BENCH) compare redis redis-idle
 
 # Compares totals from an index with scans.
 bench-index: dist ## compare totals from an index with scans

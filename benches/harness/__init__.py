@@ -7,6 +7,7 @@
 | run | parameters, variants and alternated rounds |
 | cluster, peers, quota, process | what a benchmark starts |
 | loads, rows | loads and rows that several benchmarks use |
+| resp | single Redis commands |
 | origin | the binary and the machine of a result |
 | results | the JSON files |
 | pages, chart | what is generated from them |

@@ -55,7 +55,7 @@ class Etcd:
     """Three members."""
 
     def __init__(self, run: Run) -> None:
-        self.tool, self.port = run.required_tool("etcd-transfers"), run.stack.enter_context(run.port())
+        self.run, self.port = run, run.stack.enter_context(run.port())
         urls = [f"http://127.0.0.1:{self.port + n}" for n in range(2 * REPLICAS)]
         self.urls, members = urls[:REPLICAS], urls[REPLICAS:]
         cluster = ",".join(f"m{n}={url}" for n, url in enumerate(members))
@@ -79,7 +79,8 @@ class Etcd:
             return False
 
     def measure(self, seconds: int, hot: bool, clients: int = CLIENTS) -> Figures:
-        load = json.loads(output(self.tool, *self.urls, "--seconds", seconds, *flags(hot, clients)))
+        tool = self.run.required_tool("etcd-transfers")
+        load = json.loads(output(tool, *self.urls, "--seconds", seconds, *flags(hot, clients)))
         check_total(load["total"])
         require(load["ops"], "no transfer completed")
         return loads.speed(load) | {"retries per transfer": load["conflicts"] / load["ops"]}

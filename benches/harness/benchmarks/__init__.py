@@ -30,6 +30,8 @@ from harness.benchmarks import (
     profile,
     ranges,
     recover_meta,
+    redis_idle,
+    redis_port,
     restart,
     scan,
     scheduler,
@@ -49,6 +51,8 @@ class Benchmark(Protocol):
 
 BENCHMARKS: dict[str, Benchmark] = {
     "compare": compare,
+    "redis": redis_port,
+    "redis-idle": redis_idle,
     "load": load,
     "totals": totals,
     "transfers": transfers,

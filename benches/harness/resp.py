@@ -1,0 +1,57 @@
+"""Single Redis commands, which prepare and check loads."""
+
+import socket
+from pathlib import Path
+
+from harness.process import Failed, output, require, wait_until
+from harness.results import CURRENT
+from harness.run import Run
+
+
+def has_port(run: Run, binary: Path) -> bool:
+    """Only a baseline may lack it."""
+    found = "--redis" in output(binary, "up", "--help")
+    require(found or binary is not run.binaries[CURRENT], f"{binary} has no Redis port: `make dist` builds a newer one")
+    if not found:
+        run.note("The baseline has no Redis port.")
+    return found
+
+
+def connect(address: str) -> socket.socket:
+    host, _, port = address.rpartition(":")
+    return socket.create_connection((host, int(port)), timeout=30)
+
+
+def send(connection: socket.socket, *words: str) -> str:
+    """The reply, which must be a string or a number."""
+    request = f"*{len(words)}\r\n" + "".join(f"${len(word.encode())}\r\n{word}\r\n" for word in words)
+    connection.sendall(request.encode())
+    with connection.makefile("rb") as reply:
+        line = reply.readline().decode().strip()
+        require(line.startswith(("+", ":", "$")) and line != "$-1", f"{words[0]}: {line or 'the server has closed'}")
+        return reply.read(int(line[1:]) + 2)[:-2].decode() if line[0] == "$" else line[1:]
+
+
+def call(address: str, *words: str) -> str:
+    with connect(address) as connection:
+        return send(connection, *words)
+
+
+def call_when_ready(address: str, *words: str) -> str:
+    """For a server that is starting, or has yet to learn a setting."""
+    answer = ""
+
+    def succeeds() -> bool:
+        nonlocal answer
+        try:
+            answer = call(address, *words)
+        except (Failed, OSError) as error:
+            answer = str(error)
+            return False
+        return True
+
+    try:
+        wait_until(f"{address} serves", succeeds, 30)
+    except Failed as error:
+        raise Failed(f"{error}: {answer}") from error
+    return answer
