@@ -224,7 +224,7 @@ RESULTS := jepsen-like-tests/results
 jepsen: build ## workloads under faults, on real processes
 ifeq ($(WORKLOAD)$(NEMESIS),)
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --results $(RESULTS) $(if $(LONG),--long,--seconds $(SECONDS)) \
-	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) \
+	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) $(if $(filter-out 0,$(REDIS)),--redis) \
 	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit)
 else
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} $(JEPSEN) --workload $(or $(WORKLOAD),register) \

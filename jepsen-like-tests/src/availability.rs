@@ -113,7 +113,8 @@ pub(crate) fn check(
     disk_stalls: &[Range<u64>],
 ) -> (Gap, Result<(), String>) {
     let of_faults = faults.iter().filter_map(|fault| Excuse::of(fault, options.meta_nodes));
-    let release_ms = if options.workload.is_transactional() { millis(RELEASE_MAX) } else { 0 };
+    let has_transactions = options.workload.is_transactional() || options.workload.is_redis();
+    let release_ms = if has_transactions { millis(RELEASE_MAX) } else { 0 };
     let of_faults = of_faults.map(|e| Excuse { until_ms: e.until_ms + release_ms, ..e });
     let mut excuses: Vec<_> = of_faults.chain(disk_stalls.iter().map(Excuse::of_stall)).collect();
     excuses.sort_by_key(|excuse| excuse.from_ms);

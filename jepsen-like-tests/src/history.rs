@@ -71,6 +71,8 @@ pub enum Function {
     Entry,
     /// Scans and totals all keys at one timestamp.
     Snapshot,
+    /// Reads and writes that are sent together, each with an outcome of its own.
+    Pipeline,
 }
 
 impl Function {
@@ -91,6 +93,7 @@ impl Function {
             Function::View => "view",
             Function::Entry => "entry",
             Function::Snapshot => "snapshot",
+            Function::Pipeline => "pipeline",
         }
     }
 

@@ -27,6 +27,7 @@ pub mod nemesis;
 pub mod operation;
 pub mod options;
 mod preparation;
+mod redis;
 pub mod report;
 pub mod run;
 mod runs;

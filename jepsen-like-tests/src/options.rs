@@ -119,6 +119,7 @@ impl RunOptions {
             meta_nodes: self.meta_nodes(),
             cut_network: self.nemesis.iter().any(|fault| fault.needs_network()),
             fake_clocks: self.nemesis.iter().any(|fault| fault.needs_clocks()),
+            redis: self.workload.is_redis(),
             ranges: self.ranges,
             replicas: self.nodes().min(REPLICAS),
             disk_mib: self.needs_disks().then_some(DISK_MIB),

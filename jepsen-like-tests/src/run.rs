@@ -18,6 +18,7 @@ use crate::nemesis::{FaultOutcome, Nemesis, NemesisReport, is_expected};
 use crate::operation::{Counts, Outcome, pair};
 use crate::options::RunOptions;
 use crate::preparation::prepare;
+use crate::redis::Ports;
 use crate::report::Report;
 use crate::workload::Running;
 
@@ -95,17 +96,17 @@ async fn work(
     report: &mut Report,
 ) -> anyhow::Result<Result<(), String>> {
     let meta = cluster.meta_addresses();
-    let mut targets = Vec::new();
-    for number in 0..options.clients {
-        let timeouts = if number % 2 == 0 { Timeouts::Short } else { Timeouts::Long };
-        targets.push(ClusterTarget::connect(&meta, timeouts)?.reading(options.reading));
-    }
     let last = ClusterTarget::connect(&meta, Timeouts::Final)?;
     prepare(last.client(), options.workload, options.pace.lulls).await?;
+    let redis = if options.workload.is_redis() {
+        Some(Ports::prepare(cluster, last.client(), options.workload).await?)
+    } else {
+        None
+    };
     let end = Instant::now() + Duration::from_secs(options.seconds);
-    let mut running =
-        Running::start(options.workload, targets, Arc::clone(recorder), options.seed, options.pace);
-    let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder);
+    let mut running = start_clients(options, &meta, redis.as_ref(), Arc::clone(recorder))?;
+    let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder)
+        .splitting_under(options.workload.row_prefixes());
     let injected = nemesis.run(&options.nemesis, end).await?;
     running.stop();
     cluster.heal()?;
@@ -121,12 +122,37 @@ async fn work(
         .and(joined);
     // The final reads follow even after a failure, so that the saved history is complete.
     let timeout = if checked.is_ok() { FINAL_READS_MAX } else { FINAL_READS_BROKEN_MAX };
-    checked = checked.and(running.finish(last.clone(), timeout).await);
+    checked = checked.and(match &redis {
+        Some(ports) => running.finish(ports.last_target(), timeout).await,
+        None => running.finish(last.clone(), timeout).await,
+    });
+    if let Some(ports) = &redis {
+        checked = checked.and(ports.check(options.seconds));
+    }
     if checked.is_ok() {
         let deadline = Instant::now() + AFTERMATH_MAX;
         checked = aftermath::check(last.client(), deadline).await;
     }
     Ok(checked)
+}
+
+fn start_clients(
+    options: &RunOptions,
+    meta: &[String],
+    redis: Option<&Ports>,
+    recorder: Arc<Recorder>,
+) -> anyhow::Result<Running> {
+    let RunOptions { workload, seed, pace, .. } = *options;
+    if let Some(ports) = redis {
+        let targets: Vec<_> = (0..options.clients).map(|number| ports.target(number)).collect();
+        return Ok(Running::start(workload, targets, recorder, seed, pace));
+    }
+    let mut targets = Vec::new();
+    for number in 0..options.clients {
+        let timeouts = if number % 2 == 0 { Timeouts::Short } else { Timeouts::Long };
+        targets.push(ClusterTarget::connect(meta, timeouts)?.reading(options.reading));
+    }
+    Ok(Running::start(workload, targets, recorder, seed, pace))
 }
 
 fn check_faults(options: &RunOptions, injected: &NemesisReport) -> Result<(), String> {

@@ -57,6 +57,35 @@ pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
     /// Reads `key`; `None` if it is absent.
     fn get(&self, key: &str) -> impl Future<Output = Result<Option<String>, OpError>> + Send;
 
+    /// Reads `keys` at one point in time.
+    fn get_all(
+        &self,
+        keys: &[String],
+    ) -> impl Future<Output = Result<Vec<Option<String>>, OpError>> + Send {
+        Box::pin(async move {
+            let rows = self.scan(&KeyRange::all()).await?;
+            let rows: BTreeMap<String, String> = rows.into_iter().collect();
+            Ok::<Vec<_>, OpError>(keys.iter().map(|key| rows.get(key).cloned()).collect())
+        })
+    }
+
+    /// Sets the keys that come with a value and reads the others, in this order and also after an error.
+    fn pipeline(
+        &self,
+        steps: &[(String, Option<String>)],
+    ) -> impl Future<Output = Vec<Result<Option<String>, OpError>>> + Send {
+        Box::pin(async move {
+            let mut results = Vec::new();
+            for (key, value) in steps {
+                results.push(match value {
+                    Some(value) => self.put(key, value).await.map(|()| None),
+                    None => self.get(key).await,
+                });
+            }
+            results
+        })
+    }
+
     /// A timestamp of the current state.
     fn timestamp(&self) -> impl Future<Output = Result<u64, OpError>> + Send;
 

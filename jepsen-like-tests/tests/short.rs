@@ -83,3 +83,13 @@ async fn transfers_across_ranges_are_exact_while_ranges_split() {
     println!("{}", report.line());
     assert!(report.valid, "{}", report.line());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redis_commands_are_exact_and_in_order_while_ranges_split() {
+    let mut options = RunOptions::new(Workload::Redis, &[Fault::Split], 5, 9);
+    // All clients share the accounts, as above.
+    options.calm_max = std::time::Duration::from_secs(3);
+    let report = run(&options).await.unwrap();
+    println!("{}", report.line());
+    assert!(report.valid, "{}", report.line());
+}

@@ -107,6 +107,9 @@ struct MatrixArgs {
     /// Do one short run for each fault, with all workloads in turn, whatever results there are.
     #[arg(long, conflicts_with = "long")]
     sample: bool,
+    /// Do only the runs through the Redis port.
+    #[arg(long, conflicts_with = "long")]
+    redis: bool,
     /// Count only the results of the current code of the cluster, which must be committed.
     #[arg(long)]
     this_commit: bool,
@@ -163,6 +166,7 @@ impl MatrixArgs {
             results: self.results,
             long: self.long,
             sample: self.sample,
+            redis: self.redis,
             this_commit: self.this_commit,
             seconds: self.seconds.unwrap_or(if self.long { 600 } else { short }),
             seed: self.seed,

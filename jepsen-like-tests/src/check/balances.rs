@@ -6,6 +6,7 @@
 //! found, though it does not change any total.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use isotherm_types::KeyRange;
 use serde_json::Value;
@@ -69,7 +70,21 @@ impl<'a> Balances<'a> {
         Ok(Self(accounts))
     }
 
-    /// Checks the rows of `scan`, which has read `span`.
+    /// The least and the largest number of accounts that `read` can see.
+    pub(super) fn count(&self, read: &Operation) -> RangeInclusive<u64> {
+        let (mut least, mut most) = (0, 0);
+        for account in self.0.values() {
+            least += u64::from(
+                account.known.first().is_some_and(|(first, _)| first.completed < read.invoked),
+            );
+            most += u64::from(
+                account.invocations.first().is_some_and(|first| *first <= read.completed),
+            );
+        }
+        least..=most
+    }
+
+    /// Checks the rows of `scan`, which has read `span`, or only the keys that its input lists.
     pub(super) fn check(&self, scan: &Operation, span: &KeyRange) -> Result<(), Verdict> {
         let rows = scan.output.as_object().ok_or("a scan has no map of rows")?;
         if scan.rows.is_some_and(|count| count != rows.len() as u64) {
@@ -84,6 +99,9 @@ impl<'a> Balances<'a> {
             .iter()
             .map(|(key, account)| (*key, account))
             .filter(|(key, _)| span.contains(key.as_bytes()))
+            .filter(|(key, _)| {
+                scan.input.as_array().is_none_or(|keys| keys.contains(&Value::from(*key)))
+            })
             .collect();
         let at = |time: u64| {
             accounts.iter().try_for_each(|(key, account)| {

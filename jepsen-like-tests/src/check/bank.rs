@@ -1,7 +1,8 @@
-//! Transfers between accounts in one range, and scans of the accounts at one timestamp.
+//! Transfers between accounts, and scans of the accounts at one timestamp.
 //!
 //! * The balances of a scan add up to zero: no transfer is visible in part.
 //! * Each balance passes [`super::balances`]: no transfer is lost, doubled or made to another account.
+//! * A sum, which is of all accounts, is zero and counts each of them once.
 //!
 //! One scan of all keys must have started after the end of the last transfer.
 
@@ -31,7 +32,15 @@ fn check_all(operations: &[Operation]) -> Result<(), Verdict> {
             return Err(at(format!("the balances add up to {total} instead of 0")).into());
         }
         balances.check(scan, &span_of(scan)?).map_err(|verdict| verdict.map(at))?;
-        is_finished |= scan.key == EVERYTHING && totals::is_final(scan, operations);
+        is_finished |=
+            scan.key == EVERYTHING && scan.input.is_null() && totals::is_final(scan, operations);
+    }
+    for sum in operations.iter().filter(|o| o.f == Function::Sum && o.outcome == Outcome::Ok) {
+        let (rows, possible) = (sum.rows.unwrap_or(0), balances.count(sum));
+        if sum.output.as_i64() != Some(0) || !possible.contains(&rows) {
+            let found = format!("{} in {rows} rows instead of 0 in {possible:?}", sum.output);
+            return Err(format!("sum started at {} ns: {found}", sum.invoked).into());
+        }
     }
     if is_finished { Ok(()) } else { Err("no scan of everything after the last transfer".into()) }
 }
@@ -99,6 +108,27 @@ mod tests {
         invalid(end(json!({"a": -10, "b": 10})), "\"b\": the balance is 10");
         invalid(end(json!({"a": -7, "b": 7})), "\"a\": the balance is -7");
         invalid(end(json!({"a": -10, "b": 7, "c": 3, "d": 0})), "\"d\" was never written");
+    }
+
+    #[test]
+    fn a_sum_with_a_wrong_total_or_number_of_accounts_is_rejected() {
+        let summed = |total, rows| {
+            let builder =
+                some().op(Function::Sum, "", Value::Null, (22, 25), End::Sum(total, rows, None));
+            scan(builder, json!({"a": -10, "b": 7, "c": 3}), (900, 910))
+        };
+        assert_eq!(summed(0, 2).verdict(Bank), Verdict::Valid);
+        invalid(summed(-10, 2), "-10 in 2 rows");
+        invalid(summed(0, 0), "0 in 0 rows");
+        invalid(summed(0, 3), "0 in 3 rows");
+    }
+
+    #[test]
+    fn a_read_of_listed_accounts_must_have_those_and_is_not_final() {
+        let empty =
+            |key: &str| some().op(Function::Scan, "", json!([key]), (900, 910), End::Ok(json!({})));
+        invalid(empty("c"), "\"c\": the account is missing");
+        invalid(empty("d"), "no scan of everything");
     }
 
     #[test]

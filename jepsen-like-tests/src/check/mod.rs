@@ -11,7 +11,9 @@ mod dependencies;
 mod expiry;
 mod ledger;
 mod lists;
+mod pipeline;
 mod reading;
+mod redis;
 mod register;
 mod reinsert;
 mod replay;
@@ -91,14 +93,16 @@ pub fn check_operations(workload: Workload, operations: &[Operation]) -> Verdict
         return Verdict::Invalid("the history is empty".to_owned());
     }
     match workload {
-        Workload::Register => register::check(operations),
+        Workload::Register | Workload::RedisRegister => register::check(operations),
         Workload::Set => set::check(operations),
         Workload::Reinsert => reinsert::check(operations),
         Workload::Abuse => abuse::check(operations),
-        Workload::Counter | Workload::Churn => counter::check(operations),
+        Workload::Counter | Workload::Churn | Workload::RedisCounter => counter::check(operations),
         Workload::Comments | Workload::Append => comments::check(operations),
         Workload::Sums => sums::check(operations),
-        Workload::Bank => bank::check(operations),
+        Workload::Bank | Workload::RedisBank => bank::check(operations),
+        Workload::RedisPipeline => pipeline::check(operations),
+        Workload::Redis => redis::check(operations),
         Workload::Skew => skew::check(operations).err().unwrap_or(Verdict::Valid),
         Workload::Ledger => ledger::check(operations).err().unwrap_or(Verdict::Valid),
         Workload::Lists => lists::check(operations).err().unwrap_or(Verdict::Valid),

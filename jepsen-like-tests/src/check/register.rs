@@ -261,7 +261,8 @@ fn action(operation: &Operation, known: bool, numbers: &mut Numbers) -> Option<A
         | Function::Update
         | Function::View
         | Function::Entry
-        | Function::Snapshot => return None,
+        | Function::Snapshot
+        | Function::Pipeline => return None,
     })
 }
 

@@ -29,10 +29,38 @@ const LONG: [(Workload, &[Fault]); 6] = [
 /// is repaired or rebuilt after such a change, which takes a part of a short run.
 const INDEX_SECONDS_MIN: u64 = 300;
 
-/// Every workload with every fault. The order spreads both, so that a session that ends early has run each
-/// workload and each fault.
+/// The faults of each workload of the Redis port. Behind the port is the native client, which meets all other faults.
+const REDIS_FAULTS: [&[Fault]; 4] = [
+    &[Fault::Kill],
+    &[Fault::CutOne, Fault::CutMajority],
+    &[Fault::Split],
+    &[Fault::Kill, Fault::CutOneWay, Fault::Split],
+];
+
+/// The run of the sample through the Redis port.
+const REDIS_SAMPLE: Pair = Pair {
+    workload: Workload::Redis,
+    faults: &[Fault::Kill, Fault::CutOne, Fault::Split],
+    is_long: false,
+};
+
+/// All runs but the long ones.
 pub(super) fn pairs() -> Vec<Pair> {
-    let (workloads, faults) = (Workload::value_variants(), Fault::value_variants());
+    let mut all = native_pairs();
+    for faults in REDIS_FAULTS {
+        all.extend(Workload::REDIS_PARTS.map(|workload| Pair { workload, faults, is_long: false }));
+    }
+    all
+}
+
+fn native_workloads() -> Vec<Workload> {
+    Workload::value_variants().iter().copied().filter(|workload| !workload.is_redis()).collect()
+}
+
+/// Every native workload with every fault. The order spreads both, so that a session that ends early has run each
+/// workload and each fault.
+fn native_pairs() -> Vec<Pair> {
+    let (workloads, faults) = (native_workloads(), Fault::value_variants());
     let pair = |(place, fault): (usize, &'static Fault)| Pair {
         workload: workloads[place % workloads.len()],
         faults: slice::from_ref(fault),
@@ -46,10 +74,11 @@ pub(super) fn long_pairs() -> Vec<Pair> {
     LONG.map(pair).to_vec()
 }
 
-/// One run for every fault under which a run can pass, with the workloads in turn. None has a least duration.
+/// One run for every fault under which a run can pass, with the workloads in turn, and one through the Redis port.
+/// None has a least duration.
 pub(super) fn sample_pairs() -> Vec<Pair> {
     let mut sample: Vec<Pair> = Vec::new();
-    for pair in pairs() {
+    for pair in native_pairs() {
         // In one short run, `kill` may never choose a member of the meta service.
         let is_useful = pair.why_not().is_none() || matches!(pair.faults, [Fault::MetaKill]);
         let is_new = sample.iter().all(|other| other.faults != pair.faults);
@@ -57,6 +86,7 @@ pub(super) fn sample_pairs() -> Vec<Pair> {
             sample.push(pair);
         }
     }
+    sample.push(REDIS_SAMPLE);
     sample
 }
 
@@ -115,27 +145,43 @@ mod tests {
 
     #[test]
     fn sample_has_every_fault_once_and_every_workload() {
-        let sample = sample_pairs();
+        let mut sample = sample_pairs();
+        assert_eq!(sample.pop(), Some(REDIS_SAMPLE));
         for fault in Fault::value_variants() {
             let runs = sample.iter().filter(|pair| pair.faults.contains(fault)).count();
             assert_eq!(runs, usize::from(*fault != Fault::DiskLies), "{fault:?}");
         }
-        for workload in Workload::value_variants() {
+        for workload in &native_workloads() {
             assert!(sample.iter().any(|pair| pair.workload == *workload), "{workload:?}");
         }
         assert!(sample.iter().all(|pair| pair.seconds(10) == 10), "{sample:?}");
     }
 
     #[test]
+    fn redis_workloads_run_under_kills_partitions_and_splits() {
+        for workload in Workload::REDIS_PARTS {
+            let mut runs = pairs();
+            runs.retain(|pair| pair.workload == workload && pair.why_not().is_none());
+            for fault in [Fault::Kill, Fault::CutOne, Fault::Split] {
+                assert!(
+                    runs.iter().any(|pair| pair.faults.contains(&fault)),
+                    "{workload:?} {fault:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn first_runs_cover_every_workload_and_fault() {
-        let runs: Vec<Pair> = pairs().into_iter().filter(|pair| pair.why_not().is_none()).collect();
+        let runs: Vec<Pair> =
+            native_pairs().into_iter().filter(|pair| pair.why_not().is_none()).collect();
         let count = |runs: &[Pair], name: fn(&Pair) -> String| {
             let mut counts = BTreeMap::new();
             runs.iter().for_each(|pair| *counts.entry(name(pair)).or_insert(0) += 1);
             counts
         };
         let workloads = count(&runs, |pair| pair.workload.name().to_owned());
-        assert_eq!(workloads.len(), Workload::value_variants().len());
+        assert_eq!(workloads.len(), native_workloads().len());
         assert!(workloads.values().all(|faults| *faults >= 14), "{workloads:?}");
         let faults = count(&runs, Pair::faults);
         let first = &runs[..50];

@@ -42,6 +42,8 @@ pub struct SessionOptions {
     pub long: bool,
     /// Whether to do one run for each fault instead, whatever results there are.
     pub sample: bool,
+    /// Whether to do only the runs through the Redis port.
+    pub redis: bool,
     /// Whether only results of the current code of the cluster count, which must be committed.
     pub this_commit: bool,
     /// Duration of most runs under faults, in seconds.
@@ -70,13 +72,14 @@ async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
         secure: are_clusters_secure(),
         this_commit: options.this_commit || options.sample,
     };
-    let (pairs, mut results) = if options.sample {
+    let (mut pairs, mut results) = if options.sample {
         (sample_pairs(), Results::load_sample(&options.results)?)
     } else {
         let mut all = if options.long { long_pairs() } else { pairs() };
         all.retain(|pair| pair.why_not().is_none());
         (all, Results::load(&options.results)?)
     };
+    pairs.retain(|pair| !options.redis || pair.workload.is_redis());
     results.write_table()?;
     let missing = missing(&pairs, &results, &tested, options);
     let is_in_time = |pair: &Pair| {

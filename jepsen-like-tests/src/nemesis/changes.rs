@@ -50,7 +50,11 @@ impl Nemesis<'_> {
     }
 
     async fn split(&mut self) -> (String, FaultOutcome) {
-        let key: String = (0..2).map(|_| char::from(self.rng.u8(b'!'..=b'~'))).collect();
+        let mut key: String = (0..2).map(|_| char::from(self.rng.u8(b'!'..=b'~'))).collect();
+        if let Some(prefix) = self.split_prefixes.first() {
+            key.insert_str(0, prefix);
+            self.split_prefixes.rotate_left(1);
+        }
         let done = timeout(ADMIN_TIMEOUT, self.client.admin().split(key.clone())).await;
         let outcome = match done {
             Ok(Ok(_)) => FaultOutcome::Installed,

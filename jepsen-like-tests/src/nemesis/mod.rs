@@ -45,6 +45,8 @@ pub struct Nemesis<'a> {
     suspect: Option<Suspect>,
     /// Start of the current fault, in milliseconds since the start of the run.
     fault_at_ms: u64,
+    /// Keys of splits begin with these in turn.
+    split_prefixes: Vec<String>,
 }
 
 /// The injected faults, and the crashes that were found.
@@ -67,7 +69,22 @@ impl<'a> Nemesis<'a> {
     ) -> Self {
         let rng = Rng::with_seed(seed);
         let (records, crashes) = (Vec::new(), Vec::new());
-        Self { cluster, client, rng, history, records, crashes, suspect: None, fault_at_ms: 0 }
+        Self {
+            cluster,
+            client,
+            rng,
+            history,
+            records,
+            crashes,
+            suspect: None,
+            fault_at_ms: 0,
+            split_prefixes: Vec::new(),
+        }
+    }
+
+    /// Splits ranges only at keys with one of `prefixes`, if there are any.
+    pub(crate) fn splitting_under(self, prefixes: Vec<String>) -> Self {
+        Self { split_prefixes: prefixes, ..self }
     }
 
     /// Injects `faults` in random order until `end`.

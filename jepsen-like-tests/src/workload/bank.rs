@@ -14,9 +14,9 @@ use crate::history::Function;
 use crate::target::Target;
 
 /// Number of accounts of a branch. All transfers are inside of a branch, and one branch is in use at a time.
-const ACCOUNTS: u64 = 6;
+pub(super) const ACCOUNTS: u64 = 6;
 /// Largest amount of a transfer. Amounts from so wide an interval can be identified by their sums.
-const BY_MAX: i64 = 1 << 42;
+pub(super) const BY_MAX: i64 = 1 << 42;
 
 #[derive(Debug)]
 pub(super) struct Bank {

@@ -13,10 +13,13 @@ mod keys;
 mod ledger;
 mod lists;
 mod pace;
+mod pipeline;
+mod redis;
 mod register;
 mod reinsert;
 mod set;
 mod skew;
+mod spread_bank;
 mod sums;
 mod transacting;
 
@@ -37,14 +40,18 @@ pub(crate) use comments::COMMENT_GROUP_BYTES;
 pub(crate) use ledger::OPENING_SUM;
 pub(crate) use pace::LULL;
 pub use pace::Pace;
+pub(crate) use pipeline::PIPELINES;
 pub(crate) use sums::{SUM_GROUP_BYTES, TALLY_UNIT};
 
 /// The setting of an index. Totals without groups come from it, and the others from the rows.
 const INDEX: (&str, &str) = ("index.totals", r#"{"fn":"sum,count","value":"text"}"#);
 
+/// The beginning of the rows of the first Redis database.
+const REDIS_PREFIX: &str = "redis/0/";
+
 /// Kind of workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum Workload {
     /// Reads, writes and compare-and-sets of single keys; checked for linearizability.
     Register,
@@ -76,6 +83,16 @@ pub enum Workload {
     Lists,
     /// Rows with deadlines, and renewals; every kind of read must see a row exactly until its deadline.
     Expiry,
+    /// `register` through the Redis port, with `WATCH` and `MULTI` as compare-and-set.
+    RedisRegister,
+    /// `counter` through the Redis port, with `INCRBY`, `HINCRBY` and scripts.
+    RedisCounter,
+    /// `bank` through the Redis port and across ranges, with `MULTI`, `WATCH`, `MGET` and `ISO.AGGREGATE`.
+    RedisBank,
+    /// Redis pipelines across ranges; their commands must take effect in order.
+    RedisPipeline,
+    /// All workloads of the Redis port at once.
+    Redis,
 }
 
 impl Workload {
@@ -86,6 +103,30 @@ impl Workload {
     /// Whether this is one of [`Self::TRANSACTIONAL`].
     pub fn is_transactional(self) -> bool {
         Self::TRANSACTIONAL.contains(&self)
+    }
+
+    /// The workloads that [`Self::Redis`] combines.
+    pub(crate) const REDIS_PARTS: [Workload; 4] = [
+        Workload::RedisRegister,
+        Workload::RedisCounter,
+        Workload::RedisBank,
+        Workload::RedisPipeline,
+    ];
+
+    /// Whether the clients use the Redis port.
+    pub(crate) fn is_redis(self) -> bool {
+        self == Workload::Redis || Self::REDIS_PARTS.contains(&self)
+    }
+
+    /// The prefixes under which the rows are spread; none if they are spread over all keys.
+    pub(crate) fn row_prefixes(self) -> Vec<String> {
+        let accounts = format!("{REDIS_PREFIX}{}", spread_bank::PREFIX);
+        match self {
+            Workload::RedisBank => vec![accounts],
+            Workload::Redis => vec![accounts, REDIS_PREFIX.to_owned()],
+            _ if self.is_redis() => vec![REDIS_PREFIX.to_owned()],
+            _ => Vec::new(),
+        }
     }
 
     /// Name on the command line.
@@ -105,6 +146,11 @@ impl Workload {
             Workload::Ledger => "ledger",
             Workload::Lists => "lists",
             Workload::Expiry => "expiry",
+            Workload::RedisRegister => "redis-register",
+            Workload::RedisCounter => "redis-counter",
+            Workload::RedisBank => "redis-bank",
+            Workload::RedisPipeline => "redis-pipeline",
+            Workload::Redis => "redis",
         }
     }
 
@@ -114,6 +160,8 @@ impl Workload {
             Workload::Comments | Workload::Sums => 16,
             // Few, so that faults of single ranges hit the one in use, and old versions gather in few ranges.
             Workload::Bank | Workload::Append | Workload::Reinsert => 2,
+            // A Redis database lies in one of the first ranges, and is split afterwards.
+            _ if self.is_redis() => 2,
             _ => 8,
         }
     }
@@ -124,6 +172,7 @@ impl Workload {
         match self {
             Workload::Comments | Workload::Append | Workload::Sums => 40,
             Workload::Abuse => 10,
+            Workload::RedisBank | Workload::RedisPipeline => 50,
             _ if self.is_transactional() => 50,
             _ => 100,
         }
@@ -141,6 +190,7 @@ impl Workload {
             Workload::Bank | Workload::Abuse => &[("split.hot_cores", "64")],
             Workload::Sums => &[("split.hot_cores", "64"), INDEX],
             Workload::Comments | Workload::Ledger | Workload::Expiry => &[INDEX],
+            Workload::RedisBank => &[INDEX],
             Workload::Append => &[("merge.after", "2s")],
             Workload::Reinsert => &[("history.retention", "1s")],
             _ => &[],
@@ -165,14 +215,21 @@ enum Plan {
     Ledger(ledger::Ledger),
     Lists(lists::Lists),
     Expiry(expiry::Expiry),
+    SpreadBank(spread_bank::SpreadBank),
+    Pipelines(pipeline::Pipelines),
+    Redis(Box<redis::Redis>),
 }
 
 impl Plan {
     fn new(workload: Workload) -> Self {
         match workload {
-            Workload::Register => Plan::Register(register::Register::default()),
+            Workload::Register | Workload::RedisRegister => {
+                Plan::Register(register::Register::default())
+            }
             Workload::Set => Plan::Set(set::Set::default()),
-            Workload::Counter => Plan::Counter(counter::Counter::default()),
+            Workload::Counter | Workload::RedisCounter => {
+                Plan::Counter(counter::Counter::default())
+            }
             Workload::Comments => Plan::Comments(comments::Comments::default()),
             Workload::Sums => Plan::Sums(sums::Sums),
             Workload::Bank => Plan::Bank(bank::Bank::default()),
@@ -184,6 +241,9 @@ impl Plan {
             Workload::Ledger => Plan::Ledger(ledger::Ledger::default()),
             Workload::Lists => Plan::Lists(lists::Lists::default()),
             Workload::Expiry => Plan::Expiry(expiry::Expiry::default()),
+            Workload::RedisBank => Plan::SpreadBank(spread_bank::SpreadBank::default()),
+            Workload::RedisPipeline => Plan::Pipelines(pipeline::Pipelines::default()),
+            Workload::Redis => Plan::Redis(Box::default()),
         }
     }
 
@@ -204,6 +264,9 @@ impl Plan {
             Plan::Ledger(ledger) => ledger.step(client).await,
             Plan::Lists(lists) => lists.step(client).await,
             Plan::Expiry(expiry) => expiry.step(client).await,
+            Plan::SpreadBank(bank) => bank.step(client).await,
+            Plan::Pipelines(pipelines) => pipelines.step(client).await,
+            Plan::Redis(redis) => Box::pin(redis.step(client)).await,
         }
     }
 
@@ -228,6 +291,9 @@ impl Plan {
             Plan::Churn(churn) => churn.finish(client, deadline).await,
             Plan::Abuse(abuse) => abuse.finish(client, deadline).await,
             Plan::Ledger(_) | Plan::Expiry(_) => client.snapshots_until(deadline).await,
+            Plan::SpreadBank(bank) => bank.finish(client, deadline).await,
+            Plan::Pipelines(pipelines) => pipelines.finish(client, deadline).await,
+            Plan::Redis(redis) => Box::pin(redis.finish(client, deadline)).await,
         }
     }
 }
@@ -335,7 +401,10 @@ mod tests {
 
     #[tokio::test]
     async fn correct_store_passes_every_workload() {
-        for workload in Workload::value_variants() {
+        // `redis` runs its parts.
+        for workload in
+            Workload::value_variants().iter().filter(|w| !Workload::REDIS_PARTS.contains(w))
+        {
             let workload = *workload;
             assert_eq!(verdict(workload, Defect::None).await, Verdict::Valid, "{workload:?}");
         }
@@ -349,7 +418,7 @@ mod tests {
         let cases: &[(Defect, &[Workload])] = &[
             (D::LosesWrites, Workload::value_variants()),
             (D::AppliesRefused, &[W::Register, W::Set, W::Counter, W::Comments, W::Sums, W::Bank]),
-            (D::AppliesRefused, &[W::Append, W::Reinsert, W::Churn, W::Abuse]),
+            (D::AppliesRefused, &[W::Append, W::Reinsert, W::Churn, W::Abuse, W::RedisPipeline]),
             (D::ServesStaleReads, &[W::Register, W::Set, W::Counter, W::Comments, W::Sums]),
             (D::ServesStaleReads, &[W::Bank, W::Append, W::Reinsert, W::Churn, W::Abuse]),
             (D::DoublesIncrements, &[W::Counter, W::Sums, W::Churn]),
@@ -357,7 +426,7 @@ mod tests {
             (D::DisordersRows, &[W::Comments, W::Append]),
             (D::ReadsPartsApart, &[W::Comments, W::Sums]),
             (D::LosesRowsAtSplits, &[W::Append]),
-            (D::TearsTransfers, &[W::Sums, W::Bank]),
+            (D::TearsTransfers, &[W::Sums, W::Bank, W::RedisBank]),
             (D::LosesTransfers, &[W::Sums, W::Bank]),
             (D::DoublesTransfers, &[W::Sums, W::Bank]),
             (D::ResurrectsDeleted, &[W::Reinsert]),
