@@ -29,7 +29,7 @@ trap clean EXIT
 CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
     cargo build --profile dist --workspace --bin isotherm --target "$HOST" --target-dir "$TARGET"
 export LLVM_PROFILE_FILE=$SCRATCH/counts/%m.profraw
-"$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --meta-nodes 3 --ranges 8 >/dev/null
+"$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --meta-nodes 3 --ranges 8 --redis >/dev/null
 load() { "$BIN" bench "$@" >/dev/null; }
 for clients in 1 64 256 1024; do load put --clients "$clients" --seconds 8; done
 load get --clients 256 --seconds 4
@@ -37,6 +37,14 @@ for clients in 1 64 1024; do load put --unary --clients "$clients" --seconds 6; 
 load get --unary --no-load --clients 256 --seconds 4
 load mixed --clients 64 --seconds 4
 load incr --prefix counter/ --keys 1 --clients 256 --seconds 2
+if command -v redis-benchmark >/dev/null; then
+    # The port of the first node. Without -r, all commands use one key.
+    redis=(redis-benchmark -h 127.0.0.1 -p "$((${ISOTHERM_META##*:} + 20))" -q -c 256 -n 50000)
+    "${redis[@]}" -t set,get -r 10000 -d 128 >/dev/null
+    "${redis[@]}" -t incr >/dev/null
+else
+    echo "SKIPPED: without redis-benchmark (Debian's package redis-tools) the Redis port is optimized for size" >&2
+fi
 load transfer --clients 256 --seconds 4
 load transfer --overwrite --hot-account --clients 256 --seconds 2
 # Code that does not run here is optimized for size.

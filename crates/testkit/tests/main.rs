@@ -56,6 +56,7 @@ mod public_api;
 mod readme_tour;
 mod reads_during_splits;
 mod recover_ranges;
+mod redis_differential;
 mod redis_limits;
 mod redis_port;
 mod redis_rights;

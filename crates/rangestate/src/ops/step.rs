@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, AttemptId, GuardFailure, Position};
 use super::{
     Add, Bounds, Cas, CasExpiring, CasRemove, Check, Delete, Dump, Get, Incr, IncrExpiring, Op,
-    Put, PutExpiring, RemoveVersion, SetExpiry,
+    Put, PutExpiring, RemoveVersion, SetExpiry, Value,
 };
 use isotherm_types::limits::{
     KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
@@ -71,7 +71,8 @@ inner_operations!(
     SetExpiry,
     Get,
     Check,
-    Add
+    Add,
+    Value
 );
 
 /// What nodes ask of one range for transactions and expiry. Every step may be repeated.
