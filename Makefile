@@ -89,13 +89,14 @@ binary: deps ## build only the product
 	$(CARGO) build $(ALL) --bin isotherm
 
 demo: binary ## run a real cluster, kill a node, verify every key
+	@scripts/deps-redis.sh || scripts/skip.sh "redis-cli could not be installed"
 	@BIN=$(BIN) scripts/demo.sh
 
 # With SECURE=1 the clusters of test, jepsen and demo use certificates.
 ifneq ($(filter-out 0,$(SECURE)),)
 export ISOTHERM_TEST_CERTS := $(ISOTHERM_CACHE)/test-certs
 export DEMO_SECURE := 1
-test jepsen jepsen-sample: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
+test test-redis jepsen jepsen-sample: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
 $(ISOTHERM_TEST_CERTS)/admin/ca.crt: | test-binary
 	rm -rf $(ISOTHERM_TEST_CERTS)
 	$(TEST_BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
@@ -302,6 +303,24 @@ test-upgrade: test-binary tools ## upgrade a cluster of the release under load, 
 .PHONY: test-s3
 test-s3: binary ## test backups in a bucket of SeaweedFS
 	@BIN=$(BIN) scripts/test-s3.sh
+
+# Installs the Redis that tests compare replies with, and its tools. Starts no service.
+.PHONY: redis-tools
+test: redis-tools
+redis-tools: tools
+	@scripts/deps-redis.sh --server || scripts/skip.sh "redis-server could not be installed"
+
+# Runs real Redis clients against a cluster, and then compares the replies to REDIS_SEEDS random sequences of commands with
+# those of Redis. BIN=FILE tests that binary; with it, test-redis-clients compiles nothing.
+REDIS_SEEDS ?= 2000
+GIVEN_BIN := $(if $(filter file,$(origin BIN)),,$(abspath $(BIN)))
+.PHONY: test-redis test-redis-clients
+test-redis: deps test-redis-clients ## test real Redis clients, and compare replies with Redis
+	ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) ISOTHERM_REDIS_SEEDS=$(REDIS_SEEDS) ISOTHERM_NO_SKIPS=1 \
+	  $(CARGO) test $(CHECKED) --test system -- redis_differential:: --nocapture --test-threads=1
+
+test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## test only the real Redis clients
+	@BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-redis.sh
 
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).

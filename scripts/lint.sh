@@ -38,8 +38,10 @@ for folder in "${!typed[@]}"; do
     mapfile -t group <<<"${typed[$folder]%$'\n'}"
     # A script imports from its own folder.
     [ -f "$folder/__init__.py" ] && imports='' || imports=$folder
+    # The target that installs the libraries of a folder checks it again, with their types.
+    [ -f "$folder/requirements.txt" ] && libraries=(--no-site-packages --ignore-missing-imports) || libraries=()
     MYPYPATH=$imports check mypy --strict --scripts-are-modules --follow-imports=silent --no-error-summary \
-        --cache-dir "$cache/mypy" -- "${group[@]}"
+        --cache-dir "$cache/mypy" "${libraries[@]}" -- "${group[@]}"
 done
 [ ${#shell[@]} = 0 ] || check shellcheck --external-sources -- "${shell[@]}"
 
