@@ -1,6 +1,7 @@
 #!/bin/bash
 # Demonstrates a real cluster in two minutes: starts one meta process and three nodes, imports real data, sums it
-# up, kills a node under load, and verifies every key. On a terminal the cluster then runs until Enter is pressed.
+# up, counts with redis-cli, kills a node under load, and verifies every key. On a terminal the cluster then runs until
+# Enter is pressed.
 #
 #   BIN=path/to/isotherm   the binary          DEMO_KEEP=1  leave the cluster running
 #   DEMO_DIR=dir           data directory      DEMO_PORT=N  first port
@@ -18,7 +19,7 @@ QUOTAS=
 CGROUPS=/sys/fs/cgroup
 if [ -d $CGROUPS/cpu ]; then CGROUPS=$CGROUPS/cpu; fi
 READS=(bench get --prefix product/ --digit-keys --keys 2000 --clients 512 --no-load)
-UP=(up --detach --dir "$DIR" --base-port "$PORT" --nodes 3 ${DEMO_SECURE:+--secure})
+UP=(up --detach --dir "$DIR" --base-port "$PORT" --nodes 3 --redis ${DEMO_SECURE:+--secure})
 
 step() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
 run() { printf '$ isotherm %s\n' "$*"; "$BIN" "$@"; }
@@ -43,6 +44,24 @@ read_rate() { "$BIN" "${READS[@]}" --warm-up 1 --seconds 2 2>/dev/null | awk '$1
 split_by_threshold() {
     echo "$1: the demo sets split.hot_cores instead, which splits whatever the gain is"
     run config set split.hot_cores 0.05
+}
+
+# redis NODE ARGUMENT...: runs redis-cli against the first, second or third node, and prints the replies on one line.
+redis() {
+    local port options
+    port=$(grep -o '"redis": *"[^"]*' "$DIR/cluster.json" | sed -n "$1s/.*://p")
+    shift
+    options=(-p "${port:?cluster.json has no Redis port}")
+    if [ -n "${DEMO_SECURE:-}" ]; then
+        options+=(--tls --cacert "$ISOTHERM_CERTS/ca.crt" --cert "$ISOTHERM_CERTS/tls.crt" --key "$ISOTHERM_CERTS/tls.key")
+    fi
+    echo "$ redis-cli ${options[*]} $*"
+    timeout 60 redis-cli -e "${options[@]}" "$@" | paste -sd ' '
+}
+has_redis_cli() { command -v redis-cli >/dev/null; }
+check_redis_total() {
+    redis 1 ISO.AGGREGATE visits: count,sum | tee "$WORK/visits"
+    grep -qw 'sum 1000' "$WORK/visits" || fail "the Redis counters do not add up to 1000"
 }
 
 # Puts each node into a control group of its own, of version 1 or 2.
@@ -165,6 +184,15 @@ step "show the status and the ranges"
 run status
 run range list
 
+step "count with a Redis client, through the node that is killed next, and ask another node for the total"
+if has_redis_cli; then
+    redis 3 MSET visits:home 700 visits:shop 250
+    redis 3 INCRBY visits:shop 50
+    check_redis_total
+else
+    echo "left out: redis-cli is not installed"
+fi
+
 step "kill a node (kill -9) while 64 clients write"
 "$BIN" bench put --clients 64 --seconds 14 --keys 100000 -o json \
     >"$WORK/bench.json" 2>/dev/null &
@@ -183,6 +211,11 @@ echo "acknowledged writes per second: ${timeline#*:}"
 echo "errors seen by clients: $errors"
 last=$(echo "$timeline" | tr -d '[]' | awk -F, '{ print $(NF) }')
 [ "$last" -gt 0 ] || fail "no writes were acknowledged after the node was killed"
+
+if has_redis_cli; then
+    step "add up the Redis counters while the node that acknowledged them is dead"
+    check_redis_total
+fi
 
 step "restart the node with its data"
 run "${UP[@]}"
