@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 pub struct Locks {
     table: Mutex<Table>,
     has_intents: AtomicBool,
+    has_large_queues: AtomicBool,
     has_records: AtomicBool,
     has_awaited: AtomicBool,
     progress: AtomicU64,
@@ -90,6 +91,12 @@ impl Locks {
     #[inline]
     pub fn has_intents(&self) -> bool {
         self.has_intents.load(SeqCst)
+    }
+
+    /// Whether executing the intents may take long, or much memory. It takes no lock.
+    #[inline]
+    pub fn has_large_queues(&self) -> bool {
+        self.has_large_queues.load(SeqCst)
     }
 
     /// Whether there is neither an intent nor a record. It takes no lock.
@@ -224,6 +231,7 @@ impl Drop for Editing<'_> {
     fn drop(&mut self) {
         let Self { table, locks } = self;
         locks.has_intents.store(table.has_queues(), SeqCst);
+        locks.has_large_queues.store(table.has_large_queues(), SeqCst);
         locks.has_records.store(!table.records.is_empty(), SeqCst);
         locks.has_awaited.store(!table.awaited.is_empty(), SeqCst);
         if std::mem::take(&mut table.has_progressed) {

@@ -13,6 +13,9 @@ const QUEUED_OPS_MAX: usize = 16_384;
 const INTENT_BYTES_MAX: u64 = 32 << 20;
 const RECORD_BYTES_MAX: u64 = 32 << 20;
 
+/// Intents of this size can rewrite 8 MiB of rows. It only decides where apply runs.
+const LARGE_INTENT_BYTES: u64 = 1 << 20;
+
 /// Most changed keys that are listed.
 const CHANGED_MAX: usize = 256;
 
@@ -35,6 +38,10 @@ impl Table {
     #[inline]
     pub fn has_queues(&self) -> bool {
         !self.queues.is_empty()
+    }
+
+    pub fn has_large_queues(&self) -> bool {
+        self.intent_bytes >= LARGE_INTENT_BYTES
     }
 
     pub fn queue(&self, key: &[u8]) -> Option<&Queue> {

@@ -167,7 +167,16 @@ impl Op {
     pub fn rewritten_bytes_max(&self) -> usize {
         match self {
             Self::Value(value) => value.rewritten_bytes_max(),
-            Self::Txn(step) => step.ops().iter().map(|op| op.op.rewritten_bytes_max()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// The time that it can take whatever its own size, as bytes of rows to process. No result depends on this.
+    #[inline]
+    pub fn work_bytes_max(&self) -> usize {
+        match self {
+            Self::Value(value) => value.work_bytes_max(),
+            Self::Txn(step) => step.ops().iter().map(|op| op.op.work_bytes_max()).sum(),
             _ => 0,
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Bounds, Dump, OpResult, Operation, Rows};
 use isotherm_storage::{Row, StorageError};
-use isotherm_types::limits::VALUE_BYTES_MAX;
+use isotherm_types::limits::{HASH_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{ClusterVersion, Key, Timestamp};
 use isotherm_values::{Change, Presence, Stored, ValueOp, ValueResult};
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,18 @@ impl Value {
             | ValueOp::HashIncr { .. }
             | ValueOp::HashIncrFloat { .. } => self.op.written_bytes_max(),
             _ => 0,
+        }
+    }
+
+    pub(super) fn work_bytes_max(&self) -> usize {
+        match &*self.op {
+            // A read checks the whole hash, and a float can have thousands of digits.
+            ValueOp::HashGet(_)
+            | ValueOp::HashAll
+            | ValueOp::HashLength
+            | ValueOp::HashFieldLength(_)
+            | ValueOp::IncrFloat(_) => HASH_BYTES_MAX,
+            _ => self.rewritten_bytes_max(),
         }
     }
 

@@ -63,3 +63,16 @@ fn read_outside_of_a_step_and_guard_that_depends_on_the_commit_time_are_malforme
         assert_eq!(parsed[0].is_well_formed(), is_well_formed, "{request}");
     }
 }
+
+#[test]
+fn queues_count_as_large_while_one_step_could_rewrite_many_rows() {
+    let mut ranges = Ranges::new(Vec::new());
+    for (request, are_large) in [
+        ("prepare 1 HINCRBY h f 1".to_owned(), false),
+        (times(64, "HINCRBY h f 1"), true),
+        ("resolve 1 h".to_owned(), false),
+    ] {
+        let reply = write(&mut ranges, &request);
+        assert_eq!(ranges.replicas[&RangeId(1)].0.locks.has_large_queues(), are_large, "{reply}");
+    }
+}

@@ -25,8 +25,8 @@ use tokio::sync::{SemaphorePermit, watch};
 const LARGE_BYTES: usize = 64 << 10;
 /// … or operations would keep other tasks from their worker.
 const LARGE_OPS: usize = 512;
-/// The same for the rows that its operations may rewrite.
-const LARGE_REWRITTEN_BYTES: usize = 8 << 20;
+/// The same for the rows that its operations may parse or rewrite.
+const LARGE_WORK_BYTES: usize = 8 << 20;
 /// The same for decoding an entry, which is much faster.
 const LARGE_DECODE_BYTES: usize = 512 << 10;
 /// So many operations load at most 8 MiB of old values …
@@ -82,15 +82,19 @@ impl RangeStateMachine {
             .flat_map(|step| step.work.writes())
             .map(|w| w.as_step().map_or(w.ops.len(), |step| step.keys().count()))
             .sum();
-        let rewritten: usize = work
+        let work_bytes: usize = work
             .iter()
             .flat_map(|step| step.work.writes())
             .flat_map(|w| &w.ops)
-            .map(|op| op.write.rewritten_bytes_max())
+            .map(|op| op.write.work_bytes_max())
             .sum();
+        // A step with one key can execute the whole queue of that key.
+        let may_run_queues = self.replica.locks.has_large_queues()
+            && work.iter().flat_map(|step| step.work.writes()).any(|w| w.as_step().is_some());
+        let ops = if may_run_queues { ops.max(LARGE_OPS) } else { ops };
         let ctx = &self.replica.ctx;
         let is_slow = bytes >= LARGE_BYTES
-            || rewritten >= LARGE_REWRITTEN_BYTES
+            || work_bytes >= LARGE_WORK_BYTES
             || ops >= LARGE_OPS
             || ctx.write_stall.is_near();
         let replies = if structural {
