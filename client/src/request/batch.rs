@@ -261,7 +261,8 @@ impl<O: Operation> Batch<'_, O> {
                 Atomic::Bulk(pace) => (pace.piece_len(self.writes, rest), Named::Bulk(pace)),
                 Atomic::PerRange | Atomic::No => (rest.len(), Named::ByClient),
             };
-            let (piece, later) = rest.split_at(len.min(self.piece_max));
+            let len = cut_between_keys(self.writes, rest, len.min(self.piece_max));
+            let (piece, later) = rest.split_at(len);
             rest = later;
             let group: Vec<O> = piece.iter().map(|at| self.writes[*at].clone()).collect();
             let issued_at = self.issued_at;
@@ -324,6 +325,14 @@ impl<O: Operation> Batch<'_, O> {
     }
 }
 
+/// Moves a cut after `len` of the writes at `positions` back to the start of a run of writes to one key, unless the piece would
+/// be empty. Otherwise an interrupted load could leave a value without the deadline that the next write sets.
+fn cut_between_keys(writes: &[impl Operation], positions: &[usize], len: usize) -> usize {
+    let Some(next) = positions.get(len) else { return len };
+    let is_other = |at: &usize| writes[*at].key() != writes[*next].key();
+    positions[..len].iter().rposition(is_other).map_or(len, |last| last + 1)
+}
+
 /// The outcome of a write that may have been applied, until another attempt returns its result.
 fn unknown_outcome() -> ClientError {
     let message = "the range was split while the outcome of a write was unknown";
@@ -336,4 +345,25 @@ fn partial(error: ClientError, applied: usize, of: usize) -> ClientError {
     let message = format!("{applied} of the {of} writes of the batch were applied, then: {why}");
     // Without the suggested pause: a retry would repeat the writes that were applied.
     ClientError { kind: ErrorKind::Indeterminate, message, retry_after: None, ..error }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pieces_keep_neighbouring_writes_of_a_key_together() {
+        let large = || bytes::Bytes::from(vec![0_u8; 120 << 10]);
+        let writes = [
+            Action::put("a", large()),
+            Write::delete("a").into(),
+            Action::put("b", large()),
+            Write::delete("b").into(),
+        ];
+        assert_eq!(
+            [1, 2, 3, 4].map(|len| cut_between_keys(&writes, &[0, 1, 2, 3], len)),
+            [1, 2, 2, 4]
+        );
+        assert_eq!(BulkPace::default().piece_len(&writes, &[0, 1, 2]), 2);
+    }
 }

@@ -46,6 +46,8 @@ impl BulkPace {
             sum += cost;
             sum <= share
         });
-        fitting.count().max(1)
+        // A value that fills a piece by itself keeps the write of its deadline.
+        let is_pair = matches!(positions, [a, b, ..] if writes[*a].key() == writes[*b].key());
+        fitting.count().max(1 + usize::from(is_pair))
     }
 }
