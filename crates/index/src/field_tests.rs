@@ -10,10 +10,12 @@ use std::sync::Arc;
 #[test]
 fn index_of_a_field_follows_changes_of_value_and_type() {
     let row = |n: &str, group: &str| hash::encode([("n", n), ("g", group)]);
+    let shared = row("2", "b");
     let versions = [
         (row("1.5", "a"), ValueKind::Hash),
-        (row("2", "b"), ValueKind::Hash),
-        (row("2", "b"), ValueKind::String),
+        (shared.clone(), ValueKind::Hash),
+        (shared.clone(), ValueKind::Hash),
+        (shared, ValueKind::String),
         (row("3", "a"), ValueKind::Hash),
     ];
     let (all, key) = (KeyRange::all(), Key::from_static(b"k"));

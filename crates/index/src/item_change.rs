@@ -15,6 +15,13 @@ pub struct ItemChange {
 impl ItemChange {
     /// `None` if the change does not concern the index, such as an overwrite if it only counts rows.
     pub fn of(change: &RowChange, query: &Query) -> Option<Self> {
+        // A new deadline keeps the buffer of the value. One small request can have thousands of those for a large row.
+        if let (Some(old), Some(new)) = (&change.old, &change.new)
+            && std::ptr::eq(&old[..], &new[..])
+            && change.old_kind == change.new_kind
+        {
+            return None;
+        }
         let item = |value: &Option<Key>, kind| {
             value.as_ref().map(|v| query.item_typed(&change.key, v, kind))
         };
