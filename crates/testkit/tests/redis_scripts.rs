@@ -135,6 +135,17 @@ async fn script_beyond_a_limit_writes_nothing(client: &mut RedisClient) {
     eval(client, "return redis.call('incr', 'n')", "0").await;
     eval(client, "redis.call('incr', 'n') local t = {} t[1] = t return t", "0").await;
     let replies = client.run("EXEC").await.text();
-    assert!(replies.starts_with("[OK, 6, -ERR the script was cut off"), "{replies}");
-    assert_eq!(client.run("MGET n large1").await.text(), "[6, nil]");
+    assert!(replies.starts_with("-ERR the script was cut off"), "{replies}");
+    let long_key = "redis.call('set', 'n', 1) redis.call('set', ('k'):rep(5000), 1)";
+    let reply = eval(client, long_key, "0").await;
+    assert!(reply.is_error("cut off"), "{reply:?}");
+    assert_eq!(client.run("MGET n large1").await.text(), "[nil, nil]");
+
+    // An error that Redis has, too, fails only its command.
+    for line in ["MULTI", "SET n 5", "EVAL return(redis.call('incr','n')) 0", "EVAL ( 0"] {
+        client.run(line).await;
+    }
+    let replies = client.run("EXEC").await.text();
+    assert!(replies.starts_with("[OK, 6, -"), "{replies}");
+    assert_eq!(client.run("GET n").await.text(), "6");
 }

@@ -200,6 +200,7 @@ async fn span_needs_a_grant_for_all_of_it_and_a_cursor_belongs_to_its_user() {
     let dir = tempfile::tempdir().unwrap();
     let (root, cluster) =
         Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), options());
+    root.ok("config set redis.scripts true");
     for (name, grant) in [
         ("owner", "--write redis/0/"),
         ("reader", "--read redis/0/"),
@@ -231,9 +232,31 @@ async fn span_needs_a_grant_for_all_of_it_and_a_cursor_belongs_to_its_user() {
         expect(&mut connect("narrow", node).await, &resume, "[0, [a2]]").await;
     }
 
+    scripts_keep_their_grants_when_forwarded(&cluster, &credentials("narrow")).await;
+
     refused(&mut connect("reader", 0).await, "FLUSHDB", "NOPERM").await;
     refused(&mut owner, "FLUSHALL", "NOPERM").await;
     expect(&mut owner, "DBSIZE", "3").await;
     expect(&mut owner, "FLUSHDB", "OK").await;
     expect(&mut owner, "DBSIZE", "0").await;
+}
+
+/// One of the nodes does not lead `a1`, and forwards its scripts once both have the setting.
+async fn scripts_keep_their_grants_when_forwarded(cluster: &ProcessCluster, narrow: &Credentials) {
+    let addresses = NODES.map(|node| cluster.redis_address(node));
+    for address in addresses {
+        eventually(PATIENCE, || async move {
+            let mut redis = RedisClient::connect_as(address, narrow).await.unwrap();
+            let reply = redis.run("EVAL return(redis.call('set','a1',1)) 1 a1").await;
+            if reply == Reply::ok() { Ok(()) } else { Err(reply.text()) }
+        })
+        .await;
+    }
+    for address in addresses {
+        let mut redis = RedisClient::connect_as(address, narrow).await.unwrap();
+        for command in ["GET b", "DEL b", "KEYS *"] {
+            let line = format!("EVAL return(redis.call(unpack(ARGV))) 1 a1 {command}");
+            refused(&mut redis, &line, "the rights of narrow do not allow").await;
+        }
+    }
 }

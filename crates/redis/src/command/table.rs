@@ -47,7 +47,7 @@ fn connection_commands() -> Vec<Spec> {
         Spec::new("auth", -2, "noscript loading stale fast no_auth allow_busy @fast @connection")
             .doc("[user] token", "Signs in with a token.")
             .parser(connection::auth),
-        Spec::new("select", 2, "loading stale fast @fast @connection")
+        Spec::new("select", 2, "noscript loading stale fast @fast @connection")
             .doc("database", "Switches to one of the databases 0 to 15.")
             .parser(connection::select),
         Spec::new("quit", -1, "noscript loading stale fast no_auth allow_busy @fast @connection")

@@ -38,7 +38,6 @@ pub struct Draft {
     positions: BTreeMap<Key, usize>,
     writes: Writes,
     size: Size,
-    was_rolled_back: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -67,7 +66,6 @@ impl Draft {
             positions: BTreeMap::new(),
             writes: Writes::new(),
             size: Size::default(),
-            was_rolled_back: false,
         })
     }
 
@@ -106,11 +104,6 @@ impl Draft {
     pub fn rollback(&mut self, savepoint: Savepoint) {
         self.writes = savepoint.writes;
         self.truncate(savepoint.size);
-        self.was_rolled_back = true;
-    }
-
-    pub fn was_rolled_back(&self) -> bool {
-        self.was_rolled_back
     }
 
     /// Whether it has reached half of one of its limits.

@@ -61,10 +61,10 @@ fn parse(words: &[Bytes], read_only: bool) -> Result<Command, Reply> {
 async fn run(draft: &mut Draft, database: &Database, command: Command) -> Result<Reply, Reply> {
     match command {
         Command::Reply(reply) => Ok(reply),
-        Command::Data(data) => match Plan::new(database, data) {
-            Ok(plan) => draft.run_plan(&plan).await,
-            Err(refused) => Ok(refused),
-        },
+        Command::Data(data) => {
+            let plan = Plan::new(database, data)?;
+            draft.run_plan(&plan).await
+        }
         Command::Span(Span::Keys(wanted)) => {
             let mut keys = BTreeSet::from_iter(keys_at(database, &wanted, draft.at()).await?);
             for (key, exists) in draft.buffered(&database.prefix) {

@@ -43,6 +43,9 @@ use tokio::time::timeout;
 /// Time to find the leader, and again for the way there and back.
 const FORWARD_TIME: Duration = Duration::from_millis(400);
 
+/// `Err`: the script is unknown or does not compile. As in Redis, the rest of its `MULTI` still runs.
+type Checked<T> = Result<T, Reply>;
+
 /// The scripts of a node.
 pub struct Scripts {
     host: Arc<dyn Host>,
@@ -65,9 +68,14 @@ impl Scripts {
         self.execute(None, database, script).await.unwrap_or_else(identity)
     }
 
-    /// Executes a command inside of `MULTI`.
-    pub async fn run_in(&self, draft: &mut Draft, database: &Database, script: Script) -> Reply {
-        self.execute(Some(draft), database, script).await.unwrap_or_else(identity)
+    /// Executes a command inside of `MULTI`. `Err`: it was refused or cut off, and `draft` must not be committed.
+    pub async fn run_in(
+        &self,
+        draft: &mut Draft,
+        database: &Database,
+        script: Script,
+    ) -> Result<Reply, Reply> {
+        self.execute(Some(draft), database, script).await
     }
 
     /// Runs a script for another node. It is not forwarded again: any node can run it correctly.
@@ -107,7 +115,10 @@ impl Scripts {
         authorize(database, &script)?;
         match script {
             Script::Eval(eval) => {
-                let call = self.resolve(eval).await?;
+                let call = match self.resolve(eval).await? {
+                    Ok(call) => call,
+                    Err(error) => return Ok(error),
+                };
                 if let Some(draft) = draft {
                     return self.evaluate_in(draft, database, call).await;
                 }
@@ -116,7 +127,9 @@ impl Scripts {
                 }
                 Ok(self.groups.run(database.clone(), call).await)
             }
-            Script::Load(source) => Ok(Reply::bulk(self.load(&source).await?)),
+            Script::Load(source) => {
+                Ok(self.load(&source).await?.map_or_else(identity, Reply::bulk))
+            }
             Script::Exists(digests) => {
                 let known = |digest: &Bytes| Reply::Integer(self.cached(digest).is_some().into());
                 Ok(Reply::Array(digests.iter().map(known).collect()))
@@ -133,27 +146,30 @@ impl Scripts {
     }
 
     /// Caches a script if it compiles, and returns its digest.
-    async fn load(&self, source: &Bytes) -> Result<String, Reply> {
+    async fn load(&self, source: &Bytes) -> Result<Checked<String>, Reply> {
         let digest = sandbox::digest(source);
         if self.cached(digest.as_bytes()).is_none() {
-            let text = source.clone();
-            self.threads.reserve().await?.run(move || sandbox::check(&text)).await??;
+            let (text, thread) = (source.clone(), self.threads.reserve().await?);
+            if let Err(error) = thread.run(move || sandbox::check(&text)).await? {
+                return Ok(Err(error));
+            }
             self.cache.lock().insert(digest.as_bytes(), source);
         }
-        Ok(digest)
+        Ok(Ok(digest))
     }
 
-    async fn resolve(&self, eval: Eval) -> Result<Call, Reply> {
-        let source = match eval.source {
+    async fn resolve(&self, eval: Eval) -> Result<Checked<Call>, Reply> {
+        let Eval { source, keys, args, read_only } = eval;
+        let source = match source {
             Source::Text(source) => {
-                self.load(&source).await?;
-                source
+                let loaded = self.load(&source).await?;
+                loaded.map(|_| source)
             }
             Source::Digest(digest) => self
                 .cached(&digest)
-                .ok_or_else(|| Reply::error("NOSCRIPT No matching script. Please use EVAL."))?,
+                .ok_or_else(|| Reply::error("NOSCRIPT No matching script. Please use EVAL.")),
         };
-        Ok(Call { source, keys: eval.keys, args: eval.args, read_only: eval.read_only })
+        Ok(source.map(|source| Call { source, keys, args, read_only }))
     }
 
     /// Has the leader of the first key run a script. `None`: it has certainly not run, and is to run here.
@@ -192,7 +208,6 @@ impl Scripts {
                 replied.blocking_recv().map_err(|error| error.to_string())?
             })
         });
-        let savepoint = draft.savepoint();
         let serve = async {
             while let Some((words, reply)) = requested.recv().await {
                 let _ = reply
@@ -200,11 +215,7 @@ impl Scripts {
             }
         };
         let (outcome, ()) = tokio::join!(script, serve);
-        let outcome = outcome.and_then(identity);
-        if outcome.is_err() {
-            draft.rollback(savepoint);
-        }
-        outcome
+        outcome.and_then(identity)
     }
 }
 

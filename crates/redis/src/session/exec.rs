@@ -131,13 +131,9 @@ async fn run_drafts(
             let reply = match command {
                 Work::Plan(plan) => draft.run_plan(plan).await?,
                 Work::Script(database, script) => {
-                    client.shared.scripts.run_in(&mut draft, database, script.clone()).await
+                    client.shared.scripts.run_in(&mut draft, database, script.clone()).await?
                 }
             };
-            // A script was cut off, and the block must not be committed without it.
-            if draft.was_rolled_back() {
-                return Err(reply);
-            }
             bytes += reply.size_bytes();
             check_read_bytes(bytes).map_err(|error| error_reply(error, true))?;
             replies.push(reply);
