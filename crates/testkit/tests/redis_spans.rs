@@ -191,8 +191,33 @@ async fn flush_that_stops_says_how_many_keys_it_deleted() {
     ));
     operator.kill(&[lost]);
     let mut redis = select(&operator, kept, 0).await;
-    refused(&mut redis, "FLUSHDB", "the flush stopped: 1 keys were deleted, and 0 more").await;
+    let other = select(&operator, kept, 0).await;
+    tokio::join!(
+        refused(&mut redis, "FLUSHDB", "the flush stopped: 1 keys were deleted, and 0 more"),
+        pipeline_ends_at_a_group_that_times_out(other),
+    );
     expect(&mut redis, "GET a", "nil").await;
+}
+
+/// The range of `y` and `z` is unavailable.
+async fn pipeline_ends_at_a_group_that_times_out(mut redis: RedisClient) {
+    const SKIPPED: &str = "an earlier write";
+    let cases = [
+        ("SET y 1", "applied"),
+        ("SET z 1", "applied"),
+        ("GET b", SKIPPED),
+        ("SET b 1", SKIPPED),
+        ("MULTI", "OK"),
+        ("SET b 1", "QUEUED"),
+        ("EXEC", SKIPPED),
+    ];
+    redis.write(cases.map(|(line, _)| format!("{line}\r\n")).concat().as_bytes()).await.unwrap();
+    for (line, part) in cases {
+        let reply = redis.read().await.unwrap().text();
+        assert!(reply.contains(part), "{line}: {reply}");
+        assert_eq!(reply.contains(SKIPPED), part == SKIPPED, "{line}: {reply}");
+    }
+    expect(&mut redis, "GET b", "nil").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

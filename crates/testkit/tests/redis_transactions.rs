@@ -111,6 +111,10 @@ async fn refused_and_large_commands_do_not_fail_their_neighbours() {
     assert!(replies[1].is_error("the limit is") && replies[2].is_error("WRONGTYPE"), "{replies:?}");
     assert_eq!(replies[3..], [Reply::Integer(1), Reply::Integer(2)]);
 
+    // More appends than a range accepts at once.
+    let lengths: Vec<_> = (1..=300).map(Reply::Integer).collect();
+    assert_eq!(pipeline(redis, &"APPEND t x;".repeat(300)).await, lengths);
+
     // The results fit neither into one transaction nor into one group of reads.
     ends_with(redis, "SETRANGE big 999999 x", "1000000").await;
     let commands = ["GETEX big PERSIST;".repeat(5), "GET big;".repeat(7)].concat();

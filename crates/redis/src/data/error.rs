@@ -20,7 +20,10 @@ pub fn error_reply(error: GatewayError, is_write: bool) -> Reply {
 
 /// Whether a write can be sent again, in any form.
 pub fn is_not_applied(error: &GatewayError) -> bool {
-    !matches!(kind_of(error), Some(ErrorKind::Indeterminate | ErrorKind::Expired))
+    !matches!(
+        kind_of(error),
+        Some(ErrorKind::Indeterminate | ErrorKind::Expired | ErrorKind::Internal)
+    )
 }
 
 /// Whether a smaller request could succeed. This one was not applied.
@@ -45,6 +48,7 @@ mod tests {
         for (kind, is_write, text) in [
             (ErrorKind::Indeterminate, true, "ERR the write may have been applied: why"),
             (ErrorKind::Expired, true, "ERR the write may have been applied: why"),
+            (ErrorKind::Internal, true, "ERR the write may have been applied: why"),
             (ErrorKind::Unavailable, true, "ERR the write was not applied: why"),
             (ErrorKind::Unavailable, false, "ERR why"),
         ] {

@@ -95,9 +95,13 @@ pub async fn read_all(
     Ok(replies)
 }
 
-/// The replies of the first of `commands`, as each would get by itself. There may be none.
+/// The replies of the first of `commands`. There may be none. Unavailable data fails all that remain, because each
+/// could wait as long again.
 pub async fn read_group(database: &Database, commands: &[&Ops]) -> Vec<Reply> {
-    let Ok(at) = database.now().await else { return Vec::new() };
+    let at = match database.now().await {
+        Ok(at) => at,
+        Err(error) => return vec![error_reply(error, false); commands.len()],
+    };
     let mut snapshot = Snapshot::new(&database.gateway, commands, at);
     let mut replies = Vec::with_capacity(commands.len());
     for command in commands {
@@ -105,8 +109,9 @@ pub async fn read_group(database: &Database, commands: &[&Ops]) -> Vec<Reply> {
             Ok(reply) => replies.push(reply),
             Err(error) => {
                 // Any other error can be due to the size or the age of the group.
-                if kind_of(&error) == Some(ErrorKind::Unavailable) {
-                    replies.push(error_reply(error, false));
+                if matches!(kind_of(&error), Some(ErrorKind::Unavailable | ErrorKind::Unreachable))
+                {
+                    replies.resize(commands.len(), error_reply(error, false));
                 }
                 break;
             }

@@ -4,6 +4,7 @@ use super::block::{Block, NOT_IN_MULTI};
 use super::client::Client;
 use super::exec::{run_block, run_plan};
 use super::group::{Groups, Step};
+use super::halt::{halts, may_write, skipped};
 use super::login::NOT_AUTHENTICATED;
 use super::shared::Shared;
 use crate::command::{Command, Data, SessionCommand, lookup};
@@ -13,6 +14,7 @@ use bytes::Bytes;
 use isotherm_net::Caller;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// No further request is checked once the replies that need no data have this many bytes.
 const KNOWN_BYTES_MAX: usize = 256 << 10;
@@ -26,12 +28,20 @@ pub struct Session {
     /// One for each of the first requests without a reply. They are kept so that each is audited only once.
     steps: VecDeque<Step>,
     groups: Groups,
+    /// A write was not confirmed, and requests that came with it remain.
+    is_halted: bool,
 }
 
 impl Session {
     pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
         let client = Client::new(shared, caller);
-        Self { client, block: Block::default(), steps: VecDeque::new(), groups: Groups::default() }
+        Self {
+            client,
+            block: Block::default(),
+            steps: VecDeque::new(),
+            groups: Groups::default(),
+            is_halted: false,
+        }
     }
 
     pub fn is_authenticated(&self) -> bool {
@@ -58,7 +68,7 @@ impl Session {
         if self.steps.is_empty() {
             self.prepare(requests);
         }
-        let before = replies.len();
+        let (before, started) = (replies.len(), Instant::now());
         let barrier = self.steps.pop_front_if(|step| matches!(step, Step::Barrier(_)));
         if let Some(Step::Barrier(command)) = barrier {
             replies.push(Box::pin(self.run(command)).await.unwrap_or_else(|error| error));
@@ -67,7 +77,12 @@ impl Session {
             self.finish(results, replies);
         }
         requests.drain(..replies.len() - before);
+        let is_last =
+            |reply: &Reply| matches!(reply, Reply::Error(text) if halts(text, started.elapsed()));
+        self.is_halted =
+            !requests.is_empty() && (self.is_halted || replies[before..].iter().any(is_last));
         if self.steps.is_empty() {
+            self.groups = Groups::default();
             self.steps.shrink_to(IDLE_STEPS);
         }
     }
@@ -131,6 +146,9 @@ impl Session {
 
     async fn run_ops(&mut self) -> Vec<Reply> {
         let Some(Step::Ops(first)) = self.steps.front() else { return Vec::new() };
+        if self.is_halted {
+            return vec![skipped(first.writes())];
+        }
         match self.client.database(self.client.selected) {
             Ok(database) => self.groups.run(&database, first, &self.steps).await,
             Err(error) => vec![error],
@@ -153,6 +171,13 @@ impl Session {
     }
 
     async fn run(&mut self, command: Command) -> Result<Reply, Reply> {
+        if self.is_halted && may_write(&command) {
+            // Only `EXEC` gets here with an open block.
+            if self.block.is_open {
+                self.block = Block::default();
+            }
+            return Err(skipped(true));
+        }
         let database = self.client.database(self.client.selected);
         match command {
             Command::Reply(reply) => Ok(reply),

@@ -8,7 +8,7 @@
 //! | `client` | the settings of a connection, and the commands for them |
 //! | `block` | what `WATCH` and `MULTI` collect |
 //! | `exec` | runs commands atomically |
-//! | `group` | which commands of a pipeline run together |
+//! | `group`, `halt` | which commands of a pipeline run together |
 //! | `dispatch` | from requests to replies |
 
 mod block;
@@ -16,6 +16,7 @@ mod client;
 mod dispatch;
 mod exec;
 mod group;
+mod halt;
 mod info;
 mod login;
 mod shared;
