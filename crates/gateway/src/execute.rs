@@ -32,6 +32,8 @@ const BYTES_AHEAD: usize = 2 << 20;
 /// Memory of all streams together, for unsent messages and for groups of aggregates. A stream that does not
 /// get memory within some seconds is refused.
 const MEMORY_BYTES: usize = 256 << 20;
+/// Memory for the values that front ends have requested ahead, each counted with the largest size.
+const READ_AHEAD_BYTES: usize = 256 << 20;
 /// Keys of one `GetMany` that are read at the same time.
 const MANY_AT_ONCE: usize = 4;
 /// Memory reserved for one `GetMany`, and the time limit for getting it.
@@ -55,13 +57,15 @@ pub struct Gateway {
     pub(crate) client: Client,
     /// `MEMORY_BYTES` permits, one per byte.
     pub(crate) memory: Arc<Semaphore>,
+    reads_ahead: Arc<Semaphore>,
     idle: Duration,
 }
 
 impl Gateway {
     /// A gateway over `client`. A stream from which the client reads nothing for `idle` is ended.
     pub fn new(client: Client, idle: Duration) -> Self {
-        Self { client, memory: Arc::new(Semaphore::new(MEMORY_BYTES)), idle }
+        let reads_ahead = Arc::new(Semaphore::new(READ_AHEAD_BYTES / limits::VALUE_BYTES_MAX));
+        Self { client, memory: Arc::new(Semaphore::new(MEMORY_BYTES)), reads_ahead, idle }
     }
 
     fn stream_limits(&self) -> StreamLimits {
@@ -87,6 +91,11 @@ impl Gateway {
         let reserved = self.memory.clone().try_acquire_many_owned(bytes.min(MEMORY_BYTES) as u32);
         reserved
             .map_err(|_| GatewayError::busy("too many large reads on this node: try again later"))
+    }
+
+    /// One permit for each read that a request of a front end has in flight beyond its first.
+    pub fn reads_ahead(&self) -> &Semaphore {
+        &self.reads_ahead
     }
 
     /// The row of a key, if it has one.

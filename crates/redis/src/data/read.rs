@@ -10,7 +10,8 @@ use isotherm_client::{Entry, ErrorKind};
 use isotherm_gateway::{Gateway, GatewayError};
 use isotherm_types::Timestamp;
 use isotherm_values::Stored;
-use tokio::sync::OwnedSemaphorePermit;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// Rows that one connection reads at the same time.
@@ -41,9 +42,20 @@ pub(super) fn fetch_all<'a>(
     permits: Vec<&'a Permit>,
     at: Option<Timestamp>,
 ) -> BoxStream<'a, Result<Fetched, GatewayError>> {
-    let started = Instant::now();
-    let reads = stream::iter(permits).map(move |permit| fetch(gateway, permit, at, started));
+    let (started, own) = (Instant::now(), Arc::new(Semaphore::new(1)));
+    let reads =
+        stream::iter(permits).map(move |permit| fetch(gateway, permit, at, started, own.clone()));
     reads.buffered(ROWS_AT_ONCE).boxed()
+}
+
+/// A command always has room of its `own` for one read, or those that wait for an unavailable range would stop all others.
+async fn room_for_value<'a>(own: &'a Semaphore, shared: &'a Semaphore) -> SemaphorePermit<'a> {
+    let room = tokio::select! {
+        biased;
+        room = own.acquire() => room,
+        room = shared.acquire() => room,
+    };
+    room.expect("they are never closed")
 }
 
 async fn fetch(
@@ -51,7 +63,9 @@ async fn fetch(
     permit: &Permit,
     at: Option<Timestamp>,
     started: Instant,
+    own: Arc<Semaphore>,
 ) -> Result<Fetched, GatewayError> {
+    let _room = room_for_value(&own, gateway.reads_ahead()).await;
     check_time(started)?;
     let entry = gateway.get(permit.read(at)).await?;
     let written_at = entry.as_ref().map(|entry| entry.ts);
@@ -155,5 +169,19 @@ impl<'a> Snapshot<'a> {
         self.bytes = self.bytes.max(before + reply.size_bytes());
         check_read_bytes(self.bytes)?;
         Ok(reply)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[test]
+    fn reading_ahead_is_bounded_and_stops_no_other_command() {
+        let [first, second, shared] = [1, 1, 1].map(Semaphore::new);
+        let reads = [&first, &first, &first, &second, &second]
+            .map(|own| room_for_value(own, &shared).now_or_never());
+        assert_eq!(reads.each_ref().map(Option::is_some), [true, true, false, true, false]);
     }
 }
