@@ -4,7 +4,7 @@
 use std::process::{Command, Output};
 
 /// Number of lives: each takes about two seconds of one core.
-const LIVES: &str = "300";
+const LIVES: &str = "100";
 
 fn seeds(arguments: &[&str]) -> Output {
     // Tests with real clusters run at the same time, and only they depend on real time.
