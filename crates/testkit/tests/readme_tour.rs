@@ -1,6 +1,6 @@
 //! Runs the tours of the README and the manual, and compares their output with the output that the pages show.
 
-use isotherm_testkit::{PortBlock, isotherm_binary};
+use isotherm_testkit::{PortBlock, isotherm_binary, skip};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -9,6 +9,8 @@ use tempfile::TempDir;
 
 /// First port of the cluster in the README.
 const BASE_PORT: u16 = 7400;
+/// How the pages call Redis, up to the port.
+const REDIS_CLI: &str = "redis-cli -p ";
 /// Working directory in the README.
 const HOME: &str = "/home/me";
 /// Number of ranges of a new cluster. The ids of later ranges are not compared.
@@ -74,11 +76,23 @@ impl Sandbox {
         self.root.path().canonicalize().unwrap().join("home")
     }
 
+    /// Makes `redis-cli` use the port of this cluster, and print as on a terminal.
+    fn with_own_redis_port(&self, command: &str) -> String {
+        let Some((before, rest)) = command.split_once(REDIS_CLI) else { return command.to_owned() };
+        let (shown, after) = rest.split_once(' ').unwrap_or((rest, ""));
+        let port = self.base_port + (shown.parse::<u16>().unwrap() - BASE_PORT);
+        format!("{before}{REDIS_CLI}{port} --no-raw {}", self.with_own_redis_port(after))
+    }
+
     fn run(&self, command: &str) -> Output {
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.root.path().join("bin").display());
         let mut shell = Command::new("sh");
-        shell.args(["-c", command]).current_dir(self.home()).env("PATH", path);
+        shell
+            .arg("-c")
+            .arg(self.with_own_redis_port(command))
+            .current_dir(self.home())
+            .env("PATH", path);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ISOTHERM_")) {
             shell.env_remove(name);
         }
@@ -100,7 +114,7 @@ impl Sandbox {
                 let shown = BASE_PORT + (port - self.base_port);
                 Some(word.replace(&port.to_string(), &shown.to_string()))
             };
-            for word in line.clone().split_whitespace() {
+            for word in line.clone().split([' ', '\t', ',']) {
                 if let Some(shown) = ports(word) {
                     *line = line.replace(word, &shown);
                 }
@@ -163,12 +177,25 @@ fn is_as_shown(shown: &[String], printed: &[String]) -> bool {
     is_line_as_shown(first, line) && is_as_shown(rest, &printed[1..])
 }
 
+/// Records a skip if the program is missing.
+fn has_redis_cli() -> bool {
+    let is_installed = Command::new("redis-cli").arg("--version").output().is_ok();
+    if !is_installed {
+        skip("its Redis commands need redis-cli, which `make test` installs");
+    }
+    is_installed
+}
+
 #[test]
 fn readme_tour_shows_the_output_of_its_commands() {
     let readme = page("README.md");
     let tour = readme.split_once("\n## A tour\n").unwrap().1;
-    let steps = steps(tour.split_once("\n## ").unwrap().0);
+    let mut steps = steps(tour.split_once("\n## ").unwrap().0);
     assert!(steps.iter().any(|step| step.command.starts_with("isotherm aggregate")));
+    assert!(steps.iter().any(|step| step.command.contains(REDIS_CLI)));
+    if !has_redis_cli() {
+        steps.retain(|step| !step.command.contains(REDIS_CLI));
+    }
     assert_prints_as_shown(&steps);
 }
 
@@ -188,6 +215,15 @@ fn pages_on_transactions_and_expiry_show_the_output_of_their_commands() {
         all.extend(of_page);
     }
     assert_prints_as_shown(&all);
+}
+
+#[test]
+fn page_on_redis_shows_the_output_of_its_commands() {
+    let steps = steps(&page("docs/book/programming/redis.md"));
+    assert!(steps.len() > 3, "{} commands", steps.len());
+    if has_redis_cli() {
+        assert_prints_as_shown(&steps);
+    }
 }
 
 #[test]
