@@ -211,6 +211,7 @@ mod tests {
                 "crates/raft/src/sizes.rs",
                 "crates/rangestate/src/sizes.rs",
                 "crates/rangestore/src/sizes.rs",
+                "crates/redis/src/script/message.rs",
                 "crates/values/src/sizes.rs",
                 "meta/src/state/sizes.rs"
             ]
