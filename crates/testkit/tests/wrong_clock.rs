@@ -109,6 +109,21 @@ async fn former_follower_that_leads_after_a_cold_start_counts_the_downtime() {
     for hours in 21..24 {
         operator.eventually_ok(&format!("config set expiry.downtime_max {hours}h"));
     }
+    start_followers_after_a_night(&mut operator).await;
+    assert!(client(&operator.cluster).get("a").await.unwrap().is_none());
+}
+
+/// Timestamps that stay behind catch up at double speed, which would halve the first TTLs for a whole night.
+#[tokio::test(flavor = "multi_thread")]
+async fn former_follower_counts_the_downtime_also_before_the_first_deadline() {
+    let Some(mut operator) = start_with_members(3, "put a 1").await else { return };
+    let before = client(&operator.cluster).timestamp().await.unwrap();
+    start_followers_after_a_night(&mut operator).await;
+    let after = client(&operator.cluster).timestamp().await.unwrap();
+    assert!(after.physical_ms() - before.physical_ms() > 9 * 3_600_000, "{before} {after}");
+}
+
+async fn start_followers_after_a_night(operator: &mut Operated) {
     let status = operator.status_when(|status| status["meta"]["leader"].as_u64() > Some(0));
     let leader = status["meta"]["leader"].as_u64().unwrap() as usize - 1;
     operator.kill(&[Meta(0), Meta(1), Meta(2)]);
@@ -120,5 +135,4 @@ async fn former_follower_that_leads_after_a_cold_start_counts_the_downtime() {
     tokio::time::sleep(Duration::from_millis(100)).await;
     operator.launch(&followers);
     operator.eventually_ok("put b 1");
-    assert!(client(&operator.cluster).get("a").await.unwrap().is_none());
 }

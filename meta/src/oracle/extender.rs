@@ -5,7 +5,7 @@ use super::physical_clock::wall_us;
 use super::shared::Shared;
 use crate::state::LeaderId;
 use isotherm_raft::Leadership;
-use isotherm_types::{Expiry, Timestamp};
+use isotherm_types::Timestamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -53,16 +53,12 @@ fn log_doubt(shared: &Shared, logged: &mut Option<Instant>) {
 /// `first_high`: the end of the window when this process first knew another leader.
 fn follow(shared: &Shared, leadership: Leadership, first_high: &mut Option<Timestamp>) {
     if let Some(member) = leadership.leader.filter(|leader| *leader != shared.me) {
-        let (window, has_deadlines) = {
-            let meta_state = shared.group.state().read();
-            let in_use = meta_state.settings().get(Expiry::IN_USE_SETTING);
-            (meta_state.window(), in_use.is_some_and(|value| value == "true"))
-        };
+        let window = shared.group.state().read().window();
         // A leader without a window may be waiting for the operator. Its successor has to decide about the jump then.
         let leader_id = LeaderId { term: leadership.term, member };
         // After a start, leader and window come from the disk. Only a later window shows that the group is running.
         let is_later = window.high > *first_high.get_or_insert(window.high);
-        if !has_deadlines || (is_later && window.leader_id == leader_id) {
+        if is_later && window.leader_id == leader_id {
             shared.issuer.lock().clock.follow(window.high.physical_ms(), Instant::now());
         }
     }
