@@ -21,6 +21,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 const NAME: &str = "transfer";
 const AMOUNT_MAX: i64 = 10;
@@ -85,13 +86,12 @@ impl Bank {
     async fn measure(self: Arc<Self>) -> Measurement {
         let started = Instant::now();
         let deadline = started + Duration::from_secs(self.args.seconds);
-        let watcher = tokio::spawn(self.clone().watch_ranges());
+        let _watcher = AbortOnDropHandle::new(tokio::spawn(self.clone().watch_ranges()));
         let clients: JoinSet<()> = (0..self.args.clients)
             .map(|number| self.clone().run_client(number, deadline))
             .collect();
         let timeline = progress(&self.committed, started, deadline, &self.stop).await;
         clients.join_all().await;
-        watcher.abort();
         Measurement { elapsed: started.elapsed(), recorder: self.recorders.total(), timeline }
     }
 
@@ -177,8 +177,47 @@ fn partner(one: usize, count: usize, range_starts: &[usize], rng: &mut SmallRng)
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
+    use futures::FutureExt;
+    use isotherm_client::ClientOptions;
     use std::collections::BTreeSet;
+
+    #[tokio::test]
+    async fn dropped_measurement_leaves_no_task() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let meta = vec![silent.local_addr().unwrap().to_string()];
+        let args = Transfer {
+            accounts: 2,
+            balance: 10,
+            hot_account: false,
+            clients: 1,
+            seconds: 60,
+            presplit: 1,
+            prefix: "a/".to_owned(),
+            overwrite: false,
+            seed: 1,
+        };
+        let bank = Arc::new(Bank {
+            accounts: Accounts::new(&args),
+            args,
+            client: Client::connect(ClientOptions { meta, ..ClientOptions::default() }).unwrap(),
+            range_starts: RwLock::default(),
+            recorders: Recorders::new(),
+            committed: AtomicU64::new(0),
+            across_ranges: AtomicU64::new(0),
+            declined: AtomicU64::new(0),
+            stop: CancellationToken::new(),
+        });
+        assert!(bank.clone().measure().now_or_never().is_none());
+        let ended = async {
+            while Arc::strong_count(&bank) > 1 {
+                tokio::task::yield_now().await;
+            }
+        };
+        let waited = tokio::time::timeout(Duration::from_secs(10), ended).await;
+        assert!(waited.is_ok(), "a task still holds the bank");
+    }
 
     #[test]
     fn partner_is_in_another_range_if_one_has_accounts() {
