@@ -4,6 +4,7 @@ use crate::message::quoted;
 use crate::options::CellEncoding;
 use isotherm_types::limits::HASH_BYTES_MAX;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// The field of a JSON row that makes it a hash. `type` would not do: many files have a field of that name.
@@ -14,9 +15,9 @@ const JSON_BYTES_MAX: usize = 16 * HASH_BYTES_MAX;
 
 #[derive(Deserialize)]
 struct Field {
-    name: Option<String>,
+    name: Option<Box<RawValue>>,
     name_base64: Option<String>,
-    value: Option<String>,
+    value: Option<Box<RawValue>>,
     value_base64: Option<String>,
 }
 
@@ -26,16 +27,16 @@ pub fn parse(json: &str, cells: CellEncoding) -> Result<Vec<u8>, String> {
     if json.len() > JSON_BYTES_MAX {
         return Err(too_large());
     }
-    let malformed = || format!("{HASH_FIELDS} must list objects with the strings name and value");
-    let bytes = |text: Option<String>, base64: Option<String>| match (text, base64) {
-        (Some(text), None) => cells.decode(&text),
-        (None, Some(base64)) => CellEncoding::Base64.decode(&base64),
-        _ => Err(malformed()),
-    };
+    let malformed = || format!("{HASH_FIELDS} must list objects with a name and a value");
+    let items = serde_json::from_str::<Vec<Field>>(json).map_err(|_| malformed())?;
     let mut fields = BTreeMap::<Vec<u8>, Vec<u8>>::new();
-    for field in serde_json::from_str::<Vec<Field>>(json).map_err(|_| malformed())? {
-        let name = bytes(field.name, field.name_base64)?;
-        if fields.insert(name.clone(), bytes(field.value, field.value_base64)?).is_some() {
+    for (index, field) in items.into_iter().enumerate() {
+        let located = |why: String| format!("item {} of {HASH_FIELDS}: {why}", index + 1);
+        let name =
+            part("name", field.name.as_deref(), field.name_base64, cells).map_err(located)?;
+        let value =
+            part("value", field.value.as_deref(), field.value_base64, cells).map_err(located)?;
+        if fields.insert(name.clone(), value).is_some() {
             return Err(format!("the hash has the field {} twice", quoted(&name)));
         }
     }
@@ -48,4 +49,22 @@ pub fn parse(json: &str, cells: CellEncoding) -> Result<Vec<u8>, String> {
         return Err(too_large());
     }
     Ok(hash.to_vec())
+}
+
+/// The name or value of a field. As in a row, one that is not a string is taken as its JSON text.
+fn part(
+    what: &str,
+    plain: Option<&RawValue>,
+    base64: Option<String>,
+    cells: CellEncoding,
+) -> Result<Vec<u8>, String> {
+    match (plain.map(RawValue::get), base64) {
+        (Some(json), None) if json.starts_with('"') => {
+            cells.decode(&serde_json::from_str::<String>(json).map_err(|error| error.to_string())?)
+        }
+        (Some(json), None) => Ok(json.as_bytes().to_vec()),
+        (None, Some(base64)) => CellEncoding::Base64.decode(&base64),
+        (None, None) => Err(format!("its {what} is missing or null")),
+        (Some(_), Some(_)) => Err(format!("it has both {what} and {what}_base64")),
+    }
 }

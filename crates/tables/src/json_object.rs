@@ -16,13 +16,16 @@ use std::fmt;
 
 /// The error for a missing field lists the fields of objects up to this size.
 const LISTED_BYTES_MAX: usize = 64 << 10;
+/// The field in which `get` and `scan` print a deadline.
+const DEADLINE: &str = "expires_at";
 
 pub struct Objects<'a> {
     options: &'a Options,
     /// The names of the key and of the key in base64, or those of the template. Then, except for records, the names of
     /// the value and of the value in base64.
     names: Vec<String>,
-    /// The position of [`HASH_FIELDS`] in `names`, before the value. `None` if an option says what the value is.
+    /// The position of [`HASH_FIELDS`] in `names`, before [`DEADLINE`] and the value. `None` if an option says what the
+    /// value is.
     hash_at: Option<usize>,
 }
 
@@ -34,28 +37,30 @@ impl<'a> Objects<'a> {
             None => pair(options.key.as_deref().unwrap_or("key")),
         };
         let hash_at = (!options.record && options.value.is_none()).then_some(names.len());
-        names.extend(hash_at.map(|_| HASH_FIELDS.to_owned()));
+        if hash_at.is_some() {
+            names.extend([HASH_FIELDS.to_owned(), DEADLINE.to_owned()]);
+        }
         if !options.record {
             names.extend(pair(options.value.as_deref().unwrap_or("value")));
         }
         Self { options, names, hash_at }
     }
 
-    pub fn row(&self, text: &[u8], sink: &mut Sink<'_>) -> Typed {
+    pub fn row(&self, number: u64, text: &[u8], sink: &mut Sink<'_>) -> Typed {
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(format!("not a JSON object: {}", quoted(text)));
         }
-        let exact = self.parse(text, false);
+        let exact = self.parse(number, text, false, sink);
         if exact.is_ok() {
             return exact;
         }
         utf8(text)?;
-        let Ok(row) = self.parse(text, true) else { return exact };
+        let Ok(row) = self.parse(number, text, true, sink) else { return exact };
         sink.recognized("names of fields in another letter case");
         Ok(row)
     }
 
-    fn parse(&self, text: &[u8], ignores_case: bool) -> Typed {
+    fn parse(&self, number: u64, text: &[u8], ignores_case: bool, sink: &mut Sink<'_>) -> Typed {
         let mut parser = serde_json::Deserializer::from_slice(text);
         let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser);
         let found = found.and_then(|found| parser.end().map(|()| found));
@@ -73,8 +78,10 @@ impl<'a> Objects<'a> {
                 None => Err(missing(&self.names[of], text)),
             }
         };
+        // Tools for tables give every row all fields, with null for those that it lacks.
+        let given = |of: usize| found[of].filter(|raw| raw.get() != "null");
         let bytes = |of: usize| -> Result<Vec<u8>, String> {
-            match (found[of].filter(|raw| raw.get() != "null"), found[of + 1]) {
+            match (given(of), found[of + 1]) {
                 (Some(raw), _) if is_string(raw) => cells.decode(&string(raw)?),
                 (None, Some(raw)) if is_string(raw) => CellEncoding::Base64.decode(&string(raw)?),
                 _ => part(of).map(String::into_bytes),
@@ -84,7 +91,11 @@ impl<'a> Objects<'a> {
             Some(template) => cells.decode(&template.fill(part)?)?,
             None => bytes(0)?,
         };
-        if let Some(raw) = self.hash_at.and_then(|at| found[at]) {
+        if self.hash_at.and_then(|at| given(at + 1)).is_some() {
+            let why = "is ignored: rows expire only with --ttl, and `isotherm backup create` keeps deadlines";
+            sink.warn(("deadline", 0), number, DEADLINE.as_bytes(), why);
+        }
+        if let Some(raw) = self.hash_at.and_then(given) {
             return Ok((key, json_hash::parse(raw.get(), cells)?, ValueKind::Hash));
         }
         match self.options.record {

@@ -31,15 +31,16 @@ pub fn read(input: Input<'_>, in_array: bool, skipped: u64, sink: &mut Sink<'_>)
     let mut send = |raw: &RawValue| {
         let text = raw.get().as_bytes();
         let breaks = memchr::memchr_iter(b'\n', text).count() as u64;
+        let number = progress.line.get() - breaks;
         // The indentation of the file is no part of a value.
         let row = match breaks {
-            0 => objects.row(text, sink),
-            _ => objects.row(&compact(raw.get()), sink),
+            0 => objects.row(number, text, sink),
+            _ => objects.row(number, &compact(raw.get()), sink),
         };
         count += 1;
         progress.bytes.set(0);
         let row = row.map_err(|why| format!("item {count}: {why}"));
-        sink.send_typed(progress.line.get() - breaks, row);
+        sink.send_typed(number, row);
         sink.is_open
     };
     let parsed: serde_json::Result<()> = if in_array {

@@ -14,7 +14,7 @@ pub fn read(mut file: FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
         if line.is_cut {
             sink.send(line.number, Err(too_long()));
         } else if !line.text.trim_ascii().is_empty() {
-            let row = objects.row(line.text, sink);
+            let row = objects.row(line.number, line.text, sink);
             sink.send_typed(line.number, row);
         }
     }

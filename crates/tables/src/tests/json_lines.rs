@@ -1,6 +1,6 @@
 //! Fields and bad lines of JSON Lines.
 
-use super::{lines_of, numbers_of};
+use super::{lines_of, numbers_of, outcome_of, piped};
 use crate::Format::Jsonl;
 
 #[test]
@@ -44,12 +44,38 @@ fn key_and_value_fields_are_selected_by_name() {
 }
 
 #[test]
+fn row_whose_hash_fields_are_null_is_a_string() {
+    let line = br#"{"key":"k","value":"v","type":null,"hash_fields":null}"#;
+    assert_eq!(outcome_of(&piped(), &line[..]).0, ["k=v"]);
+}
+
+#[test]
+fn number_in_a_hash_keeps_its_digits() {
+    let line = br#"{"key":"k","hash_fields":[{"name":7,"value":1.50}]}"#;
+    assert_eq!(outcome_of(&piped(), &line[..]).0, ["k=\0\0\0\u{1}7\0\0\0\u{4}1.50"]);
+}
+
+#[test]
+fn first_deadline_of_a_file_gets_a_warning() {
+    let objects = ["null", "\"7\"", "\"8\""]
+        .map(|at| format!(r#"{{"key":"k","value":"v","expires_at":{at}}}"#));
+    for file in [objects.join("\n"), format!("[{}]", objects.join(",\n"))] {
+        let (rows, notes) = outcome_of(&piped(), file.as_bytes());
+        assert_eq!(rows, ["k=v"; 3]);
+        assert!(notes.contains("line 2: \"expires_at\" is ignored"), "{notes}");
+        assert_eq!(notes.matches("warning").count(), 1, "{notes}");
+    }
+}
+
+#[test]
 fn malformed_hash_is_a_bad_line() {
     let large = format!(r#"[{{"name":"a","value":"{}"}}]"#, "v".repeat(128 << 10));
     for (fields, why) in [
         ("[]", "no fields"),
         (r#"{"a":"1"}"#, "must list objects"),
-        (r#"[{"name":"a"}]"#, "must list objects"),
+        (r#"[{"name":"a"}]"#, "item 1 of hash_fields: its value is missing"),
+        (r#"[{"name":"a","value":""},{"name":null}]"#, "item 2 of hash_fields: its name is"),
+        (r#"[{"name":"a","name_base64":"YQ=="}]"#, "both name and name_base64"),
         (r#"[{"name":"a","value":"1"},{"name_base64":"YQ==","value":"2"}]"#, "twice"),
         (large.as_str(), "more than 131072 bytes"),
     ] {
