@@ -13,6 +13,10 @@ local create, wrap, resume = coroutine.create, coroutine.wrap, coroutine.resume
 -- More elements than fit into the memory of a script.
 local INDEX_MAX = 2 ^ 21
 
+-- For each error, mlua searches all tables in the globals of the thread for the names of functions, without the time
+-- limit. The script is already compiled, so it keeps the real globals.
+setfenv(0, {})
+
 -- Only userdata has finalizers, which run without the time limit, and only newproxy creates it.
 dofile, loadfile, load, loadstring, getfenv, setfenv, newproxy, print = nil
 string.dump, string.gfind, table.foreach, table.foreachi = nil
@@ -96,6 +100,13 @@ end
 
 math.min, math.max = metered(math.min), metered(math.max)
 string.char, string.format = metered(string.char), metered(string.format)
+
+-- These walk a whole table or heap. As the metamethod `__concat`, one instruction can call them a hundred times.
+local function checked(original)
+  return function(...) check() return original(...) end
+end
+
+table.concat, table.maxn, G.collectgarbage = checked(concat), checked(table.maxn), checked(collectgarbage)
 
 -- Strings
 

@@ -6,6 +6,7 @@ use super::matcher::{Capture, Matcher};
 use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, LuaString, MultiValue, Result, Table, Value};
 use sha1::{Digest, Sha1};
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::OnceLock;
 
@@ -13,6 +14,8 @@ use std::sync::OnceLock;
 pub(super) const SCRIPT_NAME: &str = "@user_script";
 /// Stack frames that are searched for the line of an error.
 const FRAMES_MAX: usize = 32;
+/// Size of the tracebacks of caught errors that may wait for the garbage collector.
+const TRACEBACK_BYTES_MAX: usize = 1024 * 1024;
 
 /// The SHA-1 of `bytes` in hexadecimal, by which clients name a script.
 pub(in crate::script) fn digest(bytes: &[u8]) -> String {
@@ -26,10 +29,14 @@ pub(super) fn install(lua: &Lua, redis: &Table, budget: &Rc<Budget>) -> Result<F
     lua.globals().raw_set("redis", redis)?;
     let (for_check, for_describe, for_search) = (budget.clone(), budget.clone(), budget.clone());
     let check = lua.create_function(move |_, ()| for_check.check())?;
+    let traceback_bytes = Cell::new(0);
     let describe = lua.create_function(move |lua, error: Value| {
         check_memory(&error, &for_describe)?;
         Ok(match error {
-            Value::Error(error) => Value::String(lua.create_string(message(&error))?),
+            Value::Error(error) => {
+                free_tracebacks(lua, &error, &traceback_bytes)?;
+                Value::String(lua.create_string(message(&error))?)
+            }
             Value::Table(table) => table.raw_get::<Value>("err")?,
             _ => Value::Nil,
         })
@@ -37,6 +44,18 @@ pub(super) fn install(lua: &Lua, redis: &Table, budget: &Rc<Budget>) -> Result<F
     let line = lua.create_function(|lua, ()| Ok(current_line(lua)))?;
     let find = lua.create_function(move |lua, wanted: Search| search(lua, wanted, &for_search))?;
     compiled(lua)?.call((check, describe, line, find, fastrand::i32(1..i32::MAX)))
+}
+
+/// A traceback is stored outside of the interpreter, so neither the memory limit nor the collector counts it.
+fn free_tracebacks(lua: &Lua, caught: &Error, bytes: &Cell<usize>) -> Result<()> {
+    if let Error::CallbackError { traceback, .. } = caught {
+        bytes.set(bytes.get() + traceback.len());
+    }
+    if bytes.get() > TRACEBACK_BYTES_MAX {
+        bytes.set(0);
+        lua.gc_collect()?;
+    }
+    Ok(())
 }
 
 /// Cuts the script off if `error` says that its memory is used up.

@@ -95,6 +95,44 @@ fn endless_scripts_are_cut_off() {
 }
 
 #[test]
+fn an_error_takes_no_time_for_the_tables_in_the_globals() {
+    let source = "local t = {} for i = 1, 5e4 do t[i] = i end
+        for i = 1, 1e4 do rawset(_G, 'alias' .. i, t) end
+        local function try() return (select(2, pcall(redis.call, 'fail'))) end
+        return {try(), coroutine.wrap(try)()}";
+    let reply = within(Duration::from_secs(2), source).unwrap();
+    assert_eq!(show(&reply), "[WRONGTYPE no WRONGTYPE no]");
+}
+
+#[test]
+fn a_chain_of_metamethods_is_cut_off_within_its_instruction() {
+    let source = format!(
+        "local function with(f) return setmetatable({{}}, {{__concat = f}}) end
+         local slow, short = with(table.concat), with(type)
+         for i = 1, 1e5 do slow[i] = 1e300 end
+         return {}''",
+        "slow .. short .. ".repeat(90)
+    );
+    let used = Budget::new(Duration::from_secs(2), Instant::now() + LONG);
+    let error = show(&within(Duration::from_millis(100), &source).unwrap_err());
+    assert!(error.ends_with("it computed for more than 100 ms"), "{error}");
+    used.check().expect("the script ran far beyond its limit");
+}
+
+#[test]
+fn tracebacks_of_caught_errors_are_freed() {
+    let name = "f".repeat(20_000);
+    let source = format!(
+        "collectgarbage('stop')
+         local {name}, garbage = redis.call, setmetatable({{}}, {{__mode = 'v'}})
+         coroutine.wrap(function() garbage[1] = {{}} end)()
+         for i = 1, 200 do pcall(function() {name}('fail') end) end
+         return #garbage"
+    );
+    assert_eq!(reply(&source), ":0");
+}
+
+#[test]
 fn a_script_cannot_go_on_beyond_a_limit() {
     for (source, reason) in [
         ("return ('x'):rep(1e4):rep(1e5)", "too much memory"),
