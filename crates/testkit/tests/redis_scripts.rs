@@ -86,6 +86,45 @@ async fn scripts_need_the_setting_and_an_endless_one_harms_no_other() {
     script_beyond_a_limit_writes_nothing(&mut client).await;
 }
 
+async fn one_node_with_scripts() -> Operated {
+    let options = ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        ranges: 1,
+        redis: true,
+        ..ClusterOptions::default()
+    };
+    let operator = Operated::start_empty(options).await;
+    operator.ok("config set redis.scripts true");
+    wait_for(&operator, NODE, "ran").await;
+    operator
+}
+
+async fn repeat(operator: &Operated, words: &[&str]) {
+    let mut client = operator.cluster.redis(NODE).await;
+    loop {
+        client.call(words).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn script_that_keeps_conflicting_does_not_fail_its_group() {
+    let operator = one_node_with_scripts().await;
+    let conflicting = ["EVAL", "redis.call('incr', 'busy') for i = 1, 5e5 do end", "1", "hot"];
+    let increment = ["INCR", "busy"];
+    let load = [&conflicting[..], &increment[..], &increment[..], &increment[..]];
+    let count = async {
+        let mut client = operator.cluster.redis(NODE).await;
+        for expected in 1..=15 {
+            assert_eq!(eval(&mut client, LIMITER, "1 hot 3600").await, Reply::Integer(expected));
+        }
+    };
+    tokio::select! {
+        () = count => {}
+        _ = join_all(load.map(|words| repeat(&operator, words))) => unreachable!(),
+    }
+}
+
 async fn serve_beside_endless_script(operator: &Operated) -> Result<(), String> {
     let (mut stuck, mut other) =
         (operator.cluster.redis(NODE).await, operator.cluster.redis(NODE).await);

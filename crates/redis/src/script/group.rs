@@ -32,6 +32,8 @@ struct Job {
     database: Database,
     call: Call,
     deadline: Instant,
+    /// Most scripts in its group; conflicts lower it.
+    group_max: usize,
     reply: oneshot::Sender<Reply>,
     _memory: OwnedSemaphorePermit,
 }
@@ -69,7 +71,10 @@ impl Groups {
         let key = first_row(&database, &call);
         let (reply, replied) = oneshot::channel();
         let deadline = Instant::now() + RUN_TIMEOUT;
-        self.enqueue(key, Job { database, call, deadline, reply, _memory: memory });
+        self.enqueue(
+            key,
+            Job { database, call, deadline, group_max: usize::MAX, reply, _memory: memory },
+        );
         match timeout(TIMEOUT, replied).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(_)) => outcome_unknown("its group was interrupted"),
@@ -125,8 +130,13 @@ impl Groups {
     /// No script may join later: the snapshot has to include every write that was confirmed before it was sent.
     async fn attempt(&self, jobs: &mut VecDeque<Job>) -> Result<bool, Reply> {
         let _running = self.running.acquire().await.map_err(|_| busy())?;
-        while let Some(late) = jobs.pop_front_if(|job| job.deadline <= Instant::now()) {
-            late.answer(not_applied("its keys or the node were busy; send it again later"));
+        let now = Instant::now();
+        for job in std::mem::take(jobs) {
+            if job.deadline <= now {
+                job.answer(not_applied("its keys or the node were busy; send it again later"));
+            } else {
+                jobs.push_back(job);
+            }
         }
         let Some(first) = jobs.front() else { return Ok(true) };
         let mut draft = Draft::begin(&first.database).await?;
@@ -141,7 +151,7 @@ impl Groups {
         match draft.commit().await {
             Ok(true) => done.into_iter().for_each(|(job, reply)| job.answer(reply)),
             Ok(false) => {
-                done.into_iter().rev().for_each(|(job, _)| jobs.push_front(job));
+                requeue(done, jobs);
                 return Ok(false);
             }
             Err(error) => done.into_iter().for_each(|(job, _)| job.answer(error.clone())),
@@ -150,10 +160,28 @@ impl Groups {
     }
 }
 
+/// Queues the scripts of a group again after a conflict. One that keeps conflicting on a key of its own must not
+/// take the others with it, so they go to the back, and in halves unless they are all alike.
+fn requeue(done: Vec<(Job, Reply)>, jobs: &mut VecDeque<Job>) {
+    let half = done.len().div_ceil(2);
+    let differ = done
+        .iter()
+        .zip(done.iter().skip(1))
+        .any(|((a, _), (b, _))| a.call.keys != b.call.keys || a.call.source != b.call.source);
+    for (mut job, _) in done {
+        if differ {
+            job.group_max = half;
+        }
+        jobs.push_back(job);
+    }
+}
+
 /// Runs scripts from the front of `jobs` until the group is full, and returns those that wait for the commit.
 fn evaluate(runtime: &Handle, draft: &mut Draft, jobs: &mut VecDeque<Job>) -> Vec<(Job, Reply)> {
     let (started, mut done, mut bytes) = (Instant::now(), Vec::new(), 0);
-    while let Some(job) = jobs.pop_front() {
+    let mut group_max = usize::MAX;
+    while let Some(job) = jobs.pop_front_if(|job| done.len() < group_max.min(job.group_max)) {
+        group_max = group_max.min(job.group_max);
         let savepoint = draft.savepoint();
         let mut command_failed = false;
         let outcome = sandbox::run(&job.call, CPU_TIME_MAX, job.deadline, &mut |words| {
