@@ -125,6 +125,20 @@ async fn script_that_keeps_conflicting_does_not_fail_its_group() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_of_a_transaction_share_one_time_limit() {
+    let operator = one_node_with_scripts().await;
+    let mut client = operator.cluster.redis(NODE).await;
+    client.run("MULTI").await;
+    for _ in 0..1000 {
+        let source = "for i = 1, 2000 do redis.call('incr', 'n') end";
+        assert_eq!(eval(&mut client, source, "0").await.text(), "QUEUED");
+    }
+    let reply = client.run("EXEC").await;
+    assert!(reply.is_error("not applied") && reply.is_error("in time"), "{reply:?}");
+    assert_eq!(client.run("GET n").await, Reply::Null);
+}
+
 async fn serve_beside_endless_script(operator: &Operated) -> Result<(), String> {
     let (mut stuck, mut other) =
         (operator.cluster.redis(NODE).await, operator.cluster.redis(NODE).await);

@@ -36,9 +36,9 @@ use sandbox::{CPU_TIME_MAX, Call};
 use std::convert::identity;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use threads::Threads;
+use threads::{Threads, not_applied};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 /// Time to find the leader, and again for the way there and back.
 const FORWARD_TIME: Duration = Duration::from_millis(400);
@@ -69,13 +69,18 @@ impl Scripts {
     }
 
     /// Executes a command inside of `MULTI`. `Err`: it was refused or cut off, and `draft` must not be committed.
+    ///
+    /// All scripts and attempts of the transaction share the time since it `started`.
     pub async fn run_in(
         &self,
         draft: &mut Draft,
         database: &Database,
         script: Script,
+        started: tokio::time::Instant,
     ) -> Result<Reply, Reply> {
-        self.execute(Some(draft), database, script).await
+        timeout_at(started + RUN_TIMEOUT, self.execute(Some(draft), database, script))
+            .await
+            .map_err(|_| not_applied("its transaction did not end in time"))?
     }
 
     /// Runs a script for another node. It is not forwarded again: any node can run it correctly.

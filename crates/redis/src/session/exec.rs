@@ -121,6 +121,7 @@ async fn run_drafts(
     watched: &Watched,
 ) -> Result<Option<Vec<Reply>>, Reply> {
     let mut retries = Retries::start();
+    let started = tokio::time::Instant::now();
     loop {
         let mut draft = Draft::begin(database).await?;
         if !draft.watch(watched).await? {
@@ -131,7 +132,11 @@ async fn run_drafts(
             let reply = match command {
                 Work::Plan(plan) => draft.run_plan(plan).await?,
                 Work::Script(database, script) => {
-                    client.shared.scripts.run_in(&mut draft, database, script.clone()).await?
+                    client
+                        .shared
+                        .scripts
+                        .run_in(&mut draft, database, script.clone(), started)
+                        .await?
                 }
             };
             bytes += reply.size_bytes();
