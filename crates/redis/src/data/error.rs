@@ -9,13 +9,14 @@ use isotherm_gateway::GatewayError;
 
 /// The reply for `error`. That of a write says whether it may have been applied.
 pub fn error_reply(error: GatewayError, is_write: bool) -> Reply {
-    let start = match &error {
-        GatewayError::Denied(_) => "NOPERM",
-        _ if !is_write => "ERR",
-        _ if is_not_applied(&error) => "ERR the write was not applied:",
-        _ => "ERR the write may have been applied:",
-    };
-    Reply::error(format!("{start} {error}"))
+    match &error {
+        GatewayError::Denied(_) => Reply::error(format!("NOPERM {error}")),
+        _ if !is_write => Reply::error(format!("ERR {error}")),
+        _ if is_not_applied(&error) => {
+            Reply::NotApplied(format!("ERR the write was not applied: {error}").into())
+        }
+        _ => Reply::Unconfirmed(format!("ERR the write may have been applied: {error}").into()),
+    }
 }
 
 /// Whether a write can be sent again, in any form.
@@ -45,14 +46,16 @@ mod tests {
 
     #[test]
     fn error_of_a_write_says_whether_it_may_have_been_applied() {
-        for (kind, is_write, text) in [
-            (ErrorKind::Indeterminate, true, "ERR the write may have been applied: why"),
-            (ErrorKind::Expired, true, "ERR the write may have been applied: why"),
-            (ErrorKind::Internal, true, "ERR the write may have been applied: why"),
-            (ErrorKind::Unavailable, true, "ERR the write was not applied: why"),
-            (ErrorKind::Unavailable, false, "ERR why"),
+        let unconfirmed = Reply::Unconfirmed("ERR the write may have been applied: why".into());
+        let not_applied = Reply::NotApplied("ERR the write was not applied: why".into());
+        for (kind, is_write, expected) in [
+            (ErrorKind::Indeterminate, true, unconfirmed.clone()),
+            (ErrorKind::Expired, true, unconfirmed.clone()),
+            (ErrorKind::Internal, true, unconfirmed),
+            (ErrorKind::Unavailable, true, not_applied),
+            (ErrorKind::Unavailable, false, Reply::error("ERR why")),
         ] {
-            assert_eq!(error_reply(failure(kind, "why"), is_write), Reply::error(text));
+            assert_eq!(error_reply(failure(kind, "why"), is_write), expected);
         }
     }
 }

@@ -85,9 +85,10 @@ async fn delete_in_parts(gateway: &Gateway, command: &Ops) -> Reply {
             Err(error) if is_too_large(&error) && part.len() > 1 => part_max = part.len() / 2,
             Err(error) if done == 0 => return error_reply(error, true),
             Err(error) => {
-                return Reply::error(format!(
+                let text = format!(
                     "ERR the write was applied to the first {done} keys, and may have been applied to more: {error}"
-                ));
+                );
+                return Reply::Unconfirmed(text.into());
             }
         }
     }

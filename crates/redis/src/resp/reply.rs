@@ -42,6 +42,10 @@ pub enum Reply {
     Bool(bool),
     /// Text that clients show verbatim; a string in RESP2.
     Text(Bytes),
+    /// An error of the cluster, never of a script's own making: the write had no effect.
+    NotApplied(Bytes),
+    /// Likewise, but the write may have had an effect, or may still have one.
+    Unconfirmed(Bytes),
 }
 
 impl Reply {
@@ -69,9 +73,12 @@ impl Reply {
     /// Its approximate size in memory, which is at least that of its encoding.
     pub fn size_bytes(&self) -> usize {
         let content: usize = match self {
-            Self::Status(text) | Self::Error(text) | Self::Bulk(text) | Self::Text(text) => {
-                text.len()
-            }
+            Self::Status(text)
+            | Self::Error(text)
+            | Self::NotApplied(text)
+            | Self::Unconfirmed(text)
+            | Self::Bulk(text)
+            | Self::Text(text) => text.len(),
             Self::Array(items) | Self::Set(items) => items.iter().map(Self::size_bytes).sum(),
             Self::Map(pairs) => pairs.iter().map(|(k, v)| k.size_bytes() + v.size_bytes()).sum(),
             Self::Integer(_) | Self::Null | Self::NullArray | Self::Double(_) | Self::Bool(_) => 0,
@@ -84,7 +91,9 @@ impl Reply {
         use Version::{Resp2, Resp3};
         match (self, version) {
             (Self::Status(text), _) => line(out, b'+', text),
-            (Self::Error(text), _) => line(out, b'-', text),
+            (Self::Error(text) | Self::NotApplied(text) | Self::Unconfirmed(text), _) => {
+                line(out, b'-', text)
+            }
             (Self::Integer(value), _) => header(out, ':', value),
             (Self::Bulk(bytes), _) | (Self::Text(bytes), Resp2) => string(out, '$', b"", bytes),
             (Self::Text(text), Resp3) => string(out, '=', b"txt:", text),

@@ -66,10 +66,14 @@ async fn execute(
             }
         }
         if is_ready {
-            let mut replies = Vec::new();
+            let (requests, mut replies) = (&mut pipeline.requests, Vec::new());
             // Boxed, or every idle connection would have the size of the largest command.
-            Box::pin(session.run_group(&mut pipeline.requests, &mut replies)).await;
+            let halts =
+                Box::pin(session.run_group(requests, pipeline.is_halted, &mut replies)).await;
             commands.increment(replies.len() as u64);
+            if halts {
+                pipeline.halt().await?;
+            }
             pipeline.reply(&replies, session.version());
         }
     }

@@ -31,6 +31,10 @@ const PROGRESS_BYTES: usize = 64 << 10;
 /// Intervals at which a connection looks at the budget while it waits for its client, and for memory.
 const STALL_INTERVAL: Duration = Duration::from_millis(500);
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
+/// After an unconfirmed write, this much silence counts as the end of its pipeline.
+const HALT_SILENCE: Duration = Duration::from_millis(50);
+/// Time to wait for that silence. With that of the write, it stays below the five seconds of common clients.
+const HALT_TIMEOUT: Duration = Duration::from_millis(400);
 /// Time for the last replies of a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -42,6 +46,10 @@ pub(super) struct Pipeline<S> {
     pub requests: VecDeque<Vec<Bytes>>,
     /// Their memory, until the last of them has run.
     parsed_bytes: usize,
+    /// They were sent before their client could know that an earlier write was not confirmed.
+    pub is_halted: bool,
+    /// The same holds for requests that begin in this many bytes of input.
+    halted_bytes: usize,
     /// What follows `requests`. It is reported when they have run.
     error: Option<ProtocolError>,
     memory: Account,
@@ -65,6 +73,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
             parser: Parser::default(),
             requests: VecDeque::new(),
             parsed_bytes: 0,
+            is_halted: false,
+            halted_bytes: 0,
             error: None,
             memory,
             waited: Waited::default(),
@@ -119,6 +129,29 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
         }
     }
 
+    /// Receives the rest of the client's pipeline, and marks it as halted.
+    ///
+    /// RESP does not say where a pipeline ends. So this comes before the reply to the unconfirmed write: what arrives
+    /// until then cannot be a reaction to it.
+    pub async fn halt(&mut self) -> Result<(), End> {
+        let began = Instant::now();
+        while began.elapsed() < HALT_TIMEOUT {
+            let input_max = if self.memory.is_scarce() { READ_BYTES } else { BACKLOG_BYTES_MAX };
+            let transfer = poll_fn(|cx| self.socket.poll_transfer(cx, input_max));
+            let Ok(transferred) = timeout(HALT_SILENCE, transfer).await else { break };
+            transferred?;
+            self.record_memory();
+        }
+        self.is_halted = true;
+        self.set_halted_bytes(self.socket.input_bytes());
+        Ok(())
+    }
+
+    /// A request that has begun stays halted until it is complete.
+    fn set_halted_bytes(&mut self, bytes: usize) {
+        self.halted_bytes = bytes.max(usize::from(self.parser.is_inside_request()));
+    }
+
     /// Takes the replies to the requests that were removed from `requests`.
     pub fn reply(&mut self, replies: &[Reply], version: Version) {
         self.socket.push(replies, version);
@@ -153,6 +186,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
             && self.requests.len() < requests_max
             && self.parsed_bytes < PARSED_BYTES_MAX
         {
+            if self.requests.is_empty() {
+                self.is_halted = self.halted_bytes > 0;
+            } else if self.is_halted && self.halted_bytes == 0 {
+                break;
+            }
             let mut rest = self.socket.input();
             match self.parser.parse(&mut rest, is_authenticated) {
                 Ok(Some(request)) => {
@@ -164,6 +202,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
             }
             let consumed = self.socket.input().len() - rest.len();
             self.socket.consume(consumed);
+            if self.is_halted {
+                self.set_halted_bytes(self.halted_bytes.saturating_sub(consumed));
+            }
         }
     }
 

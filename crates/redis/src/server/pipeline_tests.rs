@@ -134,3 +134,26 @@ async fn client_that_has_closed_its_side_gets_all_replies() {
     assert_eq!(replies, bulk(1000).repeat(100));
     assert_eq!(server.await.unwrap(), End::Closed);
 }
+
+#[tokio::test]
+async fn halt_covers_all_requests_that_begin_before_its_reply_and_no_others() {
+    // Several batches, and each way in which the early bytes can end.
+    for (count, early, late, expected) in
+        [(0, "", "new\n", 0), (2500, "", "new\n", 2500), (2500, "ol", "d\nnew\n", 2501)]
+    {
+        let (mut client, server) = duplex(64 << 10);
+        let mut pipeline = Pipeline::new(server, budget(128 << 20).0.account());
+        client.write_all(b"unconfirmed\n").await.unwrap();
+        pipeline.ready(true).await.unwrap();
+        pipeline.requests.clear();
+        client.write_all(("old\n".repeat(count) + early).as_bytes()).await.unwrap();
+        pipeline.halt().await.unwrap();
+        client.write_all(late.as_bytes()).await.unwrap();
+        for index in 0..=expected {
+            pipeline.reply(&[Reply::ok()], Version::Resp2);
+            pipeline.ready(true).await.unwrap();
+            let request = pipeline.requests.pop_front().unwrap();
+            assert_eq!(pipeline.is_halted, index < expected, "{index} of {expected}: {request:?}");
+        }
+    }
+}

@@ -51,6 +51,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         self.input.as_slices().0
     }
 
+    pub fn input_bytes(&self) -> usize {
+        self.input.len()
+    }
+
     /// Removes `bytes` from the beginning of the input.
     pub fn consume(&mut self, bytes: usize) {
         self.input.drain(..bytes);

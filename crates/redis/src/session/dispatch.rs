@@ -28,20 +28,12 @@ pub struct Session {
     /// One for each of the first requests without a reply. They are kept so that each is audited only once.
     steps: VecDeque<Step>,
     groups: Groups,
-    /// A write was not confirmed, and requests that came with it remain.
-    is_halted: bool,
 }
 
 impl Session {
     pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
         let client = Client::new(shared, caller);
-        Self {
-            client,
-            block: Block::default(),
-            steps: VecDeque::new(),
-            groups: Groups::default(),
-            is_halted: false,
-        }
+        Self { client, block: Block::default(), steps: VecDeque::new(), groups: Groups::default() }
     }
 
     pub fn is_authenticated(&self) -> bool {
@@ -60,31 +52,32 @@ impl Session {
 
     /// Takes at least one of the first `requests`, and appends a reply for each. The next call must get the others again.
     /// If the future is dropped, the session must be, too.
+    ///
+    /// Returns whether a write was not confirmed. The rest of its pipeline must then come with `is_halted`.
     pub async fn run_group(
         &mut self,
         requests: &mut VecDeque<Vec<Bytes>>,
+        is_halted: bool,
         replies: &mut Vec<Reply>,
-    ) {
+    ) -> bool {
         if self.steps.is_empty() {
             self.prepare(requests);
         }
         let (before, started) = (replies.len(), Instant::now());
         let barrier = self.steps.pop_front_if(|step| matches!(step, Step::Barrier(_)));
         if let Some(Step::Barrier(command)) = barrier {
-            replies.push(Box::pin(self.run(command)).await.unwrap_or_else(|error| error));
+            replies
+                .push(Box::pin(self.run(command, is_halted)).await.unwrap_or_else(|error| error));
         } else {
-            let results = self.run_ops().await;
+            let results = self.run_ops(is_halted).await;
             self.finish(results, replies);
         }
         requests.drain(..replies.len() - before);
-        let is_last =
-            |reply: &Reply| matches!(reply, Reply::Error(text) if halts(text, started.elapsed()));
-        self.is_halted =
-            !requests.is_empty() && (self.is_halted || replies[before..].iter().any(is_last));
         if self.steps.is_empty() {
             self.groups = Groups::default();
             self.steps.shrink_to(IDLE_STEPS);
         }
+        replies[before..].iter().any(|reply| halts(reply, || started.elapsed()))
     }
 
     /// Makes steps of `requests`, up to the first barrier.
@@ -144,9 +137,9 @@ impl Session {
         error
     }
 
-    async fn run_ops(&mut self) -> Vec<Reply> {
+    async fn run_ops(&mut self, is_halted: bool) -> Vec<Reply> {
         let Some(Step::Ops(first)) = self.steps.front() else { return Vec::new() };
-        if self.is_halted {
+        if is_halted {
             return vec![skipped(first.writes())];
         }
         match self.client.database(self.client.selected) {
@@ -170,8 +163,8 @@ impl Session {
         }
     }
 
-    async fn run(&mut self, command: Command) -> Result<Reply, Reply> {
-        if self.is_halted && may_write(&command) {
+    async fn run(&mut self, command: Command, is_halted: bool) -> Result<Reply, Reply> {
+        if is_halted && may_write(&command) {
             // Only `EXEC` gets here with an open block.
             if self.block.is_open {
                 self.block = Block::default();
