@@ -12,6 +12,8 @@ use isotherm_values::parse_integer;
 const DATABASES: u8 = 16;
 /// Longest name of a connection, and longest name or version of its library, in bytes.
 const NAME_BYTES_MAX: usize = 1024;
+/// Most patterns of `CONFIG GET`, which are matched without a pause.
+const PATTERNS_MAX: usize = 128;
 
 pub(super) fn ping(args: &[Bytes]) -> Parsed {
     match args {
@@ -95,6 +97,11 @@ fn checked_name(what: &str, name: &[u8]) -> Result<Bytes, Reply> {
 
 /// Reports the configuration with which Redis comes closest to Isotherm.
 pub(super) fn config(args: &[Bytes]) -> Parsed {
+    if args[2..].len() > PATTERNS_MAX {
+        return Err(Reply::error(format!(
+            "ERR name at most {PATTERNS_MAX} parameters, or * for all"
+        )));
+    }
     let mut unreported = vec![
         ("appendfsync", Reply::bulk("always")),
         ("appendonly", Reply::bulk("yes")),

@@ -69,6 +69,14 @@ impl Shape {
         Self::Invalid { kind, error: Box::new(error), absent: Box::new(absent) }
     }
 
+    /// Whether the reply can take far more time or memory than its results have bytes.
+    pub(crate) fn is_costly(&self) -> bool {
+        matches!(
+            self,
+            Self::HashPage(Some(_)) | Self::RandomFields { count: ..0, .. } | Self::Subsequence(_)
+        )
+    }
+
     /// The reply for `results`, which has one element for each operation.
     pub fn reply(&self, mut results: Vec<ValueResult>) -> Reply {
         for result in &mut results {

@@ -169,6 +169,7 @@ fn requests_above_a_limit_are_refused_and_write_nothing() {
         (format!("keys *{}", "a".repeat(257)), "256"),
         (format!("client setname {}", "a".repeat(1025)), "1024"),
         (format!("command docs{}", " set".repeat(129)), "128"),
+        (format!("config get{}", " save".repeat(129)), "128"),
         ("lcs s s".to_owned(), "262144"),
         ("hrandfield h -10001".to_owned(), "10000"),
         ("hrandfield h -200 withvalues".to_owned(), "131072"),

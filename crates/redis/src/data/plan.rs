@@ -87,6 +87,11 @@ impl Ops {
         has_write(&self.rows)
     }
 
+    /// Whether making its reply can take much time or memory.
+    pub fn is_costly(&self) -> bool {
+        self.shape.is_costly()
+    }
+
     pub fn count(&self) -> usize {
         self.rows.len()
     }

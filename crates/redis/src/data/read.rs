@@ -165,6 +165,10 @@ impl<'a> Snapshot<'a> {
                 self.kept.push(fetched);
             }
         }
+        if command.is_costly() {
+            // Rows that were read ahead do not wait, and this thread has other tasks.
+            tokio::task::yield_now().await;
+        }
         let reply = command.shape.reply(results);
         self.bytes = self.bytes.max(before + reply.size_bytes());
         check_read_bytes(self.bytes)?;

@@ -86,6 +86,21 @@ impl Reply {
         size_of::<Self>() + content
     }
 
+    /// Copies its strings, which may be small slices that keep large rows in memory.
+    pub(crate) fn detach(&mut self) {
+        match self {
+            Self::Bulk(bytes) => *bytes = Bytes::copy_from_slice(&bytes[..]),
+            Self::Array(items) | Self::Set(items) => items.iter_mut().for_each(Self::detach),
+            Self::Map(pairs) => {
+                for (key, value) in pairs {
+                    key.detach();
+                    value.detach();
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Appends its encoding to `out`.
     pub fn encode(&self, version: Version, out: &mut Vec<u8>) {
         use Version::{Resp2, Resp3};

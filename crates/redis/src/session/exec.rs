@@ -10,6 +10,9 @@ use crate::data::{
 use crate::resp::Reply;
 use isotherm_gateway::GatewayError;
 
+/// A transaction makes all replies at once and after its commit, so a block with more costly ones runs as a draft.
+const COSTLY_REPLIES_MAX: usize = 4;
+
 /// A command that uses data.
 enum Work {
     Plan(Plan),
@@ -84,10 +87,12 @@ async fn run(
                 .await
                 .map_err(|error| error_reply(error, false));
         }
-        match write_all(&database.gateway, &commands, watched).await {
-            // A draft may still fit: it sends one write for each row, and needs no results.
-            Err(error) if is_too_large(&error) => {}
-            outcome => return outcome.map_err(|error| error_reply(error, true)),
+        if commands.iter().filter(|command| command.is_costly()).count() <= COSTLY_REPLIES_MAX {
+            match write_all(&database.gateway, &commands, watched).await {
+                // A draft may still fit: it sends one write for each row, and needs no results.
+                Err(error) if is_too_large(&error) => {}
+                outcome => return outcome.map_err(|error| error_reply(error, true)),
+            }
         }
     }
     run_drafts(client, &database, work, watched).await
@@ -129,7 +134,7 @@ async fn run_drafts(
         }
         let (mut replies, mut bytes) = (Vec::with_capacity(work.len()), 0);
         for command in work {
-            let reply = match command {
+            let mut reply = match command {
                 Work::Plan(plan) => draft.run_plan(plan).await?,
                 Work::Script(database, script) => {
                     client
@@ -141,6 +146,8 @@ async fn run_drafts(
             };
             bytes += reply.size_bytes();
             check_read_bytes(bytes).map_err(|error| error_reply(error, true))?;
+            // Each reply could keep another version of a row.
+            reply.detach();
             replies.push(reply);
             // Commands on loaded rows never wait, and thousands of them can each copy a large value.
             tokio::task::yield_now().await;
