@@ -9,10 +9,10 @@ use super::pipeline::Pipeline;
 use crate::metrics as names;
 use crate::session::{Session, Shared};
 use isotherm_net::{Connection, is_secured};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::sync::CancellationToken;
 
 /// Interval at which the token and the certificates of a silent client are checked.
@@ -47,6 +47,7 @@ async fn execute(
 ) -> Result<(), End> {
     let commands = metrics::counter!(names::COMMANDS);
     let mut stopped = pin!(stop.cancelled());
+    let mut timer = pin!(is_secured().then(|| sleep(CHECK_INTERVAL)));
     let mut outdated_since: Option<Instant> = None;
     while !session.is_closed() {
         let is_authenticated = session.is_authenticated();
@@ -54,7 +55,7 @@ async fn execute(
             biased;
             () = &mut stopped => return Err(End::Stopped),
             ready = pipeline.ready(is_authenticated) => ready.map(|()| true)?,
-            () = next_check() => false,
+            () = next_check(timer.as_mut().as_pin_mut()) => false,
         };
         if pipeline.stream().is_revoked() {
             return Err(End::Revoked);
@@ -80,8 +81,11 @@ async fn execute(
     Ok(())
 }
 
-async fn next_check() {
-    if is_secured() { sleep(CHECK_INTERVAL).await } else { std::future::pending().await }
+/// Postponing a timer takes no lock of the runtime, unlike making and dropping one for each command.
+async fn next_check(timer: Option<Pin<&mut Sleep>>) {
+    let Some(mut timer) = timer else { return std::future::pending().await };
+    timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
+    timer.await;
 }
 
 #[cfg(test)]
