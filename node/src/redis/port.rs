@@ -21,7 +21,7 @@ const LINGER: Duration = Duration::from_secs(5);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const REFUSAL: &[u8] =
     b"-ERR this node is starting and has no settings from the meta service yet; \
-    nothing was applied: use another node, or connect again later\r\n";
+    the command was not applied: use another node, or connect again later\r\n";
 
 /// The task that serves the port.
 pub struct Port {
