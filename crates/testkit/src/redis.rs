@@ -24,10 +24,12 @@ pub enum Reply {
     Integer(i64),
     /// `$`
     Bulk(Vec<u8>),
-    /// `$-1` or `_`
+    /// `$-1`
     Null,
     /// `*-1`
     NullArray,
+    /// `_`
+    Resp3Null,
     /// `*`
     Array(Vec<Reply>),
     /// `~`
@@ -71,7 +73,7 @@ impl Reply {
             Self::Integer(number) => number.to_string(),
             Self::Bool(value) => value.to_string(),
             Self::Bulk(bytes) | Self::Text(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-            Self::Null | Self::NullArray => "nil".to_owned(),
+            Self::Null | Self::NullArray | Self::Resp3Null => "nil".to_owned(),
             Self::Array(items) | Self::Set(items) => {
                 format!("[{}]", items.iter().map(Self::text).collect::<Vec<_>>().join(", "))
             }
@@ -149,7 +151,7 @@ impl RedisClient {
                 b':' => Reply::Integer(number(&line)?),
                 b',' => Reply::Double(line),
                 b'#' => Reply::Bool(line == "t"),
-                b'_' => Reply::Null,
+                b'_' => Reply::Resp3Null,
                 b'$' if line == "-1" => Reply::Null,
                 b'*' if line == "-1" => Reply::NullArray,
                 b'$' => Reply::Bulk(self.string(number(&line)?).await?),
