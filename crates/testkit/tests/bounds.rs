@@ -14,7 +14,7 @@ const MIB: usize = 1 << 20;
 const GROWTH_MIB_MAX: u64 = 300;
 
 /// Peak memory of a process since [`reset_peak`], in MiB.
-fn peak_mib(cluster: &ProcessCluster, node: Member) -> u64 {
+pub(crate) fn peak_mib(cluster: &ProcessCluster, node: Member) -> u64 {
     let pid = cluster.process(node).pid().unwrap();
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();

@@ -58,6 +58,7 @@ mod reads_during_splits;
 mod recover_ranges;
 mod redis_differential;
 mod redis_limits;
+mod redis_pipelines;
 mod redis_port;
 mod redis_rights;
 mod redis_scripts;

@@ -44,6 +44,7 @@ async fn restarted_node_serves_redis_clients_only_once_it_knows_the_prefixes() {
     operator.launch(&[NODE]);
     get_until(address, |reply| {
         assert!(reply.is_error("no settings from the meta service"), "{reply:?}");
+        assert!(reply.is_error("not applied"), "{reply:?}");
         true
     })
     .await;

@@ -87,7 +87,7 @@ impl Connection {
 
 /// Believes an error that says that nothing was applied, so that the checkers test this claim.
 fn outcome(reply: Reply) -> Result<Reply, OpError> {
-    const CLAIMS: [&str; 3] = ["not applied", "nothing was applied", "EXECABORT"];
+    const CLAIMS: [&str; 2] = ["not applied", "EXECABORT"];
     match reply {
         Reply::Error(text) if CLAIMS.iter().any(|claim| text.contains(*claim)) => {
             Err(OpError::Definite(text))

@@ -25,7 +25,9 @@ pub(super) async fn execute(
         Err(error) => return Ok(error),
     };
     match timeout_at(deadline.into(), run(draft, database, command)).await {
-        Ok(Err(Reply::Error(text))) if !text.starts_with(b"NOPERM") => {
+        Ok(Err(Reply::Error(text) | Reply::NotApplied(text) | Reply::Unconfirmed(text)))
+            if !text.starts_with(b"NOPERM") =>
+        {
             let text = String::from_utf8_lossy(&text);
             Err(text
                 .trim_start_matches("ERR ")

@@ -218,5 +218,5 @@ pub(super) fn first_row(database: &Database, call: &Call) -> Option<Bytes> {
 
 /// The error for a script that must not simply be sent again.
 pub(super) fn outcome_unknown(reason: &str) -> Reply {
-    Reply::error(format!("ERR the script may have been applied: {reason}"))
+    Reply::Unconfirmed(format!("ERR the script may have been applied: {reason}").into())
 }

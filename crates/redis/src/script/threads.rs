@@ -49,7 +49,7 @@ impl Thread {
 
 /// The error for a script that is safe to send again.
 pub(super) fn not_applied(reason: &str) -> Reply {
-    Reply::error(format!("ERR the script was not applied: {reason}"))
+    Reply::NotApplied(format!("ERR the script was not applied: {reason}").into())
 }
 
 pub(super) fn busy() -> Reply {

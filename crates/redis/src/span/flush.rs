@@ -11,13 +11,15 @@ pub(super) async fn run(database: &Database, prefixes: Vec<Key>) -> Result<Reply
         .map_err(|error| error_reply(error, true))?;
     let mut progress = DeleteProgress::default();
     let done = database.gateway.delete_prefixes(request, &mut progress).await;
-    done.map(|()| Reply::ok()).map_err(|error| match progress {
+    done.map(|()| Reply::ok()).map_err(|error| {
+        match progress {
         DeleteProgress { deleted: 0, unknown: 0 } => {
-            Reply::error(format!("ERR nothing was deleted: {error}"))
+            Reply::NotApplied(format!("ERR nothing was deleted: {error}").into())
         }
-        DeleteProgress { deleted, unknown } => Reply::error(format!(
+        DeleteProgress { deleted, unknown } => Reply::Unconfirmed(format!(
             "ERR the flush stopped: {deleted} keys were deleted, and {unknown} more may have been; \
              repeat the command to delete the rest: {error}"
-        )),
+        ).into()),
+    }
     })
 }

@@ -186,7 +186,7 @@ impl<'a> Comparison<'a> {
                     self.compare(request, ours, redis);
                 }
             }
-            (Reply::Array(_), Reply::Null | Reply::NullArray) if only_absent_watched => {
+            (Reply::Array(_), Reply::NullArray | Reply::Resp3Null) if only_absent_watched => {
                 assert!(self.report.excuses(|rule| matches!(rule, Rule::AbsentWatched)));
                 self.has_ended = true;
             }

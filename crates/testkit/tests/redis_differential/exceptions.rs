@@ -229,7 +229,9 @@ fn main_fields(reply: &Reply) -> Vec<String> {
 fn shared<'a>(d: &Difference<'_>, ours: &'a Reply, redis: &'a Reply) -> [Vec<&'a Reply>; 2] {
     let (mut ours, mut redis) = (items(ours), items(redis));
     ours.retain(|entry| !NOT_IN_REDIS.contains(&first(entry).as_str()));
-    redis.retain(|entry| **entry == Reply::Null || d.supported.contains(&first(entry)));
+    redis.retain(|entry| {
+        matches!(**entry, Reply::Null | Reply::Resp3Null) || d.supported.contains(&first(entry))
+    });
     [sorted(ours), sorted(redis)]
 }
 

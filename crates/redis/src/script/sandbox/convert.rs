@@ -18,7 +18,9 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, budget: &Budget) -> Result<Value> 
     let tagged = |tag: &str, text: Bytes| lua.create_table_from([(tag, lua.create_string(text)?)]);
     Ok(match reply {
         Reply::Status(text) => Value::Table(tagged("ok", text)?),
-        Reply::Error(text) => Value::Table(tagged("err", text)?),
+        Reply::Error(text) | Reply::NotApplied(text) | Reply::Unconfirmed(text) => {
+            Value::Table(tagged("err", text)?)
+        }
         Reply::Integer(number) => Value::Number(number as f64),
         Reply::Bool(truth) => Value::Number(f64::from(u8::from(truth))),
         Reply::Double(number) => Value::String(lua.create_string(number.to_string())?),

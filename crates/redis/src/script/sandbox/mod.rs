@@ -69,7 +69,7 @@ pub(super) fn run(
     let budget = Rc::new(Budget::new(cpu_time, deadline));
     let reply = interpreter().and_then(|lua| evaluate(&lua, call, &budget, commands));
     match budget.stopped() {
-        Some(message) => Err(Reply::error(message)),
+        Some(message) => Err(Reply::NotApplied(message.to_owned().into())),
         None => reply.map_err(|error| Reply::error(convert::message(&error))),
     }
 }

@@ -20,7 +20,9 @@ fn show(reply: &Reply) -> String {
     match reply {
         Reply::Bulk(text) => text.escape_ascii().to_string(),
         Reply::Status(text) => format!("+{}", String::from_utf8_lossy(text)),
-        Reply::Error(text) => format!("-{}", String::from_utf8_lossy(text)),
+        Reply::Error(text) | Reply::NotApplied(text) => {
+            format!("-{}", String::from_utf8_lossy(text))
+        }
         Reply::Integer(number) => format!(":{number}"),
         Reply::Array(items) => {
             format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(" "))
