@@ -28,6 +28,8 @@ pub trait Host: Send + Sync + 'static {
         body: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, CallError>>;
+    /// The resident memory of the node, if it is known.
+    fn resident_bytes(&self) -> Option<u64>;
 }
 
 /// What a call between nodes is about.

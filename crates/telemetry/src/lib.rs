@@ -25,5 +25,5 @@ pub use http::{Health, serve_http};
 pub use logs::{LogFormat, init_logs, log_filter};
 pub use memory::available_memory;
 pub use metrics::MetricsHandle;
-pub use process::{FileLimit, raise_file_limit};
+pub use process::{FileLimit, raise_file_limit, resident_bytes};
 pub use service_manager::notify_service_manager;

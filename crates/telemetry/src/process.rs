@@ -85,7 +85,8 @@ pub(crate) fn render() -> String {
     text
 }
 
-fn resident_bytes() -> Option<u64> {
+/// The resident memory of this process; `None` without `/proc`.
+pub fn resident_bytes() -> Option<u64> {
     let statm = fs::read_to_string("/proc/self/statm").ok()?;
     let pages: u64 = statm.split_whitespace().nth(1)?.parse().ok()?;
     Some(pages * rustix::param::page_size() as u64)

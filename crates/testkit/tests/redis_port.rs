@@ -56,6 +56,29 @@ async fn restarted_node_serves_redis_clients_only_once_it_knows_the_prefixes() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn info_has_the_figures_that_redis_cli_shows() {
+    let options = ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        ranges: 1,
+        redis: true,
+        ..ClusterOptions::default()
+    };
+    let operator = Operated::start_empty(options).await;
+    get_until(operator.cluster.redis_address(NODE), |reply| *reply == Reply::Null).await;
+    let mut redis = operator.cluster.redis(NODE).await;
+    let mut figure = async |name: &str| -> u64 {
+        let info = redis.run("INFO").await.text();
+        let value = info.lines().find_map(|line| line.strip_prefix(name));
+        value.unwrap_or_else(|| panic!("no {name} in {info}")).parse().unwrap()
+    };
+    let before = figure("total_commands_processed:").await;
+    assert!(figure("used_memory:").await > 1 << 20);
+    assert_eq!(figure("blocked_clients:").await, 0);
+    assert_eq!(figure("total_commands_processed:").await, before + 3);
+}
+
 #[test]
 fn redis_address_that_is_taken_or_unsecured_is_refused_before_any_change() {
     let (mut ports, dir) = (PortBlock::take().unwrap(), tempfile::tempdir().unwrap());

@@ -123,7 +123,7 @@ async fn totals_are_exact_and_come_from_an_index(operator: &Operated) {
     );
     expect(&mut redis, "HSET h cents 250", "1").await;
     assert_eq!(
-        field(&redis.run("ISO.AGGREGATE h sum VALUE field:cents").await, "sum").text(),
+        field(&redis.run("ISO.AGGREGATE h SUM VALUE field:cents").await, "sum").text(),
         "250"
     );
     assert_eq!(field(&redis.run("ISO.AGGREGATE none min").await, "min"), Reply::Null);

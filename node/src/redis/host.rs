@@ -95,6 +95,10 @@ impl Host for NodeHost {
         self.learned.read().settings.clone()
     }
 
+    fn resident_bytes(&self) -> Option<u64> {
+        isotherm_telemetry::resident_bytes()
+    }
+
     fn leader_of<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Option<NodeId>> {
         self.probe_if_due(key);
         Box::pin(self.client.last_leader_of(key, LOOKUP_TIMEOUT))

@@ -70,7 +70,7 @@ pub(super) fn aggregate(args: &[Bytes]) -> Parsed {
         String::from_utf8(arg.to_vec())
             .map_err(|_| Reply::error("ERR the texts of a query must be UTF-8"))
     };
-    let (prefix, functions) = (args[1].clone(), text(&args[2])?);
+    let (prefix, functions) = (args[1].clone(), text(&args[2])?.to_ascii_lowercase());
     let (mut value, mut group_by, mut condition, mut at) = (None, None, None, None);
     for option in args[3..].chunks(2) {
         // Dropping one of two conditions would give a wrong total.

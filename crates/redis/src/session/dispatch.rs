@@ -14,6 +14,7 @@ use bytes::Bytes;
 use isotherm_net::Caller;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
 /// No further request is checked once the replies that need no data have this many bytes.
@@ -73,6 +74,7 @@ impl Session {
             self.finish(results, replies);
         }
         requests.drain(..replies.len() - before);
+        self.client.shared.answered.fetch_add(replies.len() - before, Relaxed);
         if self.steps.is_empty() {
             self.groups = Groups::default();
             self.steps.shrink_to(IDLE_STEPS);

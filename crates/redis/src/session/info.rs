@@ -30,12 +30,19 @@ pub(super) fn sections(shared: &Shared, wanted: &[Bytes]) -> Reply {
         env!("CARGO_PKG_VERSION"),
         shared.host.id().get(),
     );
-    let clients = format!("connected_clients:{}\r\n", shared.open.load(Relaxed));
-    let stats = format!("total_connections_received:{}\r\n", shared.opened.load(Relaxed));
+    let clients =
+        format!("connected_clients:{}\r\nblocked_clients:0\r\n", shared.open.load(Relaxed));
+    let stats = format!(
+        "total_connections_received:{}\r\ntotal_commands_processed:{}\r\n",
+        shared.opened.load(Relaxed),
+        shared.answered.load(Relaxed)
+    );
+    let used = shared.host.resident_bytes().map(|bytes| format!("used_memory:{bytes}\r\n"));
+    let memory = used.unwrap_or_default() + "maxmemory:0\r\nmaxmemory_policy:noeviction\r\n";
     let sections = [
         ("Server", server.as_str()),
         ("Clients", clients.as_str()),
-        ("Memory", "maxmemory:0\r\nmaxmemory_policy:noeviction\r\n"),
+        ("Memory", memory.as_str()),
         ("Persistence", "loading:0\r\n"),
         ("Stats", stats.as_str()),
         ("Replication", "role:master\r\nconnected_slaves:0\r\n"),

@@ -6,7 +6,7 @@ use crate::span::Spans;
 use isotherm_gateway::{Gateway, RequestMemory};
 use isotherm_transport::ByteBudget;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicI64, AtomicUsize};
 use tokio::time::Instant;
 
 pub struct Shared {
@@ -21,6 +21,8 @@ pub struct Shared {
     pub(super) opened: AtomicI64,
     /// Sessions now.
     pub(super) open: AtomicI64,
+    /// Commands so far.
+    pub(super) answered: AtomicUsize,
 }
 
 impl Shared {
@@ -35,6 +37,7 @@ impl Shared {
             started: Instant::now(),
             opened: AtomicI64::new(0),
             open: AtomicI64::new(0),
+            answered: AtomicUsize::new(0),
         }
     }
 }
