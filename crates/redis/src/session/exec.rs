@@ -133,6 +133,9 @@ async fn run_drafts(
             return Ok(None);
         }
         let (mut replies, mut bytes) = (Vec::with_capacity(work.len()), 0);
+        let reserve =
+            |bytes| database.gateway.try_reserve(bytes).map_err(|error| error_reply(error, true));
+        let mut memory = reserve(0)?;
         for command in work {
             let mut reply = match command {
                 Work::Plan(plan) => draft.run_plan(plan).await?,
@@ -146,6 +149,7 @@ async fn run_drafts(
             };
             bytes += reply.size_bytes();
             check_read_bytes(bytes).map_err(|error| error_reply(error, true))?;
+            memory.merge(reserve(reply.size_bytes())?);
             // Each reply could keep another version of a row.
             reply.detach();
             replies.push(reply);
