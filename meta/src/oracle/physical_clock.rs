@@ -17,7 +17,7 @@ pub const WINDOW: Duration = Duration::from_secs(3);
 /// of the wall clock; `status` reports a lasting difference as a problem.
 ///
 /// The only jump is at a cold start, when no member of the group was running: then only the wall clock
-/// tells how much time has passed.
+/// tells how much time has passed. A member that is elected before it has seen a new window cannot rule that out.
 ///
 /// Where rows can expire, a wall clock that the [`ClockGuard`] doubts is not followed at all: a running clock keeps its
 /// rate, and at a cold start the clock waits. Both jump when the operator confirms the wall clock.

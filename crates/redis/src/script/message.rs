@@ -119,5 +119,8 @@ mod tests {
         assert_eq!(hex::encode(request(reader()).1), expected.replace(' ', ""));
         assert_eq!(encode(&Response::Declined), [1, 0]);
         assert_eq!(encode(&Response::Done(Reply::Integer(1))), [1, 1, 2, 2]);
+        let errors = [Reply::NotApplied, Reply::Unconfirmed].map(|error| error("e".into()));
+        let encoded = errors.map(|error| hex::encode(encode(&Response::Done(error))));
+        assert_eq!(encoded, ["01010c0165", "01010d0165"]);
     }
 }
