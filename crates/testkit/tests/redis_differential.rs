@@ -10,13 +10,13 @@ mod reference;
 mod replies;
 mod request;
 
-use crate::common::operated::{Operated, PATIENCE};
+use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::{client, eventually};
 use comparison::{Comparison, Report};
 use exceptions::{EXCEPTIONS, NOT_IN_REDIS};
 use grammar::{Grammar, read};
+use isotherm_testkit::Member;
 use isotherm_testkit::redis::Reply;
-use isotherm_testkit::{ClusterOptions, Member};
 use reference::Reference;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -34,14 +34,7 @@ fn seeds() -> Range<u64> {
 
 /// With one replica on two nodes, each key is local for one node and remote for the other.
 async fn start_cluster() -> Operated {
-    let options = ClusterOptions {
-        nodes: 2,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        ..ClusterOptions::default()
-    };
-    let operator = Operated::start_empty(options).await;
+    let operator = Operated::start_empty(with_redis(2)).await;
     operator.eventually_ok("config set redis.scripts true");
     let cluster = &operator.cluster;
     let native = client(cluster);

@@ -1,6 +1,6 @@
 //! The limits of Redis connections, and their end when a node stops.
 
-use crate::common::operated::{Operated, PATIENCE};
+use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::{eventually, metric};
 use isotherm_testkit::redis::{RedisClient, Reply, encode};
 use isotherm_testkit::{ClusterOptions, Member};
@@ -11,14 +11,7 @@ const NODE: Member = Member::Node(0);
 
 async fn start(request_memory_bytes: usize) -> Operated {
     let args = vec![format!("--request-memory-bytes={request_memory_bytes}").into()];
-    let options = ClusterOptions {
-        nodes: 1,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        member_args: [(NODE, args)].into(),
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions { member_args: [(NODE, args)].into(), ..with_redis(1) };
     let operator = Operated::start_empty(options).await;
     wait_until_served(&operator).await;
     operator

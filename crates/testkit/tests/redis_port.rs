@@ -1,10 +1,10 @@
 //! How a node opens its Redis port, and with which settings.
 
 use crate::common::eventually;
-use crate::common::operated::{Operated, PATIENCE};
+use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::script::CommandOutput;
 use isotherm_testkit::redis::{RedisClient, Reply};
-use isotherm_testkit::{ClusterOptions, Member, PortBlock, isotherm_binary};
+use isotherm_testkit::{Member, PortBlock, isotherm_binary};
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 
@@ -23,14 +23,7 @@ async fn get_until(address: SocketAddr, is_right: fn(&Reply) -> bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarted_node_serves_redis_clients_only_once_it_knows_the_prefixes() {
-    let options = ClusterOptions {
-        nodes: 1,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        ..ClusterOptions::default()
-    };
-    let mut operator = Operated::start_empty(options).await;
+    let mut operator = Operated::start_empty(with_redis(1)).await;
     let address = operator.cluster.redis_address(NODE);
     operator.ok("put redis/0/k default");
     operator.ok("put shop/k shared");
@@ -58,14 +51,7 @@ async fn restarted_node_serves_redis_clients_only_once_it_knows_the_prefixes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn info_has_the_figures_that_redis_cli_shows() {
-    let options = ClusterOptions {
-        nodes: 1,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        ..ClusterOptions::default()
-    };
-    let operator = Operated::start_empty(options).await;
+    let operator = Operated::start_empty(with_redis(1)).await;
     get_until(operator.cluster.redis_address(NODE), |reply| *reply == Reply::Null).await;
     let mut redis = operator.cluster.redis(NODE).await;
     let mut figure = async |name: &str| -> u64 {

@@ -1,11 +1,11 @@
 //! Tokens, grants and the audit log on the Redis port.
 
 use crate::common::eventually;
-use crate::common::operated::PATIENCE;
+use crate::common::operated::{PATIENCE, with_redis};
 use crate::common::operator::Operator;
 use isotherm_net::Credentials;
 use isotherm_testkit::redis::{RedisClient, Reply};
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{Member, ProcessCluster, isotherm_binary};
 use std::fs;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -24,15 +24,8 @@ struct Shop {
 impl Shop {
     async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let options = ClusterOptions {
-            nodes: 1,
-            replicas: 1,
-            ranges: 1,
-            redis: true,
-            ..ClusterOptions::default()
-        };
         let (root, cluster) =
-            Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), options);
+            Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
         for line in [
             "config set redis.scripts true",
             "config set audit.prefixes redis/0/own/",

@@ -1,7 +1,7 @@
 //! Lua scripts through the Redis port.
 
 use crate::common::eventually;
-use crate::common::operated::{Operated, PATIENCE};
+use crate::common::operated::{Operated, PATIENCE, with_redis};
 use futures::future::join_all;
 use isotherm_testkit::redis::{RedisClient, Reply};
 use isotherm_testkit::{ClusterOptions, Member};
@@ -68,14 +68,7 @@ async fn hot_limiter_counts_exactly_through_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_need_the_setting_and_an_endless_one_harms_no_other() {
-    let options = ClusterOptions {
-        nodes: 1,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        ..ClusterOptions::default()
-    };
-    let operator = &Operated::start_empty(options).await;
+    let operator = &Operated::start_empty(with_redis(1)).await;
     wait_for(operator, NODE, "`isotherm config set redis.scripts true`").await;
     operator.ok("config set redis.scripts true");
     wait_for(operator, NODE, "ran").await;
@@ -87,14 +80,7 @@ async fn scripts_need_the_setting_and_an_endless_one_harms_no_other() {
 }
 
 async fn one_node_with_scripts() -> Operated {
-    let options = ClusterOptions {
-        nodes: 1,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        ..ClusterOptions::default()
-    };
-    let operator = Operated::start_empty(options).await;
+    let operator = Operated::start_empty(with_redis(1)).await;
     operator.ok("config set redis.scripts true");
     wait_for(&operator, NODE, "ran").await;
     operator

@@ -1,17 +1,13 @@
 //! The Redis commands over spans of keys. Related checks share a cluster, each in databases of its own.
 
-use crate::common::operated::{Operated, PATIENCE};
+use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::operator::Operator;
 use crate::common::{client, eventually, ranges};
 use isotherm_net::Credentials;
 use isotherm_testkit::redis::{RedisClient, Reply};
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{Member, ProcessCluster, isotherm_binary};
 
 const NODES: [Member; 2] = [Member::Node(0), Member::Node(1)];
-
-fn options() -> ClusterOptions {
-    ClusterOptions { nodes: 2, replicas: 1, ranges: 1, redis: true, ..ClusterOptions::default() }
-}
 
 async fn wait_for_ports(cluster: &ProcessCluster, credentials: &Credentials) {
     for node in NODES {
@@ -27,7 +23,7 @@ async fn wait_for_ports(cluster: &ProcessCluster, credentials: &Credentials) {
 }
 
 async fn start() -> Operated {
-    let operator = Operated::start_empty(options()).await;
+    let operator = Operated::start_empty(with_redis(NODES.len())).await;
     operator.ok("config set scheduler.enabled false");
     wait_for_ports(&operator.cluster, &Credentials::process()).await;
     operator
@@ -224,7 +220,7 @@ async fn pipeline_ends_at_a_group_that_times_out(mut redis: RedisClient) {
 async fn span_needs_a_grant_for_all_of_it_and_a_cursor_belongs_to_its_user() {
     let dir = tempfile::tempdir().unwrap();
     let (root, cluster) =
-        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), options());
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(NODES.len()));
     root.ok("config set redis.scripts true");
     for (name, grant) in [
         ("owner", "--write redis/0/"),

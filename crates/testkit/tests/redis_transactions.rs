@@ -1,22 +1,16 @@
 //! Transactions and pipelines on the Redis port, with keys in two ranges.
 
 use crate::common::client;
+use crate::common::operated::with_redis;
 use isotherm_testkit::redis::{RedisClient, Reply, encode};
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
+use isotherm_testkit::{Member, ProcessCluster};
 use std::time::Duration;
 
 const NODE: Member = Member::Node(0);
 
 /// One node, on which `a` and `z` are in different ranges.
 async fn start() -> ProcessCluster {
-    let options = ClusterOptions {
-        nodes: 1,
-        replicas: 1,
-        ranges: 1,
-        redis: true,
-        ..ClusterOptions::default()
-    };
-    let mut cluster = ProcessCluster::start(&options).unwrap();
+    let mut cluster = ProcessCluster::start(&with_redis(1)).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let client = client(&cluster);
     client.admin().split("redis/0/m").await.unwrap();

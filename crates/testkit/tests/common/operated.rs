@@ -152,3 +152,8 @@ impl Operated {
 pub fn with_members(meta_nodes: usize) -> ClusterOptions {
     ClusterOptions { meta_nodes, ranges: 2, ..ClusterOptions::default() }
 }
+
+/// Nodes with Redis ports, and one range with one replica.
+pub fn with_redis(nodes: usize) -> ClusterOptions {
+    ClusterOptions { nodes, replicas: 1, ranges: 1, redis: true, ..ClusterOptions::default() }
+}
