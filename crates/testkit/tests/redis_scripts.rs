@@ -2,10 +2,12 @@
 
 use crate::common::eventually;
 use crate::common::operated::{Operated, PATIENCE, with_redis};
+use crate::redis_spans::lose_upper_keys;
 use futures::future::join_all;
 use isotherm_testkit::redis::{RedisClient, Reply};
 use isotherm_testkit::{ClusterOptions, Member};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 const NODE: Member = Member::Node(0);
 /// A fixed window, with the commands that rate limiters use.
@@ -24,8 +26,9 @@ async fn eval(client: &mut RedisClient, source: &str, rest: &str) -> Reply {
 async fn wait_for(operator: &Operated, node: Member, expected: &str) {
     eventually(PATIENCE, || async move {
         let mut client = operator.cluster.redis(node).await;
-        let reply =
-            eval(&mut client, "redis.call('set', KEYS[1], 1) return 'ran'", "1 ready").await.text();
+        let reply = eval(&mut client, "redis.call('set', KEYS[1], 1) return 'ran'", "1 available")
+            .await
+            .text();
         if reply.ends_with(expected) { Ok(()) } else { Err(reply) }
     })
     .await;
@@ -125,6 +128,42 @@ async fn scripts_of_a_transaction_share_one_time_limit() {
     assert_eq!(client.run("GET n").await, Reply::Null);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_of_an_unavailable_range_hold_up_no_others() {
+    const TRANSACTIONS: usize = 10;
+    const COUNT: &str = "return(redis.call('incr',KEYS[1]))";
+    let mut operator = Operated::start_empty(with_redis(2)).await;
+    operator.ok("config set scheduler.enabled false");
+    operator.ok("config set redis.scripts true");
+    let node = Member::Node(lose_upper_keys(&mut operator).await);
+    let mut other = operator.cluster.redis(node).await;
+    wait_for(&operator, node, "ran").await;
+    assert_eq!(eval(&mut other, COUNT, "1 b").await, Reply::Integer(1));
+
+    // More than a node runs at once, both by themselves and in transactions.
+    let mut stuck = Vec::new();
+    for n in 0..50 {
+        let mut client = operator.cluster.redis(node).await;
+        let mut line = format!("EVAL {COUNT} 1 z{n}");
+        if n < TRANSACTIONS {
+            client.run("MULTI").await;
+            client.run(&line).await;
+            line = "EXEC".to_owned();
+        }
+        stuck.push(async move { client.run(&line).await });
+    }
+    let stuck: Vec<_> = stuck.into_iter().map(tokio::spawn).collect();
+    // They look for their leader first.
+    tokio::time::sleep(Duration::from_millis(600)).await;
+    assert_eq!(eval(&mut other, COUNT, "1 b").await, Reply::Integer(2));
+    assert!(!stuck[0].is_finished(), "the other client had to wait until they gave up");
+    for (n, reply) in join_all(stuck).await.into_iter().enumerate() {
+        let reply = reply.unwrap();
+        let expected = if n < TRANSACTIONS { "not applied" } else { "not applied: its first key" };
+        assert!(reply.is_error(expected), "{n}: {reply:?}");
+    }
+}
+
 async fn serve_beside_endless_script(operator: &Operated) -> Result<(), String> {
     let (mut stuck, mut other) =
         (operator.cluster.redis(NODE).await, operator.cluster.redis(NODE).await);
@@ -134,7 +173,7 @@ async fn serve_beside_endless_script(operator: &Operated) -> Result<(), String> 
     for _ in 0..5 {
         assert_eq!(other.run("GET lost").await, Reply::Null);
         assert_eq!(
-            eval(&mut other, "return redis.call('get', KEYS[1])", "1 ready").await.text(),
+            eval(&mut other, "return redis.call('get', KEYS[1])", "1 available").await.text(),
             "1"
         );
     }

@@ -164,11 +164,8 @@ async fn flush_keeps_every_key_outside_of_its_prefixes(operator: &Operated) {
     assert_eq!(left.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), outside);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn flush_that_stops_says_how_many_keys_it_deleted() {
-    let mut operator = start().await;
-    operator.ok("put redis/0/a 1");
-    operator.ok("put redis/0/z 1");
+/// Makes the keys from `m` on unavailable in a cluster of two nodes. Returns the index of the node that still runs.
+pub(crate) async fn lose_upper_keys(operator: &mut Operated) -> usize {
     operator.ok("range split redis/0/m");
     let native = &client(&operator.cluster);
     eventually(PATIENCE, || async move {
@@ -186,6 +183,15 @@ async fn flush_that_stops_says_how_many_keys_it_deleted() {
         operator.id(lost)
     ));
     operator.kill(&[lost]);
+    kept
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flush_that_stops_says_how_many_keys_it_deleted() {
+    let mut operator = start().await;
+    operator.ok("put redis/0/a 1");
+    operator.ok("put redis/0/z 1");
+    let kept = lose_upper_keys(&mut operator).await;
     let mut redis = select(&operator, kept, 0).await;
     let other = select(&operator, kept, 0).await;
     tokio::join!(
@@ -193,6 +199,12 @@ async fn flush_that_stops_says_how_many_keys_it_deleted() {
         pipeline_ends_at_a_group_that_times_out(other),
     );
     expect(&mut redis, "GET a", "nil").await;
+    // The book tells operators to look for these words.
+    let log = operator.log(NODES[kept]);
+    assert!(
+        log.contains("flush of Redis keys began") && log.contains("is_complete=false"),
+        "{log}"
+    );
 }
 
 /// The range of `y` and `z` is unavailable.

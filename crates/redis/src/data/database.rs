@@ -4,7 +4,7 @@ use super::error::error_reply;
 use super::limits::{KEYS_MAX, check_size};
 use crate::resp::Reply;
 use bytes::Bytes;
-use isotherm_gateway::request::{Access, KeyUse, Now};
+use isotherm_gateway::request::{Access, Get, KeyUse, Now};
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_transport::Principal;
 use isotherm_types::limits::KEY_BYTES_MAX;
@@ -41,6 +41,12 @@ impl Database {
     pub async fn now(&self) -> Result<Timestamp, GatewayError> {
         let request = Authorized::new(Now, &self.sender)?;
         self.gateway.timestamp(request).await
+    }
+
+    /// Waits until `row` can be read. The sender sees nothing of it, so this is neither checked nor audited.
+    pub async fn probe(&self, row: Key, at: Option<Timestamp>) -> Result<(), GatewayError> {
+        let request = Authorized::new(Get { key: row, at }, &Principal::default())?;
+        self.gateway.get(request).await.map(drop)
     }
 
     pub(super) fn uses<'a>(

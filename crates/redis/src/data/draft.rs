@@ -96,6 +96,11 @@ impl Draft {
         Ok(self.reads.iter().all(|fetched| watched.agrees_with(fetched)))
     }
 
+    /// Whether commands can use `row` without waiting for its range.
+    pub fn has_read(&self, row: &Key) -> bool {
+        self.positions.contains_key(row)
+    }
+
     pub fn savepoint(&self) -> Savepoint {
         Savepoint { writes: self.writes.clone(), size: self.size }
     }

@@ -3,7 +3,7 @@
 
 use super::commands::execute;
 use super::sandbox::{self, COPY_BYTES_MAX, CPU_TIME_MAX, Call};
-use super::threads::{Threads, busy, not_applied};
+use super::threads::{Threads, busy, not_applied, wait_for_row};
 use crate::data::{Database, Draft, TIMEOUT};
 use crate::resp::Reply;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout_at};
 
 /// How long a script may wait, run and be repeated. The rest of [`TIMEOUT`] is left for the commit.
 pub(super) const RUN_TIMEOUT: Duration = Duration::from_millis(3500);
@@ -27,6 +27,8 @@ const GROUPS_MAX: usize = 32;
 /// After this time a group takes no further script, so that the earlier ones get their replies.
 const GROUP_TIME: Duration = Duration::from_millis(50);
 const CONFLICT_PAUSE_MS_MAX: u64 = 50;
+/// How long after an answer of its range the scripts of a key are queued without asking it first.
+const AVAILABLE_FOR: Duration = Duration::from_millis(250);
 
 struct Job {
     database: Database,
@@ -45,10 +47,17 @@ impl Job {
     }
 }
 
+/// The scripts of one key that its task has not taken yet.
+struct Queue {
+    jobs: VecDeque<Job>,
+    /// When the range of the key last answered.
+    available_at: Instant,
+}
+
 /// The queues of a node.
 pub(super) struct Groups {
     /// A key is listed as long as a task serves it.
-    waiting: Mutex<HashMap<Bytes, VecDeque<Job>>>,
+    waiting: Mutex<HashMap<Bytes, Queue>>,
     memory: Arc<Semaphore>,
     running: Semaphore,
     threads: Threads,
@@ -70,24 +79,44 @@ impl Groups {
         let Ok(memory) = self.memory.clone().try_acquire_many_owned(bytes) else { return busy() };
         let key = first_row(&database, &call);
         let (reply, replied) = oneshot::channel();
-        let deadline = Instant::now() + RUN_TIMEOUT;
+        let started = Instant::now();
+        let deadline = started + RUN_TIMEOUT;
+        if let Some(key) = key.as_ref().filter(|key| !self.is_available(key)) {
+            if let Err(error) = wait_for_row(&database, key.clone(), None, deadline).await {
+                return error;
+            }
+            self.note_available(key);
+        }
         self.enqueue(
             key,
             Job { database, call, deadline, group_max: usize::MAX, reply, _memory: memory },
         );
-        match timeout(TIMEOUT, replied).await {
+        match timeout_at((started + TIMEOUT).into(), replied).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(_)) => outcome_unknown("its group was interrupted"),
             Err(_) => outcome_unknown("it was not confirmed in time"),
         }
     }
 
+    fn is_available(&self, key: &Bytes) -> bool {
+        self.waiting
+            .lock()
+            .get(key)
+            .is_some_and(|queue| queue.available_at.elapsed() < AVAILABLE_FOR)
+    }
+
+    fn note_available(&self, key: &Bytes) {
+        if let Some(queue) = self.waiting.lock().get_mut(key) {
+            queue.available_at = Instant::now();
+        }
+    }
+
     fn enqueue(self: &Arc<Self>, key: Option<Bytes>, job: Job) {
         if let Some(key) = &key {
             match self.waiting.lock().entry(key.clone()) {
-                Entry::Occupied(mut queue) => return queue.get_mut().push_back(job),
+                Entry::Occupied(mut queue) => return queue.get_mut().jobs.push_back(job),
                 Entry::Vacant(free) => {
-                    free.insert(VecDeque::new());
+                    free.insert(Queue { jobs: VecDeque::new(), available_at: Instant::now() });
                 }
             }
         }
@@ -99,7 +128,7 @@ impl Groups {
         let mut jobs = VecDeque::from([first]);
         let mut conflicts = 0_u64;
         while !jobs.is_empty() {
-            match self.attempt(&mut jobs).await {
+            match self.attempt(key.as_ref(), &mut jobs).await {
                 Ok(true) => conflicts = 0,
                 Ok(false) => {
                     conflicts += 1;
@@ -118,7 +147,7 @@ impl Groups {
     fn refill(&self, key: &Bytes, jobs: &mut VecDeque<Job>) {
         let mut waiting = self.waiting.lock();
         if let Some(arrived) = waiting.get_mut(key) {
-            jobs.append(arrived);
+            jobs.append(&mut arrived.jobs);
         }
         if jobs.is_empty() {
             waiting.remove(key);
@@ -128,7 +157,7 @@ impl Groups {
     /// Runs and commits the first of `jobs`, and leaves those without an answer. `false`: there was a conflict.
     ///
     /// No script may join later: the snapshot has to include every write that was confirmed before it was sent.
-    async fn attempt(&self, jobs: &mut VecDeque<Job>) -> Result<bool, Reply> {
+    async fn attempt(&self, key: Option<&Bytes>, jobs: &mut VecDeque<Job>) -> Result<bool, Reply> {
         let _running = self.running.acquire().await.map_err(|_| busy())?;
         let now = Instant::now();
         for job in std::mem::take(jobs) {
@@ -148,6 +177,9 @@ impl Groups {
         };
         let (draft, done, left) = thread.run(work).await?;
         *jobs = left;
+        if let Some(key) = key.filter(|key| draft.has_read(key)) {
+            self.note_available(key);
+        }
         match draft.commit().await {
             Ok(true) => done.into_iter().for_each(|(job, reply)| job.answer(reply)),
             Ok(false) => {

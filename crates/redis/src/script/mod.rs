@@ -36,7 +36,7 @@ use sandbox::{CPU_TIME_MAX, Call};
 use std::convert::identity;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use threads::{Threads, not_applied};
+use threads::{Threads, not_applied, wait_for_row};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{timeout, timeout_at};
 
@@ -204,6 +204,9 @@ impl Scripts {
         call: Call,
     ) -> Result<Reply, Reply> {
         let (deadline, read_only) = (Instant::now() + RUN_TIMEOUT, call.read_only);
+        if let Some(row) = first_row(database, &call).filter(|row| !draft.has_read(row)) {
+            wait_for_row(database, row, Some(draft.at()), deadline).await?;
+        }
         let (requests, mut requested) =
             mpsc::channel::<(Vec<Bytes>, oneshot::Sender<Result<Reply, String>>)>(1);
         let script = self.threads.reserve().await?.run(move || {

@@ -1,10 +1,12 @@
 //! Where scripts run: never on the threads that serve requests.
 
-use crate::data::TIMEOUT;
+use crate::data::{Database, TIMEOUT};
 use crate::resp::Reply;
+use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 /// Scripts that run at once. This also bounds the memory of all interpreters.
 const THREADS_MAX: usize = 8;
@@ -44,6 +46,21 @@ impl Thread {
             work()
         });
         done.await.map_err(|error| not_applied(&error.to_string()))
+    }
+}
+
+/// Waits for the first row of a script before it takes a thread. Otherwise the scripts of one unavailable range would
+/// hold all threads.
+pub(super) async fn wait_for_row(
+    database: &Database,
+    row: Key,
+    at: Option<Timestamp>,
+    deadline: Instant,
+) -> Result<(), Reply> {
+    match timeout_at(deadline.into(), database.probe(row, at)).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) => Err(not_applied(&format!("its first key could not be read: {error}"))),
+        Err(_) => Err(not_applied("its first key could not be read in time; send it again later")),
     }
 }
 
