@@ -23,6 +23,7 @@ mod listener;
 mod metrics;
 mod network;
 mod peer;
+mod plain_text;
 mod policy;
 mod protocol;
 mod right;

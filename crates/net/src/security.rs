@@ -218,9 +218,12 @@ impl Security {
     /// Performs the handshake with a client.
     pub async fn accept(
         &self,
-        stream: Stream,
+        mut stream: Stream,
         protocol: Protocol,
     ) -> io::Result<(Stream, Handshake)> {
+        if let (Protocol::Redis, Either::Left(tcp)) = (protocol, &mut stream) {
+            crate::plain_text::refuse_redis(tcp).await?;
+        }
         let own = self.current();
         let server = own.settings(protocol).server.clone();
         let server = server.ok_or_else(|| io::Error::other("this process has no certificate"))?;

@@ -163,6 +163,7 @@ async fn every_data_command_is_refused_outside_the_grants() {
 #[tokio::test(flavor = "multi_thread")]
 async fn token_is_an_audited_password_whose_changes_end_open_connections() {
     let shop = Shop::start().await;
+    client_without_tls_is_told_so(&shop).await;
     let (mut redis, token) = (shop.connect("shop").await, &shop.token);
     refuses(&mut redis, "GET own/k", "NOAUTH").await;
     refuses(&mut redis, "HELLO 3", "NOAUTH").await;
@@ -191,4 +192,12 @@ async fn token_is_an_audited_password_whose_changes_end_open_connections() {
     shop.root.ok(&format!("token revoke {}", tokens[0]["id"].as_str().unwrap()));
     wait_until_closed(redis).await;
     refuses(&mut shop.connect("shop").await, &format!("AUTH {token}"), "WRONGPASS").await;
+}
+
+async fn client_without_tls_is_told_so(shop: &Shop) {
+    let address = shop.cluster.redis_address(NODE);
+    let mut redis = RedisClient::connect_as(address, &Credentials::plain()).await.unwrap();
+    refuses(&mut redis, &format!("AUTH {}", shop.token), "this port needs TLS").await;
+    assert!(redis.call(&["GET", "seen/k"]).await.is_err());
+    shop.audited("refusal", "the client does not use TLS").await;
 }
