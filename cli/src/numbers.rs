@@ -2,6 +2,7 @@
 
 use isotherm_types::limits::TTL_MS_MAX;
 use std::fmt::Display;
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
@@ -52,6 +53,14 @@ pub fn address(typed: &str) -> Result<String, String> {
         Some(port) if port > 0 => Ok(typed.to_owned()),
         _ => Err("not HOST:PORT, such as 127.0.0.1:7400".to_owned()),
     }
+}
+
+/// Parses `IP:PORT`. The error of the standard library does not say what is expected.
+pub fn listen_address(typed: &str) -> Result<SocketAddr, String> {
+    typed.parse().map_err(|_| {
+        let port = typed.rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
+        format!("not IP:PORT, such as 127.0.0.1:{}", port.unwrap_or(7410))
+    })
 }
 
 #[cfg(test)]

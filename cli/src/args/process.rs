@@ -1,7 +1,7 @@
 //! `meta` and `node`: the processes of a cluster.
 
 use super::{MS, NodeAdmin, S};
-use crate::numbers::{DAY, address, duration, number};
+use crate::numbers::{DAY, address, duration, listen_address, number};
 use clap::{Args as ClapArgs, Subcommand};
 use isotherm_types::limits;
 use std::net::SocketAddr;
@@ -61,10 +61,10 @@ pub struct Meta {
     #[arg(long, env = "ISOTHERM_ID", default_value_t = 1, value_parser = number(1..=65_535_u64))]
     pub id: u64,
     /// Address to listen on
-    #[arg(long, env = "ISOTHERM_LISTEN", default_value = "127.0.0.1:7400")]
+    #[arg(long, env = "ISOTHERM_LISTEN", default_value = "127.0.0.1:7400", value_parser = listen_address)]
     pub listen: SocketAddr,
     /// Address of the HTTP server for health and metrics [default: the port of --listen + 1000]
-    #[arg(long, env = "ISOTHERM_HTTP")]
+    #[arg(long, env = "ISOTHERM_HTTP", value_parser = listen_address)]
     pub http: Option<SocketAddr>,
     /// HOST:PORT under which other processes reach this one [default: --listen]; required if it listens on a
     /// wildcard address (0.0.0.0)
@@ -115,13 +115,13 @@ pub struct NodeCommand {
 #[derive(Debug, ClapArgs)]
 pub struct Node {
     /// Address to listen on
-    #[arg(long, env = "ISOTHERM_LISTEN", default_value = "127.0.0.1:7410")]
+    #[arg(long, env = "ISOTHERM_LISTEN", default_value = "127.0.0.1:7410", value_parser = listen_address)]
     pub listen: SocketAddr,
     /// Address to listen on for Redis clients, such as 127.0.0.1:7420; without it the node has no Redis port
-    #[arg(long, env = "ISOTHERM_REDIS_LISTEN")]
+    #[arg(long, env = "ISOTHERM_REDIS_LISTEN", value_parser = listen_address)]
     pub redis_listen: Option<SocketAddr>,
     /// Address of the HTTP server for health and metrics [default: the port of --listen + 1000]
-    #[arg(long, env = "ISOTHERM_HTTP")]
+    #[arg(long, env = "ISOTHERM_HTTP", value_parser = listen_address)]
     pub http: Option<SocketAddr>,
     /// HOST:PORT under which other processes reach this one [default: --listen]; required if it listens on a
     /// wildcard address (0.0.0.0)

@@ -66,15 +66,17 @@ async fn info_has_the_figures_that_redis_cli_shows() {
 }
 
 #[test]
-fn redis_address_that_is_taken_or_unsecured_is_refused_before_any_change() {
+fn redis_address_that_is_malformed_taken_or_unsecured_is_refused_before_any_change() {
     let (mut ports, dir) = (PortBlock::take().unwrap(), tempfile::tempdir().unwrap());
     let [listen, meta, taken] = [(); 3].map(|()| ports.next_address().unwrap());
     // Also keeps a node without the guard from listening on every address.
     let _holder = TcpListener::bind(taken).unwrap();
     let public = format!("0.0.0.0:{}", taken.port());
-    for (address, code, why) in
-        [(taken.to_string(), 1, "--redis-listen"), (public, 2, "--insecure")]
-    {
+    for (address, code, why) in [
+        (taken.to_string(), 1, "--redis-listen"),
+        (public, 2, "--insecure"),
+        (taken.port().to_string(), 2, "not IP:PORT"),
+    ] {
         std::fs::write(dir.path().join("node.toml"), format!("redis-listen = \"{address}\""))
             .unwrap();
         for source in ["flag", "variable", "file"] {
