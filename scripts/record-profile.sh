@@ -24,12 +24,15 @@ clean() {
 }
 trap clean EXIT
 
+# Before the long build, because it may ask for a password.
+scripts/deps-redis.sh || true
 # With the settings of the final build: cargo hashes them into the name of every function, and the compiler silently ignores
 # the counts of names that it does not know.
 CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
     cargo build --profile dist --workspace --bin isotherm --target "$HOST" --target-dir "$TARGET"
 export LLVM_PROFILE_FILE=$SCRATCH/counts/%m.profraw
 "$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --meta-nodes 3 --ranges 8 --redis >/dev/null
+"$BIN" config set redis.scripts true >/dev/null
 load() { "$BIN" bench "$@" >/dev/null; }
 for clients in 1 64 256 1024; do load put --clients "$clients" --seconds 8; done
 load get --clients 256 --seconds 4
@@ -42,6 +45,7 @@ if command -v redis-benchmark >/dev/null; then
     redis=(redis-benchmark -h 127.0.0.1 -p "$((${ISOTHERM_META##*:} + 20))" -q -c 256 -n 50000)
     "${redis[@]}" -t set,get -r 10000 -d 128 >/dev/null
     "${redis[@]}" -t incr >/dev/null
+    "${redis[@]}" -n 10000 eval "redis.call('incr', KEYS[1]) return redis.call('expire', KEYS[1], 60)" 1 window >/dev/null
 else
     echo "SKIPPED: without redis-benchmark (Debian's package redis-tools) the Redis port is optimized for size" >&2
 fi
