@@ -29,6 +29,12 @@ HEADLINES = [
     ("failover", r"8 ranges", "longest put when a node is killed", " ms"),
 ]
 OWN_COLUMNS = {"Isotherm": "Isotherm, Rust client", "Isotherm, unary": "Isotherm, unary gRPC"}
+# Columns whose figures would mislead without what their system leaves out.
+CAVEATS = {
+    "PostgreSQL": "PostgreSQL has no failover here.",
+    "Redis": "Redis syncs only on its primary, so a failover can lose writes.",
+    "NATS JetStream": "Before version 2.10, NATS replies without a sync, so a power failure can lose writes.",
+}
 
 
 def number(value: float) -> str:
@@ -133,14 +139,15 @@ def headlines(found: Mapping[str, Result]) -> str:
                 break
     if not rows:
         return "No figures are recorded. The [benchmarks](benches/RESULTS.md) list their commands.\n"
-    origins = "; ".join(dict.fromkeys(f"{hardware(result)}, {built(result)}" for result in used))
+    machines = " or ".join(dict.fromkeys(map(hardware, used)))
+    caveats = "".join(f"{text}\n" for system, text in CAVEATS.items() if any(system in cells for cells in rows.values()))
     members = " or ".join(sorted({result.parameters.get("BENCH_META_NODES", "3") for result in used}))
     return (
         f"\n{table({'median': load} | cells for load, cells in rows.items())}\n\n"
-        f"3 nodes, {members} meta members and the clients share one machine: {origins}.\n"
+        f"3 nodes, {members} meta members and the clients share one machine: {machines}.\n"
         "Isotherm reads by the leader's lease; etcd confirms reads with a quorum.\n"
-        "A ratio is the median of the ratios within each round.\n"
-        "[All figures](benches/RESULTS.md) have their spread, commands and caveats.\n"
+        f"{caveats}A ratio is the median of the ratios within each round.\n"
+        "[All figures](benches/RESULTS.md) have their spread, commands, builds and caveats.\n"
     )
 
 

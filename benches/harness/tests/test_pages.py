@@ -43,6 +43,12 @@ class PagesTest(unittest.TestCase):
         self.assertIn("| put, 1 client | 200/s (0.80 × etcd) | 400/s |", text)
         self.assertTrue(text.startswith(f"before\n{pages.BEGIN}") and text.endswith(f"{pages.END}\nafter\n"))
 
+    def test_the_readme_has_the_caveats_of_the_systems_that_it_shows(self) -> None:
+        self.result.series.append(puts("Redis", 900, 900, 900))
+        text = pages.headlines({"compare": self.result})
+        self.assertIn("a failover can lose writes", text)
+        self.assertNotIn("NATS", text)
+
     def test_the_check_finds_an_edited_figure_and_writes_nothing(self) -> None:
         pages.update(self.root, DESCRIPTIONS, check=True)
         for path in (self.readme, self.root / "benches/RESULTS.md"):
