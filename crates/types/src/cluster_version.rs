@@ -58,13 +58,15 @@ impl ClusterVersion {
     pub const EXPIRY: Self = Self::CATALOG;
     /// Ranges apply the operations of Redis commands, and rows can be hashes.
     pub const VALUE_OPS: Self = Self::CATALOG;
+    /// Apply limits what one key or request can take from the others of its range.
+    pub const CONTAINMENT: Self = Self(10);
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
-    pub const REHEARSAL: Self = Self(10);
+    pub const REHEARSAL: Self = Self(11);
     /// The oldest version that this software can run at.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that a release can run at.
-    pub const CURRENT: Self = Self::CATALOG;
+    pub const CURRENT: Self = Self::CONTAINMENT;
 
     /// The newest version that this process can run at.
     pub fn newest() -> Self {
