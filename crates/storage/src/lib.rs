@@ -27,7 +27,9 @@ pub use data::{
     LockRow, MvccScan, Overlay, Row, RowBuffer, RowCount, Scanned, SnapshotCf, SnapshotExport,
     SnapshotFile, VerifyPosition, Visited,
 };
-pub use dir::{Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space};
+pub use dir::{
+    Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space, simulate_disks,
+};
 pub use error::{Result, StorageError};
 pub use key::LocalKey;
 pub use log::{
