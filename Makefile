@@ -253,12 +253,14 @@ jepsen jepsen-sample: faults
 # protocol is broken, and a seed must fail (crates/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
 # commits do not count. With MISTAKES=1 or MISTAKES=KIND an operator makes a mistake in each cluster.
 # With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.
+# With SHORTAGES=1 or SHORTAGES=KIND each cluster lacks a quorum, room for intents or disk space.
 # With TRANSACTIONS=1 the clients use transactions and expiry, and the run prints what it has covered.
 seeds: build ## simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
 	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
 	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES))) \
 	  $(if $(filter-out 0,$(LOSSES)),--losses $(filter-out 1,$(LOSSES))) \
+	  $(if $(filter-out 0,$(SHORTAGES)),--shortages $(filter-out 1,$(SHORTAGES))) \
 	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions)
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.

@@ -1,6 +1,7 @@
 //! The directory of a process that is killed, or whose power fails.
 #![allow(unsafe_code)]
 
+use crate::space;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
@@ -24,7 +25,7 @@ pub enum Crash {
     Power,
 }
 
-/// Replaces fsync(2). All files are in memory, so it only notes how long the file is.
+/// Replaces fsync(2). All files are in memory, so it only notes how long the file is, and whether it fits.
 #[unsafe(no_mangle)]
 pub extern "C" fn fsync(file: libc::c_int) -> libc::c_int {
     let mut status = MaybeUninit::<libc::stat>::uninit();
@@ -35,6 +36,7 @@ pub extern "C" fn fsync(file: libc::c_int) -> libc::c_int {
     // SAFETY: the call succeeded, so it has written the whole structure.
     let status = unsafe { status.assume_init() };
     SYNCED.lock().insert(status.st_ino, status.st_size as u64);
+    space::note_sync(file);
     0
 }
 

@@ -31,6 +31,7 @@
 //! seeds --without dedup           breaks a rule: a life must fail
 //! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
 //! seeds --losses [KIND]           runs lives in which processes are lost for good
+//! seeds --shortages [KIND]        runs lives that lack a quorum, room for intents or disk space
 //! seeds --transactions            runs short lives with transactions and expiry
 //! ```
 
@@ -51,14 +52,18 @@ mod losses;
 mod mistakes;
 mod network;
 mod operator;
+mod payments;
 mod pipe;
 mod planned;
 mod rules;
 mod runner;
+mod shortages;
 mod situations;
 mod sleeping;
 mod snapshots;
+mod space;
 mod system;
+mod timely_reads;
 mod transactions;
 mod world;
 
@@ -68,6 +73,7 @@ use crate::losses::Loss;
 use crate::mistakes::Mistake;
 use crate::rules::{controls, is_any_broken, rule};
 use crate::runner::Runner;
+use crate::shortages::Shortage;
 use crate::situations::Situation;
 use clap::Parser;
 use isotherm_jepsen::lives::Record;
@@ -124,8 +130,12 @@ struct Args {
     /// Instead of the other faults, lose processes for good and recover: this kind of loss, or all in turn
     #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results", "mistakes"])]
     losses: Option<Option<Loss>>,
-    /// Run short lives with transactions and expiry, and print what they have covered
-    #[arg(long, conflicts_with_all = ["events", "situation", "results", "mistakes", "losses"])]
+    /// Instead of the other faults, let a quorum, room for intents or disk space be lacking: this kind, or all in turn
+    #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results", "mistakes", "losses"])]
+    shortages: Option<Option<Shortage>>,
+    /// Run short lives with transactions and expiry, and print what they have covered. With --mistakes or --losses, which
+    /// always have transactions: let coordinators stop, and steps be late
+    #[arg(long, conflicts_with_all = ["events", "situation", "results", "shortages"])]
     transactions: bool,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
@@ -162,6 +172,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         this_commit,
         mistakes,
         losses,
+        shortages,
         transactions,
         keep_going,
         ..
@@ -187,6 +198,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         without,
         mistakes,
         losses,
+        shortages,
         transactions,
         record,
         keeps_going: keep_going,
@@ -227,21 +239,24 @@ fn main() -> ExitCode {
     std::thread::spawn(end_if_it_hangs);
     let mistake = args.mistakes.map(|kind| kind.unwrap_or(Mistake::of(seed)));
     let loss = args.losses.map(|kind| kind.unwrap_or(Loss::of(seed)));
+    let shortage = args.shortages.map(|kind| kind.unwrap_or(Shortage::of(seed)));
     // A new thread, which has not used any randomness yet.
-    let life =
-        std::thread::Builder::new().stack_size(64 << 20).spawn(move || match (mistake, loss) {
-            (Some(mistake), _) => mistakes::live(seed, mistake),
-            (None, Some(loss)) => losses::live(seed, loss),
-            (None, None) if args.transactions => transactions::live(seed),
-            (None, None) => {
-                life::live(Life { seed, events: args.events, situation: args.situation })
-            }
-        });
+    let life = std::thread::Builder::new().stack_size(64 << 20).spawn(move || {
+        match (mistake, loss, shortage) {
+            (Some(mistake), ..) => mistakes::live(seed, mistake),
+            (_, Some(loss), _) => losses::live(seed, loss),
+            (.., Some(shortage)) => shortages::live(seed, shortage),
+            _ if args.transactions => transactions::live(seed),
+            _ => life::live(Life { seed, events: args.events, situation: args.situation }),
+        }
+    });
     let lived = match life {
         Ok(thread) => thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked"))),
         Err(error) => Err(error.into()),
     };
-    // A mistake or a loss needs an operator, so processes are right to log errors.
-    let logged = if mistake.is_some() || loss.is_some() { Ok(()) } else { errors.check() };
+    // A mistake, a loss or a full disk needs an operator, so processes are right to log errors.
+    let needs_operator =
+        mistake.is_some() || loss.is_some() || shortage.is_some_and(Shortage::is_of_space);
+    let logged = if needs_operator { Ok(()) } else { errors.check() };
     runner::report(seed, lived.and_then(|summary| logged.map(|()| summary)))
 }

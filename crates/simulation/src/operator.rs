@@ -3,10 +3,10 @@
 use crate::disk::Crash;
 use crate::leaders::{Leaders, LedRange};
 use crate::network::HostId;
-use crate::world::{Control, Event};
+use crate::world::{Control, Event, addresses};
 use anyhow::{Context, anyhow, ensure};
 use fastrand::Rng;
-use isotherm_client::{Client, NodeIntent};
+use isotherm_client::{Client, ClientOptions, NodeIntent};
 use isotherm_jepsen::nemesis::changes::move_one;
 use isotherm_types::{NodeId, Timestamp};
 use std::time::{Duration, Instant};
@@ -40,6 +40,12 @@ pub struct Operator {
 }
 
 impl Operator {
+    /// Another client, whose requests end after `timeout`.
+    pub fn new_client(&self, timeout: Duration) -> anyhow::Result<Client> {
+        let meta = addresses(self.members.iter().copied());
+        Ok(Client::connect(ClientOptions { meta, timeout, ..ClientOptions::default() })?)
+    }
+
     /// Kills the processes of `hosts` at once, and lets a moment pass.
     pub async fn stop(&self, hosts: &[HostId], rng: &mut Rng) {
         for host in hosts {
@@ -77,6 +83,21 @@ impl Operator {
     /// Waits until a write is acknowledged, which needs a leader of the meta service. Returns its timestamp.
     pub async fn write(&self) -> anyhow::Result<Timestamp> {
         wait_for("a write", async || anyhow::Ok(self.client.put("operator", "1").await?)).await
+    }
+
+    /// Lets a range begin at each of `keys`, and waits until these serve.
+    pub async fn split_at(&self, keys: &[&'static str]) -> anyhow::Result<()> {
+        let admin = self.client.admin();
+        for &key in keys {
+            wait_for("a split", async || {
+                if admin.range_of_key(key.as_bytes()).await?.descriptor.span.start() != key {
+                    admin.split(key).await?;
+                }
+                anyhow::Ok(self.client.get(key).await?)
+            })
+            .await?;
+        }
+        self.wait_until_healthy().await
     }
 
     /// Splits some ranges and moves a replica, which uses up ids of both.

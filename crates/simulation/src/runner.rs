@@ -5,6 +5,7 @@ use crate::life::Life;
 use crate::losses::Loss;
 use crate::mistakes::Mistake;
 use crate::rules::Rule;
+use crate::shortages::Shortage;
 use crate::transactions::Coverage;
 use clap::ValueEnum;
 use isotherm_jepsen::lives::Record;
@@ -61,6 +62,8 @@ pub struct Runner {
     pub mistakes: Option<Option<Mistake>>,
     /// The same for a loss of processes.
     pub losses: Option<Option<Loss>>,
+    /// The same for a shortage.
+    pub shortages: Option<Option<Shortage>>,
     /// Whether the clients use transactions and expiry.
     pub transactions: bool,
     /// Where the lives are recorded.
@@ -123,7 +126,7 @@ impl Runner {
             }
             record.map_or(Ok(()), |mut record| record.save(saved.elapsed()))
         })?;
-        if self.transactions && (failed == 0 || self.keeps_going) {
+        if self.transactions && !self.has_kinds() && (failed == 0 || self.keeps_going) {
             print!("{coverage}");
             let thin = coverage.thin();
             if failed == 0 && !thin.is_empty() {
@@ -137,6 +140,11 @@ impl Runner {
             _ => {}
         }
         Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    /// Whether each life has a mistake, a loss or a shortage.
+    fn has_kinds(&self) -> bool {
+        self.mistakes.is_some() || self.losses.is_some() || self.shortages.is_some()
     }
 
     fn live(&self, life: Life) -> io::Result<Output> {
@@ -155,6 +163,9 @@ impl Runner {
         }
         if let Some(kind) = self.losses {
             command.arg("--losses").arg(kind.unwrap_or(Loss::of(seed)).name());
+        }
+        if let Some(kind) = self.shortages {
+            command.arg("--shortages").arg(kind.unwrap_or(Shortage::of(seed)).name());
         }
         if self.transactions {
             command.arg("--transactions");
@@ -177,8 +188,8 @@ impl Runner {
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
-        // A life with a mistake, a loss or transactions has no events to leave out.
-        let is_planned = self.mistakes.is_some() || self.losses.is_some() || self.transactions;
+        // A life with a mistake, a loss, a shortage or transactions has no events to leave out.
+        let is_planned = self.has_kinds() || self.transactions;
         let events_max = if is_planned { 0 } else { EVENTS_MAX };
         let counts: Vec<_> = (0..events_max).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();

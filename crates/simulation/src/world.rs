@@ -4,7 +4,7 @@ use crate::disk::{self, Crash};
 use crate::host::Host;
 use crate::invariants::Invariants;
 use crate::network::{HostId, STRAY_NODE, SimulatedNetwork, address};
-use crate::system;
+use crate::{space, system};
 use anyhow::{Context, bail, ensure};
 use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions};
 use isotherm_meta::{BootstrapConfig, MetaConfig};
@@ -30,6 +30,8 @@ pub const FIRST_NODE: HostId = 101;
 pub const PORT: u16 = 7000;
 /// Interval at which nodes flush their data, and then purge their logs.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
+/// Free space below which a node refuses writes. It matters only after [`Event::LimitDisk`].
+pub const DISK_RESERVE_BYTES: u64 = 4 << 20;
 
 /// The addresses of the processes of `hosts`.
 pub fn addresses(hosts: impl IntoIterator<Item = HostId>) -> Vec<String> {
@@ -75,6 +77,8 @@ pub enum Event {
     Wall(HostId, i64),
     /// Sets the longest duration of work of a host that may wait for its disk.
     Disk(HostId, Duration),
+    /// Shrinks the disk of a host, so that this many bytes are free.
+    LimitDisk(HostId, u64),
     /// Starts a process that may end by itself, because its directory or its arguments are wrong.
     StartWrongly(HostId),
     /// Copies the directory of a process, as a snapshot of its disk would.
@@ -227,7 +231,7 @@ impl World {
                     flush_interval_ms: FLUSH_INTERVAL.as_millis() as u64,
                     log_retain_bytes: if size.keeps_log { usual.log_retain_bytes } else { 0 },
                     log_file_bytes: 1 << 20,
-                    disk_reserve_bytes: Some(0),
+                    disk_reserve_bytes: Some(DISK_RESERVE_BYTES),
                     disk_stall_limit_ms: 0,
                     ..usual
                 },
@@ -288,6 +292,7 @@ impl World {
             }
             self.clients.run_if_due();
             self.invariants.check()?;
+            space::check()?;
             system::advance(TURN);
             let ended = std::mem::take(&mut *self.ended.lock());
             for (id, why) in ended {
@@ -334,6 +339,7 @@ impl World {
             Event::Slow(id) => self.network.set_slow(id),
             Event::Wall(id, ms) => self.host(id)?.wall_offset_ns = ms * 1_000_000,
             Event::Disk(id, work_max) => self.host(id)?.work_max = work_max,
+            Event::LimitDisk(id, free_bytes) => space::limit(self.program(id)?.dir(), free_bytes),
             Event::StartWrongly(id) => {
                 self.started_wrongly.insert(id);
                 self.start(id)?;
@@ -368,6 +374,7 @@ impl World {
         let (host, program) = self.hosts.get_mut(&id).context("no such host")?;
         if host.is_running() {
             disk::copy(program.dir(), &copy, crash)?;
+            space::pass_on(program.dir(), &copy);
             host.kill();
             // A new directory, because parts of the killed process may still have the old files open.
             let old = std::mem::replace(program.dir(), copy);

@@ -159,6 +159,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "rangestate",
             "rangestore",
             "recovery",
+            "storage",
             "task",
             "telemetry",
             "transport",

@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::returning::wait_for_end;
+use crate::payments::Payments;
 use crate::world::FIRST_NODE;
 use anyhow::{Context, ensure};
 use fastrand::Rng;
@@ -15,6 +16,8 @@ use tokio::time::sleep;
 
 const KEYS: [&str; 3] = ["0-counter", "P-counter", "x-counter"];
 const CLIENTS: i64 = 2;
+/// Between two payments, on average. Ranges can fall asleep meanwhile.
+const PAYMENT_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 struct Counters {
@@ -68,6 +71,8 @@ pub async fn run(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<usize> 
         clients.push(ClusterTarget::connect(&cluster.founders, Timeouts::Long)?.client().clone());
     }
     let load = counters.run(&clients, rng.fork());
+    let payments = Payments::default();
+    let paying = payments.keep_paying(&clients[0], PAYMENT_PAUSE, rng.fork());
     let steps = async {
         counters.wait_for_round().await;
         grow(cluster, rng).await.context("while it grows")?;
@@ -77,7 +82,13 @@ pub async fn run(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<usize> 
         counters.is_stopped.set(true);
         anyhow::Ok(())
     };
-    try_join(load.boxed_local(), steps.boxed_local()).await?;
+    tokio::select! {
+        biased;
+        ended = try_join(load.boxed_local(), steps.boxed_local()) => ended.map(drop)?,
+        ended = paying.boxed_local() => ended?,
+    }
+    payments.repeat_all(&cluster.operator.client).await?;
+    payments.check(&cluster.operator.client).await?;
     for (key, sum) in KEYS.into_iter().zip(&counters.sums) {
         let value = read(&cluster.operator.client, key).await?;
         ensure!(value == sum.get(), "{key} is {value} after {} increments", sum.get());

@@ -3,8 +3,11 @@
 use crate::invariants::has_applied;
 use crate::network::HostId;
 use crate::operator::wait_for;
+use crate::payments::Payments;
 use anyhow::{Context, ensure};
 use fastrand::Rng;
+use futures::FutureExt;
+use futures::future::try_join;
 use isotherm_client::{Client, ScanOptions};
 use isotherm_recovery::ranges::Plan;
 use isotherm_types::{Key, NodeId, Timestamp};
@@ -12,6 +15,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
+
+/// A payment costs about as much as so many inserts, and is that much rarer.
+const INSERTS_PER_PAYMENT: u32 = 4;
 
 #[derive(Debug, Clone)]
 struct Written {
@@ -24,6 +30,7 @@ struct Written {
 /// Writes each key once.
 #[derive(Default)]
 pub struct Ledger {
+    pub payments: Payments,
     written: RefCell<Vec<Written>>,
     begun: Cell<u64>,
     highest: Cell<Timestamp>,
@@ -40,8 +47,18 @@ impl Ledger {
         self.highest.get()
     }
 
-    /// Writes to all ranges until the future is dropped. Fails if timestamps do not rise.
+    /// Writes to all ranges until the future is dropped. Fails if timestamps do not rise, or a payment commits twice.
     pub async fn keep_writing(
+        &self,
+        client: &Client,
+        pause: Duration,
+        mut rng: Rng,
+    ) -> anyhow::Result<()> {
+        let paying = self.payments.keep_paying(client, pause * INSERTS_PER_PAYMENT, rng.fork());
+        try_join(paying.boxed_local(), self.keep_inserting(client, pause, rng)).await.map(drop)
+    }
+
+    async fn keep_inserting(
         &self,
         client: &Client,
         pause: Duration,
@@ -66,6 +83,10 @@ impl Ledger {
     /// Forgets the writes that `plan` may lose: they are later than the time that it names, and its survivor has not
     /// applied them. From the number `logged_from` on, every quorum included a survivor, so its log has them.
     pub fn allow_loss(&self, plan: &Plan, logged_from: u64, hosts: &BTreeMap<NodeId, HostId>) {
+        for piece in &plan.pieces {
+            let complete_until = piece.survivor.map(|survivor| survivor.complete_until);
+            self.payments.allow_loss(&piece.span, complete_until);
+        }
         self.written.borrow_mut().retain(|write| {
             let Some(piece) = plan.pieces.iter().find(|piece| piece.span.contains(&write.key))
             else {

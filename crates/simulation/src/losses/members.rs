@@ -34,6 +34,7 @@ pub async fn run(cluster: &mut Cluster, ledger: &Ledger, rng: &mut Rng) -> anyho
     cluster.forget(&lost);
     recover(cluster, host, ledger, rng).boxed_local().await?;
     ledger.check(&cluster.operator.client).await.context("after the recovery")?;
+    ledger.payments.repeat_all(&cluster.operator.client).await.context("after the recovery")?;
     if rng.bool() {
         cluster.add_members().await?;
     }

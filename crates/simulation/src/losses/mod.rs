@@ -68,5 +68,6 @@ async fn lose_and_recover(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Resul
         ended = ledger.keep_writing(&writer, WRITE_PAUSE, keys) => ended?,
     }
     cluster.wait_for_replicas(cluster.loss.replicas()).await?;
+    ledger.payments.check(&cluster.operator.client).await?;
     ledger.check(&cluster.operator.client).await.context("at the end")
 }

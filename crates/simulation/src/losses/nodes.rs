@@ -54,6 +54,7 @@ pub async fn run(cluster: &mut Cluster, ledger: &Ledger, rng: &mut Rng) -> anyho
     ledger.allow_loss(&plan, failure.logged_from, &hosts);
     apply(cluster, &plan, rng).boxed_local().await?;
     ledger.check(&cluster.operator.client).await.with_context(|| format!("after {plan:?}"))?;
+    ledger.payments.repeat_all(&cluster.operator.client).await.context("after the recovery")?;
 
     if rng.bool() {
         cluster.add_nodes(count).await?;

@@ -12,14 +12,19 @@ mod writes;
 pub use kind::Mistake;
 
 use crate::operator::{Operator, RECOVERY_MAX};
+use crate::payments::Payments;
 use crate::planned::Planned;
 use anyhow::Context;
 use fastrand::Rng;
+use futures::FutureExt;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
 use isotherm_jepsen::lives::Summary;
 use std::time::{Duration, Instant};
 use writes::Writes;
+
+/// Between two payments, on average.
+const PAYMENT_PAUSE: Duration = Duration::from_millis(600);
 
 /// Runs a life with `mistake`. An error is a fault of the store, or of the simulation.
 pub fn live(seed: u64, mistake: Mistake) -> anyhow::Result<Summary> {
@@ -40,14 +45,19 @@ async fn run(
 ) -> anyhow::Result<usize> {
     operator.wait_until_healthy().await.context("at the start")?;
     let (mut writes, keys) = (Writes::default(), rng.fork());
-    // The last two end only with an error.
+    let (payments, payees) = (Payments::default(), rng.fork());
+    let payer = ClusterTarget::connect(addresses, Timeouts::Short)?;
+    // The last three end only with an error.
     tokio::select! {
         biased;
         ended = make_and_correct(mistake, operator, &mut rng) => ended?,
         ended = writes.run(addresses, keys) => ended?,
+        ended = payments.keep_paying(payer.client(), PAYMENT_PAUSE, payees).boxed_local() => ended?,
         ended = health::watch(addresses) => ended?,
     }
     let count = writes.check(&operator.client).await?;
+    payments.repeat_all(&operator.client).await?;
+    payments.check(&operator.client).await?;
     let deadline = Instant::now() + RECOVERY_MAX;
     aftermath::check(&operator.client, deadline).await.map_err(anyhow::Error::msg)?;
     Ok(count)

@@ -1,0 +1,126 @@
+//! Rows expire or are deleted, and the disks have no room for a second copy of them. The space must return by itself.
+
+use super::kind::Shortage;
+use crate::disk::Crash;
+use crate::network::HostId;
+use crate::operator::{Operator, wait_for};
+use crate::timely_reads;
+use crate::world::{DISK_RESERVE_BYTES, Event, FLUSH_INTERVAL};
+use anyhow::{Context, ensure};
+use fastrand::Rng;
+use futures::future::try_join_all;
+use isotherm_client::{Action, Client, ScanOptions, Write};
+use isotherm_types::Timestamp;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Each begins a range, and is the key of a row that stays.
+const PREFIXES: [&str; 4] = ["a", "b", "c", "d"];
+/// Size of all rows that go.
+const ROWS_BYTES: u64 = 3 * DISK_RESERVE_BYTES;
+const VALUE_BYTES: usize = 32 << 10;
+/// Number of rows that are written or deleted at once.
+const BATCH: usize = 32;
+/// The rows expire together, while all hosts are suspended for so long.
+const TTL: Duration = Duration::from_secs(40);
+
+/// Returns the number of rows.
+pub async fn run(
+    shortage: Shortage,
+    operator: &Operator,
+    reader: &Client,
+    hosts: &[HostId],
+    rng: &mut Rng,
+) -> anyhow::Result<usize> {
+    let client = &operator.client;
+    operator.split_at(&PREFIXES).await?;
+    let keys = fill(client, shortage == Shortage::DiskExpiry, rng).await?;
+    if shortage == Shortage::DiskGarbage {
+        delete(client, &keys).await?;
+    }
+    // What the nodes have accepted must be on their disks before these shrink.
+    sleep(FLUSH_INTERVAL + Duration::from_secs(1)).await;
+    for &host in hosts {
+        // Above the reserve, within it, and within its last quarter.
+        let percent = match shortage {
+            Shortage::DiskExpiry => rng.u64(110..=250),
+            Shortage::DiskDeletes => rng.u64(60..=95),
+            _ => rng.u64(15..=24),
+        };
+        operator.control.send(Event::LimitDisk(host, DISK_RESERVE_BYTES * percent / 100));
+    }
+    // The nodes measure their disks, and report that.
+    sleep(Duration::from_secs(2)).await;
+    if shortage == Shortage::DiskExpiry {
+        operator.control.send(Event::Suspend(TTL));
+        sleep(TTL).await;
+    }
+    let admin = client.admin();
+    let shorten = async || anyhow::Ok(admin.set_setting("history.retention", "1s").await?);
+    wait_for("a shorter retention", shorten).await?;
+    let relief = async {
+        if shortage == Shortage::DiskDeletes {
+            delete(client, &keys).await?;
+        }
+        wait_for_space(client).await
+    };
+    if rng.u8(..3) == 0 {
+        tokio::join!(relief, restart_one(operator, hosts, rng)).0?;
+    } else {
+        timely_reads::during(reader, &PREFIXES.map(String::from), relief).await?;
+    }
+    operator.wait_until_healthy().await?;
+    let options = ScanOptions { keys_only: true, ..ScanOptions::default() };
+    let left: Vec<_> = client.scan(options).collect().await?.into_iter().map(|row| row.0).collect();
+    ensure!(left == PREFIXES, "the rows that are left are {left:?}");
+    Ok(keys.len())
+}
+
+/// Writes all rows. Returns the keys of those that go.
+async fn fill(client: &Client, expires: bool, rng: &mut Rng) -> anyhow::Result<Vec<String>> {
+    try_join_all(PREFIXES.map(|key| client.put(key, "stays"))).await?;
+    let now_ms = client.timestamp().await?.physical_ms();
+    let deadline = Timestamp::from_physical_ms(now_ms + TTL.as_millis() as u64);
+    let numbered = (0..ROWS_BYTES / VALUE_BYTES as u64).zip(PREFIXES.iter().cycle());
+    let mut keys: Vec<_> = numbered.map(|(number, prefix)| format!("{prefix}/{number}")).collect();
+    keys.sort();
+    // A value is larger than a block, so it cannot be compressed although all rows have the same.
+    let mut value = vec![0; VALUE_BYTES];
+    rng.fill(&mut value);
+    for batch in keys.chunks(BATCH) {
+        let puts = batch.iter().map(|key| Action::put(key.clone(), value.clone()));
+        let puts = puts.map(|put| if expires { put.expires_at(deadline) } else { put });
+        try_join_all(puts.map(|put| client.execute(put, None))).await.context("a put")?;
+    }
+    Ok(keys)
+}
+
+/// Deletes `keys` as fast as the cluster accepts that.
+async fn delete(client: &Client, keys: &[String]) -> anyhow::Result<()> {
+    for batch in keys.chunks(BATCH) {
+        let deletes: Vec<_> =
+            batch.iter().map(|key| Write::Delete { key: key.clone().into() }).collect();
+        wait_for("deletes", async || anyhow::Ok(client.write_all(deletes.clone()).await?)).await?;
+    }
+    Ok(())
+}
+
+/// Waits until all nodes have more free space than any had at first, and enough to accept writes.
+async fn wait_for_space(client: &Client) -> anyhow::Result<()> {
+    wait_for("the space of the rows", async || {
+        for node in client.admin().nodes().await? {
+            let free = node.disk_free_bytes;
+            ensure!(free >= ROWS_BYTES, "{} has {free} bytes free", node.id);
+        }
+        anyhow::Ok(())
+    })
+    .await
+}
+
+/// The node has to replay its log on a full disk.
+async fn restart_one(operator: &Operator, hosts: &[HostId], rng: &mut Rng) {
+    sleep(Duration::from_millis(rng.u64(..6_000))).await;
+    let host = hosts[rng.usize(..hosts.len())];
+    operator.control.send(Event::Kill(host, Crash::Power));
+    operator.start(&[host]);
+}
