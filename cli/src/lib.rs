@@ -8,6 +8,7 @@
 //! | `help` | the layout of `--help`, and the examples |
 //! | `environment` | flags from environment variables |
 //! | `config_file` | flags from a TOML file |
+//! | `repeated_flags` | flags that select data and are given twice |
 //! | `command` | the commands, one file per command or group |
 //! | `numbers` | parsers for numbers and durations with bounds |
 //! | `text` | encodings of keys and values |
@@ -22,6 +23,7 @@ mod failure;
 mod help;
 mod numbers;
 mod output;
+mod repeated_flags;
 #[cfg(test)]
 mod surface_tests;
 mod text;
@@ -73,11 +75,12 @@ fn run_command_line() -> Result<(), failure::Failure> {
     let command = environment::name_variables(args::Args::command());
     let all_args = config_file::add_flags(command.clone(), command_line)?;
     let all_args = environment::add_flags(command.clone(), all_args);
-    let matches = match help::parse(command, &all_args) {
+    let matches = match help::parse(command.clone(), &all_args) {
         Ok(matches) => matches,
         // Also for help and version, which clap prints to stdout with exit code 0.
         Err(error) => error.exit(),
     };
+    repeated_flags::check(&command, &matches, &all_args)?;
     let mut args = args::Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if let (args::Command::Meta(meta), Some((_, given))) = (&mut args.command, matches.subcommand())
     {

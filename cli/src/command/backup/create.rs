@@ -290,6 +290,10 @@ fn report(
     started: Instant,
 ) -> Result<(), Failure> {
     let seconds = started.elapsed().as_secs_f64();
+    let prefix = match &manifest.prefix()[..] {
+        [] => String::new(),
+        prefix => format!(" with the prefix {}", global.encoding().show(prefix)),
+    };
     match global.format() {
         Format::Json => output::json(&json!({
             "place": place.to_string(),
@@ -303,7 +307,7 @@ fn report(
             "seconds": seconds,
         })),
         Format::Table => output::line(&format!(
-            "{} rows as of {}, {}; {} written in {}, {seconds:.1} s",
+            "{} rows{prefix} as of {}, {}; {} written in {}, {seconds:.1} s",
             manifest.rows,
             manifest.time,
             output::bytes(manifest.bytes),
