@@ -1,7 +1,7 @@
 //! Output of the commands: tables and JSON on stdout, messages on stderr.
 
 use crate::failure::Failure;
-use crate::text::{Encoding, escape_high_controls};
+use crate::text::{Encoding, escape_chars, escape_high_controls, is_unsafe};
 use comfy_table::{Table, presets};
 pub use isotherm_console::json::digits;
 use serde_json::Value;
@@ -45,8 +45,10 @@ pub fn values(encoding: Encoding, values: &[&[u8]]) -> Result<(), Failure> {
     line(&shown.join("\t"))
 }
 
-/// Prints a line to stderr. Errors are ignored: stderr may be closed.
+/// Prints a line to stderr. On a terminal it escapes control characters, because messages quote keys and names. Errors
+/// are ignored: stderr may be closed.
 pub fn stderr_line(text: &str) {
+    let text = if is_interactive() { escape_chars(text, is_unsafe) } else { text.into() };
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 

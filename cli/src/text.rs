@@ -40,7 +40,7 @@ impl Encoding {
     pub fn show(self, bytes: &[u8]) -> String {
         match self {
             Self::Text => match std::str::from_utf8(bytes) {
-                Ok(text) if !text.contains(char::is_control) => self.plain(bytes, false),
+                Ok(text) if !text.contains(is_control) => self.plain(bytes, false),
                 _ => escaped(bytes),
             },
             _ => self.exact(bytes),
@@ -79,20 +79,29 @@ impl Encoding {
     }
 }
 
-/// Whether a terminal may take this character for a command.
-pub fn is_unsafe(c: char) -> bool {
-    c.is_control() && !matches!(c, '\n' | '\t')
+/// Includes the characters that change the direction of the text after them, which can make one key look like another.
+fn is_control(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Writes U+007F to U+009F as escapes of JSON. These are the control characters that JSON allows in strings.
+/// Whether a terminal may take this character for a command.
+pub fn is_unsafe(c: char) -> bool {
+    is_control(c) && !matches!(c, '\n' | '\t')
+}
+
+/// Writes the control characters that JSON allows in strings as its escapes.
 pub fn escape_high_controls(text: &str) -> Cow<'_, str> {
-    let is_high = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
-    if !text.contains(is_high) {
+    escape_chars(text, |c| c >= '\u{7f}' && is_control(c))
+}
+
+/// Writes some characters below U+10000 as escapes of JSON.
+pub fn escape_chars(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(&is_escaped) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
-        match is_high(c) {
+        match is_escaped(c) {
             true => shown.push_str(&format!("\\u{:04x}", u32::from(c))),
             false => shown.push(c),
         }

@@ -4,7 +4,7 @@ use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use isotherm_tables::Options;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 pub type Input = Box<dyn Read + Send>;
@@ -34,6 +34,10 @@ pub fn failure(error: &io::Error) -> Failure {
 
 /// Prints a warning, or what was recognized. On a terminal it replaces the line of the progress bar.
 pub fn note(text: &str) {
-    let clear = if output::is_interactive() { "\r\x1b[K" } else { "" };
-    output::stderr_line(&format!("{clear}{text}"));
+    // Held for both writes, so that the bar is not drawn between them.
+    let mut stderr = io::stderr().lock();
+    if output::is_interactive() {
+        let _ = write!(stderr, "\r\x1b[K");
+    }
+    output::stderr_line(text);
 }

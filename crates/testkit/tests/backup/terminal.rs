@@ -21,18 +21,22 @@ async fn export_and_json_pass_no_control_characters_to_a_terminal() {
         return skip("the program script is not installed");
     }
     let f = Fixture::start().await;
-    let text = "\u{1b}[35m\u{9b}35m\u{7f}";
+    let text = "\u{1b}[35m\u{9b}35m\u{7f}\u{202e}";
     f.client.put(text, text).await.unwrap();
     for (line, code, shown) in [
-        ("export", 0, "\\u009b35m\\u007f"),
+        ("export", 0, "\\u009b35m\\u007f\\u202e"),
         ("scan -o json", 0, "\\u009b35m\\u007f"),
         ("aggregate --group-by prefix:40 -o json", 0, "\\u009b"),
+        ("get 'a\u{1b}[35m'", 4, "a\\u001b[35m: no such key"),
+        ("ttl 'a\u{202e}'", 4, "a\\u202e: no such key"),
+        ("cas 'a\u{1b}[35m' 1 2", 5, "no such key"),
         ("export --format csv", 1, "control character"),
         ("export --format tsv", 1, "control character"),
     ] {
         let output = on_terminal(&f, line);
         assert!(output.code == code && output.out.contains(shown), "{line}: {output:?}");
-        let is_raw = output.out.contains("\u{1b}[35m") || output.out.contains(['\u{9b}', '\u{7f}']);
+        let is_raw = output.out.contains("\u{1b}[35m")
+            || output.out.contains(['\u{9b}', '\u{7f}', '\u{202e}']);
         assert!(!is_raw, "{line}: {output:?}");
     }
     assert_eq!(f.ok("export --format tsv").out, format!("{text}\t{text}\n"), "into a pipe");
