@@ -137,10 +137,14 @@ pub async fn cas(
             return Err(Failure::usage("cas takes KEY EXPECTED NEW, or KEY NEW --absent"));
         }
     };
-    let write = KeyWrite::Cas { key: encoding.parse(key)?, expected, value: encoding.parse(new)? };
-    let WriteResult::Cas(outcome) = write_with_ttl(&client(global)?, write, ttl).await? else {
+    let bytes = encoding.parse(key)?;
+    let write = KeyWrite::Cas { key: bytes.clone(), expected, value: encoding.parse(new)? };
+    let (client, deadline) = (client(global)?, tokio::time::Instant::now() + global.timeout());
+    let WriteResult::Cas(outcome) = write_with_ttl(&client, write, ttl).await? else {
         return Err(other_result());
     };
+    let current = outcome.current.as_deref().unwrap_or_default();
+    let kind = hash::kind_of(&client, &bytes, current, outcome.ts, deadline).await;
     match global.plain() {
         Format::Json => {
             let mut object = Map::new();
@@ -148,6 +152,7 @@ pub async fn cas(
             object.insert("ts".to_owned(), output::digits(outcome.ts.get()));
             if let Some(current) = &outcome.current {
                 encoding.field(&mut object, "current", current);
+                hash::describe(&mut object, encoding, kind, Some(current));
             }
             if outcome.current_forgotten {
                 object.insert("current_forgotten".to_owned(), true.into());
@@ -155,6 +160,9 @@ pub async fn cas(
             output::json(&Value::from(object))?;
         }
         Format::Table => {
+            if kind == ValueKind::Hash {
+                hash::warn(encoding, &bytes);
+            }
             if let Some(current) = &outcome.current {
                 output::values(encoding, &[current])?;
             }

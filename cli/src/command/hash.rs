@@ -2,10 +2,29 @@
 
 use crate::output;
 use crate::text::Encoding;
-use isotherm_client::ValueKind;
 use isotherm_client::values::hash;
+use isotherm_client::{Bytes, Client, Timestamp, ValueKind};
 use isotherm_tables::HASH_FIELDS;
 use serde_json::{Map, Value};
+use tokio::time::{Instant, timeout_at};
+
+/// The type of a `value` that a write has returned without one, and that `key` had at the timestamp `at`. Only bytes
+/// that encode a hash cost a read. If that fails or lasts beyond `deadline`, they are taken for one.
+pub async fn kind_of(
+    client: &Client,
+    key: &Bytes,
+    value: &[u8],
+    at: Timestamp,
+    deadline: Instant,
+) -> ValueKind {
+    if !hash::is_valid(value) {
+        return ValueKind::String;
+    }
+    match timeout_at(deadline, client.get_entry(key.clone(), Some(at))).await {
+        Ok(Ok(row)) => row.map_or(ValueKind::String, |row| row.kind),
+        _ => ValueKind::Hash,
+    }
+}
 
 /// Adds the type to the JSON of a row unless it is a string, and the fields if `value` was read.
 pub fn describe(

@@ -5,8 +5,8 @@ mod parse;
 mod parse_tests;
 mod words;
 
-use super::client;
 use super::expiry::{other_result, write_failure};
+use super::{client, hash};
 use crate::args::{Global, Txn};
 use crate::failure::{CONDITION, Failure};
 use crate::output::{self, Format};
@@ -14,7 +14,7 @@ use crate::text::Encoding;
 use isotherm_client::{
     ActionResult, GuardReason, RequestId, TransactOptions, TransactOutcome, WriteResult,
 };
-use isotherm_types::Timestamp;
+use isotherm_types::{Timestamp, ValueKind};
 use parse::Operation;
 use serde_json::{Map, Value, json};
 use std::fs::File;
@@ -29,14 +29,28 @@ pub async fn run(global: &Global, args: Txn) -> Result<(), Failure> {
         options = options.with_request(RequestId { id, since: args.request_since.map(Timestamp) });
     }
     let actions: Vec<_> = operations.iter().map(|operation| operation.action.clone()).collect();
-    match client(global)?.transact_with(actions, options).await.map_err(write_failure)? {
+    let (client, deadline) = (client(global)?, tokio::time::Instant::now() + global.timeout());
+    match client.transact_with(actions, options).await.map_err(write_failure)? {
         TransactOutcome::Committed { ts, results, .. } => {
-            let mut results = operations.iter().zip(&results);
+            // No operation creates a hash, so a `get` can only have found one from before the transaction.
+            let before = Timestamp(ts.get().saturating_sub(1));
+            let mut typed = Vec::new();
+            for (of, result) in operations.iter().zip(&results) {
+                let kind = match result {
+                    ActionResult::Got(Some(value)) => {
+                        hash::kind_of(&client, of.action.key(), value, before, deadline).await
+                    }
+                    _ => ValueKind::String,
+                };
+                typed.push((of, result, kind));
+            }
+            let mut results = typed.into_iter();
             if global.plain() == Format::Table {
-                return results.try_for_each(|(of, result)| print(of, result, encoding));
+                return results
+                    .try_for_each(|(of, result, kind)| print(of, result, kind, encoding));
             }
             let results: Vec<_> =
-                results.map(|(of, result)| to_json(of, result, encoding)).collect();
+                results.map(|(of, result, kind)| to_json(of, result, kind, encoding)).collect();
             output::json(
                 &json!({"committed": true, "results": results, "ts": output::digits(ts.get())}),
             )
@@ -61,8 +75,16 @@ fn read(path: &Path, encoding: Encoding) -> Result<Vec<Operation>, Failure> {
 }
 
 /// Prints key and value of a `get` or an `add`; an absent key stands alone.
-fn print(operation: &Operation, result: &ActionResult, encoding: Encoding) -> Result<(), Failure> {
+fn print(
+    operation: &Operation,
+    result: &ActionResult,
+    kind: ValueKind,
+    encoding: Encoding,
+) -> Result<(), Failure> {
     let key = &operation.action.key()[..];
+    if kind == ValueKind::Hash {
+        hash::warn(encoding, key);
+    }
     match result {
         ActionResult::Got(Some(value)) => output::values(encoding, &[key, &value[..]]),
         ActionResult::Got(None) => output::values(encoding, &[key]),
@@ -93,10 +115,16 @@ fn identify(operation: &Operation, encoding: Encoding) -> Map<String, Value> {
     object
 }
 
-fn to_json(operation: &Operation, result: &ActionResult, encoding: Encoding) -> Value {
+fn to_json(
+    operation: &Operation,
+    result: &ActionResult,
+    kind: ValueKind,
+    encoding: Encoding,
+) -> Value {
     let mut object = identify(operation, encoding);
     if let ActionResult::Got(Some(value)) = result {
         encoding.field(&mut object, "value", value);
+        hash::describe(&mut object, encoding, kind, Some(value));
     }
     let (name, value) = match result {
         ActionResult::Got(value) => ("found", json!(value.is_some())),

@@ -64,3 +64,18 @@ async fn hash_is_shown_exported_and_imported_as_a_hash() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn txn_and_failed_cas_tell_a_hash_from_a_string_with_the_same_bytes() {
+    let f = with_hash().await;
+    f.client.put("a/s", row(&f, "a/h").await.0).await.unwrap();
+    let fields = f.ok("get a/h -o json").json()["hash_fields"].clone();
+    f.ends("cas a/h 1 2", 5, "a/h is a hash");
+    assert_eq!(f.ends("cas a/h 1 2 -o json", 5, "").json()["hash_fields"], fields);
+    assert!(!f.ends("cas a/s 1 2", 5, "").err.contains("hash"));
+    std::fs::write(f.path("read"), "get a/h\n").unwrap();
+    f.ends("txn read", 0, "a/h is a hash");
+    std::fs::write(f.path("take"), "get a/h\nget a/s\ndelete a/h\n").unwrap();
+    let results = &f.ok("txn take -o json").json()["results"];
+    assert!(results[0]["hash_fields"] == fields && results[1]["type"].is_null(), "{results}");
+}
