@@ -28,7 +28,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
         ),
         _ => failure,
     })?;
-    if let Some(warning) = plan.warning() {
+    for warning in plan.warnings() {
         output::stderr_line(&warning.to_string());
     }
     let (chosen, mut manifest) = (backup.place(), backup.manifest().clone());

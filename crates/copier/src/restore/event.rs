@@ -24,6 +24,13 @@ pub enum Warning {
     /// This client may not split ranges.
     #[error("the ranges are not divided as in the backup: that needs the role admin")]
     NotAdmin,
+    /// The rows of a Redis database get a prefix that the cluster does not use for it. Has the setting of the backup.
+    #[error(
+        "warning: Redis clients find the restored rows only with the redis.prefixes of the backup: \
+         `isotherm config set redis.prefixes '{}'`",
+        .0.replace('\'', "%27")
+    )]
+    RedisPrefixes(String),
     /// The ranges were not prepared completely.
     #[error(transparent)]
     Presplit(PresplitWarning),

@@ -14,7 +14,7 @@ use isotherm_client::aggregate::Digest;
 use isotherm_client::values::ValueOp;
 use isotherm_client::{Action, Client, ErrorKind, ScanOptions, Write};
 use isotherm_task::blocking;
-use isotherm_types::{ClusterVersion, Key, KeyRange, Timestamp, ValueKind, limits};
+use isotherm_types::{ClusterVersion, Key, KeyRange, RedisSettings, Timestamp, ValueKind, limits};
 use tokio_util::sync::CancellationToken;
 
 /// Trial writes that are in flight at once. The response to each can contain a value.
@@ -73,6 +73,8 @@ pub struct RestorePlan {
     pub(super) has_rows: bool,
     /// Whether this client may split ranges.
     pub(super) is_admin: bool,
+    /// The `redis.prefixes` of the backup, if the restored rows need it and the cluster will not have it.
+    redis_prefixes: Option<String>,
 }
 
 impl RestorePlan {
@@ -114,8 +116,24 @@ impl RestorePlan {
             manifest.range_bounds().iter().map(|key| target.key(key)).collect();
         bounds
             .retain(|key| is_key(key) && options.span.contains(key) && key != options.span.start());
+        let sets_prefixes =
+            options.settings && manifest.settings.contains_key(RedisSettings::PREFIXES);
+        let redis_prefixes = match sets_prefixes || options.into.is_some() {
+            true => None,
+            false => settings::other_redis_prefixes(client, manifest, &target.span).await?,
+        };
         let (client, backup) = (client.clone(), backup.clone());
-        Ok(Self { client, backup, options, target, content, bounds, has_rows, is_admin })
+        Ok(Self {
+            client,
+            backup,
+            options,
+            target,
+            content,
+            bounds,
+            has_rows,
+            is_admin,
+            redis_prefixes,
+        })
     }
 
     /// The rows that are restored.
@@ -134,8 +152,9 @@ impl RestorePlan {
     }
 
     /// What the restore will leave out, as far as that is known before it runs.
-    pub fn warning(&self) -> Option<Warning> {
-        (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin)
+    pub fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let ranges = (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin);
+        ranges.into_iter().chain(self.redis_prefixes.clone().map(Warning::RedisPrefixes))
     }
 }
 

@@ -5,7 +5,7 @@ use super::event::Warning;
 use isotherm_backup::Manifest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
-use isotherm_types::{ClusterVersion, limits};
+use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Settings = BTreeMap<String, String>;
@@ -67,6 +67,27 @@ pub async fn write(
         })?;
     }
     failure.map_or(Ok(()), Err)
+}
+
+/// The backup's `redis.prefixes`, if a database with keys in `span` has another prefix in the cluster. For a client that
+/// may not read settings, the cluster is taken to have the default.
+pub async fn other_redis_prefixes(
+    client: &Client,
+    manifest: &Manifest,
+    span: &KeyRange,
+) -> Result<Option<String>, RestoreError> {
+    let settings = match client.admin().settings_without_users().await {
+        Err(error) if error.kind == ErrorKind::Condition => Vec::new(),
+        settings => settings?,
+    };
+    let current = settings.iter().find(|setting| setting.name == RedisSettings::PREFIXES);
+    let current = current.map_or("", |setting| &setting.value);
+    let saved = manifest.settings.get(RedisSettings::PREFIXES).map_or("", String::as_str);
+    let [old, new] =
+        [saved, current].map(|text| RedisSettings::parse(text, false).unwrap_or_default().prefixes);
+    let is_restored = |prefix: &[u8]| KeyRange::prefix(prefix).intersect(span).is_some();
+    let differs = old.iter().zip(&new).any(|(old, new)| old != new && is_restored(old));
+    Ok(differs.then(|| saved.to_owned()))
 }
 
 /// Without defaults that were not set, so that a saved value that equals one is written. The lists always exist.
