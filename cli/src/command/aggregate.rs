@@ -2,7 +2,7 @@
 
 use super::at::ReadTime;
 use super::trace::Traced;
-use super::{client, span};
+use super::{client, field_warnings, span};
 use crate::args::{Aggregate, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output::{self, Format};
@@ -49,7 +49,7 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     let mut bar = None;
     let traced = Traced::new(client.clone(), args.trace);
     let progress = |progress| show_progress(&mut bar, started, progress);
-    let done = traced.client.aggregate_with(options, progress).await;
+    let done = traced.client.aggregate_with(options.clone(), progress).await;
     if let Some(bar) = bar {
         bar.finish_and_clear();
     }
@@ -69,6 +69,7 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
         let flags = flags_for_skipped(&args);
         output::stderr_line(&format!("To see their keys, repeat the command with: {flags}"));
     }
+    field_warnings::print(global, &client, options, Some(&done.response)).await;
     Ok(())
 }
 

@@ -1,10 +1,11 @@
 //! `index …`: indexes for aggregates.
 
-use super::{client, span};
+use super::{client, field_warnings, span};
 use crate::args::{CreateIndex, Global, IndexCommand};
 use crate::failure::{Failure, NOT_FOUND};
 use crate::output::{self, Format};
-use isotherm_client::{Client, Index, RangeIndex};
+use isotherm_client::aggregate::QueryText;
+use isotherm_client::{AggregateOptions, Client, Index, RangeIndex};
 
 pub async fn run(global: &Global, command: IndexCommand) -> Result<(), Failure> {
     match command {
@@ -21,7 +22,14 @@ async fn create(global: &Global, create: CreateIndex) -> Result<(), Failure> {
         span(global, &keys)?.ok_or_else(|| Failure::usage("the span of the index has no keys"))?;
     let group_by = group_by.unwrap_or_default();
     let index = Index { name, span, functions, value, group_by };
-    Ok(client(global)?.admin().create_index(&index).await?)
+    let Index { span, functions, value, group_by, .. } = index.clone();
+    let query = QueryText { functions, value, group_by, ..QueryText::default() };
+    let options = AggregateOptions { span, query, ..AggregateOptions::default() };
+    let client = client(global)?;
+    let admin = client.admin();
+    // At the same time, so that the sample takes nothing from the time limit of the command.
+    let warned = field_warnings::print(global, &client, options, None);
+    Ok(tokio::join!(admin.create_index(&index), warned).0?)
 }
 
 /// The index `name`.

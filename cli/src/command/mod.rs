@@ -14,6 +14,7 @@ mod delete_span;
 mod dump;
 mod expiry;
 mod export;
+mod field_warnings;
 mod hash;
 mod healthcheck;
 mod heatmap;

@@ -37,7 +37,7 @@ enum Node {
 }
 
 #[derive(Debug, Clone)]
-enum Operand {
+pub(crate) enum Operand {
     Value,
     Key,
     /// Slot of a path in [`JsonPaths`].
@@ -45,6 +45,14 @@ enum Operand {
     /// Slot of a name in [`FieldNames`].
     Field(usize),
     Literal(Scalar<'static>),
+}
+
+/// One comparison of a condition.
+pub(crate) struct Comparison<'f> {
+    pub sides: [&'f Operand; 2],
+    pub operator: &'static str,
+    /// Whether it holds for every row that the condition accepts.
+    pub is_required: bool,
 }
 
 impl Filter {
@@ -72,9 +80,25 @@ impl Filter {
     pub(crate) fn accepts(&self, row: &Row<'_, '_>) -> bool {
         self.0.holds(row)
     }
+
+    /// All comparisons, from left to right.
+    pub(crate) fn comparisons(&self) -> Vec<Comparison<'_>> {
+        self.0.comparisons(true)
+    }
 }
 
 impl Node {
+    fn comparisons(&self, is_required: bool) -> Vec<Comparison<'_>> {
+        match self {
+            Self::Or(any) => any.iter().flat_map(|node| node.comparisons(false)).collect(),
+            Self::And(all) => all.iter().flat_map(|node| node.comparisons(is_required)).collect(),
+            Self::Not(node) => node.comparisons(false),
+            Self::Compare(left, operator, right) => {
+                vec![Comparison { sides: [left, right], operator, is_required }]
+            }
+        }
+    }
+
     fn holds(&self, row: &Row<'_, '_>) -> bool {
         match self {
             Self::Or(any) => any.iter().any(|node| node.holds(row)),
@@ -98,7 +122,7 @@ impl Node {
 }
 
 impl Operand {
-    fn scalar<'a>(&'a self, row: &'a Row<'_, '_>) -> Option<&'a Scalar<'a>> {
+    pub fn scalar<'a>(&'a self, row: &'a Row<'_, '_>) -> Option<&'a Scalar<'a>> {
         match self {
             Self::Key => Some(row.key_scalar()),
             Self::Value => row.value_scalar(),
@@ -185,7 +209,13 @@ impl Parser<'_> {
             let operator = match self.next() {
                 Some(Token::Compare(operator)) => operator,
                 Some(token) => {
-                    return Err(bad(format!("expected a comparison, but found {}", shown(&token))));
+                    let hint = match left {
+                        Operand::Json(_) => r#" (write a name with spaces as json:["paid by"])"#,
+                        Operand::Field(_) => r#" (write a name with spaces as field:["paid by"])"#,
+                        _ => "",
+                    };
+                    let found = shown(&token);
+                    return Err(bad(format!("expected a comparison, but found {found}{hint}")));
                 }
                 None => return Err(bad("expected a comparison, but the condition ends")),
             };

@@ -35,14 +35,18 @@ fn query_of_any_text_is_refused_or_computed() {
         let text = QueryText { functions, value, filter, group_by, groups_max: 10 };
         let Ok(query) = Query::parse(&text) else { return };
         let mut fold = Fold::new(&query);
+        let mut check = crate::FieldCheck::new(&query, None);
         while let (Some(key), Some(value)) = (lines.next(), lines.next()) {
             let (key, value) = (key.as_bytes(), value.as_bytes());
+            check.add(key, value, ValueKind::String);
+            check.add(key, value, ValueKind::Hash);
             if fold.add(key, value).is_err()
                 || fold.add_typed(key, value, ValueKind::Hash, None).is_err()
             {
                 return;
             }
         }
+        assert!(check.warnings(true).iter().all(|warning| warning.len() < 4096));
         let partial = fold.finish();
         let encoded = partial.encode(&query).expect("encodes");
         let again = Partial::decode(&encoded, &query).expect("just encoded");

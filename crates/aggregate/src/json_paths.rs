@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JsonPaths {
     root: Node,
-    count: usize,
+    by_slot: Vec<JsonPath>,
 }
 
 /// A step that one or more paths have in common.
@@ -43,14 +43,19 @@ impl JsonPaths {
             node = &mut node.children[at];
         }
         *node.slot.get_or_insert_with(|| {
-            self.count += 1;
-            self.count - 1
+            self.by_slot.push(path.clone());
+            self.by_slot.len() - 1
         })
     }
 
     /// Number of slots.
     pub fn count(&self) -> usize {
-        self.count
+        self.by_slot.len()
+    }
+
+    /// The path in a slot.
+    pub fn path(&self, slot: usize) -> &JsonPath {
+        &self.by_slot[slot]
     }
 
     /// Calls `put` with the slot and the text of each path that exists in `value`. Finds nothing in a value

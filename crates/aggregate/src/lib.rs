@@ -25,6 +25,9 @@ mod digest;
 mod error;
 #[cfg(test)]
 mod exact_tests;
+mod field_check;
+#[cfg(test)]
+mod field_check_tests;
 mod field_names;
 #[cfg(test)]
 mod field_tests;
@@ -49,6 +52,7 @@ mod result;
 mod row;
 mod rules;
 mod scalar;
+mod similar_names;
 mod sketch_fields;
 mod sketches;
 #[cfg(test)]
@@ -61,6 +65,8 @@ pub use decimal::Decimal;
 pub use decimal_sum::DecimalSum;
 pub use digest::Digest;
 pub use error::{AggregateError, Result};
+#[doc(hidden)]
+pub use field_check::FieldCheck;
 pub use filter::Filter;
 pub use float_sum::FloatSum;
 pub use fold::Fold;

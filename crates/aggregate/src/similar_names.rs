@@ -1,0 +1,111 @@
+//! The names of the fields in some rows, as a query spells them, and those that resemble a mistyped one.
+
+use crate::json_path::Step;
+use isotherm_types::ValueKind;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+const NAMES_MAX: usize = 1000;
+/// Also limits the depth of the search.
+const NAME_BYTES_MAX: usize = 200;
+const SIMILAR_MAX: usize = 3;
+const LISTED_MAX: usize = 10;
+/// Jaro similarity from which a name is suggested.
+const SIMILARITY_MIN: f64 = 0.8;
+
+const JSON: &str = "json:";
+
+fn needs_brackets(name: &str) -> bool {
+    name.is_empty()
+        || name == "$"
+        || name.contains(|c: char| c.is_whitespace() || ".[]()=!<>'\"".contains(c))
+}
+
+fn with_name(path: &str, name: &str) -> String {
+    match (needs_brackets(name), path) {
+        (true, _) => format!("{path}[\"{name}\"]"),
+        (false, JSON) => format!("{path}{name}"),
+        (false, _) => format!("{path}.{name}"),
+    }
+}
+
+/// A JSON path as it is written in a condition.
+pub(crate) fn spell_path(steps: &[Step]) -> String {
+    steps.iter().fold(JSON.to_owned(), |path, step| match step {
+        Step::Name(name) => with_name(&path, name),
+        Step::Index(index) => format!("{path}[{index}]"),
+    })
+}
+
+/// The same for a field of a hash.
+pub(crate) fn spell_field(name: &[u8]) -> String {
+    let name = String::from_utf8_lossy(name);
+    if needs_brackets(&name) { format!("field:[\"{name}\"]") } else { format!("field:{name}") }
+}
+
+/// The letters and digits of a spelled name, in lower case and without its kind.
+fn folded(name: &str) -> String {
+    let chars = name.chars().skip_while(|c| *c != ':').filter(|c| c.is_alphanumeric());
+    chars.take(NAME_BYTES_MAX).flat_map(char::to_lowercase).collect()
+}
+
+/// The first names that were found in rows.
+#[derive(Default)]
+pub(crate) struct SimilarNames(BTreeSet<String>);
+
+impl SimilarNames {
+    pub fn add_row(&mut self, value: &[u8], kind: ValueKind) {
+        if kind == ValueKind::Hash {
+            isotherm_values::hash::fields(value).for_each(|(name, _)| self.add(spell_field(name)));
+        } else if let Ok(json @ (Value::Object(_) | Value::Array(_))) =
+            serde_json::from_slice(value)
+        {
+            self.add_json(JSON.to_owned(), &json);
+        }
+    }
+
+    fn add_json(&mut self, path: String, json: &Value) {
+        match json {
+            _ if path.len() > NAME_BYTES_MAX => {}
+            Value::Object(fields) => {
+                for (name, inner) in fields {
+                    self.add_json(with_name(&path, name), inner);
+                }
+            }
+            Value::Array(items) if !items.is_empty() => self.add_json(path + "[0]", &items[0]),
+            _ => self.add(path),
+        }
+    }
+
+    fn add(&mut self, name: String) {
+        if self.0.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX {
+            self.0.insert(name);
+        }
+    }
+
+    /// What to write instead of `typed`.
+    pub fn advice(&self, typed: &str) -> String {
+        if ["json:", "field:"].iter().any(|kind| typed.rfind(kind).is_some_and(|at| at > 0)) {
+            return "only one field can be named there".to_owned();
+        }
+        if self.0.is_empty() {
+            return "the values are neither JSON objects nor hashes".to_owned();
+        }
+        let (wanted, names) = (folded(typed), self.0.iter().map(String::as_str));
+        let similarity = |name: &str| {
+            let name = folded(name);
+            // The right name at another depth.
+            let least = if name.ends_with(&wanted) { SIMILARITY_MIN } else { 0.0 };
+            strsim::jaro(&name, &wanted).max(least)
+        };
+        let mut similar: Vec<_> = names.clone().map(|name| (similarity(name), name)).collect();
+        similar.retain(|(similarity, _)| *similarity >= SIMILARITY_MIN);
+        similar.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let best: Vec<_> = similar.iter().take(SIMILAR_MAX).map(|(_, name)| *name).collect();
+        if !best.is_empty() {
+            return format!("did you mean {}?", best.join(" or "));
+        }
+        let more = if self.0.len() > LISTED_MAX { ", …" } else { "" };
+        format!("the fields are {}{more}", Vec::from_iter(names.take(LISTED_MAX)).join(", "))
+    }
+}
