@@ -25,11 +25,12 @@ pub const PROCESS_VARIABLES: [&str; 11] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 22] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 23] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
     ("import", "ttl"),
+    ("import", "resume"),
     // With one id for all transactions, only the first would be applied.
     ("txn", "request-id"),
     ("txn", "request-since"),

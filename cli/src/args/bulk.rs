@@ -7,6 +7,7 @@ use crate::text::{At, Encoding};
 use clap::{Args as ClapArgs, ValueEnum};
 use isotherm_tables::{self as tables, CellEncoding, Charset, KeyTemplate, Thousands};
 use isotherm_types::limits;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -35,12 +36,15 @@ pub struct Import {
     /// Column or JSON field of the value: a name, or for columns a number (the first is 1)
     #[arg(long)]
     pub value: Option<String>,
-    /// Build the key from columns or JSON fields, such as '{region}/{order_id}'
+    /// Build the key from columns or JSON fields, such as '{region}/{order_id}'; {} is the number of the row
     #[arg(long, value_name = "TEMPLATE", conflicts_with = "key")]
     pub key_template: Option<KeyTemplate>,
-    /// Store the whole row as the value, as a JSON object
+    /// Store the whole row as the value, as a JSON object. Rows without a key are numbered
     #[arg(long, conflicts_with = "value")]
     pub record: bool,
+    /// Repeat the import of numbered rows that printed this id: write over its rows instead of adding them again
+    #[arg(long, value_name = "ID")]
+    pub resume: Option<NonZeroU64>,
     /// Show the first rows as they would be stored, check the others, and write nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -191,12 +195,20 @@ impl Import {
         if form.decimal.is_some_and(|mark| form.thousands == Some(Thousands::Mark(mark))) {
             return Err(Failure::usage("--decimal and --thousands need different marks"));
         }
+        if encoding != Encoding::Text
+            && self.key_template.as_ref().is_some_and(KeyTemplate::has_row_number)
+        {
+            return Err(Failure::usage(
+                "{} in --key-template is text: leave out --hex and --base64",
+            ));
+        }
         let choice = |yes: bool, no: bool| (yes || no).then_some(yes);
         Ok(tables::Options {
             format: self.format.map(Into::into),
             format_by_name: tables::Format::by_name(&self.file),
             key: self.key.clone(),
             key_template: self.key_template.clone(),
+            import_id: self.resume.map_or(0, NonZeroU64::get),
             value: self.value.clone(),
             record: self.record,
             lower_names: form.field_names.map(|names| names == FieldNames::Lower),

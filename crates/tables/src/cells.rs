@@ -7,7 +7,7 @@ use crate::numbers::{Numbers, is_decorated};
 use crate::options::CellEncoding;
 use crate::sink::{Parsed, Sink};
 use isotherm_types::limits::VALUE_BYTES_MAX;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub struct Cells<'a> {
     layout: &'a Layout,
@@ -21,25 +21,43 @@ fn unnamed(at: usize) -> String {
     format!("column_{}", at + 1)
 }
 
-fn record_names(layout: &Layout, sink: &mut Sink<'_>) -> Result<Vec<String>, String> {
+fn record_names(layout: &Layout, line: u64, sink: &mut Sink<'_>) -> Result<Vec<String>, String> {
     // A user who selects `Order ID` as `order_id` will also ask for `Amount` as `amount`.
     let typed = layout.columns.respelled.as_deref();
     let is_typed_lower = typed.is_some_and(|name| !name.contains(char::is_uppercase));
     let is_lower = sink.options.lower_names.unwrap_or(is_typed_lower);
-    let (mut names, mut taken) = (Vec::new(), BTreeSet::new());
-    for (at, name) in layout.header.iter().enumerate() {
+    let mut names = Vec::new();
+    for name in layout.header.iter() {
         let name = utf8(name)?.trim();
-        let name = if is_lower { name.to_lowercase().replace(' ', "_") } else { name.to_owned() };
-        if let Some(twice) = taken.replace(if name.is_empty() { unnamed(at) } else { name.clone() })
-        {
-            return Err(format!("two columns have the name {}: rename one", quoted(twice)));
-        }
-        names.push(name);
+        names.push(if is_lower { name.to_lowercase().replace(' ', "_") } else { name.to_owned() });
     }
+    rename_repeated(&mut names, line, sink);
     if is_lower && sink.options.lower_names.is_none() {
         sink.recognized(&format!("the fields {} (--field-names)", listed(&names)));
     }
     Ok(names)
+}
+
+/// Gives each repeated name a suffix that makes it unlike all others.
+fn rename_repeated(names: &mut [String], line: u64, sink: &mut Sink<'_>) {
+    let stored =
+        |at: usize, name: &str| if name.is_empty() { unnamed(at) } else { name.to_owned() };
+    let taken: BTreeSet<_> = names.iter().enumerate().map(|(at, name)| stored(at, name)).collect();
+    let mut suffixes = BTreeMap::<String, usize>::new();
+    for (at, name) in names.iter_mut().enumerate() {
+        let old = stored(at, name);
+        let suffix = suffixes.entry(old.clone()).or_default();
+        *suffix += 1;
+        if *suffix > 1 {
+            while taken.contains(&format!("{old}_{suffix}")) {
+                *suffix += 1;
+            }
+            *name = format!("{old}_{suffix}");
+            let why =
+                format!("names two columns: column {} is stored as {}", at + 1, quoted(&*name));
+            sink.warn(("repeated name", at), line, old.as_bytes(), &why);
+        }
+    }
 }
 
 fn push_string(json: &mut Vec<u8>, text: &str) -> Result<(), String> {
@@ -51,9 +69,10 @@ fn push_string(json: &mut Vec<u8>, text: &str) -> Result<(), String> {
 }
 
 impl<'a> Cells<'a> {
-    /// Fails if the header cannot name the fields of records.
-    pub fn new(layout: &'a Layout, sink: &mut Sink<'_>) -> Result<Self, String> {
-        let names = if sink.options.record { record_names(layout, sink)? } else { Vec::new() };
+    /// Fails if the header, which ends in `line`, cannot name the fields of records.
+    pub fn new(layout: &'a Layout, line: u64, sink: &mut Sink<'_>) -> Result<Self, String> {
+        let names =
+            if sink.options.record { record_names(layout, line, sink)? } else { Vec::new() };
         Ok(Self { layout, numbers: Numbers::new(sink.options, layout.dialect.separator), names })
     }
 
@@ -64,7 +83,8 @@ impl<'a> Cells<'a> {
         }
         let part = |at: usize| utf8(fields.get(columns.key[at]));
         let key = match &options.key_template {
-            Some(template) => options.cells.decode(&template.fill(part)?)?,
+            Some(template) => options.cells.decode(&template.fill(part, || sink.row_number())?)?,
+            None if columns.key.is_empty() => sink.row_number().into_bytes(),
             None => options.cells.decode(part(0)?)?,
         };
         let Some(at) = columns.value else { return Ok((key, self.record(number, fields, sink)?)) };
@@ -99,7 +119,9 @@ impl<'a> Cells<'a> {
             let text = utf8(field)?;
             self.check_edges(number, fields, at, sink);
             self.check_number(number, text, at, sink);
-            if let Some(plain) = self.numbers.read(text) {
+            if let Some(plain) =
+                self.numbers.read(text).or_else(|| self.numbers.read_fraction(text))
+            {
                 json.extend_from_slice(plain.as_bytes());
                 continue;
             }

@@ -5,7 +5,7 @@ use crate::options::Options;
 
 /// Positions in a row, from 0.
 pub struct Columns {
-    /// The column of the key, or those of its template.
+    /// The column of the key, or those of its template. Empty: the number of the row is the key.
     pub key: Vec<usize>,
     /// `None`: the value is the whole row.
     pub value: Option<usize>,
@@ -47,6 +47,8 @@ impl Columns {
         let key = of_key(options).iter().map(position).collect::<Result<Vec<_>, _>>()?;
         let value = options.value.as_ref().map(position).transpose()?;
         let (key, value, most) = match (key.as_slice(), value, options.record) {
+            ([], None, false) if options.key_template.is_some() => (Vec::new(), Some(0), 1),
+            ([], ..) if options.key_template.is_some() => (Vec::new(), value, usize::MAX),
             ([], _, true) => (vec![0], None, usize::MAX),
             (_, _, true) => (key.clone(), None, usize::MAX),
             ([], None, _) => (vec![0], Some(1), 2),
@@ -58,8 +60,12 @@ impl Columns {
         Ok(Self { least: needed(&key, value), key, value, most, respelled: None })
     }
 
-    /// The positions in a file whose header has these names.
-    pub fn by_header(options: &Options, names: &[String]) -> Result<Self, String> {
+    /// The positions in a file whose header has these names. With `is_numbered`, the key needs no column.
+    pub fn by_header(
+        options: &Options,
+        names: &[String],
+        is_numbered: bool,
+    ) -> Result<Self, String> {
         let mut respelled = None;
         let mut find = |column: &str| -> Result<usize, String> {
             let at = find_column(names, column)?;
@@ -77,7 +83,7 @@ impl Columns {
         if !options.record && (named == 2 || names.len() == 2) {
             match (key.len(), value) {
                 (1, None) if key[0] < 2 => value = Some(1 - key[0]),
-                (0, Some(at)) if at < 2 => key.push(1 - at),
+                (0, Some(at)) if at < 2 && !is_numbered => key.push(1 - at),
                 _ => {}
             }
         }
@@ -88,7 +94,7 @@ impl Columns {
                 listed(names)
             )
         };
-        if key.is_empty() {
+        if key.is_empty() && !is_numbered {
             key.push(find("key").map_err(unselected)?);
         }
         if value.is_none() && !options.record {

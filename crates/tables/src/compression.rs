@@ -1,13 +1,14 @@
 //! Decompresses gzip and zstd, and refuses files that are no text at all.
 
+use crate::gzip::Members;
 use crate::input::{Input, buffered, peek};
 use crate::message::problem;
 use crate::options::Compression;
 use crate::sink::Sink;
 use std::io::{self, Read};
 
-/// A zstd frame says how much memory it needs. 64 MiB suffice for all levels up to 21.
-const WINDOW_LOG_MAX: u32 = 26;
+/// A zstd frame says how much memory it needs. 128 MiB is also the limit of `zstd -d`, and suffices for `--long`.
+const WINDOW_LOG_MAX: u32 = 27;
 
 /// Position and bytes of the signatures of other files, with advice.
 const FOREIGN: &[(usize, &[u8], &str)] = &[
@@ -42,7 +43,7 @@ pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>
         Compression::None => input,
         Compression::Gzip => {
             sink.recognized("gzip (--compression)");
-            buffered(Explained { name: "gzip", inner: flate2::bufread::MultiGzDecoder::new(input) })
+            buffered(Explained { name: "gzip", inner: Members::new(input) })
         }
         Compression::Zstd => {
             sink.recognized("zstd (--compression)");
@@ -80,7 +81,7 @@ impl<R: Read> Read for Explained<R> {
             if error.raw_os_error().is_some() {
                 error
             } else if error.to_string().contains("too much memory") {
-                problem("the zstd window is above 64 MiB: unpack the file with zstd -d --long=31")
+                problem("the zstd window is above 128 MiB: unpack the file with zstd -d --long=31")
             } else {
                 problem(format!("the {name} data is truncated or damaged ({error})"))
             }

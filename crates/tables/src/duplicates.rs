@@ -12,7 +12,7 @@ const LISTS: usize = 1 << 10;
 /// 1 MiB. With `KEYS_MAX` keys in the filter, about one new key in forty causes a search.
 const FILTER_WORDS: usize = 1 << 17;
 
-/// Hashes of the first keys of a file, and of the previous key.
+/// Hashes of the first keys of a file, and the previous key.
 pub struct SeenKeys {
     /// Random, so that no file can direct its keys to one list.
     seed: u64,
@@ -20,7 +20,11 @@ pub struct SeenKeys {
     filter: Vec<u64>,
     lists: Vec<Vec<u64>>,
     count: usize,
-    previous: Option<u64>,
+    /// Empty before the first key.
+    previous: Vec<u8>,
+    /// In a sorted file, a key can only repeat the previous one.
+    is_sorted: bool,
+    has_overflowed: bool,
 }
 
 impl Default for SeenKeys {
@@ -30,31 +34,43 @@ impl Default for SeenKeys {
             filter: vec![0; FILTER_WORDS],
             lists: vec![Vec::new(); LISTS],
             count: 0,
-            previous: None,
+            previous: Vec::new(),
+            is_sorted: true,
+            has_overflowed: false,
         }
     }
 }
 
 impl SeenKeys {
-    /// Adds a key. Returns whether it is known to have occurred before.
+    /// Adds a key, which is not empty. Returns whether it is known to have occurred before.
     pub fn repeats(&mut self, key: &[u8]) -> bool {
-        let hash = xxh3_64_with_seed(key, self.seed);
-        if self.previous.replace(hash) == Some(hash) {
+        let order = key.cmp(&self.previous);
+        if order.is_eq() {
             return true;
         }
+        self.is_sorted &= order.is_gt();
+        key.clone_into(&mut self.previous);
+        let hash = xxh3_64_with_seed(key, self.seed);
         let bit = |shift: u32| 1_u64 << ((hash >> shift) & 63);
         let bits = bit(40) | bit(46) | bit(52) | bit(58);
         let word = &mut self.filter[hash as usize % FILTER_WORDS];
         let list = &mut self.lists[hash as usize % LISTS];
-        if (*word & bits) == bits && list.contains(&hash) {
+        if !self.is_sorted && (*word & bits) == bits && list.contains(&hash) {
             return true;
         }
         if self.count < KEYS_MAX {
             self.count += 1;
             *word |= bits;
             list.push(hash);
+        } else {
+            self.has_overflowed = true;
         }
         false
+    }
+
+    /// Whether a repetition can have gone unnoticed.
+    pub fn may_have_missed(&self) -> bool {
+        self.has_overflowed && !self.is_sorted
     }
 }
 
@@ -70,5 +86,14 @@ mod tests {
         assert!(repeats(KEYS_MAX), "the previous key");
         assert!((0..KEYS_MAX).rev().step_by(101).all(&mut repeats));
         assert!(!repeats(KEYS_MAX), "beyond the limit");
+        assert!(seen.may_have_missed());
+    }
+
+    #[test]
+    fn no_repetition_is_missed_in_a_sorted_file_of_any_size() {
+        let mut seen = SeenKeys::default();
+        assert!(!(0..KEYS_MAX + 9).any(|n| seen.repeats(&n.to_be_bytes())));
+        assert!(!seen.may_have_missed());
+        assert!(seen.repeats(&7_usize.to_be_bytes()) && seen.may_have_missed());
     }
 }

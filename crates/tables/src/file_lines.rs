@@ -38,18 +38,29 @@ pub struct FileLines<'a> {
     buffer: Vec<u8>,
     /// Bytes at the start of the buffer that are no longer needed.
     released: usize,
+    /// Number of lines of the file that cannot be read again.
+    released_lines: u64,
     position: Position,
 }
 
 impl<'a> FileLines<'a> {
     pub fn new(input: Input<'a>, ends: LineEnds) -> Self {
         let position = Position::default();
-        Self { input, ends, has_ended: false, buffer: Vec::new(), released: 0, position }
+        Self {
+            input,
+            ends,
+            has_ended: false,
+            buffer: Vec::new(),
+            released: 0,
+            released_lines: 0,
+            position,
+        }
     }
 
     /// Sets the number of lines of the file that are before the input.
     pub fn count_from(&mut self, lines: u64) {
         self.position.lines = lines;
+        self.released_lines = lines;
     }
 
     pub fn position(&self) -> Position {
@@ -63,6 +74,12 @@ impl<'a> FileLines<'a> {
     /// Frees the lines before the current position.
     pub fn release(&mut self) {
         self.released += std::mem::take(&mut self.position.bytes);
+        self.released_lines = self.position.lines;
+    }
+
+    /// Returns to the first line that was not released.
+    pub fn rewind(&mut self) {
+        self.position = Position { bytes: 0, lines: self.released_lines };
     }
 
     /// The rest of the file, from the current position.

@@ -1,7 +1,8 @@
 //! Finds the header of a table, and with it the separator.
 //!
 //! The header is the first line that has the selected columns, with one of the usual separators. Unlike statistics
-//! over many rows, this needs no line beyond it, and the content of cells cannot mislead it.
+//! over many rows, this needs no line beyond it, and the content of cells cannot mislead it. Only if no column
+//! is selected, and none is named `key`, does `sniff` decide.
 
 use crate::columns::{Columns, position_of};
 use crate::fields::{Dialect, Fields, SEPARATORS};
@@ -10,6 +11,7 @@ use crate::message::{NOT_UTF8, problem, quoted, utf8};
 use crate::numbers::is_number;
 use crate::options::{Format, Options};
 use crate::sink::Sink;
+use crate::sniff;
 use std::io;
 
 /// How far the header is searched for.
@@ -52,11 +54,18 @@ pub fn layout(
     let dialects: Vec<_> = separators.into_iter().map(dialect).collect();
     let by_number = !has_names && options.selected().next().is_some();
     let is_needed = needs_header(format);
-    let search = Search { options, dialects: &dialects, is_needed, by_number };
+    let is_numbered = options.key_template.is_some() && options.may_number_rows();
+    let search = Search { options, dialects: &dialects, is_needed, by_number, is_numbered };
     let start = file.position();
     // Without a tab it can be a CSV file in a pipe, which only the names `key` and `value` prove.
     let may_exist = is_needed || (options.header.is_none() && !by_number);
-    let found = if may_exist { search.run(file)? } else { None };
+    let mut found = if may_exist { search.run(file)? } else { None };
+    if options.record
+        && options.selected().next().is_none()
+        && found.as_ref().is_some_and(|found| is_numbered || found.columns.is_err())
+    {
+        found = Search { is_numbered: true, ..search }.by_shape(file, sink)?.or(found);
+    }
     let layout = match found {
         Some(found) if is_needed || found.columns.is_ok() => {
             file.go_to(found.end);
@@ -177,6 +186,8 @@ struct Search<'a> {
     is_needed: bool,
     /// Whether columns are selected by number only, which every line of enough columns satisfies.
     by_number: bool,
+    /// Whether the key needs no column.
+    is_numbered: bool,
 }
 
 impl Search<'_> {
@@ -231,6 +242,27 @@ impl Search<'_> {
             file.go_to(next);
         }
         Ok(widest)
+    }
+
+    /// The header of a table of which no column is selected.
+    fn by_shape(
+        &self,
+        file: &mut FileLines<'_>,
+        sink: &mut Sink<'_>,
+    ) -> io::Result<Option<Candidate>> {
+        let may_have_title = self.options.skip_lines.is_none();
+        let Some(guess) = sniff::header(file, self.dialects, may_have_title)? else {
+            return Ok(None);
+        };
+        let found = match guess.dialect {
+            Some(dialect) => self.with_padding(file, guess.start, dialect)?,
+            None => self.best_at(file, guess.start)?,
+        };
+        if guess.is_doubtful {
+            let why = "begins the line that is taken for the header: --skip-lines N says how many lines are above it";
+            sink.warn(("title", 0), found.number, found.fields.get(0), why);
+        }
+        Ok(Some(found))
     }
 
     /// Whether a line that has the selected numbers of columns is a title all the same.
@@ -300,7 +332,8 @@ impl Search<'_> {
         }
         let names: Vec<_> =
             fields.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect();
-        let columns = read.and_then(|()| Columns::by_header(self.options, &names));
+        let columns =
+            read.and_then(|()| Columns::by_header(self.options, &names, self.is_numbered));
         Ok(Candidate { number: start.lines + 1, end, dialect, fields, columns })
     }
 }

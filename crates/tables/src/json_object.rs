@@ -11,6 +11,7 @@ use isotherm_types::ValueKind;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -27,6 +28,8 @@ pub struct Objects<'a> {
     /// The position of [`HASH_FIELDS`] in `names`, before [`DEADLINE`] and the value. `None` if an option says what the
     /// value is.
     hash_at: Option<usize>,
+    /// Whether the first record had a key. Then a later one without a key is a mistake, and gets no number.
+    expects_keys: OnceCell<bool>,
 }
 
 impl<'a> Objects<'a> {
@@ -43,12 +46,16 @@ impl<'a> Objects<'a> {
         if !options.record {
             names.extend(pair(options.value.as_deref().unwrap_or("value")));
         }
-        Self { options, names, hash_at }
+        Self { options, names, hash_at, expects_keys: OnceCell::new() }
     }
 
     pub fn row(&self, number: u64, text: &[u8], sink: &mut Sink<'_>) -> Typed {
+        sink.row += 1;
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(format!("not a JSON object: {}", quoted(text)));
+        }
+        if self.is_numbered(text) {
+            return Ok((sink.row_number().into_bytes(), compact(utf8(text)?), ValueKind::String));
         }
         let exact = self.parse(number, text, false, sink);
         if exact.is_ok() {
@@ -60,11 +67,30 @@ impl<'a> Objects<'a> {
         Ok(row)
     }
 
-    fn parse(&self, number: u64, text: &[u8], ignores_case: bool, sink: &mut Sink<'_>) -> Typed {
+    /// Whether the object is a record whose key is the number of its row.
+    fn is_numbered(&self, text: &[u8]) -> bool {
+        let is_open = self.options.key_template.is_none() && self.options.may_number_rows();
+        if !is_open || self.expects_keys.get() == Some(&true) {
+            return false;
+        }
+        let Ok(found) = self.find(text, true) else { return false };
+        let has_key = found.iter().any(Option::is_some);
+        !*self.expects_keys.get_or_init(|| has_key) && !has_key
+    }
+
+    /// The field of the object for each of `names`.
+    fn find<'t>(
+        &self,
+        text: &'t [u8],
+        ignores_case: bool,
+    ) -> serde_json::Result<Vec<Option<&'t RawValue>>> {
         let mut parser = serde_json::Deserializer::from_slice(text);
-        let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser);
-        let found = found.and_then(|found| parser.end().map(|()| found));
-        let found = found.map_err(|error| {
+        let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser)?;
+        parser.end().map(|()| found)
+    }
+
+    fn parse(&self, number: u64, text: &[u8], ignores_case: bool, sink: &mut Sink<'_>) -> Typed {
+        let found = self.find(text, ignores_case).map_err(|error| {
             // The parser sees one line, so its line number is not that of the file.
             format!("not a JSON object: {error}").replace(" at line 1 column ", " at column ")
         })?;
@@ -88,7 +114,7 @@ impl<'a> Objects<'a> {
             }
         };
         let key = match &self.options.key_template {
-            Some(template) => cells.decode(&template.fill(part)?)?,
+            Some(template) => cells.decode(&template.fill(part, || sink.row_number())?)?,
             None => bytes(0)?,
         };
         if self.hash_at.and_then(|at| given(at + 1)).is_some() {

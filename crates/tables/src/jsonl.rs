@@ -12,6 +12,7 @@ pub fn read(mut file: FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
         file.release();
         let Some(line) = file.next_line()? else { break };
         if line.is_cut {
+            sink.row += 1;
             sink.send(line.number, Err(too_long()));
         } else if !line.text.trim_ascii().is_empty() {
             let row = objects.row(line.number, line.text, sink);

@@ -16,6 +16,7 @@ mod fields;
 mod file_lines;
 #[cfg(test)]
 mod fuzz_tests;
+mod gzip;
 mod header;
 mod input;
 mod json_hash;
@@ -28,6 +29,7 @@ mod numbers;
 mod options;
 mod separated;
 mod sink;
+mod sniff;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -36,5 +38,5 @@ pub use checking::check;
 pub use json_hash::HASH_FIELDS;
 pub use lines::read;
 pub use options::{CellEncoding, Charset, Compression, Format, LineEnds, Options, Thousands};
-pub use sink::Line;
+pub use sink::{Line, Summary};
 pub use template::KeyTemplate;

@@ -5,7 +5,7 @@ use crate::file_lines::FileLines;
 use crate::input::{buffered, peek};
 use crate::message::problem;
 use crate::options::{Format, LineEnds, Options};
-use crate::sink::{Line, Sink};
+use crate::sink::{Line, Sink, Summary};
 use crate::{charset, compression, json_stream, jsonl, separated};
 use std::io::{self, Read};
 
@@ -18,7 +18,7 @@ pub fn read(
     options: &Options,
     mut send: impl FnMut(Line) -> bool,
     mut note: impl FnMut(&str),
-) -> io::Result<()> {
+) -> io::Result<Summary> {
     let sink = &mut Sink::new(options, &mut send, &mut note);
     let input = compression::unpack(buffered(input), sink)?;
     let (head, input) = peek(charset::decode(input, sink)?, |_| true)?;
@@ -57,8 +57,7 @@ pub fn read(
             separated::read(file, format, sink)?;
         }
     }
-    sink.finish();
-    Ok(())
+    Ok(sink.finish())
 }
 
 /// The position of the later column, if the key and the value are both selected by number. Then a row of a TSV file

@@ -137,6 +137,13 @@ impl Numbers {
         }
     }
 
+    /// The same for a number such as `.25`, to which JSON needs a zero added.
+    pub fn read_fraction(&self, text: &str) -> Option<Cow<'static, str>> {
+        let (sign, rest) = text.split_at(usize::from(text.starts_with('-')));
+        let plain = format!("{sign}0.{}", rest.strip_prefix(self.decimal)?);
+        is_number(&plain).then_some(Cow::Owned(plain))
+    }
+
     /// The warning for a cell that other flags would read as a number, or as another one.
     pub fn doubt(&self, text: &str) -> Option<String> {
         if self.decimal == '.' && !self.doubts_points && is_number(text) {

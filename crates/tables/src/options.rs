@@ -19,6 +19,8 @@ pub struct Options {
     pub key: Option<String>,
     /// Builds the key from several columns, instead of `key`.
     pub key_template: Option<KeyTemplate>,
+    /// Goes before the number of a row in its key, so that no two imports have the same keys. 0 if nothing is written.
+    pub import_id: u64,
     /// Column or field of the value.
     pub value: Option<String>,
     /// Whether the value is the whole row as a JSON object, instead of `value`.
@@ -54,6 +56,14 @@ pub struct Options {
 }
 
 impl Options {
+    /// Whether keys can contain the numbers of their rows, and so need an `import_id`.
+    pub fn may_number_rows(&self) -> bool {
+        match &self.key_template {
+            Some(template) => template.has_row_number(),
+            None => self.record && self.key.is_none(),
+        }
+    }
+
     /// All columns that the user has selected.
     pub(crate) fn selected(&self) -> impl Iterator<Item = &String> {
         let of_template = self.key_template.iter().flat_map(|template| template.columns());
@@ -122,6 +132,15 @@ pub enum Compression {
 /// A character encoding, parsed from a name such as `latin1`.
 #[derive(Debug, Clone, Copy)]
 pub struct Charset(pub(crate) &'static encoding_rs::Encoding);
+
+impl Charset {
+    /// Whether the bytes that were decoded to `text` are valid UTF-8. An encoding with one byte per character accepts
+    /// nearly all bytes, so decoding does not show that it is the wrong one.
+    pub(crate) fn has_misread_utf8(self, text: &str) -> bool {
+        let (bytes, _, is_lossy) = self.0.encode(text);
+        self.0.is_single_byte() && !is_lossy && std::str::from_utf8(&bytes).is_ok()
+    }
+}
 
 impl FromStr for Charset {
     type Err = &'static str;

@@ -19,8 +19,9 @@ const FOOTNOTE_BYTES_MAX: usize = 1 << 10;
 /// Sends every row of a file, until the sink closes.
 pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io::Result<()> {
     let Some(layout) = header::layout(&mut file, format, sink)? else { return Ok(()) };
-    let cells = Cells::new(&layout, sink)
-        .map_err(|why| problem(format!("line {}: {why}", file.position().lines)))?;
+    let header_line = file.position().lines;
+    let cells = Cells::new(&layout, header_line, sink)
+        .map_err(|why| problem(format!("line {header_line}: {why}")))?;
     let options = sink.options;
     let mut shape = Shape { layout: &layout, rows: 0, first_count: 0, title: None };
     let mut fields = Fields::default();
@@ -51,6 +52,7 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
             total = name.map(|name| (number, name));
             footnotes = 0;
         }
+        sink.row += 1;
         let row = parsed.and_then(|()| {
             shape.check(number, &fields, sink)?;
             cells.row(number, &fields, sink)
@@ -87,7 +89,8 @@ fn is_footnote(fields: &Fields, layout: &Layout) -> bool {
 
 fn total_name(fields: &Fields, layout: &Layout) -> Option<&'static str> {
     let first = fields.iter().find(|field| !field.is_empty())?;
-    [first, fields.get(layout.columns.key[0])].into_iter().find_map(|cell| {
+    let key = layout.columns.key.first().map(|at| fields.get(*at));
+    [first].into_iter().chain(key).find_map(|cell| {
         let cell = match cell.trim_ascii() {
             [name @ .., b':'] => name,
             name @ [.., b'a'..=b'z' | b'A'..=b'Z'] => name,

@@ -2,7 +2,7 @@
 
 use crate::duplicates::SeenKeys;
 use crate::message::quoted;
-use crate::options::Options;
+use crate::options::{CellEncoding, Charset, Options};
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Key, ValueKind};
@@ -29,6 +29,17 @@ impl Line {
     }
 }
 
+/// What is known about the keys of a file after its last row.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// Number of rows that have the key of an earlier row.
+    pub repeated: u64,
+    /// Whether `repeated` is a lower bound, because there were too many keys to remember.
+    pub may_repeat_more: bool,
+    /// Whether keys contain the numbers of their rows.
+    pub is_numbered: bool,
+}
+
 /// The key without the prefix and the value, or the error of a bad line.
 pub type Parsed = Result<(Vec<u8>, Vec<u8>), String>;
 
@@ -48,7 +59,13 @@ pub struct Sink<'a> {
     pub sent: u64,
     recognized: Vec<String>,
     warned: Vec<Topic>,
+    /// Number of the row that is being parsed, from 1. Bad rows count, so that correcting one changes no other key.
+    pub row: u64,
+    /// `None` if the keys cannot repeat.
     seen: Option<SeenKeys>,
+    summary: Summary,
+    /// The named encoding, until the first text beyond ASCII has put it to the test.
+    untested_charset: Option<Charset>,
 }
 
 impl<'a> Sink<'a> {
@@ -57,12 +74,32 @@ impl<'a> Sink<'a> {
         send: &'a mut dyn FnMut(Line) -> bool,
         note: &'a mut dyn FnMut(&str),
     ) -> Self {
-        // In a plain list of keys and values, a key that occurs again is an update. In a table it means that the
-        // selected columns do not identify a row.
-        let is_table = options.record || options.selected().next().is_some();
-        let (recognized, warned) = (Vec::new(), Vec::new());
-        let seen = is_table.then(SeenKeys::default);
-        Self { options, send, note, is_open: true, sent: 0, recognized, warned, seen }
+        let are_unique = options.key_template.is_some() && options.may_number_rows();
+        Self {
+            options,
+            send,
+            note,
+            is_open: true,
+            sent: 0,
+            recognized: Vec::new(),
+            warned: Vec::new(),
+            row: 0,
+            seen: (!are_unique).then(SeenKeys::default),
+            summary: Summary::default(),
+            untested_charset: options.charset.filter(|_| options.cells == CellEncoding::Text),
+        }
+    }
+
+    /// What identifies the current row among those of all imports. It sorts in the order of the rows.
+    pub fn row_number(&mut self) -> String {
+        let id = self.options.import_id;
+        // Said before the first row is written: a killed import prints no summary.
+        if !std::mem::replace(&mut self.summary.is_numbered, true) && id != 0 {
+            (self.note)(&format!(
+                "the rows are numbered: importing them again adds them again, except with --resume {id}"
+            ));
+        }
+        format!("{id}-{:010}", self.row)
     }
 
     /// Says once how the file differs from the plain form of its format.
@@ -99,9 +136,32 @@ impl<'a> Sink<'a> {
         }
     }
 
-    pub fn finish(&mut self) {
+    pub fn finish(&mut self) -> Summary {
         if self.sent == 0 {
             (self.note)("warning: the file has no rows");
+        }
+        let may_repeat_more = self.seen.as_ref().is_some_and(SeenKeys::may_have_missed);
+        Summary { may_repeat_more, ..self.summary }
+    }
+
+    fn test_charset(&mut self, number: u64, text: &[u8]) {
+        let Some(charset) = self.untested_charset.take_if(|_| !text.is_ascii()) else { return };
+        let Ok(text) = std::str::from_utf8(text) else { return };
+        if charset.has_misread_utf8(text) {
+            let word = text.split([' ', '"']).find(|word| !word.is_ascii()).unwrap_or(text);
+            let why = "looks like UTF-8 that is read in another encoding: leave out --encoding";
+            self.warn(("charset", 0), number, word.as_bytes(), why);
+        }
+    }
+
+    fn count_repetition(&mut self, number: u64, key: &[u8]) {
+        self.summary.repeated += 1;
+        // In a plain list of keys and values, a key that occurs again is an update. In a table it means that the
+        // selected columns do not identify a row.
+        if self.options.record || self.options.selected().next().is_some() {
+            let why = "is also the key of an earlier row, and only the last row of a key is kept: \
+                       --key-template builds keys from several columns, and from {} for the number of the row";
+            self.warn(("repeated key", 0), number, key, why);
         }
     }
 
@@ -120,6 +180,8 @@ impl<'a> Sink<'a> {
             }
             self.warn(("empty key", 0), number, prefix, "is the whole key: the row has none");
         }
+        self.test_charset(number, &key);
+        self.test_charset(number, &value);
         let key = if prefix.is_empty() { key } else { [prefix, &key[..]].concat() };
         for (what, size, max) in
             [("key", key.len(), KEY_BYTES_MAX), ("value", value.len(), VALUE_BYTES_MAX)]
@@ -129,10 +191,7 @@ impl<'a> Sink<'a> {
             }
         }
         if self.seen.as_mut().is_some_and(|seen| seen.repeats(&key)) {
-            self.seen = None;
-            let why = "is also the key of an earlier row, and only the last row of a key is kept: \
-                       --key-template builds keys from several columns";
-            self.warn(("repeated key", 0), number, &key, why);
+            self.count_repetition(number, &key);
         }
         // Without spare capacity, which the bounds of queues would not count.
         Ok(Line::Row(number, Key::from(key), Bytes::from(value.into_boxed_slice()), kind))

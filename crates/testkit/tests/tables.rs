@@ -105,3 +105,69 @@ async fn advice_of_aggregate_lists_the_skipped_rows() {
     let keys: Vec<_> = groups.map(|group| group["key"].as_str().unwrap()).collect();
     assert_eq!(keys, ["k2", "k4"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn imports_of_numbered_rows_add_up_unless_one_is_resumed() {
+    let (_cluster, script) = started().await;
+    let (line, file) = ("t.csv --record --prefix n/", b"region,amount\neu,5\neu,5\nus,3\n");
+    let sum = || script.run(&words("aggregate --prefix n/ --fn sum --value json:amount")).json();
+    let first = import(&script, line, file);
+    assert_eq!(sum()["sum"], 13, "{first:?}");
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| assert_eq!(import(&script, line, file).code, 0));
+        }
+    });
+    let resume = format!("--resume {}", first.json()["import_id"].as_str().unwrap());
+    assert!(first.err.contains(&resume), "{first:?}");
+    assert_eq!(import(&script, &format!("{line} {resume}"), file).json()["rows"], 3);
+    assert_eq!(sum()["sum"], 5 * 13);
+
+    let keyed = import(&script, "t.csv --record --key region", file).json();
+    assert!(keyed["rows_repeated"] == 1 && keyed["rows_repeated_exact"] == true, "{keyed}");
+    let listed = import(&script, "t.tsv -o table", b"a\t1\nb\t2\na\t3\na\t4\n");
+    assert!(listed.out.contains("2 of them repeated a key"), "{listed:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn selecting_flag_with_two_values_is_refused_or_gets_a_warning() {
+    let (cluster, script) = started().await;
+    assert_eq!(import(&script, "rows.tsv", b"a\t1\nb\t2\n").code, 0);
+    let run = |line: &str| -> CommandOutput {
+        let mut command = script.command(&words(line));
+        command.current_dir(cluster.dir()).env("ISOTHERM_PREFIX", "z").output().unwrap().into()
+    };
+    for line in [
+        "backup create copy --prefix a --prefix b",
+        "restore copy --into a --into=b",
+        "delete --prefix=a --yes --prefix b",
+        "index create sums --fn sum --fn max",
+    ] {
+        let refused = run(line);
+        assert!(refused.code == 2 && refused.err.contains("takes one --"), "{line}: {refused:?}");
+    }
+    let read = run("scan --prefix a --prefix b");
+    assert!(read.out == "b\t2\n" && read.err.contains("--prefix \"a\" is ignored"), "{read:?}");
+    let same = run("backup create copy --prefix a --prefix=a -o json -o table");
+    assert!(same.out.contains("with the prefix a") && !same.err.contains("ignored"), "{same:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unknown_field_and_comparison_across_types_get_a_warning() {
+    let (_cluster, script) = started().await;
+    assert_eq!(import(&script, "t.csv --key order_id --record --prefix a/", ORDERS).code, 0);
+    let many: String = (0..15_000).map(|n| format!("{n}\t{{\"n\":1}}\n")).collect();
+    assert_eq!(import(&script, "t.tsv --prefix b/", many.as_bytes()).code, 0);
+    for (line, warning) in [
+        ("aggregate --to b --group-by json:Item", "no row has json:Item; did you mean json:item?"),
+        ("aggregate --to b --where json:amount='3'", "json:amount is a number"),
+        ("aggregate --where json:item='ink'", ""),
+        ("aggregate --where json:N=1", "none of the first"),
+        ("index create items --to b --group-by json:Item", "did you mean json:item?"),
+        ("top items", "did you mean json:item?"),
+    ] {
+        let done = script.run(&words(line));
+        let is_right = done.err.contains(warning) && done.err.is_empty() == warning.is_empty();
+        assert!(done.code == 0 && is_right, "{line}: {done:?}");
+    }
+}

@@ -1,6 +1,7 @@
 //! `--dry-run`: shows the first rows as they would be stored. Needs no cluster.
 
 use super::bad_lines::BadLines;
+use super::repeated;
 use super::source::{self, Input};
 use crate::args::Global;
 use crate::command::hash;
@@ -37,12 +38,13 @@ pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> R
         }
         shown.is_ok() && rows + bad.count < lines_max
     };
-    isotherm_tables::read(input, options, send, output::stderr_line)
+    let keys = isotherm_tables::read(input, options, send, output::stderr_line)
         .map_err(|error| source::failure(&error))?;
     shown?;
     let rest = if rows + bad.count < lines_max { "" } else { ", and the rest was not read" };
     let rows = output::count(rows as usize, "row");
-    output::stderr_line(&format!("dry run: {rows}{rest}; nothing was written"));
+    let repeated = repeated::clause(keys);
+    output::stderr_line(&format!("dry run: {rows}{rest}{repeated}; nothing was written"));
     bad.result()
 }
 

@@ -8,6 +8,7 @@ mod bad_lines;
 mod dry_run;
 mod line_writer;
 mod presplit;
+mod repeated;
 mod source;
 
 pub use presplit::presplit;
@@ -20,7 +21,7 @@ use crate::output::{self, Format};
 use bad_lines::BadLines;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use isotherm_copier::bulk::row_queue;
-use isotherm_tables::Line;
+use isotherm_tables::{Line, Summary};
 use line_writer::LineWriter;
 use serde_json::json;
 use std::io::{self, IsTerminal};
@@ -52,7 +53,7 @@ pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
 }
 
 pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
-    let options = Arc::new(args.options(global.encoding())?);
+    let mut options = args.options(global.encoding())?;
     let input = source::open(&args.file, &options)?;
     if args.dry_run {
         let input = input.map_err(|error| source::failure(&error))?;
@@ -63,6 +64,12 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         Ok(input) => input,
         Err(error) => return stop_for(global, &error, Written::default()),
     };
+    if options.may_number_rows() && args.resume.is_none() {
+        // The cluster issues each timestamp once, so no earlier or concurrent import has these keys.
+        options.import_id = client.timestamp().await?.get();
+    }
+    let import_id = options.may_number_rows().then_some(options.import_id);
+    let options = Arc::new(options);
     if let Some(pieces) = args.presplit.filter(|_| args.file.is_file()) {
         presplit(&client, presplit::sample(&args.file, &options).await?, pieces).await?;
     }
@@ -81,7 +88,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
             }
             lines.send(line)
         };
-        isotherm_tables::read(input, &options, send, source::note).map(|()| bad)
+        isotherm_tables::read(input, &options, send, source::note).map(|keys| (bad, keys))
     });
     let mut sample = Vec::new();
     // A pipe can be read only once: the sample consists of its first rows.
@@ -101,17 +108,17 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         presplit(&client, keys.collect(), pieces).await?;
     }
     let writer = LineWriter::new(client, args.speed, args.ttl);
-    let written = write_all(writer, sample, &mut queue, &shares_lines).await?;
+    let written = write_all(writer, sample, &mut queue, &shares_lines, import_id).await?;
     if let Some(line) = written.interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
         return Err(Failure::new(
             INTERRUPTED,
-            format!("interrupted; {}", resume_advice(written.rows, line)),
+            format!("interrupted; {}", resume_advice(written.rows, line, import_id)),
         ));
     }
     let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
     match read {
-        Ok(bad) => print(global, &written).and_then(|()| bad.result()),
+        Ok((bad, keys)) => print(global, &written, keys).and_then(|()| bad.result()),
         Err(error) => stop_for(global, &error, written),
     }
 }
@@ -124,19 +131,31 @@ fn stop_for(global: &Global, error: &io::Error, written: Written) -> Result<(), 
     }
     // Scripts get the summary, in which the problem counts as a bad line.
     if global.format() == Format::Json {
-        print(global, &Written { bad: written.bad + 1, ..written })?;
+        let has_rows = written.rows > 0;
+        let keys = Summary { repeated: 0, may_repeat_more: has_rows, is_numbered: has_rows };
+        print(global, &Written { bad: written.bad + 1, ..written }, keys)?;
     }
     Err(source::failure(error))
 }
 
-fn print(global: &Global, written: &Written) -> Result<(), Failure> {
+fn print(global: &Global, written: &Written, keys: Summary) -> Result<(), Failure> {
     let (rows, seconds) = (written.rows, written.elapsed.as_secs_f64());
     let per_s = rows as f64 / seconds.max(1e-6);
     match global.format() {
-        Format::Json => output::json(&json!({
-            "rows": rows, "bad_lines": written.bad, "seconds": seconds, "rows_per_s": per_s,
-        })),
-        Format::Table => output::line(&format!("{rows} rows in {seconds:.1} s, {per_s:.0} rows/s")),
+        Format::Json => {
+            let mut summary = json!({
+                "rows": rows, "bad_lines": written.bad, "seconds": seconds, "rows_per_s": per_s,
+                "rows_repeated": keys.repeated, "rows_repeated_exact": !keys.may_repeat_more,
+            });
+            if let Some(id) = written.import_id.filter(|_| keys.is_numbered) {
+                summary["import_id"] = output::digits(id);
+            }
+            output::json(&summary)
+        }
+        Format::Table => {
+            let repeated = repeated::clause(keys);
+            output::line(&format!("{rows} rows in {seconds:.1} s, {per_s:.0} rows/s{repeated}"))
+        }
     }
 }
 
@@ -149,12 +168,15 @@ struct Written {
     elapsed: Duration,
     /// After an interruption: the last line up to which all rows are written.
     interrupted: Option<u64>,
+    /// `None` if the options let no row be numbered.
+    import_id: Option<u64>,
 }
 
 /// Part of the error of an import that ended early: what was written, and how to continue.
-fn resume_advice(rows: u64, line: u64) -> String {
+fn resume_advice(rows: u64, line: u64, import_id: Option<u64>) -> String {
+    let flag = import_id.map(|id| format!(" with --resume {id}")).unwrap_or_default();
     format!(
-        "{rows} rows were written, including all up to line {line}. Run the same import again: its result \
+        "{rows} rows were written, including all up to line {line}. Run the same import again{flag}: its result \
          is the same as without the interruption"
     )
 }
@@ -166,6 +188,7 @@ async fn write_all(
     first: Vec<Line>,
     queue: &mut row_queue::Receiver<Line>,
     shares_lines: &AtomicBool,
+    import_id: Option<u64>,
 ) -> Result<Written, Failure> {
     let started = Instant::now();
     let stop = stop_signal()?;
@@ -177,8 +200,8 @@ async fn write_all(
     let interrupted = added.is_none().then_some(line);
     if let Err(error) = added.unwrap_or(Ok(())).and(finished) {
         let mut failure = Failure::from(error);
-        failure.message = format!("{}\n{}", failure.message, resume_advice(rows, line));
+        failure.message = format!("{}\n{}", failure.message, resume_advice(rows, line, import_id));
         return Err(failure);
     }
-    Ok(Written { rows, bad: writer.bad, elapsed: started.elapsed(), interrupted })
+    Ok(Written { rows, bad: writer.bad, elapsed: started.elapsed(), interrupted, import_id })
 }

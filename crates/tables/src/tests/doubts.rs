@@ -109,3 +109,11 @@ fn total_above_a_footnote_is_found() {
     expect(skip.clone(), file, &["a=1", "Estimated="], "line 2");
     expect(skip, format!("{file}b\t2\n"), &["a=1", "Total=1", "Estimated=", "b=2"], "");
 }
+
+#[test]
+fn utf8_that_is_read_in_another_encoding_gets_a_warning() {
+    for name in ["ascii", "latin1"] {
+        let options = Options { charset: name.parse().ok(), ..piped() };
+        expect(options, "a\tBern\nb\tZürich\n", &["a=Bern", "b=ZÃ¼rich"], "line 2: \"ZÃ¼rich\"");
+    }
+}

@@ -60,6 +60,8 @@ forms! {
     named_utf16: Options { charset: "utf-16le".parse().ok(), ..csv() }, utf16(CLEAN), "";
     latin1_in_unused_column: csv(), b"key,value,x\nash,5,\xe9\nelm,8,\n", "";
     gzip_members: csv(), [gzip(&CLEAN[..12]), gzip(&CLEAN[12..])].concat(), "gzip";
+    gzip_with_padding: csv(), [gzip(CLEAN), vec![0; 100_000]].concat(), "gzip";
+    zstd_long: piped(), b"\x28\xb5\x2f\xfd\x00\x88\x61\0\0ash\t5\nelm\t8\n", "zstd";
     zstd_frames: csv(), [zstd_of(&CLEAN[..12]), zstd_of(&CLEAN[12..])].concat(), "zstd";
     json_lines_in_a_pipe: piped(), format!("{ASH}\n{ELM}\n"), "JSON Lines";
     json_lines_with_cr: piped(), format!("{ASH}\r{ELM}\r"), "CR";

@@ -6,6 +6,7 @@ mod bounds;
 mod doubts;
 mod forms;
 mod json_lines;
+mod numbered;
 mod plain_tables;
 mod problems;
 mod records;

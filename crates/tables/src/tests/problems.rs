@@ -30,6 +30,7 @@ macro_rules! problems {
 
 problems! {
     truncated_gzip: piped(), cut(gzip(&rows())), "gzip data is truncated";
+    text_after_gzip_padding: piped(), [&gzip("a\t1\n")[..], b"\0\0b\t2\n"].concat(), "damaged";
     truncated_zstd: piped(), cut(zstd_of(&rows())), "zstd data is truncated";
     zstd_window_of_a_gibibyte: piped(), b"\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00", "window";
     truncated_utf16: piped(), cut(utf16("\u{feff}a\t1\nb\t22\n")), "line 2 is not UTF-16LE";
@@ -42,7 +43,7 @@ problems! {
     missing_column: record_by("id"), "Trees\n\na;b\n1;2\n", "line 3: there is no column \"id\"";
     columns_not_selected: csv(), "a,b,c\n1,2,3\n", "--record";
     name_that_is_a_cell: record_by("elm"), "a,b\nash,1\nelm,2\n", "--skip-lines 2";
-    repeated_name: record_by("id"), "id,a,a\n1,2,3\n", "two columns have the name \"a\"";
+    repeated_name_of_the_key: record_by("a"), "id,a,a\n1,2,3\n", "two columns have the name \"a\"";
     quoted_header_of_tsv: record_by("id"), "\"id\"\t\"a\"\n1\t2\n", "--quotes";
     control_characters_in_names: csv(), "\x1b[2J,b,c\n", "\\u{1b}[2J, b, c";
 }

@@ -57,15 +57,29 @@ fn template_needs_all_of_its_cells() {
 
 #[test]
 fn template_without_a_column_or_with_a_single_brace_is_refused() {
-    for text in ["", "a", "{}", "{a", "{a}}", "{a{b}", "{{a}}"] {
+    for text in ["", "a", "{a", "{a}}", "{a{b}", "{{a}}"] {
         assert!(text.parse::<KeyTemplate>().is_err(), "{text}");
     }
 }
 
 #[test]
 fn number_that_json_cannot_spell_stays_text_with_a_warning() {
-    for cell in [".5", "-.5", "\u{ff11}\u{ff0e}\u{ff15}"] {
+    for cell in ["5%", "\u{ff11}\u{ff0e}\u{ff15}"] {
         let row = format!(r#"1={{"id":1,"a":"{cell}"}}"#);
         expect(of_csv("id"), format!("id,a\n1,{cell}\n"), &[row.as_str()], "no plain number");
     }
+}
+
+#[test]
+fn fraction_without_a_leading_zero_is_a_number() {
+    let row = r#"1={"id":1,"a":0.250,"b":-0.5e3,"c":".","d":".5.1"}"#;
+    expect(of_csv("id"), "id,a,b,c,d\n1,.250,-.5e3,.,.5.1\n", &[row], "");
+    let commas = Options { decimal: Some(','), ..of_csv("id") };
+    expect(commas, "id,a\n1,\",5\"\n", &[r#"1={"id":1,"a":0.5}"#], "");
+}
+
+#[test]
+fn repeated_name_gets_a_suffix_that_no_other_column_has() {
+    let row = r#"1={"id":1,"a":2,"a_3":3,"a_2":4,"a_4":5}"#;
+    expect(of_csv("id"), "id,a,a,a_2,a\n1,2,3,4,5\n", &[row], "column 3 is stored as \"a_3\"");
 }
