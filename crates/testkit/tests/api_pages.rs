@@ -69,6 +69,21 @@ fn printed(output: &Output) -> String {
     text(&output.stdout)
 }
 
+/// Runs `program` as its page says, and then behind a proxy that tests its retries.
+fn assert_prints(program: &mut Command, addresses: &[String], expected: &str) {
+    let stubs = tempfile::tempdir().unwrap();
+    let mut proxied = python();
+    proxied.args(["-c", include_str!("api_pages/retries.py"), &addresses[0]]);
+    proxied.arg(program.get_program()).args(program.get_args());
+    proxied.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    proxied.env("PYTHONPATH", stubs.path()).current_dir(program.get_current_dir().unwrap());
+    assert_eq!(printed(&program.args(addresses).output().unwrap()), expected);
+    if has_python() {
+        python_stubs(stubs.path());
+        assert_eq!(printed(&proxied.output().unwrap()), expected);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn python_example_prints_the_documented_output() {
     if !has_python() {
@@ -79,8 +94,7 @@ async fn python_example_prints_the_documented_output() {
     python_stubs(dir.path());
     let (program, expected) = page("python.md", "python");
     std::fs::write(dir.path().join("example.py"), program).unwrap();
-    let run = python().arg("example.py").args(&addresses).current_dir(dir.path()).output().unwrap();
-    assert_eq!(printed(&run), expected);
+    assert_prints(python().arg("example.py").current_dir(dir.path()), &addresses, &expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,14 +107,11 @@ async fn node_example_prints_the_documented_output() {
     let dir = tempfile::tempdir().unwrap();
     let (program, expected) = page("node.md", "js");
     std::fs::write(dir.path().join("example.js"), program).unwrap();
-    let run = Command::new("node")
-        .arg("example.js")
-        .args(&addresses)
+    let mut run = Command::new("node");
+    run.arg("example.js")
         .env("PROTO_DIR", root().canonicalize().unwrap().join("crates/proto/proto"))
-        .current_dir(dir.path())
-        .output()
-        .unwrap();
-    assert_eq!(printed(&run), expected);
+        .current_dir(dir.path());
+    assert_prints(&mut run, &addresses, &expected);
 }
 
 /// A command in `dir` that finds packages in `path`, in `GOPATH` and in Debian's Go packages. Module mode is
@@ -135,8 +146,7 @@ async fn go_example_prints_the_documented_output() {
     printed(&go("sh", dir.path(), &example).args(["-c", &protoc]).output().unwrap());
     printed(&go("go", dir.path(), &example).args(["vet", "."]).output().unwrap());
     let mut run = go("go", dir.path(), &example);
-    let run = run.args(["run", "."]).args(&addresses).output().unwrap();
-    assert_eq!(printed(&run), expected);
+    assert_prints(run.args(["run", "."]), &addresses, &expected);
 }
 
 /// 32 clients increment counters while a node is killed and restarted every 2 s. Increments that were
