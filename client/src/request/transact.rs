@@ -1,7 +1,7 @@
 //! Transactions in one request. It goes to the leader of the first key, which coordinates the other ranges; retries are
 //! those of a write.
 
-use super::action::Action;
+use super::action::{Action, Kind};
 use super::operation::results;
 use super::read::unexpected_response;
 use super::types::{ActionResult, RequestId};
@@ -11,9 +11,7 @@ use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_proto::internal::failed_guard::Reason;
 use isotherm_proto::internal::{self as pb, range_response};
-use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX};
-use isotherm_types::{Key, Timestamp};
-use std::collections::BTreeSet;
+use isotherm_types::{Key, Timestamp, TransactionSize};
 use std::fmt;
 
 /// Options of [`Client::transact_with`].
@@ -172,22 +170,14 @@ fn check(actions: &[Action]) -> Result<(), ClientError> {
         let message = "the transaction is empty: give at least one operation";
         return Err(ClientError::new(ErrorKind::Invalid, message));
     }
-    check_size(actions.len(), "operations", TRANSACTION_OPS_MAX)?;
     actions.iter().try_for_each(Action::validate)?;
-    if actions.len() > TRANSACTION_KEYS_MAX {
-        let keys: BTreeSet<&[u8]> = actions.iter().map(|action| &action.key()[..]).collect();
-        check_size(keys.len(), "keys", TRANSACTION_KEYS_MAX)?;
-    }
-    check_size(actions.iter().map(Action::size_bytes).sum(), "bytes", TRANSACTION_BYTES_MAX)
-}
-
-/// These limits are not in `SizeLimit`, which programs may match without a wildcard arm.
-fn check_size(size: usize, unit: &str, max: usize) -> Result<(), ClientError> {
-    if size <= max {
-        return Ok(());
-    }
-    let message = format!("the transaction has {size} {unit}, the limit is {max}");
-    Err(ClientError::new(ErrorKind::TooLarge, message))
+    let overwrites =
+        |action: &Action| matches!(&action.kind, Kind::Value(_, op) if op.overwrites());
+    let bytes = actions.iter().map(Action::size_bytes).sum();
+    // These limits are not in `SizeLimit`, which programs may match without a wildcard arm.
+    TransactionSize::new(actions.iter().map(Action::key), bytes)
+        .check(actions.iter().all(overwrites))
+        .map_err(|why| ClientError::new(ErrorKind::TooLarge, why))
 }
 
 fn outcome(

@@ -14,8 +14,8 @@ use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, STORED_MEMBERSHIP};
 use isotherm_types::RangeDescriptor;
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX, SPLIT_KEYS_MAX,
-    TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX,
+    BATCH_OPS_MAX, BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX,
+    SPLIT_KEYS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX,
 };
 
 /// Identifies the records of this crate in `isotherm_codec::records!`.
@@ -73,8 +73,20 @@ const ATTEMPT: usize = 5 * U64 + KEY;
 /// The operations of a step. An add also has two bounds.
 const TXN_OPS: usize = TRANSACTION_BYTES_MAX + list_bytes(TRANSACTION_OPS_MAX, OP + 2 * (1 + U64));
 const STEP_KEYS: usize = list_bytes(STEP_KEYS_MAX, KEY);
+/// The operations and the other keys of a step of a bulk transaction.
+const BULK_OPS: usize = BULK_BYTES_MAX + list_bytes(BULK_OPS_MAX, OP);
+const BULK_KEYS: usize = TRANSACTION_BYTES_MAX + list_bytes(BULK_OPS_MAX, KEY - KEY_BYTES_MAX);
+// So a bulk transaction has no larger record than another one.
+const _: () = assert!(BULK_KEYS <= STEP_KEYS);
 /// An encoded [`TxnStep`]. A Commit is the largest.
-pub const TXN_STEP: usize = VERSION + 1 + ATTEMPT + 6 * U64 + TXN_OPS + STEP_KEYS + 1 + U64 + 1;
+pub const TXN_STEP: usize = VERSION
+    + 1
+    + ATTEMPT
+    + 6 * U64
+    + larger(TXN_OPS + STEP_KEYS, BULK_OPS + BULK_KEYS)
+    + 1
+    + U64
+    + 1;
 const _: () = assert!(TXN_STEP + REQUEST <= WRITES);
 /// An encoded [`StepReply`].
 pub const STEP_REPLY: usize = VERSION
@@ -82,10 +94,10 @@ pub const STEP_REPLY: usize = VERSION
     + 2 * U64
     + POSITION
     + RESPONSE_BYTES_MAX
-    + list_bytes(TRANSACTION_OPS_MAX, U32 + 3 + U32 + U64);
+    + list_bytes(BULK_OPS_MAX, U32 + 3 + U32 + U64);
 /// An ordinary compare-and-set in a queue is larger than a step: only the size of a request limits what it expects.
 const QUEUED_OPS: usize = 1 + OP + REQUEST_BYTES_MAX;
-const _: () = assert!(TXN_OPS <= QUEUED_OPS);
+const _: () = assert!(larger(TXN_OPS, BULK_OPS) <= QUEUED_OPS);
 const INTENT: usize = VERSION + 4 * U64 + 4 + ATTEMPT + 2 * POSITION + QUEUED_OPS;
 
 /// Allowance for reading a state with more origins than `ORIGINS_MAX`, as older software could write it.
@@ -105,11 +117,11 @@ isotherm_codec::records! {
     EarliestDeadline = VERSION + U64, "a timestamp";
     DedupRow = DEDUP_ROW => usize::MAX,
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
-    TxnStep = TXN_STEP, "2 MiB in 2,000 operations, and 1,000 other keys (`ops/step.rs`)";
-    StepReply = STEP_REPLY, "2,000 results with 4 MiB of values (`locks/awaited.rs`)";
+    TxnStep = TXN_STEP, "4 MiB in 10,000 sets and deletes, and 2 MiB of other keys (`ops/step.rs`)";
+    StepReply = STEP_REPLY, "10,000 results with 4 MiB of values (`locks/awaited.rs`)";
     Intent = INTENT => usize::MAX, "the operations of a request on one key, and the key of their home";
     TxnRecord = VERSION + 4 * U64 + KEY + 1 + POSITION + STEP_KEYS => usize::MAX,
-        "the key of the home and 1,000 prepared keys (`ops/step.rs`)";
+        "the key of the home and 1,000 prepared keys, or 10,000 with 2 MiB (`ops/step.rs`)";
 }
 
 #[cfg(test)]

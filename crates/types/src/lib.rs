@@ -25,6 +25,7 @@ mod session;
 pub mod sizes;
 mod timestamp;
 mod timing;
+mod transaction_size;
 mod value_kind;
 
 pub use cluster_version::ClusterVersion;
@@ -44,4 +45,5 @@ pub use row_change::RowChange;
 pub use session::{REQUEST_SEQ, SessionId, TRANSACTION_SEQ, WriteId, numbered_seq};
 pub use timestamp::Timestamp;
 pub use timing::RaftTiming;
+pub use transaction_size::TransactionSize;
 pub use value_kind::ValueKind;

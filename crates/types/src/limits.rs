@@ -28,6 +28,11 @@ pub const TRANSACTION_OPS_MAX: usize = 2000;
 pub const TRANSACTION_KEYS_MAX: usize = 1000;
 /// Largest transaction: keys and values of all its operations together, in bytes.
 pub const TRANSACTION_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Most operations in a *bulk* transaction: one that has only unconditional sets and deletes of the Redis port, and
+/// exceeds a limit of other transactions. A range must be able to remember all results in one entry.
+pub const BULK_OPS_MAX: usize = 10_000;
+/// Largest bulk transaction, in bytes. Its keys alone have at most [`TRANSACTION_BYTES_MAX`].
+pub const BULK_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Longest time to live, in milliseconds: 100 years. The shortest is 1.
 pub const TTL_MS_MAX: u64 = 36_525 * 24 * 60 * 60 * 1000;
 /// Most keys in one page of a scan.

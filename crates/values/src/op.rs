@@ -166,6 +166,16 @@ impl ValueOp {
         matches!(self, Self::Delete | Self::GetDelete)
     }
 
+    /// Whether it sets or deletes its row whatever that contains, and returns no value.
+    pub fn overwrites(&self) -> bool {
+        match self {
+            Self::Set { only_if: Presence::Any, deadline, get: false, .. } => {
+                *deadline != Deadline::Keep
+            }
+            other => matches!(other, Self::Delete),
+        }
+    }
+
     /// Whether its result can be `Value` or `Values`.
     pub fn may_return_value(&self) -> bool {
         matches!(

@@ -13,8 +13,7 @@ use isotherm_rangestore::{
 };
 use isotherm_storage::Row;
 use isotherm_txn::{Finished, Transaction};
-use isotherm_types::{Expiry, Key, KeyRange, Timestamp, limits};
-use std::collections::BTreeSet;
+use isotherm_types::{Expiry, Key, KeyRange, Timestamp, TransactionSize, limits};
 use std::time::Duration;
 use tonic::Status;
 
@@ -89,19 +88,18 @@ pub(super) fn numbered_request(batch: pb::NumberedBatch) -> Result<WriteRequest,
 pub(super) fn transaction(request: pb::Transact) -> Result<Transaction, RangeError> {
     let batch = request.batch.filter(|batch| !batch.ops.is_empty());
     let batch = batch.ok_or_else(|| invalid("a transaction has no operations"))?;
-    let check = |n: usize, unit: &str, max: usize| match n > max {
-        true => Err(invalid(format!("a transaction has {n} {unit}: the limit is {max}"))),
-        false => Ok(()),
-    };
-    check(batch.ops.len(), "operations", limits::TRANSACTION_OPS_MAX)?;
+    let (n, max) = (batch.ops.len(), limits::BULK_OPS_MAX);
+    if n > max {
+        return Err(invalid(format!("a transaction has {n} operations: none may have over {max}")));
+    }
     let id = batch.write_id();
     let ops = checked_writes(batch.ops).collect::<Result<Vec<_>, _>>()?;
-    if ops.len() > limits::TRANSACTION_KEYS_MAX {
-        let keys: BTreeSet<&[u8]> = ops.iter().map(|op| &op.key()[..]).collect();
-        check(keys.len(), "keys", limits::TRANSACTION_KEYS_MAX)?;
-    }
-    check(ops.iter().map(Op::size_bytes).sum(), "bytes", limits::TRANSACTION_BYTES_MAX)?;
+    transaction_size(&ops).check(ops.iter().all(Op::is_allowed_in_bulk)).map_err(invalid)?;
     Ok(Transaction { request: id, ops, wants_results: !request.skip_results })
+}
+
+pub(super) fn transaction_size(ops: &[Op]) -> TransactionSize {
+    TransactionSize::new(ops.iter().map(Op::key), ops.iter().map(Op::size_bytes).sum())
 }
 
 pub(super) fn step_request(encoded: &[u8]) -> Result<WriteRequest, RangeError> {

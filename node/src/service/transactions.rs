@@ -2,7 +2,7 @@
 //!
 //! Steps have a memory budget of their own, because requests that wait for them can fill the common one.
 
-use super::convert::{step_request, transact_result, wire_error};
+use super::convert::{step_request, transact_result, transaction_size, wire_error};
 use crate::metrics as names;
 use crate::step_sender::StepSender;
 use isotherm_gateway::BUSY_PAUSE;
@@ -11,7 +11,7 @@ use isotherm_proto::internal::{RangeRequest, range_request, range_response};
 use isotherm_rangestore::{HeldRequests, Op, RangeError, Store, Unfinished, WriteRequest};
 use isotherm_transport::{ByteBudget, Principal};
 use isotherm_txn::{Abandoned, Coordinator, Transaction};
-use isotherm_types::RangeId;
+use isotherm_types::{ClusterVersion, RangeId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -58,7 +58,10 @@ impl Transactions {
         let bytes = transaction.ops.iter().map(Op::size_bytes).sum();
         let held = HeldRequests { count: 1, bytes, are_writes: true };
         let timeout = store.hold(range, held, timeout).await;
-        let finished = match store.check_coordinator(range, version) {
+        let checked = store
+            .check_coordinator(range, version)
+            .and_then(|()| check_bulk(&transaction.ops, store.cluster_version()));
+        let finished = match checked {
             Ok(()) => self.coordinator.transact(transaction, timeout).await,
             Err(error) => Err(wire_error(error)),
         };
@@ -83,6 +86,19 @@ impl Transactions {
         }
         Ok(write)
     }
+}
+
+/// Refuses a bulk transaction while the cluster may have older nodes. One of them could accept its Prepare, and then
+/// refuse the Resolve for too many keys.
+fn check_bulk(ops: &[Op], version: ClusterVersion) -> Result<(), RangeError> {
+    if version >= ClusterVersion::CONTAINMENT {
+        return Ok(());
+    }
+    transaction_size(ops).check(false).map_err(|why| {
+        RangeError::Condition(format!(
+            "{why} until the upgrade is finished with `isotherm upgrade finalize`"
+        ))
+    })
 }
 
 pub(super) fn is_step(request: &RangeRequest) -> bool {

@@ -4,12 +4,12 @@ use super::bound::Bound::{Bytes, Cut, Items, Texts};
 use super::bound::{FieldLimit, MessageLimit};
 use super::common::{ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, GATHERED_BYTES_MAX, INDEXES_MAX,
-    KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX,
+    BATCH_OPS_MAX, BOUND_BYTES_MAX, BULK_OPS_MAX, FILTER_BYTES_MAX, GATHERED_BYTES_MAX,
+    INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX,
     PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
     RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX,
     ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX,
-    TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
+    VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -134,11 +134,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "a value, or fields of a hash",
     ),
     ("isotherm.internal.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
-    (
-        "isotherm.internal.v1.TransactResult.results",
-        Items(TRANSACTION_OPS_MAX),
-        "one per operation",
-    ),
+    ("isotherm.internal.v1.TransactResult.results", Items(BULK_OPS_MAX), "one per operation"),
     (
         "isotherm.internal.v1.RangeRequest.step",
         Bytes(REQUEST_BYTES_MAX),

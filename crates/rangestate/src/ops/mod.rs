@@ -77,7 +77,7 @@ macro_rules! operations {
             pub fn since(&self) -> ClusterVersion {
                 match self {
                     $(Self::$name(_) => $name::SINCE,)*
-                    Self::Txn(_) => ClusterVersion::TRANSACTIONS,
+                    Self::Txn(step) => step.since(),
                 }
             }
 
@@ -160,6 +160,11 @@ impl Op {
             Self::Value(value) => value.op.is_read_only(),
             _ => false,
         }
+    }
+
+    /// Whether a [bulk transaction](isotherm_types::limits::BULK_OPS_MAX) may contain it.
+    pub fn is_allowed_in_bulk(&self) -> bool {
+        matches!(self, Self::Value(value) if value.op.overwrites())
     }
 
     /// Maximum size of the value that it builds from the old one, in bytes. A small operation can copy a large row.

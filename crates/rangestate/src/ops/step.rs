@@ -6,14 +6,14 @@ use super::{
     Put, PutExpiring, RemoveVersion, SetExpiry, Value,
 };
 use isotherm_types::limits::{
-    KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
-    VALUE_BYTES_MAX,
+    BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX,
+    TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
-use isotherm_types::{Key, Timestamp, WriteId};
+use isotherm_types::{ClusterVersion, Key, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Most keys that a step lists, and most records of a Forget.
+/// Most keys that a step lists outside of a bulk transaction, and most records of a Forget.
 pub const STEP_KEYS_MAX: usize = TRANSACTION_KEYS_MAX;
 
 /// One operation of a transaction.
@@ -179,19 +179,49 @@ impl TxnStep {
 
     /// Whether it is within the limits from which the sizes of intents, records and replies follow.
     pub fn is_within_limits(&self) -> bool {
+        let is_valid =
+            |op: &Op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX;
+        (self.has_usual_size() || self.fits_bulk_transaction())
+            && self.ops().iter().all(|op| is_valid(&op.op))
+            && self.keys().chain(self.foreign_keys()).all(|key| key.len() <= KEY_BYTES_MAX)
+    }
+
+    pub(super) fn since(&self) -> ClusterVersion {
+        if self.has_usual_size() {
+            ClusterVersion::TRANSACTIONS
+        } else {
+            ClusterVersion::CONTAINMENT
+        }
+    }
+
+    fn has_usual_size(&self) -> bool {
         let (keys, results) = match self {
             Self::Resolve { keys, results, .. } => (keys.len(), results.len()),
             Self::Sweep { keys } => (keys.len(), 0),
             Self::Forget { records } => (records.len(), 0),
             _ => (self.foreign_keys().len(), self.ops().len()),
         };
-        let ops = || self.ops().iter().map(|op| &op.op);
         keys <= STEP_KEYS_MAX
             && results <= TRANSACTION_OPS_MAX
-            && ops()
-                .all(|op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX)
-            && ops().map(Op::size_bytes).sum::<usize>() <= TRANSACTION_BYTES_MAX
-            && self.keys().chain(self.foreign_keys()).all(|key| key.len() <= KEY_BYTES_MAX)
+            && self.op_bytes() <= TRANSACTION_BYTES_MAX
+    }
+
+    fn fits_bulk_transaction(&self) -> bool {
+        let (keys, results) = match self {
+            Self::Resolve { keys, results, .. } => (&keys[..], results.len()),
+            Self::Prepare { ops, .. } | Self::Commit { ops, .. } => {
+                (self.foreign_keys(), ops.len())
+            }
+            _ => return false,
+        };
+        keys.len().max(results) <= BULK_OPS_MAX
+            && keys.iter().map(Key::len).sum::<usize>() <= TRANSACTION_BYTES_MAX
+            && self.op_bytes() <= BULK_BYTES_MAX
+            && self.ops().iter().all(|op| op.op.is_allowed_in_bulk())
+    }
+
+    fn op_bytes(&self) -> usize {
+        self.ops().iter().map(|op| op.op.size_bytes()).sum()
     }
 
     /// Whether the outcome of a guard could depend on the commit timestamp, which is unknown when it is tested.

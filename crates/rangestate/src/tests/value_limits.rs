@@ -76,3 +76,24 @@ fn queues_count_as_large_while_one_step_could_rewrite_many_rows() {
         assert_eq!(ranges.replicas[&RangeId(1)].0.locks.has_large_queues(), are_large, "{reply}");
     }
 }
+
+#[test]
+fn only_sets_and_deletes_fill_a_bulk_step_which_needs_a_newer_version() {
+    let prepare = |count, op| format!("prepare 1 {}", times(count, op));
+    let resolve = |count| format!("resolve 1{}", " a".repeat(count));
+    for (request, version) in [
+        (prepare(2000, "DEL a"), Some(9)),
+        (prepare(2001, "DEL a"), Some(10)),
+        (prepare(10_000, "SET a x*400"), Some(10)),
+        (prepare(10_000, "SET a x*420"), None),
+        (prepare(10_001, "DEL a"), None),
+        (prepare(2001, "GETDEL a"), None),
+        (resolve(1000), Some(9)),
+        (resolve(10_000), Some(10)),
+        (resolve(10_001), None),
+    ] {
+        let parsed = parse::requests(&request.split(' ').collect::<Vec<_>>(), Timestamp::ZERO);
+        let found = parsed[0].is_well_formed().then(|| parsed[0].since().0);
+        assert_eq!(found, version, "{request:.30} in {} bytes", request.len());
+    }
+}
