@@ -124,9 +124,52 @@ async fn refused_and_large_commands_do_not_fail_their_neighbours() {
     assert_eq!([replies[0].text(), replies[2].text()], ["1", "2"]);
 
     let keys = (0..2100).map(|n| format!("k{n}")).collect::<Vec<_>>().join(" ");
-    let refused = redis.run(&format!("MSET {keys}")).await;
+    let refused = redis.run(&format!("MSETNX {keys}")).await;
     assert!(refused.is_error("the write was not applied"), "{refused:?}");
     ends_with(redis, &format!("MGET a {keys} z"), &format!("[1, {}2]", "nil, ".repeat(2100))).await;
     ends_with(redis, &format!("DEL a {keys} z"), "2").await;
     ends_with(redis, "EXISTS a z", "0").await;
+}
+
+/// Repeats `text` for so many keys in both ranges, which replace its `KEY`.
+fn for_keys(count: usize, text: &str) -> String {
+    (0..count).map(|n| text.replace("KEY", &format!("{}{n}", ["a", "z"][n % 2]))).collect()
+}
+
+async fn exec(redis: &mut RedisClient, commands: &str) -> String {
+    pipeline(redis, &format!("MULTI; {commands} EXEC")).await.pop().unwrap().text()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bulk_calls_of_cache_libraries_set_and_delete_ten_thousand_keys_or_none() {
+    let cluster = start().await;
+    let redis = &mut cluster.redis(NODE).await;
+    // As Django sends it.
+    let set_many =
+        format!("MSET {}; {}", for_keys(10_000, "KEY 1 "), for_keys(10_000, "EXPIRE KEY 900;"));
+    let reply = exec(redis, &set_many).await;
+    assert!(reply == format!("[OK{}]", ", 1".repeat(10_000)), "{reply:.200}");
+    ends_with(redis, "MULTI; PERSIST a0; PERSIST z9999; DEL z1; EXEC", "[1, 1, 1]").await;
+
+    let reply = exec(redis, &for_keys(10_001, "DEL KEY;")).await;
+    assert!(reply.contains("not applied") && reply.contains("limit is 10000"), "{reply:.200}");
+    // A scan may return a key twice.
+    let reply = exec(redis, &format!("{} DEL a0;", for_keys(10_000, "DEL KEY;"))).await;
+    assert!(reply == format!("[1, 0{}, 0]", ", 1".repeat(9998)), "{reply:.200}");
+    ends_with(redis, "DBSIZE", "0").await;
+
+    // As django-redis and keyv send it, with more bytes than other transactions have.
+    let sets = for_keys(1500, &format!("SET KEY {} PX 900000;", "v".repeat(2000)));
+    ends_with(redis, "SET long-key 1", "OK").await;
+    let reply = exec(redis, &format!("DEL long-key; {sets} SET long-key 2;")).await;
+    assert!(reply == format!("[1{}]", ", OK".repeat(1501)), "{reply:.200}");
+    ends_with(redis, "MULTI; GET long-key; STRLEN z1499; PERSIST a0; EXEC", "[2, 2000, 1]").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_keys_count_once_against_limits() {
+    let cluster = start().await;
+    let redis = &mut cluster.redis(NODE).await;
+    let pairs: String = (0..=6000).map(|n| format!(" a {n} z -{n}")).collect();
+    ends_with(redis, &format!("MSET{pairs}; MGET a z"), "[6000, -6000]").await;
 }

@@ -6,9 +6,11 @@
 //! | `database`, `plan` | from the keys of a command to rows that its sender may use |
 //! | `read` | one row, or several at a snapshot |
 //! | `watch` | rows that must not change |
+//! | `bulk` | many sets and deletes, merged by key |
 //! | `write` | operations that their ranges evaluate |
 //! | `draft` | optimistic transactions, which this node evaluates |
 
+mod bulk;
 mod database;
 mod draft;
 mod error;
@@ -18,6 +20,7 @@ mod read;
 mod watch;
 mod write;
 
+pub use bulk::Bulk;
 pub use database::Database;
 pub use draft::{Draft, Retries};
 pub use error::{error_reply, is_not_applied, is_too_large};
@@ -25,4 +28,4 @@ pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};
 pub use watch::Watched;
-pub use write::{write_all, write_one};
+pub use write::{write_all, write_bulk, write_one};

@@ -1,5 +1,6 @@
 //! Commands that write. Their ranges evaluate them, so they do not conflict with each other.
 
+use super::bulk::Bulk;
 use super::database::Permit;
 use super::error::{error_reply, failure, is_too_large};
 use super::limits::check_time;
@@ -20,7 +21,11 @@ pub async fn write_one(gateway: &Gateway, command: &Ops) -> Reply {
     if deletes && command.count() > 1 {
         return Box::pin(delete_in_parts(gateway, command)).await;
     }
-    match apply(gateway, &command.rows).await {
+    let applied = match Bulk::of(&[command]) {
+        Some(bulk) => Box::pin(apply_bulk(gateway, bulk)).await,
+        None => apply(gateway, &command.rows).await,
+    };
+    match applied {
         Ok(results) => reply(command, &mut results.into_iter()),
         Err(error) => error_reply(error, true),
     }
@@ -42,6 +47,21 @@ pub async fn write_all(
     let Some(results) = transact(gateway, actions, false).await? else { return Ok(None) };
     let mut results = results.into_iter().skip(guards);
     Ok(Some(commands.iter().map(|command| reply(command, &mut results)).collect()))
+}
+
+/// Runs `commands`, of which `bulk` was made, as one transaction.
+pub async fn write_bulk(
+    gateway: &Gateway,
+    commands: &[&Ops],
+    bulk: Bulk<'_>,
+) -> Result<Vec<Reply>, GatewayError> {
+    let mut results = apply_bulk(gateway, bulk).await?.into_iter();
+    Ok(commands.iter().map(|command| reply(command, &mut results)).collect())
+}
+
+async fn apply_bulk(gateway: &Gateway, bulk: Bulk<'_>) -> Result<Vec<ActionResult>, GatewayError> {
+    let results = transact(gateway, bulk.actions()?, bulk.knows_all_results()).await?;
+    Ok(bulk.results(results.ok_or_else(unexpected_outcome)?))
 }
 
 /// `None`: a guard has failed.

@@ -7,8 +7,8 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_transport::BytesHeld;
 
-/// Most memory of a block.
-const BYTES_MAX: usize = 8 << 20;
+/// Most memory of a block. The largest bulk transaction fits, with five arguments for each key.
+const BYTES_MAX: usize = 12 << 20;
 /// Approximate memory of a parsed argument, without its bytes.
 const ARGUMENT_BYTES: usize = 128;
 /// Largest reply of a command about the connection.

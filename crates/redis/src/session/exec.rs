@@ -4,8 +4,8 @@ use super::block::{Block, NOT_IN_MULTI};
 use super::client::Client;
 use crate::command::{Command, Script, SessionCommand};
 use crate::data::{
-    Database, Draft, Ops, Plan, Retries, Watched, check_read_bytes, error_reply, is_too_large,
-    read_all, write_all,
+    Bulk, Database, Draft, Ops, Plan, Retries, Watched, check_read_bytes, error_reply,
+    is_too_large, read_all, write_all, write_bulk,
 };
 use crate::resp::Reply;
 use isotherm_gateway::GatewayError;
@@ -86,6 +86,12 @@ async fn run(
             return read(&database, &commands, watched)
                 .await
                 .map_err(|error| error_reply(error, false));
+        }
+        if watched.is_empty()
+            && let Some(bulk) = Bulk::of(&commands)
+        {
+            let replies = write_bulk(&database.gateway, &commands, bulk).await;
+            return replies.map(Some).map_err(|error| error_reply(error, true));
         }
         if commands.iter().filter(|command| command.is_costly()).count() <= COSTLY_REPLIES_MAX {
             match write_all(&database.gateway, &commands, watched).await {

@@ -63,7 +63,7 @@ pub const EXCEPTIONS: &[(&str, Rule)] = &[
     })),
     ("has at most 1,000 keys", Rule::NotSent(|a| {
         let words = &a.request.0;
-        a.refuses("mset msetnx", "the write was not applied")
+        a.refuses("msetnx", "the write was not applied")
             && (words.len() / 2 > TRANSACTION_KEYS_MAX || words.concat().len() > TRANSACTION_BYTES_MAX)
     })),
     ("a reply above 10,000 fields", Rule::NotSent(|a| {
