@@ -8,16 +8,19 @@ use crate::resp::Reply;
 use futures::stream::{self, BoxStream, StreamExt};
 use isotherm_client::{Entry, ErrorKind};
 use isotherm_gateway::{Gateway, GatewayError};
-use isotherm_types::Timestamp;
+use isotherm_types::{Timestamp, ValueKind};
 use isotherm_values::Stored;
+use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// Rows that one connection reads at the same time.
 const ROWS_AT_ONCE: usize = 16;
-/// A group of a pipeline ends once it has read this many bytes.
+/// A group of a pipeline ends once its replies keep this many bytes.
 const GROUP_BYTES: usize = 4 << 20;
+/// Other tasks get a turn after a command on a hash of this size, because it visits every field.
+const LARGE_HASH_BYTES: usize = 4 << 10;
 
 /// What a read found.
 pub(super) struct Fetched {
@@ -36,7 +39,8 @@ fn stored(entry: Entry) -> Stored {
     Stored { value: entry.value, kind: entry.kind, expires_at: entry.expires_at }
 }
 
-/// The rows of `permits`, in their order.
+/// The rows of `permits`, in their order. All values count against the limit of a command, also those that it does not
+/// return: a range reads and sends only whole rows.
 pub(super) fn fetch_all<'a>(
     gateway: &'a Gateway,
     permits: Vec<&'a Permit>,
@@ -45,7 +49,13 @@ pub(super) fn fetch_all<'a>(
     let (started, own) = (Instant::now(), Arc::new(Semaphore::new(1)));
     let reads =
         stream::iter(permits).map(move |permit| fetch(gateway, permit, at, started, own.clone()));
-    reads.buffered(ROWS_AT_ONCE).boxed()
+    let mut bytes = 0;
+    let counted = reads.buffered(ROWS_AT_ONCE).map(move |fetched| {
+        let fetched = fetched?;
+        bytes += value_bytes(fetched.row.as_ref());
+        check_read_bytes(bytes).map(|()| fetched)
+    });
+    counted.boxed()
 }
 
 /// A command always has room of its `own` for one read, or those that wait for an unavailable range would stop all others.
@@ -137,37 +147,72 @@ pub async fn read_group(database: &Database, commands: &[&Ops]) -> Vec<Reply> {
     replies
 }
 
-/// Reads the rows of commands ahead of their evaluation.
+/// Reads the rows of commands ahead of their evaluation, each only once.
 struct Snapshot<'a> {
+    /// In the order of their first use, as is `slots`.
     rows: BoxStream<'a, Result<Fetched, GatewayError>>,
+    slots: Vec<Slot>,
+    /// The slot of each remaining operation.
+    order: std::vec::IntoIter<usize>,
     at: Timestamp,
-    /// The rows with which replies share memory.
-    kept: Vec<Fetched>,
+    started: Instant,
     bytes: usize,
+}
+
+/// Keeps a row while it is needed.
+#[derive(Default)]
+struct Slot {
+    fetched: Option<Fetched>,
+    /// Operations that have not run, or whose replies share memory with the row.
+    users: usize,
 }
 
 impl<'a> Snapshot<'a> {
     fn new(gateway: &'a Gateway, commands: &[&'a Ops], at: Timestamp) -> Self {
-        let rows = commands.iter().copied().flat_map(|command| &command.rows);
-        let permits = rows.map(|(permit, _)| permit).collect();
-        Self { rows: fetch_all(gateway, permits, Some(at)), at, kept: Vec::new(), bytes: 0 }
+        let count = commands.iter().map(|command| command.count()).sum();
+        let mut positions: HashMap<&[u8], usize> = HashMap::with_capacity(count);
+        let (mut permits, mut slots, mut order) =
+            (Vec::new(), Vec::new(), Vec::with_capacity(count));
+        for (permit, _) in commands.iter().copied().flat_map(|command| &command.rows) {
+            let position = *positions.entry(&permit.key()[..]).or_insert(slots.len());
+            if position == slots.len() {
+                permits.push(permit);
+                slots.push(Slot::default());
+            }
+            slots[position].users += 1;
+            order.push(position);
+        }
+        let rows = fetch_all(gateway, permits, Some(at));
+        Self { rows, slots, order: order.into_iter(), at, started: Instant::now(), bytes: 0 }
     }
 
     /// Evaluates the next command. After an error the snapshot is unusable.
     async fn reply(&mut self, command: &Ops) -> Result<Reply, GatewayError> {
         let (before, mut results) = (self.bytes, Vec::with_capacity(command.count()));
+        let mut is_costly = command.is_costly();
         for (_, op) in &command.rows {
-            let fetched = self.rows.next().await.expect("each operation has a row")?;
-            results.push(op.clone().evaluate(fetched.row.as_ref(), self.at).1);
+            let slot = &mut self.slots[self.order.next().expect("each operation has a slot")];
+            let fetched = match slot.fetched.take() {
+                Some(fetched) => fetched,
+                None => self.rows.next().await.expect("each slot has a row")?,
+            };
+            let row = fetched.row.as_ref();
+            results.push(op.clone().evaluate(row, self.at).1);
+            is_costly |= row.is_some_and(|row| {
+                row.kind == ValueKind::Hash && row.value.len() >= LARGE_HASH_BYTES
+            });
             if op.may_return_value() {
-                self.bytes += value_bytes(fetched.row.as_ref());
+                self.bytes += value_bytes(row);
                 check_read_bytes(self.bytes)?;
-                self.kept.push(fetched);
+            } else {
+                slot.users -= 1;
             }
+            slot.fetched = (slot.users > 0).then_some(fetched);
         }
-        if command.is_costly() {
+        if is_costly {
             // Rows that were read ahead do not wait, and this thread has other tasks.
             tokio::task::yield_now().await;
+            check_time(self.started)?;
         }
         let reply = command.shape.reply(results);
         self.bytes = self.bytes.max(before + reply.size_bytes());

@@ -12,7 +12,7 @@ use isotherm_gateway::request::Access;
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_types::limits::TRANSACTION_KEYS_MAX;
 use isotherm_types::{Key, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Rows with the timestamps of their last writes; `None`: absent.
 #[derive(Default)]
@@ -22,13 +22,15 @@ impl Watched {
     /// Adds `keys`. One that is watched already keeps its timestamp.
     pub async fn add(&mut self, database: &Database, keys: &[Bytes]) -> Result<(), Reply> {
         let permits = database.permits(database.uses(keys.iter(), Access::Read)?)?;
-        let mut rows = fetch_all(&database.gateway, permits.iter().collect(), None);
+        let mut seen = BTreeSet::new();
+        let mut new: Vec<&Permit> = permits.iter().collect();
+        new.retain(|&permit| !self.0.contains_key(permit.key()) && seen.insert(&permit.key()[..]));
+        check_size(self.0.len() + new.len(), TRANSACTION_KEYS_MAX, "watched keys")
+            .map_err(|error| error_reply(error, false))?;
+        let mut rows = fetch_all(&database.gateway, new, None);
         while let Some(fetched) = rows.next().await {
             let fetched = fetched.map_err(|error| error_reply(error, false))?;
-            let key = fetched.permit.key().clone();
-            self.0.entry(key).or_insert((fetched.permit, fetched.written_at));
-            check_size(self.0.len(), TRANSACTION_KEYS_MAX, "watched keys")
-                .map_err(|error| error_reply(error, false))?;
+            self.0.insert(fetched.permit.key().clone(), (fetched.permit, fetched.written_at));
         }
         Ok(())
     }
