@@ -201,3 +201,30 @@ async fn client_without_tls_is_told_so(shop: &Shop) {
     assert!(redis.call(&["GET", "seen/k"]).await.is_err());
     shop.audited("refusal", "the client does not use TLS").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_blocks_of_one_user_leave_room_for_those_of_another() {
+    let shop = Shop::start().await;
+    let mut idle = Vec::new();
+    for bytes in [2_000_000, 400_000, 80_000, 16_000, 3000] {
+        let echo = format!("ECHO {}", "x".repeat(bytes));
+        loop {
+            let mut redis = shop.log_in().await;
+            redis.run("MULTI").await;
+            let reply = redis.run(&echo).await;
+            if reply.is_error("too many open transactions") {
+                break;
+            }
+            assert!(reply.text() == "QUEUED" && idle.len() < 100, "{reply:?}");
+            idle.push(redis);
+        }
+    }
+    let watch: String = (0..100).map(|n| format!(" own/{n}")).collect();
+    let watch = format!("WATCH{watch}");
+    refuses(&mut shop.log_in().await, &watch, "too many open transactions").await;
+    let mut root = shop.connect("root").await;
+    let set = format!("SET k {}", "x".repeat(1_000_000));
+    for (line, reply) in [(&*watch, "OK"), ("MULTI", "OK"), (&*set, "QUEUED"), ("EXEC", "[OK]")] {
+        assert_eq!(root.run(line).await.text(), reply);
+    }
+}

@@ -1,11 +1,11 @@
 //! What `WATCH` and `MULTI` collect for the next `EXEC`.
 
+use super::block_memory::Reservation;
 use super::client::Client;
 use crate::command::{Command, SessionCommand};
 use crate::data::{Plan, Watched};
 use crate::resp::Reply;
 use bytes::Bytes;
-use isotherm_transport::BytesHeld;
 
 /// Most memory of a block. The largest bulk transaction fits, with five arguments for each key.
 const BYTES_MAX: usize = 12 << 20;
@@ -27,7 +27,7 @@ pub(super) struct Block {
     pub has_failed: bool,
     /// The last queued `SELECT`.
     selected: Option<u8>,
-    memory: Option<BytesHeld>,
+    memory: Option<Reservation>,
 }
 
 impl Block {
@@ -66,17 +66,14 @@ impl Block {
     }
 
     fn reserve(&mut self, client: &Client, bytes: usize) -> Result<(), Reply> {
-        let memory = self.memory.get_or_insert_with(|| client.shared.blocks.take(0));
+        let memory = self
+            .memory
+            .get_or_insert_with(|| client.shared.blocks.reservation(client.login.user()));
         if memory.bytes() + bytes > BYTES_MAX {
             return Err(Reply::error(format!(
                 "ERR the limit is {BYTES_MAX} bytes of queued commands: use smaller transactions"
             )));
         }
-        if !memory.try_grow(bytes) {
-            return Err(Reply::error(
-                "ERR too many open transactions on this node: try again later",
-            ));
-        }
-        Ok(())
+        memory.grow(bytes)
     }
 }

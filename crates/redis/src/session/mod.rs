@@ -2,6 +2,7 @@
 //!
 //! | module | what |
 //! |---|---|
+//! | `block_memory` | the share of each user in the memory of blocks |
 //! | `shared` | what all sessions of a node use |
 //! | `login` | who the client is |
 //! | `info` | replies that describe the server |
@@ -12,6 +13,7 @@
 //! | `dispatch` | from requests to replies |
 
 mod block;
+mod block_memory;
 mod client;
 mod dispatch;
 mod exec;

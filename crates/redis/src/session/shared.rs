@@ -1,21 +1,24 @@
 //! What all sessions of a node use.
 
+use super::block_memory::BlockMemory;
 use crate::host::Host;
 use crate::script::Scripts;
 use crate::span::Spans;
 use isotherm_gateway::{Gateway, RequestMemory};
-use isotherm_transport::ByteBudget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize};
 use tokio::time::Instant;
+
+/// What a user may queue even on a small node.
+const BLOCK_BYTES_MIN: usize = 8 << 20;
 
 pub struct Shared {
     pub gateway: Gateway,
     pub host: Arc<dyn Host>,
     pub spans: Spans,
     pub scripts: Scripts,
-    /// For queued commands and watched keys. Idle clients keep them, so they get only an eighth of the request memory.
-    pub(super) blocks: ByteBudget,
+    /// For queued commands and watched keys. Idle clients keep them, so a user gets only an eighth of the request memory.
+    pub(super) blocks: Arc<BlockMemory>,
     pub(super) started: Instant,
     /// Sessions so far.
     pub(super) opened: AtomicI64,
@@ -33,7 +36,7 @@ impl Shared {
             scripts: Scripts::new(host.clone(), gateway.clone()),
             gateway,
             host,
-            blocks: half.share(half.bytes_max() / 4),
+            blocks: BlockMemory::new(&half, (half.bytes_max() / 4).max(BLOCK_BYTES_MIN)),
             started: Instant::now(),
             opened: AtomicI64::new(0),
             open: AtomicI64::new(0),
