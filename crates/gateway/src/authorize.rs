@@ -70,12 +70,12 @@ impl<T: UsesData> Authorized<T> {
         for (access, span) in
             uses.iter().filter(|(_, span)| audited.iter().any(|keys| keys.overlaps(span)))
         {
-            let (access, from) = (("access", access.as_str()), shown(span.start()));
-            match is_point(span) {
-                true => sender.audit(AuditKind::Data, &[access, ("key", &from)]),
-                false => sender
-                    .audit(AuditKind::Data, &[access, ("from", &from), ("to", &shown(span.end()))]),
-            }
+            AuditKind::record_use(
+                peer,
+                sender.address(),
+                access.as_str(),
+                (span.start(), span.end()),
+            );
         }
         Ok(())
     }

@@ -228,3 +228,27 @@ async fn open_blocks_of_one_user_leave_room_for_those_of_another() {
         assert_eq!(root.run(line).await.text(), reply);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn audit_log_covers_the_last_key_of_a_large_read() {
+    let shop = Shop::start().await;
+    let key = format!(" own/{}", "a".repeat(100));
+    let reply = shop.log_in().await.run(&format!("EXISTS{} own/secret", key.repeat(30_000))).await;
+    assert_eq!(reply, Reply::Integer(0));
+    shop.audited("data", "redis/0/own/secret").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn audit_log_has_no_characters_that_steer_a_terminal() {
+    let shop = Shop::start().await;
+    let text = "odd\u{7f}\u{9b}\u{202e}\u{e0041}";
+    shop.root.run(&format!("config set redis.scripts {text}"));
+    let file = &shop.cluster.process(Member::Meta(0)).spec().data_dir.join("audit/setting.jsonl");
+    eventually(PATIENCE, || async move {
+        let events = fs::read_to_string(file).unwrap_or_default();
+        assert!(events.chars().all(|c| matches!(c, ' '..='~' | '\n')), "{events:?}");
+        let mut parsed = events.lines().flat_map(str::parse::<serde_json::Value>);
+        if parsed.any(|event| event["value"] == text) { Ok(()) } else { Err(events.clone()) }
+    })
+    .await;
+}
