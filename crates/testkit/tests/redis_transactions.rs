@@ -2,6 +2,8 @@
 
 use crate::common::client;
 use crate::common::operated::with_redis;
+use isotherm_client::values::ValueOp;
+use isotherm_client::{Action, ErrorKind};
 use isotherm_testkit::redis::{RedisClient, Reply, encode};
 use isotherm_testkit::{Member, ProcessCluster};
 use std::time::Duration;
@@ -193,4 +195,15 @@ async fn values_that_a_command_does_not_return_count_once_against_its_limit() {
     ends_with(redis, &format!("EXISTS{repeated}"), "2000").await;
     ends_with(redis, &format!("UNWATCH; WATCH{repeated}; MULTI; STRLEN a0; EXEC"), "[1000000]")
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn block_that_would_hold_up_its_range_is_evaluated_outside_of_it() {
+    let cluster = start().await;
+    let add = Action::value_op("redis/0/z", ValueOp::IncrFloat("1e4900".into()));
+    let refused = client(&cluster).transact(vec![add; 40]).await.map(drop);
+    assert_eq!(refused.map_err(|error| error.kind), Err(ErrorKind::TooLarge));
+    let redis = &mut cluster.redis(NODE).await;
+    let adds = "INCRBYFLOAT z 1e4900; INCRBYFLOAT z -1e4900;".repeat(20);
+    ends_with(redis, &format!("MULTI; INCR a; {adds} EXEC; MGET a z"), "[1, 0]").await;
 }

@@ -19,6 +19,8 @@ const QUOTIENT_BITS: u64 = 70;
 const MAGNITUDE_MAX: i64 = 16_500;
 /// With a larger power of ten or its reciprocal, the digits of every text are out of range.
 const POWER_MAX: i64 = 5000 + FLOAT_BYTES_MAX as i64;
+/// Most digits that a conversion works on.
+pub(crate) const DIGITS_MAX: usize = POWER_MAX as usize;
 
 /// Checks an increment. Fails with [`ValueError::NotFinite`] for an infinity, and with [`ValueError::NotAFloat`] for
 /// NaN, a number out of range and any other text.
@@ -32,6 +34,17 @@ pub(crate) fn add(old: Option<&[u8]>, by: &[u8], invalid: ValueError) -> Result<
     let old = old.map_or(Some(Extended::ZERO), parse).ok_or(invalid)?;
     let sum = finite(old.add_r(by, Round::NearestTiesToEven).value)?;
     Ok(to_text(sum).into())
+}
+
+/// About how many digits `text` has when it is written without an exponent. Its conversion works on all of them.
+pub(crate) fn digits(text: &[u8]) -> usize {
+    if text.len() > FLOAT_BYTES_MAX {
+        return 0;
+    }
+    let exponent =
+        std::str::from_utf8(text).ok().and_then(|text| text.rsplit_once(['e', 'E', 'p', 'P']));
+    let exponent = exponent.and_then(|(_, exponent)| parse_exponent(exponent)).unwrap_or(0);
+    (text.len() as i64 + exponent.abs()).min(POWER_MAX) as usize
 }
 
 fn finite(number: Extended) -> Result<Extended, ValueError> {

@@ -10,6 +10,7 @@
 //! | `evaluate` | what each operation does, with `string_ops` and `hash_ops` |
 //! | [`hash`] | the encoding of hashes |
 //! | `integer`, `float` | numbers as text |
+//! | `work` | how long each operation takes |
 //! | [`sizes`] | the largest encoded sizes |
 
 mod evaluate;
@@ -29,9 +30,11 @@ mod stored;
 mod string_ops;
 #[cfg(test)]
 mod tests;
+mod work;
 
 pub use float::check_float;
 pub use integer::parse_integer;
 pub use op::{Deadline, ExpireIf, Presence, ValueOp};
 pub use result::{ValueError, ValueResult};
 pub use stored::{Change, Stored};
+pub use work::scan_work;

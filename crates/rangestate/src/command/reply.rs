@@ -75,6 +75,12 @@ pub enum TooLarge {
         /// Maximum of all rewritten values together, in bytes.
         limit: u64,
     },
+    /// The time for which its range would serve nothing else.
+    #[error(
+        "this batch has too many operations on large values, large hashes or floats with many digits, \
+         and would hold up its range: send fewer operations in one batch"
+    )]
+    Work,
 }
 
 /// Why an entry was a no-op. This attempt certainly changed nothing.

@@ -43,8 +43,9 @@ impl ReplicaState {
         let mut replies = Vec::with_capacity(if is_awaited { writes.len() } else { 0 });
         let here = EntryResults::new(writes.len());
         let (sessions, floor) = (&self.sessions, self.applied.memory.floor);
+        let version = self.applied.apply_version;
         let mut entry =
-            Entry { ts, overlay, batch, table, sessions, floor, here, rules, is_awaited };
+            Entry { ts, overlay, batch, table, sessions, floor, here, rules, version, is_awaited };
         for mut write in writes {
             entry.here.begin_request();
             let first = index;
@@ -76,7 +77,7 @@ impl ReplicaState {
                 continue;
             }
             let is_limited = bounded && !rules.no_result_bound;
-            if is_limited && let Err(why) = bounds::check(&write.ops, entry.overlay, ts)? {
+            if is_limited && let Err(why) = bounds::check(&write.ops, entry.overlay, ts, version)? {
                 replies.push(WriteReply::TooLarge(why));
                 continue;
             }
@@ -178,7 +179,7 @@ impl ReplicaState {
             |(op, earlier): (WriteOp, &Option<OpResult>)| earlier.is_none().then(|| (seq(&op), op));
         let (seqs, new): (Vec<_>, Vec<_>) =
             write.ops.into_iter().zip(&earlier).filter_map(is_new).unzip();
-        if let Err(why) = bounds::check(&new, entry.overlay, ts)? {
+        if let Err(why) = bounds::check(&new, entry.overlay, ts, entry.version)? {
             return Ok(WriteReply::TooLarge(why));
         }
         let done = match entry.write(session, new, first)? {

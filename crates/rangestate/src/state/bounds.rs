@@ -1,20 +1,18 @@
-//! Limits on what one write request may return and replace.
+//! Limits on what one write request may return, replace and compute.
 //!
 //! A request is small (`isotherm_types::limits`), but the values that it meets need not be: a failed
 //! compare-and-set returns the whole current value, and a replaced value moves to the history in the same
 //! write batch. So both are limited before anything is evaluated, from the sizes of the values that the
 //! request touches. The outcome depends only on the state of the range and on the request, so every replica
 //! refuses the same requests. In force since [`ClusterVersion::BOUNDED_WRITES`].
-//!
-//! [`ClusterVersion::BOUNDED_WRITES`]: isotherm_types::ClusterVersion::BOUNDED_WRITES
 
 use crate::command::{OpResult, TooLarge, WriteOutcome};
 use crate::ops::{Op, TrialRow};
 use bytes::Bytes;
-use isotherm_storage::{Overlay, StorageError};
-use isotherm_types::Timestamp;
+use isotherm_storage::{Overlay, Row, StorageError};
 use isotherm_types::limits::VALUE_BYTES_MAX;
-use isotherm_values::ValueResult;
+use isotherm_types::{ClusterVersion, Timestamp};
+use isotherm_values::{Stored, ValueResult, scan_work};
 use std::collections::HashMap;
 
 /// Maximum of the current values, in bytes, that the failed conditions of one request can return together. A
@@ -27,6 +25,9 @@ const REWRITTEN_BYTES_MAX: u64 = 64 << 20;
 /// The same if every row had its largest size, because queued operations can meet other rows than the current ones. A
 /// whole transaction on hashes fits.
 const WORST_REWRITTEN_BYTES_MAX: u64 = 256 << 20;
+/// Most work of one request since [`ClusterVersion::CONTAINMENT`], in the units of `ValueOp::work`. A whole transaction
+/// on ordinary floats fits, and so does one scan of all values that a request may replace.
+const WORK_MAX: usize = 1 << 19;
 /// Keys that are read together while the sizes of their values are added up.
 const KEYS_PER_READ: usize = 16;
 /// Values up to this size are remembered as the result of a failed condition.
@@ -46,13 +47,15 @@ pub fn check(
     request: &[impl AsRef<Op>],
     overlay: &mut Overlay,
     ts: Timestamp,
+    version: ClusterVersion,
 ) -> Result<Result<(), TooLarge>, StorageError> {
     let [_, _, ..] = request[..] else { return Ok(Ok(())) };
+    let work_max = if version >= ClusterVersion::CONTAINMENT { WORK_MAX } else { usize::MAX };
     let has_value_ops = request.iter().any(|op| matches!(op.as_ref(), Op::Value(_)));
     // Per key the largest value that a condition on it can meet: the current one, or one that this request
     // writes.
     let mut largest: HashMap<&[u8], u64> = HashMap::with_capacity(request.len());
-    let (mut replaced, mut returned) = (0, 0);
+    let (mut replaced, mut returned, mut work) = (0, 0, 0);
     for ops in request.chunks(KEYS_PER_READ) {
         overlay.prefetch(ops.iter().map(|op| &op.as_ref().key()[..]))?;
         for op in ops {
@@ -70,6 +73,7 @@ pub fn check(
             if bounds.may_return_value && !has_value_ops {
                 returned += largest_value;
             }
+            work += plain_work(op, largest_value as usize);
             largest.insert(key, largest_value.max(bounds.written_bytes as u64));
             if returned > RESPONSE_BYTES_MAX {
                 return Ok(Err(TooLarge::Response { limit: RESPONSE_BYTES_MAX }));
@@ -79,29 +83,56 @@ pub fn check(
             }
         }
     }
-    if has_value_ops { check_value_ops(request, overlay, ts) } else { Ok(Ok(())) }
+    if has_value_ops {
+        return check_value_ops(request, overlay, ts, work_max);
+    }
+    Ok(if work > work_max { Err(TooLarge::Work) } else { Ok(()) })
 }
 
-/// Checks what a request with an [`Op::Value`] returns and rewrites. Estimates would refuse long pipelines on small
-/// rows, so a request that could exceed a limit is evaluated on copies of its rows.
+/// The work of an operation other than [`Op::Value`] on a value of so many `bytes`. An increment scans it to find that it
+/// is no number, and an index parses it again after each change of its deadline.
+fn plain_work(op: &Op, bytes: usize) -> usize {
+    match op {
+        Op::Incr(_) | Op::IncrExpiring(_) | Op::Add(_) | Op::SetExpiry(_) => scan_work(bytes),
+        _ => 0,
+    }
+}
+
+fn work_on(op: &Op, row: Option<&Row>) -> usize {
+    let Op::Value(value) = op else { return plain_work(op, row.map_or(0, |row| row.value.len())) };
+    let row = row.map(|row| Stored {
+        value: row.value.clone(),
+        kind: row.kind,
+        expires_at: row.expires_at,
+    });
+    value.op.work(row.as_ref())
+}
+
+/// Checks what a request with an [`Op::Value`] returns, rewrites and computes. Estimates would refuse long pipelines on
+/// small rows, so a request that could exceed a limit is evaluated on copies of its rows.
 fn check_value_ops(
     request: &[impl AsRef<Op>],
     overlay: &mut Overlay,
     ts: Timestamp,
+    work_max: usize,
 ) -> Result<Result<(), TooLarge>, StorageError> {
-    let (mut returned, mut rewritten) = (0_u64, 0_u64);
+    let (mut returned, mut rewritten, mut work) = (0_u64, 0_u64, 0);
     for op in request {
         let op: &Op = op.as_ref();
         returned += u64::from(op.may_return_value()) * VALUE_BYTES_MAX as u64;
         rewritten += op.rewritten_bytes_max() as u64;
+        work += match op {
+            Op::Value(value) => value.op.work_max(),
+            _ => plain_work(op, VALUE_BYTES_MAX),
+        };
     }
     if rewritten > WORST_REWRITTEN_BYTES_MAX {
         return Ok(Err(TooLarge::Rewritten { limit: WORST_REWRITTEN_BYTES_MAX }));
     }
-    if returned <= RESPONSE_BYTES_MAX && rewritten <= REWRITTEN_BYTES_MAX {
+    if returned <= RESPONSE_BYTES_MAX && rewritten <= REWRITTEN_BYTES_MAX && work <= work_max {
         return Ok(Ok(()));
     }
-    (returned, rewritten) = (0, 0);
+    (returned, rewritten, work) = (0, 0, 0);
     let mut copies: HashMap<&[u8], TrialRow> = HashMap::new();
     for op in request {
         let op: &Op = op.as_ref();
@@ -112,6 +143,10 @@ fn check_value_ops(
                 TrialRow(overlay.get(key)?.filter(|row| row.expires_at.is_none_or(|at| ts < at)))
             }
         };
+        work += work_on(op, copy.0.as_ref());
+        if work > work_max {
+            return Ok(Err(TooLarge::Work));
+        }
         returned += op.clone().evaluate(&mut copy, ts, 0)?.value_bytes() as u64;
         if let Some(row) = &mut copy.0 {
             // The removal of a version must see the real timestamp.

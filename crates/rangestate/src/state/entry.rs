@@ -6,7 +6,7 @@ use crate::command::{OpResult, WriteOutcome};
 use crate::locks::{ResultId, Table};
 use isotherm_storage::{DataBatch, Overlay};
 use isotherm_types::limits::BATCH_OPS_MAX;
-use isotherm_types::{SessionId, Timestamp};
+use isotherm_types::{ClusterVersion, SessionId, Timestamp};
 
 /// From this many remembered results on, an entry forgets those of intents. The rest of a `DedupRow` is for the
 /// requests of the entry, which must be remembered.
@@ -24,6 +24,8 @@ pub(super) struct Entry<'a> {
     /// Results of this entry so far.
     pub here: EntryResults,
     pub rules: ApplyRules,
+    /// The version whose rules the range follows.
+    pub version: ClusterVersion,
     pub is_awaited: bool,
 }
 

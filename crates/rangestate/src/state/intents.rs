@@ -38,7 +38,7 @@ impl Entry<'_> {
         at: Position,
         is_commit: bool,
     ) -> Result<Admission, StorageError> {
-        if let Err(why) = bounds::check(&ops, self.overlay, at.ts)? {
+        if let Err(why) = bounds::check(&ops, self.overlay, at.ts, self.version)? {
             return Ok(Admission::Refused(WriteReply::TooLarge(why)));
         }
         // Stable, so the operations on one key keep their order.

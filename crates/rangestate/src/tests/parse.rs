@@ -78,6 +78,7 @@ pub fn op(words: &[&str]) -> Op {
 fn value_op(words: &[&str], expiry: Option<Expiry>) -> ValueOp {
     match *words {
         ["GET", _] => ValueOp::Get,
+        ["DEL", _] => ValueOp::Delete,
         ["GETDEL", _] => ValueOp::GetDelete,
         ["SET", _, value] => {
             let deadline = expiry.map_or(Deadline::Clear, Deadline::Set);
@@ -88,6 +89,7 @@ fn value_op(words: &[&str], expiry: Option<Expiry>) -> ValueOp {
             ValueOp::SetRange { offset: number(offset), value: bytes(part) }
         }
         ["INCRBY", _, by] => ValueOp::Incr(number(by)),
+        ["INCRBYFLOAT", _, by] => ValueOp::IncrFloat(bytes(by)),
         ["EXPIRE", _, "GT"] => ValueOp::Expire {
             expiry: expiry.unwrap(),
             only_if: ExpireIf { gt: true, ..ExpireIf::default() },

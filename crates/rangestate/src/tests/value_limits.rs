@@ -97,3 +97,29 @@ fn only_sets_and_deletes_fill_a_bulk_step_which_needs_a_newer_version() {
         assert_eq!(found, version, "{request:.30} in {} bytes", request.len());
     }
 }
+
+#[test]
+fn requests_are_limited_by_their_work_from_version_10_on() {
+    for (version, is_limited) in [("version=9", false), ("version=10", true)] {
+        let mut ranges = Ranges::new(vec![version]);
+        let fields: Vec<_> = (0..600).map(|n| format!("HINCRBY h {n} 1")).collect();
+        write(
+            &mut ranges,
+            &format!("put large x*1000000 , put huge 1e4900 , {}", fields.join(" , ")),
+        );
+        for (request, is_costly) in [
+            (times(2000, "INCRBYFLOAT f 0.1"), false),
+            (times(30, "INCRBYFLOAT f 1e-4900"), true),
+            (format!("commit 1 {}", times(30, "INCRBYFLOAT huge 1")), true),
+            (times(800, "HINCRBY h 0 1"), false),
+            (times(900, "HINCRBY h 0 1"), true),
+            (times(16_000, "incr n 1"), false),
+            (times(70, "incr large 1"), true),
+            (times(70, "expire large ttl=9000"), true),
+        ] {
+            let reply = write(&mut ranges, &request);
+            let start = if is_costly && is_limited { "TooLarge(Work)" } else { "@" };
+            assert!(reply.starts_with(start), "{version}, {request:.40}: {reply:.80}");
+        }
+    }
+}
