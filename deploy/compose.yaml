@@ -35,14 +35,18 @@ services:
     command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-1:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
     # gRPC, HTTP with the console, and Redis, for which 6379 may be taken on the host.
     ports: ["127.0.0.1:7410:7410", "127.0.0.1:8410:8410", "127.0.0.1:7420:6379"]
+    # 2 GiB for each node. Otherwise each would size its caches for the whole machine.
+    environment: &memory { ISOTHERM_MEMORY_BYTES: "${ISOTHERM_MEMORY_BYTES:-2147483648}" }
     volumes: ["node-1:/data"]
   node-2:
     <<: *process
     command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-2:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    environment: *memory
     volumes: ["node-2:/data"]
   node-3:
     <<: *process
     command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-3:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    environment: *memory
     volumes: ["node-3:/data"]
   cli:
     image: isotherm

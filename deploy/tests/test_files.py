@@ -139,6 +139,23 @@ class Chart(unittest.TestCase):
         for service in ["db-client", "db-node"]:
             self.assertIn({"name": "redis", "port": 6379}, release.specs["Service", service]["ports"])
 
+    def test_node_sizes_itself_by_its_request(self) -> None:
+        def variables(kind: str, **node: object) -> list[object]:
+            found = Release(node=node).container(kind)["env"]
+            return [variable for variable in found if variable["name"] == "ISOTHERM_MEMORY_BYTES"]
+
+        source = {"resourceFieldRef": {"resource": "requests.memory", "divisor": "1"}}
+        self.assertEqual(variables("node"), [{"name": "ISOTHERM_MEMORY_BYTES", "valueFrom": source}])
+        own = [{"name": "ISOTHERM_MEMORY_BYTES", "value": "1073741824"}]
+        self.assertEqual(variables("node", extraEnv=own), own)
+        self.assertEqual(variables("node", resources=None), [])
+        self.assertEqual(variables("meta"), [])
+
+    def test_pods_use_the_seccomp_profile_of_their_runtime(self) -> None:
+        for kind in ["meta", "node"]:
+            context = Release().pod(kind)["spec"]["securityContext"]
+            self.assertEqual(context.get("seccompProfile"), {"type": "RuntimeDefault"})
+
 
 class Compose(unittest.TestCase):
     def setUp(self):
@@ -159,6 +176,10 @@ class Compose(unittest.TestCase):
             self.assertIn("--redis-listen 0.0.0.0:6379 ", self.services[node]["command"])
         published = [port for service in self.services.values() for port in service.get("ports", [])]
         self.assertEqual([port for port in published if port.endswith(":6379")], ["127.0.0.1:7420:6379"])
+
+    def test_no_node_assumes_the_whole_machine(self) -> None:
+        for node in ["node-1", "node-2", "node-3"]:
+            self.assertIn("ISOTHERM_MEMORY_BYTES", self.services[node].get("environment", {}))
 
 
 class Dashboard(unittest.TestCase):

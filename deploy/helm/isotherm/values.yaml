@@ -27,6 +27,7 @@ node:
   zoneLabel: ""
   # Whether nodes serve Redis clients, at NAME-client:6379. With certificates they need TLS, and a token as the password.
   redis: false
+  # A node sizes its caches and buffers by requests.memory, unless extraArgs has --memory-bytes.
   resources:
     requests: { cpu: "2", memory: 4Gi }
   # More flags, such as --block-cache-bytes=1073741824

@@ -23,6 +23,10 @@
 {{- if not (or .root.Values.certificates (.root.Values.podMonitor).enabled) -}}
 {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $http)) -}}
 {{- end -}}
+{{- $sized := and (eq .kind "node") ((.settings.resources).requests).memory -}}
+{{- range .settings.extraEnv -}}
+{{- if eq .name "ISOTHERM_MEMORY_BYTES" }}{{ $sized = false }}{{ end -}}
+{{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -73,7 +77,7 @@ spec:
       {{- with .settings.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532 }
+      securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
         - maxSkew: 1
@@ -103,6 +107,11 @@ spec:
             {{- end }}
             {{- if .root.Values.certificates }}
             - { name: ISOTHERM_CERTS, value: /certs }
+            {{- end }}
+            {{- if $sized }}
+            # A node cannot see its request, and Kubernetes first evicts the pods that use more than theirs.
+            - name: ISOTHERM_MEMORY_BYTES
+              valueFrom: { resourceFieldRef: { resource: requests.memory, divisor: "1" } }
             {{- end }}
             {{- if .settings.zoneLabel }}
             - name: ZONE
