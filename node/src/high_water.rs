@@ -4,6 +4,7 @@
 use crate::NodeError;
 use crate::log_check::{numbers, record};
 use isotherm_storage::{DataDir, LogEngine, RocksLog};
+use isotherm_types::limits::TIMESTAMP_WINDOW;
 use isotherm_types::{HighWater, Incarnation, NodeId, RangeId, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -48,6 +49,13 @@ impl HighWaterRecord {
     pub fn with_received(&self) -> HighWater {
         let timestamp = Timestamp(self.1.load(Ordering::SeqCst));
         self.get().join(HighWater { timestamp, ..HighWater::default() })
+    }
+
+    /// A Unix time that the oracle has reached. The mark is the end of its window, which lies ahead.
+    pub fn reached_ms(&self) -> u64 {
+        let window_ms = TIMESTAMP_WINDOW.as_secs() * 1000;
+        let allocated_ms = self.get().timestamp.physical_ms().saturating_sub(window_ms);
+        allocated_ms.max(Timestamp(self.1.load(Ordering::SeqCst)).physical_ms())
     }
 
     pub fn raise(&self, to: HighWater) {

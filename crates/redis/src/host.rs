@@ -14,6 +14,9 @@ pub trait Host: Send + Sync + 'static {
     /// The version that the cluster uses, as far as this node knows.
     fn cluster_version(&self) -> ClusterVersion;
 
+    /// A Unix time in milliseconds that the timestamps of the cluster have reached; usually a few seconds old.
+    fn cluster_time_ms(&self) -> u64;
+
     /// The current settings.
     fn settings(&self) -> Arc<RedisSettings>;
 

@@ -35,6 +35,10 @@ pub const BULK_OPS_MAX: usize = 10_000;
 pub const BULK_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Longest time to live, in milliseconds: 100 years. The shortest is 1.
 pub const TTL_MS_MAX: u64 = 36_525 * 24 * 60 * 60 * 1000;
+/// Largest difference at which two clocks, or a clock and the timestamps, count as equal.
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
+/// How far ahead of its time the oracle allocates timestamps.
+pub const TIMESTAMP_WINDOW: Duration = Duration::from_secs(3);
 /// Most keys in one page of a scan.
 pub const SCAN_PAGE_KEYS_MAX: u32 = 10_000;
 /// Most bytes of keys and values in one page of a scan.

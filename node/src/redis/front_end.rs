@@ -1,6 +1,7 @@
 //! The Redis server of this node, which exists only once the settings of the cluster are known.
 
 use super::host::{Learned, NodeHost};
+use crate::high_water::HighWaterRecord;
 use isotherm_client::Client;
 use isotherm_gateway::{Gateway, RequestMemory};
 use isotherm_redis::RedisServer;
@@ -18,6 +19,7 @@ pub struct FrontEnd {
     pub(super) identity: Identity,
     client: Client,
     peers: Peers,
+    high_water: HighWaterRecord,
     memory: RequestMemory,
     stream_idle: Duration,
     /// Not stored on disk: the prefixes may change while the node is down, and old ones lead to the wrong rows.
@@ -32,11 +34,12 @@ impl FrontEnd {
         identity: Identity,
         client: Client,
         peers: Peers,
+        high_water: HighWaterRecord,
         memory: RequestMemory,
         stream_idle: Duration,
     ) -> Arc<Self> {
         let (learned, server) = (SetOnce::new(), OnceLock::new());
-        Arc::new(Self { identity, client, peers, memory, stream_idle, learned, server })
+        Arc::new(Self { identity, client, peers, high_water, memory, stream_idle, learned, server })
     }
 
     /// Applies the response to a heartbeat. Prefixes that this version cannot parse are ignored.
@@ -70,6 +73,7 @@ impl FrontEnd {
                 self.identity,
                 self.client.clone(),
                 self.peers.clone(),
+                self.high_water.clone(),
                 learned.clone(),
             );
             let gateway = Gateway::new(self.client.clone(), self.stream_idle);

@@ -1,5 +1,6 @@
 //! What the Redis front end gets from this node: settings, leaders, and calls to other nodes.
 
+use crate::high_water::HighWaterRecord;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_client::Client;
@@ -32,6 +33,7 @@ pub struct NodeHost {
     identity: Identity,
     client: Client,
     peers: Peers,
+    high_water: HighWaterRecord,
     learned: Arc<RwLock<Learned>>,
     /// By address.
     channels: Mutex<BTreeMap<String, Channel>>,
@@ -43,12 +45,14 @@ impl NodeHost {
         identity: Identity,
         client: Client,
         peers: Peers,
+        high_water: HighWaterRecord,
         learned: Arc<RwLock<Learned>>,
     ) -> Self {
         Self {
             identity,
             client,
             peers,
+            high_water,
             learned,
             channels: Mutex::default(),
             probed_at: Mutex::new(Instant::now()),
@@ -89,6 +93,10 @@ impl Host for NodeHost {
 
     fn cluster_version(&self) -> ClusterVersion {
         self.learned.read().version
+    }
+
+    fn cluster_time_ms(&self) -> u64 {
+        self.high_water.reached_ms()
     }
 
     fn settings(&self) -> Arc<RedisSettings> {

@@ -111,8 +111,14 @@ impl Services {
         let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
         let routes = routes.add_service(SurvivorRpc::server(&range_rpc, exclusions));
         let redis_client = connect_client(process, start, &range_rpc, isotherm_redis::TIMEOUT)?;
-        let redis =
-            FrontEnd::new(identity, redis_client, peers.clone(), memory.clone(), stream_idle);
+        let redis = FrontEnd::new(
+            identity,
+            redis_client,
+            peers.clone(),
+            registrar.high_water.clone(),
+            memory.clone(),
+            stream_idle,
+        );
         let routes = routes.add_service(crate::redis::service(redis.clone()));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
         Ok((

@@ -2,6 +2,7 @@
 
 use super::error::error_reply;
 use super::limits::{KEYS_MAX, check_size};
+use crate::host::Host;
 use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_gateway::request::{Access, Get, KeyUse, Now};
@@ -9,6 +10,7 @@ use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_transport::Principal;
 use isotherm_types::limits::KEY_BYTES_MAX;
 use isotherm_types::{Key, Timestamp};
+use std::sync::Arc;
 
 /// The checked right to use one row.
 pub(super) type Permit = Authorized<KeyUse>;
@@ -17,6 +19,7 @@ pub(super) type Permit = Authorized<KeyUse>;
 #[derive(Clone)]
 pub struct Database {
     pub gateway: Gateway,
+    pub host: Arc<dyn Host>,
     pub sender: Principal,
     /// The argument of `SELECT`.
     pub number: u8,

@@ -3,6 +3,7 @@
 //! | module | what |
 //! |---|---|
 //! | `limits`, `error` | bounds, and replies for failures |
+//! | `unix_time` | deadlines that have passed only for the cluster |
 //! | `database`, `plan` | from the keys of a command to rows that its sender may use |
 //! | `read` | one row, or several at a snapshot |
 //! | `watch` | rows that must not change |
@@ -17,6 +18,7 @@ mod error;
 mod limits;
 mod plan;
 mod read;
+mod unix_time;
 mod watch;
 mod write;
 

@@ -4,6 +4,7 @@
 use super::database::{Database, Permit};
 use super::error::error_reply;
 use super::limits::KEY_OVERHEAD_BYTES;
+use super::unix_time::check_deadline;
 use crate::command::{Data, Shape};
 use crate::resp::Reply;
 use bytes::Bytes;
@@ -74,6 +75,7 @@ impl Ops {
         shape: Shape,
     ) -> Result<Self, Reply> {
         let permits = database.permits(uses_of_ops(database, &ops)?)?;
+        ops.iter().try_for_each(|(_, op)| check_deadline(&*database.host, op))?;
         let bytes = permits.iter().map(|permit| permit.key().len() + KEY_OVERHEAD_BYTES);
         let memory = (ops.len() > FEW_KEYS)
             .then(|| database.gateway.try_reserve(bytes.sum()))

@@ -88,7 +88,8 @@ impl Scripts {
         let response = match decode::<Request, Messages>(&body) {
             Ok(Request::Run { sender, number, prefix, call }) if self.check_enabled().is_ok() => {
                 let sender = sender.map(Sender::into_principal).unwrap_or_default();
-                let database = Database { gateway: self.gateway.clone(), sender, number, prefix };
+                let (gateway, host) = (self.gateway.clone(), self.host.clone());
+                let database = Database { gateway, host, sender, number, prefix };
                 Response::Done(self.groups.run(database, call).await)
             }
             _ => Response::Declined,

@@ -58,7 +58,8 @@ impl Client {
             ));
         }
         let prefix = self.shared.host.settings().prefix(number);
-        Ok(Database { gateway: self.shared.gateway.clone(), sender, number, prefix })
+        let (gateway, host) = (self.shared.gateway.clone(), self.shared.host.clone());
+        Ok(Database { gateway, host, sender, number, prefix })
     }
 
     /// Runs a command, apart from its effect on `MULTI` and `WATCH`.
