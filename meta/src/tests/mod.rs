@@ -19,4 +19,5 @@ mod registration;
 mod scheduling;
 mod settings;
 mod status;
+mod streams;
 mod test_member;

@@ -13,6 +13,7 @@ use serde::Serialize;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
+use tokio::sync::oneshot;
 
 /// Whether this instance takes part in elections.
 ///
@@ -149,7 +150,10 @@ pub async fn serve_stream<S>(
             }
         });
     let requests = requests.inspect(move |request| long_lease.renew(&request.vote));
-    let responses = raft.stream_append(requests);
+    // openraft reads the requests in a task of its own, which notices the end of this future only at the next request.
+    // Until then it would keep the stream and the instance.
+    let (_serving, ended) = oneshot::channel::<()>();
+    let responses = raft.stream_append(requests.take_until(ended));
     pin_mut!(responses);
     while let Some(Ok(response)) = responses.next().await {
         taken();
