@@ -4,7 +4,8 @@
 //! downtime; the operator can.
 
 use crate::setting_value::{duration_or_off, time};
-use isotherm_types::Expiry;
+use crate::state::MetaState;
+use isotherm_types::{Expiry, NodeId};
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -34,11 +35,18 @@ pub struct ClockGuard {
     lead_max: Option<Duration>,
     /// Since the Unix epoch.
     confirmed: Option<Duration>,
+    /// How far the wall clock was ahead of the timestamps while the cluster ran.
+    known_lead: Duration,
 }
 
 impl ClockGuard {
+    /// The guard for the clock of `member`.
+    pub fn of(state: &MetaState, member: NodeId) -> Self {
+        Self::new(state.settings(), state.clock_leads().of(member))
+    }
+
     /// The guard of a cluster with these changed settings.
-    pub fn of(settings: &BTreeMap<String, String>) -> Self {
+    pub(super) fn new(settings: &BTreeMap<String, String>, known_lead: Duration) -> Self {
         let get = |name: &str| settings.get(name).map_or("", String::as_str);
         if get(Expiry::IN_USE_SETTING) != "true" {
             return Self::default();
@@ -49,7 +57,19 @@ impl ClockGuard {
         Self {
             lead_max: lead_max.ok().flatten(),
             confirmed: confirmed.and_then(|time| time.duration_since(UNIX_EPOCH).ok()),
+            known_lead,
         }
+    }
+
+    /// The time that timestamps would have now if they had kept their distance to the wall clock. A jump beyond it
+    /// would shorten the TTLs that were given at that distance.
+    pub fn without_known_lead(&self, wall_us: u64) -> u64 {
+        wall_us.saturating_sub(u64::try_from(self.known_lead.as_micros()).unwrap_or(u64::MAX))
+    }
+
+    /// Whether a wall clock is neither far ahead of the timestamps nor far behind them.
+    pub fn is_near(&self, physical_us: u64, wall_us: u64) -> bool {
+        self.lead_max.is_none_or(|max| Duration::from_micros(physical_us.abs_diff(wall_us)) <= max)
     }
 
     /// Compares the wall clock with the time of the timestamps.

@@ -75,7 +75,11 @@ async fn lead(shared: &Shared, term: u64, led_term: &mut Option<u64>) {
     }
     let (founded, window, guard) = {
         let meta_state = shared.group.state().read();
-        (meta_state.cluster().is_some(), meta_state.window(), ClockGuard::of(meta_state.settings()))
+        (
+            meta_state.cluster().is_some(),
+            meta_state.window(),
+            ClockGuard::of(&meta_state, shared.me),
+        )
     };
     if !founded {
         return;

@@ -7,7 +7,7 @@ use super::physical_clock::wall_us;
 use super::refusal::Refusal;
 use super::rounds::{self, Request};
 use super::shared::Shared;
-use crate::state::MetaState;
+use crate::state::{LeaderId, MetaState};
 use isotherm_raft::Group;
 use isotherm_task::until;
 use isotherm_types::{FaultSet, NodeId, Timestamp};
@@ -80,10 +80,18 @@ impl Oracle {
 
     /// Sets the clock to `to` at least, so that timestamps above it advance with the time.
     pub fn skip_to(&self, to: Timestamp) {
-        let guard = ClockGuard::of(self.shared.group.state().read().settings());
+        let guard = ClockGuard::of(&self.shared.group.state().read(), self.shared.me);
         let mut issuer = self.shared.issuer.lock();
         issuer.clock.guard = guard;
         issuer.clock.restart(to.physical_ms(), Instant::now(), wall_us());
+    }
+
+    /// The physical time of the timestamps, if this member issues them in `term`.
+    pub fn time_ms(&self, term: u64) -> Option<u64> {
+        let window = self.shared.group.state().read().window();
+        let clock = &mut self.shared.issuer.lock().clock;
+        let is_own = window.leader_id == LeaderId { term, member: self.shared.me };
+        (is_own && !clock.is_waiting()).then(|| clock.advance(Instant::now(), wall_us()))
     }
 
     /// Fails while timestamps wait for the operator.

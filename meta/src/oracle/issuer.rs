@@ -1,8 +1,9 @@
 //! Issues timestamps from the window of the leader.
 
-use super::physical_clock::{PhysicalClock, WINDOW};
+use super::physical_clock::PhysicalClock;
 use crate::state::{Command, LeaderId, Window};
 use isotherm_types::Timestamp;
+use isotherm_types::limits::TIMESTAMP_WINDOW;
 use std::time::Instant;
 
 /// Minimum size of a new window, 100 ms of timestamps: for a leader whose clock is behind the last window.
@@ -81,13 +82,13 @@ impl Issuer {
             let used = self.next.max(window.low).get();
             by_time.max(Timestamp(used.saturating_add(WINDOW_COUNT_MIN / 2)))
         };
-        if window.leader_id == leader_id && window.high >= end(WINDOW.as_millis() / 2) {
+        if window.leader_id == leader_id && window.high >= end(TIMESTAMP_WINDOW.as_millis() / 2) {
             return None;
         }
         let member = leader_id.member;
         Some(Command::ExtendTimestamps {
             member,
-            to: end(WINDOW.as_millis()),
+            to: end(TIMESTAMP_WINDOW.as_millis()),
             by: WINDOW_COUNT_MIN,
         })
     }

@@ -1,14 +1,11 @@
 //! The clock of the physical part of timestamps.
 
 use super::clock_guard::{ClockGuard, Doubt, Verdict};
+use isotherm_types::limits::{CLOCK_SKEW_MAX, TIMESTAMP_WINDOW};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Largest jump to catch up with the wall clock when the whole group starts after it was down.
 const COLD_STEP_MAX: Duration = Duration::from_secs(30 * 86_400);
-/// A larger difference to the wall clock is reported to the operator.
-const SKEW_MAX: Duration = Duration::from_secs(10);
-/// How far ahead of the clock a window ends when it is allocated.
-pub const WINDOW: Duration = Duration::from_secs(3);
 
 /// The physical time of the oracle, in microseconds since the Unix epoch.
 ///
@@ -20,7 +17,8 @@ pub const WINDOW: Duration = Duration::from_secs(3);
 /// tells how much time has passed. A member that is elected before it has seen a new window cannot rule that out.
 ///
 /// Where rows can expire, a wall clock that the [`ClockGuard`] doubts is not followed at all: a running clock keeps its
-/// rate, and at a cold start the clock waits. Both jump when the operator confirms the wall clock.
+/// rate, and at a cold start the clock waits. Both jump when the operator confirms the wall clock. And a cold start
+/// jumps only by the downtime, not by the lead that the wall clock had before.
 #[derive(Debug)]
 pub struct PhysicalClock {
     physical_us: u64,
@@ -66,7 +64,7 @@ impl PhysicalClock {
         if high_ms > self.seen_high_ms {
             self.seen_high_ms = high_ms;
             // When it was allocated, the window ended three seconds ahead of the clock.
-            self.physical_us = (high_ms * 1000).saturating_sub(micros(WINDOW));
+            self.physical_us = (high_ms * 1000).saturating_sub(micros(TIMESTAMP_WINDOW));
             self.updated = now;
         }
     }
@@ -77,10 +75,11 @@ impl PhysicalClock {
         if self.is_cold {
             self.is_cold = false;
             let step = if high_ms == 0 { u64::MAX } else { micros(COLD_STEP_MAX) };
+            let target_us = self.guard.without_known_lead(wall_us);
             self.is_waiting =
-                high_ms > 0 && self.guard.judge(high_us, wall_us) != Verdict::Plausible;
+                high_ms > 0 && self.guard.judge(high_us, target_us) != Verdict::Plausible;
             let step = if self.is_waiting { 0 } else { step };
-            self.physical_us = wall_us.clamp(high_us, high_us.saturating_add(step));
+            self.physical_us = target_us.clamp(high_us, high_us.saturating_add(step));
             self.updated = now;
         }
         self.advance(now, wall_us);
@@ -106,7 +105,8 @@ impl PhysicalClock {
             Verdict::Doubtful => expected,
             Verdict::Confirmed => wall_us,
             Verdict::Plausible if self.is_waiting => {
-                wall_us.clamp(expected, expected.saturating_add(micros(COLD_STEP_MAX)))
+                let target_us = self.guard.without_known_lead(wall_us);
+                target_us.clamp(expected, expected.saturating_add(micros(COLD_STEP_MAX)))
             }
             Verdict::Plausible if wall_us >= expected => expected + elapsed.min(wall_us - expected),
             Verdict::Plausible => expected - (elapsed / 2).min(expected - wall_us),
@@ -130,11 +130,11 @@ impl PhysicalClock {
         })
     }
 
-    /// Difference to the wall clock in seconds, if it is above [`SKEW_MAX`]. Negative: behind the wall
+    /// Difference to the wall clock in seconds, if it is above [`CLOCK_SKEW_MAX`]. Negative: behind the wall
     /// clock.
     pub fn skew_secs(&self) -> Option<i64> {
         let skew = self.physical_us.abs_diff(self.wall_us);
-        if self.wall_us == 0 || skew <= micros(SKEW_MAX) {
+        if self.wall_us == 0 || skew <= micros(CLOCK_SKEW_MAX) {
             return None;
         }
         let secs = i64::try_from(skew / 1_000_000).unwrap_or(i64::MAX);
@@ -227,9 +227,32 @@ mod tests {
     const DAY_MS: u64 = 86_400_000;
 
     fn guard(confirmed_ms: u64) -> ClockGuard {
+        guard_with_lead(confirmed_ms, 0)
+    }
+
+    fn guard_with_lead(confirmed_ms: u64, lead_ms: u64) -> ClockGuard {
         let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + ms(confirmed_ms)).to_string();
         let settings = [("expiry.in_use", "true"), ("expiry.confirmed_time", time.as_str())];
-        ClockGuard::of(&settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        ClockGuard::new(&settings.into(), ms(lead_ms))
+    }
+
+    #[test]
+    fn cold_start_jumps_by_the_downtime_and_not_by_a_known_lead() {
+        let (now, hour) = (Instant::now(), 3_600_000);
+        for (lead_ms, ahead_ms, jump_ms, waits) in [
+            (2 * hour, 2 * hour, 0, false),
+            (2 * hour, 5 * hour, 3 * hour, false),
+            (2 * hour, hour, 0, false),
+            (3 * DAY_MS, 3 * DAY_MS + hour, hour, false),
+            (2 * hour, 3 * DAY_MS, 0, true),
+        ] {
+            let mut clock = PhysicalClock::new(now);
+            clock.guard = guard_with_lead(0, lead_ms);
+            clock.take_over(NOON_MS, now, us(NOON_MS + ahead_ms));
+            let jump = clock.advance(now, us(NOON_MS + ahead_ms)) - NOON_MS;
+            assert_eq!((jump, clock.is_waiting()), (jump_ms, waits), "{lead_ms} {ahead_ms}");
+        }
     }
 
     #[test]

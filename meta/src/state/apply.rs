@@ -123,6 +123,10 @@ impl MetaState {
             Command::Merge(command) => self.operations.apply_merge(command, &self.ranges),
             Command::RaiseVersion { to, starts } => self.raise_version(to, starts),
             Command::NoteLogPositions { positions } => self.nodes.note_log_positions(positions),
+            Command::NoteClockLeads(leads) => {
+                self.clock_leads = leads;
+                Reply::Done
+            }
             Command::SkipTo(marks) => self.skip_to(marks),
             Command::AdoptNode { node, record } => self.nodes.adopt(node, record),
             Command::MarkAutomatic { ranges } => self.mark_automatic(ranges),

@@ -1,6 +1,7 @@
 //! Changes of the replicated state.
 
 use super::catalog::CatalogCommand;
+use super::clock_leads::ClockLeads;
 use super::members::MemberTable;
 use super::merges::MergeCommand;
 use super::moves::MoveCommand;
@@ -106,6 +107,8 @@ pub enum Command {
     SetMembers(MemberTable),
     /// Changes the recovery of ranges.
     Recovery(RecoveryCommand),
+    /// Replaces the leads of the members' clocks.
+    NoteClockLeads(ClockLeads),
 }
 
 impl Command {
@@ -117,6 +120,7 @@ impl Command {
             Self::RaiseVersion { to, .. } => ClusterVersion::BOUNDED_WRITES.max(*to),
             Self::SetMembers(_) => ClusterVersion::MEMBER_CHANGES,
             Self::Recovery(_) => ClusterVersion::RANGE_RECOVERY,
+            Self::NoteClockLeads(_) => ClusterVersion::CONTAINMENT,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
             Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,

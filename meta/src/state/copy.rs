@@ -41,6 +41,7 @@ impl MetaState {
             nodes: self.nodes.clone(),
             last_range_id: self.last_range_id,
             window: self.window,
+            clock_leads: self.clock_leads.clone(),
             settings: self.settings.clone(),
             safe_point: self.safe_point,
             version: self.version,

@@ -30,6 +30,7 @@ fn damaged_command_is_refused_or_applied() {
             is_given: true,
         }),
         Command::Catalog(CatalogCommand::DropUser { user: "shop".into() }),
+        Command::NoteClockLeads(super::ClockLeads([(NodeId(1), 7200)].into())),
         Command::RaiseSafePoint { to: Timestamp(9) },
         Command::RaiseVersion { to: ClusterVersion::CURRENT, starts: 3 },
     ];

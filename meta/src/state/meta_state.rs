@@ -1,6 +1,7 @@
 //! The replicated state.
 
 use super::catalog::{Catalog, Kind};
+use super::clock_leads::ClockLeads;
 use super::command::Founding;
 use super::ledger::Ledger;
 use super::members::MemberTable;
@@ -41,6 +42,7 @@ pub struct MetaState {
     pub(super) nodes: Nodes,
     pub(super) last_range_id: u64,
     pub(super) window: Window,
+    pub(super) clock_leads: ClockLeads,
     pub(super) settings: BTreeMap<String, String>,
     pub(super) catalog: Catalog,
     pub(super) operations: Operations,
@@ -66,6 +68,7 @@ impl Default for MetaState {
             nodes: Nodes::default(),
             last_range_id: 0,
             window: Window::default(),
+            clock_leads: ClockLeads::default(),
             settings: BTreeMap::new(),
             catalog: Catalog::default(),
             operations: Operations::default(),
@@ -201,6 +204,11 @@ impl MetaState {
     /// The last window of timestamps, and its leader.
     pub fn window(&self) -> Window {
         self.window
+    }
+
+    /// How far the clocks of the members were last known to be ahead of the timestamps.
+    pub fn clock_leads(&self) -> &ClockLeads {
+        &self.clock_leads
     }
 
     /// The oldest timestamp that can be read: versions that were replaced before it may be removed.

@@ -7,6 +7,7 @@ mod apply;
 mod catalog;
 #[cfg(test)]
 mod catalog_tests;
+mod clock_leads;
 mod command;
 mod copy;
 #[cfg(test)]
@@ -34,6 +35,7 @@ mod tests;
 mod window;
 
 pub use catalog::{Catalog, CatalogCommand, Kind, StoredGrant};
+pub use clock_leads::ClockLeads;
 pub use command::{Command, Founding};
 pub use copy::NextGeneration;
 pub use ledger::Ledger;

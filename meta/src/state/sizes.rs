@@ -5,7 +5,7 @@
 
 use super::command::Command;
 use super::reply::Reply;
-use super::snapshot::{V1, V2, V3, V4, V5, V6, V7};
+use super::snapshot::{V1, V2, V3, V4, V5, V6, V7, V8};
 use crate::load_history::LoadHistory;
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, STATE_BYTES_MAX};
@@ -89,7 +89,9 @@ isotherm_codec::records! {
     V6 = SIXTH => usize::MAX,
         "`V5` and a position per node";
     V7 = WHOLE + U64 => usize::MAX,
-        "`V6`, an id per range and the catalog (`state/catalog/change.rs`): the whole state, inside of `Saved`";
+        "`V6`, an id per range and the catalog (`state/catalog/change.rs`)";
+    V8 = WHOLE + U64 + list_bytes(MEMBERS_MAX, 2 * U64) => usize::MAX,
+        "`V7` and a number per member: the whole state, inside of `Saved`";
     LoadHistory = VERSION + LoadHistory::BYTES_MAX,
         "1,116 columns of 192 spans and 1,000 events (`load_history/`)";
 }

@@ -3,6 +3,7 @@
 //! is finalized.
 
 use super::catalog::{Catalog, Entry};
+use super::clock_leads::ClockLeads;
 use super::command::Founding;
 use super::ledger::Ledger;
 use super::members::MemberTable;
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The newest layout.
-const FORMAT: u8 = 7;
+const FORMAT: u8 = 8;
 
 /// Layout 1.
 #[derive(Serialize, Deserialize)]
@@ -86,6 +87,13 @@ pub(super) struct V7 {
     recoveries: Recoveries,
 }
 
+/// Layout 8, from [`ClusterVersion::CONTAINMENT`] on: adds the leads of the members' clocks.
+#[derive(Serialize, Deserialize)]
+pub(super) struct V8 {
+    base: V7,
+    clock_leads: ClockLeads,
+}
+
 impl From<V5> for V6 {
     fn from(base: V5) -> Self {
         Self { base, log_positions: BTreeMap::new() }
@@ -134,36 +142,30 @@ impl MetaState {
         let base = V2 { base, moves: self.operations.moves.clone(), safe_point: self.safe_point };
         let base = V3 { base, intents: self.nodes.intents.clone() };
         let base = V4 { base, merges: self.operations.merges.clone() };
-        let (format, state) = if self.version == ClusterVersion::FIRST {
-            (4, codec::encode(&base))
-        } else {
-            let base = V5 { base, version: self.version };
-            if self.version < ClusterVersion::NODE_LOGS {
-                (5, codec::encode(&base))
-            } else {
-                let log_positions = self.nodes.log_positions.clone();
-                let base = V6 { base, log_positions };
-                if self.has_catalog() {
-                    let (catalog, automatic) =
-                        (self.catalog.entries().clone(), self.automatic.clone());
-                    let (members, recoveries) = (self.members.clone(), self.recoveries.clone());
-                    (
-                        FORMAT,
-                        codec::encode(&V7 {
-                            base,
-                            revision: self.revision,
-                            catalog,
-                            automatic,
-                            members,
-                            recoveries,
-                        }),
-                    )
-                } else {
-                    (6, codec::encode(&base))
-                }
-            }
+        let layout = |format: u8, state: Vec<u8>| [vec![format], state].concat();
+        if self.version == ClusterVersion::FIRST {
+            return layout(4, codec::encode(&base));
+        }
+        let base = V5 { base, version: self.version };
+        if self.version < ClusterVersion::NODE_LOGS {
+            return layout(5, codec::encode(&base));
+        }
+        let base = V6 { base, log_positions: self.nodes.log_positions.clone() };
+        if !self.has_catalog() {
+            return layout(6, codec::encode(&base));
+        }
+        let base = V7 {
+            base,
+            revision: self.revision,
+            catalog: self.catalog.entries().clone(),
+            automatic: self.automatic.clone(),
+            members: self.members.clone(),
+            recoveries: self.recoveries.clone(),
         };
-        [vec![format], state].concat()
+        if self.version < ClusterVersion::CONTAINMENT {
+            return layout(7, codec::encode(&base));
+        }
+        layout(FORMAT, codec::encode(&V8 { base, clock_leads: self.clock_leads.clone() }))
     }
 
     pub(super) fn from_snapshot(bytes: &[u8]) -> Result<Self, String> {
@@ -173,6 +175,7 @@ impl MetaState {
         let mut automatic = BTreeSet::new();
         let mut recoveries = Recoveries::default();
         let mut revision = 0;
+        let mut clock_leads = ClockLeads::default();
         let state: V6 = match *format {
             1 => {
                 let first = codec::decode::<V1, _>(rest).map_err(|e| e.to_string())?;
@@ -189,9 +192,16 @@ impl MetaState {
             4 => V5::from(codec::decode::<V4, _>(rest).map_err(|e| e.to_string())?).into(),
             5 => codec::decode::<V5, _>(rest).map_err(|e| e.to_string())?.into(),
             6 => codec::decode::<V6, _>(rest).map_err(|e| e.to_string())?,
-            FORMAT => {
-                let seventh = codec::decode::<V7, _>(rest).map_err(|e| e.to_string())?;
-                if seventh.base.base.version < ClusterVersion::CATALOG {
+            7 | FORMAT => {
+                let (seventh, since) = if *format == FORMAT {
+                    let eighth = codec::decode::<V8, _>(rest).map_err(|e| e.to_string())?;
+                    clock_leads = eighth.clock_leads;
+                    (eighth.base, ClusterVersion::CONTAINMENT)
+                } else {
+                    let seventh = codec::decode::<V7, _>(rest).map_err(|e| e.to_string())?;
+                    (seventh, ClusterVersion::CATALOG)
+                };
+                if seventh.base.base.version < since {
                     return Err("the snapshot is newer than its cluster version".to_owned());
                 }
                 members = seventh.members;
@@ -235,6 +245,7 @@ impl MetaState {
             },
             last_range_id: state.last_range_id,
             window: state.window,
+            clock_leads,
             settings: state.settings,
             catalog,
             operations: Operations { moves, merges },
@@ -250,6 +261,15 @@ impl MetaState {
 mod tests {
     use super::*;
     use isotherm_types::Incarnation;
+
+    #[test]
+    fn leads_of_clocks_are_stored_and_copied_from_their_version_on() {
+        let released = MetaState { version: ClusterVersion::CATALOG, ..MetaState::default() };
+        assert_eq!(released.to_snapshot()[0], 7, "members with older software can read it");
+        let clock_leads = ClockLeads([(NodeId(1), 7200)].into());
+        let state = MetaState { version: ClusterVersion::CONTAINMENT, clock_leads, ..released };
+        assert_eq!(MetaState::from_snapshot(&state.to_copy()), Ok(state));
+    }
 
     #[test]
     fn snapshots_of_older_layouts_are_read() {
