@@ -10,6 +10,7 @@
 //! | `settings` | cluster settings: names, defaults, validation, values in use |
 //! | `member` | one member of the group: the agreed state, the leader, proposals |
 //! | `oracle` | the timestamp oracle: windows, physical clock, quorum rounds |
+//! | `clock_watch` | the wall clocks of all members |
 //! | `registry` | what nodes report to the leader; in memory only |
 //! | `membership` | changes of the members |
 //! | `history` | the safe point, and timestamps that are protected for long reads and backups |
@@ -33,6 +34,7 @@
 
 mod bootstrap;
 mod can_stop;
+mod clock_watch;
 mod config;
 mod error;
 mod history;

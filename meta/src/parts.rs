@@ -1,5 +1,6 @@
 //! The parts of one member, each with state of its own.
 
+use crate::clock_watch::ClockWatch;
 use crate::history::SafePoint;
 use crate::member::{DiskWatch, MemberClient, Meta, VoterWatch};
 use crate::node_logs::LogPositions;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 pub(crate) struct Parts {
     pub meta: Arc<Meta>,
     pub oracle: Oracle,
+    pub clocks: Arc<ClockWatch>,
     pub disk: Arc<DiskWatch>,
     pub members: Arc<dyn MemberClient>,
     pub voters: Arc<VoterWatch>,
@@ -58,6 +60,7 @@ impl Parts {
         let leaders = Arc::new(RangeLeaders::new(meta.clone(), registry.clone(), nodes));
         let operations = Arc::new(Driver::new(meta.clone(), leaders.clone()));
         let recorder = Arc::new(Recorder::new(meta.clone(), registry.clone(), history));
+        let clocks = Arc::new(ClockWatch::new(meta.clone(), oracle.clone(), members.clone()));
         Self {
             nodes: Arc::new(NodeDirectory::new(
                 meta.clone(),
@@ -78,9 +81,16 @@ impl Parts {
                 operations.clone(),
                 recorder.clone(),
             )),
-            problems: Arc::new(Problems::new(meta.clone(), oracle.clone(), disk.clone(), peers)),
+            problems: Arc::new(Problems::new(
+                meta.clone(),
+                oracle.clone(),
+                clocks.clone(),
+                disk.clone(),
+                peers,
+            )),
             meta,
             oracle,
+            clocks,
             disk,
             registry,
             log_positions,

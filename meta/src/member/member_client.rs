@@ -31,6 +31,8 @@ pub(crate) struct MemberReport {
     pub supports: ClusterVersion,
     /// Version of its software.
     pub software: String,
+    /// Its wall clock, as a Unix time. Only in the report of another member, unless that has older software.
+    pub clock_ms: Option<u64>,
 }
 
 impl MemberReport {

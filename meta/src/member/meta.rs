@@ -330,6 +330,7 @@ impl Meta {
             last_log_index: self.group.last_log_index(),
             supports: ClusterVersion::newest(),
             software: build_info().version.to_owned(),
+            clock_ms: None,
         }
     }
 }

@@ -259,6 +259,7 @@ mod tests {
             last_log_index: if cluster == 0 { 0 } else { by * 100 },
             supports: ClusterVersion::CURRENT,
             software: String::new(),
+            clock_ms: None,
         }
     }
 

@@ -165,6 +165,11 @@ impl Member {
         let reserve = config.disk_reserve_bytes;
         let watch = async move { disk.run(path, reserve, stop).await };
         tasks.spawn(until("disk watch", work.clone(), watch));
+        let (clocks, stop) = (self.parts.clocks.clone(), work.clone());
+        let watch = async move {
+            stop.run_until_cancelled(clocks.run()).await;
+        };
+        tasks.spawn(until("clock watch", work.clone(), watch));
         let (group, stop, limit) = (self.group.clone(), work.clone(), config.disk_stall_limit());
         let watch = async move {
             stop.run_until_cancelled(group.watch_disk(limit)).await;

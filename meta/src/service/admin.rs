@@ -41,6 +41,9 @@ impl Service {
             table: Some(report.table.into()),
             voters: report.voters.into_iter().map(NodeId::get).collect(),
             is_learning: report.is_learning,
+            clock_ms: Some(wall_us() / 1000),
+            waits_for_clock: report.leader == Some(report.member)
+                && self.parts.oracle.check_clock().is_err(),
         }
     }
 

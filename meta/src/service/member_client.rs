@@ -28,6 +28,7 @@ impl From<pb::MembersResponse> for MemberReport {
             table: response.table.unwrap_or_default().into(),
             voters: response.voters.into_iter().map(NodeId).collect(),
             is_learning: response.is_learning,
+            clock_ms: response.clock_ms,
         }
     }
 }

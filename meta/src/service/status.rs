@@ -62,6 +62,7 @@ impl Service {
         let states = view.node_states();
         let ranges = view.range_counts(&states);
         let progress = ReplicaProgress::of(&view.state);
+        let clocks = self.parts.clocks.now_ms().into_iter();
         Ok(pb::StatusResponse {
             error: None,
             cluster_id: view.state.cluster().map_or(0, ClusterId::get),
@@ -73,6 +74,7 @@ impl Service {
             ranges_total: ranges.total,
             ranges_unavailable: ranges.unavailable,
             ranges_under_replicated: ranges.under_replicated,
+            clocks: clocks.map(|(id, unix_ms)| pb::MemberClock { id: id.get(), unix_ms }).collect(),
             waits: wait_messages(&view),
             redundancy: Some(pb::Redundancy {
                 tolerated_node_failures: ranges.tolerated_failures,

@@ -360,6 +360,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Bytes(TEXT_BYTES_MAX),
         "meta/src/service/status.rs",
     ),
+    ("isotherm.internal.v1.StatusResponse.clocks", Items(MEMBERS_MAX), "meta/src/config.rs"),
     ("isotherm.internal.v1.StatusResponse.members", Items(MEMBERS_MAX), "meta/src/config.rs"),
     (
         "isotherm.internal.v1.StatusResponse.nodes",

@@ -9,7 +9,7 @@ use crate::group::applied::StateMachine;
 use crate::group::method::GroupMethod;
 use crate::group::state_machine::Instance;
 use crate::network::CampaignOrder;
-use isotherm_types::ReplicaId;
+use isotherm_types::{NodeId, ReplicaId};
 use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_millis(5);
@@ -18,12 +18,17 @@ impl<M: StateMachine> Group<M> {
     /// Transfers leadership to the voter with the longest log, if this member leads. Returns when it no
     /// longer leads, or after a timeout.
     pub async fn transfer_away(&self) {
+        self.transfer_to_any(|_| true).await;
+    }
+
+    /// As [`Self::transfer_away`], among the voters that `is_eligible` accepts.
+    pub async fn transfer_to_any(&self, is_eligible: impl Fn(NodeId) -> bool + Sync) {
         let Ok(instance) = self.running() else { return };
         let Some(leadership) = instance.leadership() else { return };
         let timeout = Duration::from_millis(self.timing.election_max_ms);
         let deadline = Instant::now() + timeout;
         let target = loop {
-            match self.closest(&instance) {
+            match self.closest(&instance, &is_eligible) {
                 Some((target, true)) => break target,
                 _ if Instant::now() >= deadline => return,
                 _ => tokio::time::sleep(POLL).await,
@@ -47,13 +52,17 @@ impl<M: StateMachine> Group<M> {
         self.lost_leadership(&instance, timeout * 2).await;
     }
 
-    /// The other voter with the longest log, and whether that log is complete.
-    fn closest(&self, instance: &Instance<M>) -> Option<(u64, bool)> {
+    /// The other eligible voter with the longest log, and whether that log is complete.
+    fn closest(
+        &self,
+        instance: &Instance<M>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Option<(u64, bool)> {
         let status = instance.status();
         status.replication()?;
         let index = |id: &u64| status.matched_index(ReplicaId(*id));
         let others = status.membership().voter_ids().filter(|id| *id != self.member.get());
-        let closest = others.max_by_key(index)?;
+        let closest = others.filter(|id| is_eligible(NodeId(*id))).max_by_key(index)?;
         Some((closest, index(&closest) >= status.last_log_index()))
     }
 
