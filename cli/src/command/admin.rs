@@ -6,12 +6,12 @@ use super::{checksum, client, hot, operation};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
-use isotherm_client::{Client, ClientError, RangeLocation, ReplicaCount};
+use isotherm_client::{Client, ClientError, ClusterHealth, RangeLocation, ReplicaCount};
 use isotherm_console::json as console;
 use isotherm_types::limits::SETTING_BYTES_MAX;
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId};
 use serde_json::{Map, Value, json};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// How long `range split` waits until the meta service lists the new ranges. Nodes report them with their
 /// next heartbeat.
@@ -55,6 +55,9 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
                 })
                 .collect();
             output::line(&format!("meta: {}", members.join(", ")))?;
+            if !health.clocks_ms.is_empty() {
+                output::line(&format!("clocks: {}", clocks(&health)))?;
+            }
             if let Some(redundancy) = redundancy {
                 let nodes = output::count(redundancy.tolerated_node_failures as usize, "node");
                 let members =
@@ -67,6 +70,20 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
         }
     }
     if healthy { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
+}
+
+/// The wall clock of each meta member.
+fn clocks(health: &ClusterHealth) -> String {
+    // The end of the year 9999, after which RFC 3339 has no times.
+    const SHOWN_MS_MAX: u64 = 253_402_300_799_000;
+    let shown = |id: NodeId| match health.clocks_ms.get(&id) {
+        Some(&ms) => {
+            let time = UNIX_EPOCH + Duration::from_millis(ms.min(SHOWN_MS_MAX));
+            format!("{} shows {}", id.get(), humantime::format_rfc3339_seconds(time))
+        }
+        None => format!("{} is unknown", id.get()),
+    };
+    health.status.meta_members.iter().map(|m| shown(m.id)).collect::<Vec<_>>().join(", ")
 }
 
 /// `None` if all `ranges` have the configured number of replicas.

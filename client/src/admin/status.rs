@@ -5,6 +5,7 @@ use super::{Admin, NodeStatus};
 use crate::ClientError;
 use isotherm_proto::internal as pb;
 use isotherm_types::{ClusterId, NodeId};
+use std::collections::BTreeMap;
 
 /// One member of the meta service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,6 +88,9 @@ pub struct ClusterHealth {
     pub replicas: Option<ReplicaCount>,
     /// Up to 16 ranges with unfinished transactions, the oldest first.
     pub waits: Vec<TransactionWaits>,
+    /// The wall clocks of the meta members, in milliseconds since the Unix epoch. A member is missing if it has not
+    /// responded lately, or if it or the leader runs a release that does not report clocks.
+    pub clocks_ms: BTreeMap<NodeId, u64>,
 }
 
 impl Admin<'_> {
@@ -121,6 +125,7 @@ impl Admin<'_> {
             members_not_voting: r.members_not_voting.into_iter().map(NodeId).collect(),
         });
         let waits = waits_of(status.waits);
+        let clocks_ms = status.clocks.iter().map(|c| (NodeId(c.id), c.unix_ms)).collect();
         let status = ClusterStatus {
             cluster_id: ClusterId(status.cluster_id),
             bootstrapped: status.bootstrapped,
@@ -132,6 +137,6 @@ impl Admin<'_> {
             ranges_unavailable: status.ranges_unavailable,
             ranges_under_replicated: status.ranges_under_replicated,
         };
-        Ok(ClusterHealth { status, redundancy, replicas, waits })
+        Ok(ClusterHealth { status, redundancy, replicas, waits, clocks_ms })
     }
 }

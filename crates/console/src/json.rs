@@ -31,7 +31,12 @@ pub fn status(health: &ClusterHealth) -> Value {
         "meta": {
             "leader": status.meta_leader.get(),
             "members": members
-                .map(|m| json!({"id": m.id.get(), "address": m.address, "votes": votes(m.id)}))
+                .map(|m| json!({
+                    "id": m.id.get(),
+                    "address": m.address,
+                    "votes": votes(m.id),
+                    "clock_ms": health.clocks_ms.get(&m.id),
+                }))
                 .collect::<Vec<_>>(),
         },
         "nodes": status.nodes.iter().map(node).collect::<Vec<_>>(),
