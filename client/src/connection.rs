@@ -23,7 +23,7 @@ use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
     OpenSessionRequest, RangeTimestampRequest, range_request, range_response,
 };
-use isotherm_transport::{Channel, MetaLink};
+use isotherm_transport::{Channel, DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::{NodeId, SessionId, Timestamp, limits};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -388,6 +388,9 @@ impl Connection {
         let mut all: Vec<_> = self.meta.trouble().into_iter().collect();
         if !all.is_empty() {
             all.push(WITHOUT_META.to_owned());
+        } else if self.meta.waits_for_clock() {
+            // Nodes cannot register meanwhile, so their silence says nothing about a quorum.
+            return vec![DOUBTFUL_CLOCK.to_owned()];
         }
         if !nodes.is_empty() {
             let each: Vec<_> = nodes.iter().map(|(node, why)| format!("{node}: {why}")).collect();

@@ -236,7 +236,10 @@ impl Heartbeat {
         self.peers.keep_only(&response.nodes.iter().map(|node| NodeId(node.id)).collect());
         self.apply_settings(&response.settings, catalog);
         self.store.set_cluster_version(version);
-        self.redis.learn(&response.settings, self.store.cluster_version());
+        // A new cluster gets its version with its first ranges. Until then it is starting, and not too old.
+        if response.seed_number > 0 {
+            self.redis.learn(&response.settings, self.store.cluster_version());
+        }
     }
 
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.

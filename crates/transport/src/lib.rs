@@ -59,7 +59,7 @@ pub use health::health_service;
 pub use incarnations::{Incarnations, exclusion_of};
 pub use isotherm_net::Listener;
 pub use isotherm_proto::internal::Header;
-pub use meta_link::{MetaClient, MetaLink, NameCluster, check_named_cluster};
+pub use meta_link::{DOUBTFUL_CLOCK, MetaClient, MetaLink, NameCluster, check_named_cluster};
 pub use options::PeersOptions;
 pub use peers::Peers;
 pub use principal::Principal;

@@ -45,6 +45,10 @@ const OTHERS_TIMEOUT: Duration = Duration::from_millis(150);
 /// caller may just not have needed the response.
 const UNANSWERED_AFTER: Duration = Duration::from_millis(300);
 
+/// Why there are no timestamps while the leader doubts its clock.
+pub const DOUBTFUL_CLOCK: &str =
+    "the meta service waits until its clock is corrected or confirmed: see `isotherm status`";
+
 /// A client of one member.
 pub type MetaClient = MetaServiceClient<InterceptedService<Channel, NameCluster>>;
 
@@ -76,6 +80,8 @@ struct State {
     is_searching: bool,
     /// Why the last request got no response. `None` if it got one.
     trouble: Option<String>,
+    /// What the leader said when it was last asked for the members.
+    waits_for_clock: bool,
     /// The seeds that have turned out to be nodes.
     node_seeds: Vec<String>,
 }
@@ -166,6 +172,11 @@ impl MetaLink {
         Some(format!("the meta service ({}) does not answer: {why}", self.seeds.join(", ")))
     }
 
+    /// Whether the leader issued no timestamps because of its clock, when it was last looked for. See [`DOUBTFUL_CLOCK`].
+    pub fn waits_for_clock(&self) -> bool {
+        self.state.lock().waits_for_clock
+    }
+
     /// Handles the error of a response. A member that does not lead names the leader, which is remembered.
     pub fn check(&self, error: Option<pb::Error>) -> Result<(), WireError> {
         let Some(error) = error else { return Ok(()) };
@@ -205,6 +216,7 @@ impl MetaLink {
                 deadline = deadline.min(Instant::now() + OTHERS_TIMEOUT);
             }
         }
+        self.state.lock().waits_for_clock = search.waits_for_clock();
         let Found { cluster, table, leader } =
             search.result().map_err(|error| self.with_advice(error))?;
         if !self.pin(cluster) {

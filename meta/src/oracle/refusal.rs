@@ -20,9 +20,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    pub(super) const DOUBTFUL_CLOCK: Self = Self::Unavailable(
-        "the meta service waits until its clock is corrected or confirmed: see `isotherm status`",
-    );
+    pub(super) const DOUBTFUL_CLOCK: Self = Self::Unavailable(isotherm_transport::DOUBTFUL_CLOCK);
 }
 
 impl From<GroupError> for Refusal {

@@ -4,6 +4,7 @@ use super::front_end::FrontEnd;
 use isotherm_net::{Accept, Connection, Connections, Listener, Protocol, Stream};
 use isotherm_task::until;
 use isotherm_telemetry::FileLimit;
+use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
@@ -19,9 +20,7 @@ const REFUSE_AFTER: Duration = Duration::from_secs(1);
 const LINGER: Duration = Duration::from_secs(5);
 /// Time for the running commands at a clean stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-const REFUSAL: &[u8] =
-    b"-ERR this node is starting and has no settings from the meta service yet; \
-    the command was not applied: use another node, or connect again later\r\n";
+const STARTING: &str = "this node is starting and has no settings from the meta service yet";
 
 /// The task that serves the port.
 pub struct Port {
@@ -31,9 +30,14 @@ pub struct Port {
 
 impl Port {
     /// Serves the clients of `listener` until `stop` or [`Self::drain`].
-    pub fn start(front_end: Arc<FrontEnd>, listener: Listener, stop: &CancellationToken) -> Self {
+    pub fn start(
+        front_end: Arc<FrontEnd>,
+        meta: Arc<MetaLink>,
+        listener: Listener,
+        stop: &CancellationToken,
+    ) -> Self {
         let stop = stop.child_token();
-        let served = serve(front_end, listener, stop.clone());
+        let served = serve(front_end, meta, listener, stop.clone());
         Self { task: tokio::spawn(until("Redis server", stop.clone(), served)), stop }
     }
 
@@ -45,13 +49,18 @@ impl Port {
     }
 }
 
-async fn serve(front_end: Arc<FrontEnd>, mut listener: Listener, stop: CancellationToken) {
+async fn serve(
+    front_end: Arc<FrontEnd>,
+    meta: Arc<MetaLink>,
+    mut listener: Listener,
+    stop: CancellationToken,
+) {
     let connections_max = FileLimit::now().redis_connections_max();
     let server = tokio::select! {
         biased;
         () = stop.cancelled() => return,
         server = front_end.wait_for_server() => server.clone(),
-        never = refuse_all(&mut listener, connections_max) => match never {},
+        never = refuse_all(&meta, &mut listener, connections_max) => match never {},
     };
     if let Ok(listen) = listener.local_addr() {
         tracing::info!(%listen, connections_max, "serving Redis clients");
@@ -68,17 +77,25 @@ impl Accept for Borrowed<'_> {
     }
 }
 
-async fn refuse_all(listener: &mut Listener, connections_max: usize) -> Infallible {
+async fn refuse_all(
+    meta: &MetaLink,
+    listener: &mut Listener,
+    connections_max: usize,
+) -> Infallible {
     tokio::time::sleep(REFUSE_AFTER).await;
     let mut connections = Connections::new(Borrowed(listener), connections_max, Protocol::Redis);
     loop {
         let (connection, _) = connections.next().await;
-        tokio::spawn(tokio::time::timeout(LINGER, refuse(connection)));
+        let why = if meta.waits_for_clock() { DOUBTFUL_CLOCK } else { STARTING };
+        tokio::spawn(tokio::time::timeout(LINGER, refuse(connection, why)));
     }
 }
 
-async fn refuse(mut connection: Connection) -> io::Result<u64> {
-    connection.write_all(REFUSAL).await?;
+async fn refuse(mut connection: Connection, why: &str) -> io::Result<u64> {
+    let refusal = format!(
+        "-ERR {why}; the command was not applied: use another node, or connect again later\r\n"
+    );
+    connection.write_all(refusal.as_bytes()).await?;
     connection.shutdown().await?;
     // Closing with unread requests would reset the connection, and the client could lose the reason.
     tokio::io::copy(&mut connection, &mut tokio::io::sink()).await

@@ -4,7 +4,7 @@ use crate::heartbeat::HeartbeatState;
 use futures::future::BoxFuture;
 use isotherm_rangestore::Store;
 use isotherm_telemetry::Health;
-use isotherm_transport::MetaLink;
+use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::NodeId;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -44,10 +44,14 @@ impl Health for NodeHealth {
         if self.state.draining.load(Ordering::Acquire) {
             return Err("stopping".to_owned());
         }
+        let is_connected = self.state.connected.load(Ordering::Acquire);
+        if !is_connected && self.meta.waits_for_clock() {
+            return Err(DOUBTFUL_CLOCK.to_owned());
+        }
         let Some(store) = self.store.get() else {
             return Err("starting: waiting for the meta service".to_owned());
         };
-        if !self.state.connected.load(Ordering::Acquire) {
+        if !is_connected {
             return Err("the meta service does not respond".to_owned());
         }
         if !self.state.complete.load(Ordering::Acquire) {

@@ -24,7 +24,9 @@ impl Registered {
     pub fn listen(self) -> Result<Listening, NodeError> {
         let (services, routes) = Services::new(&self.process, &self.start, &self.registrar)?;
         let stop = self.process.servers.clone();
-        let redis = self.redis.map(|listener| Port::start(services.redis.clone(), listener, &stop));
+        let redis = self.redis.map(|listener| {
+            Port::start(services.redis.clone(), self.process.meta.clone(), listener, &stop)
+        });
         let server = Server::start(self.grpc, services, routes, stop);
         let Self { registrar, start, process, .. } = self;
         Ok(Listening { server, redis, registrar, start, process })

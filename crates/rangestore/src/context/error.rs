@@ -32,7 +32,9 @@ pub enum RangeError {
         retry_after: Duration,
     },
     /// The timestamp oracle is known to be unavailable: requests that need a timestamp are refused.
-    #[error("the meta service gives no timestamps now: writes wait for it, try again later")]
+    #[error(
+        "the meta service gives no timestamps now: writes wait for it, try again later, or see `isotherm status`"
+    )]
     NoTimestamps,
     /// The request cannot wait any longer.
     #[error(transparent)]

@@ -52,6 +52,7 @@ impl MetaLink {
         let asked = timeout(MEMBERS_TIMEOUT, leader.members(MembersRequest {})).await;
         match asked {
             Ok(Ok(response)) if response.get_ref().cluster_id == self.cluster() => {
+                self.state.lock().waits_for_clock = response.get_ref().waits_for_clock;
                 self.set_members(table_of(response.get_ref()));
             }
             _ => self.forget_leader(),

@@ -84,6 +84,14 @@ impl<'a> Search<'a> {
         self.best().is_some_and(|best| leader_of(best).is_some() && is_certain(best))
     }
 
+    /// Whether the leader has responded that it waits for its clock.
+    pub fn waits_for_clock(&self) -> bool {
+        let Some(best) = self.best() else { return false };
+        let is_leader =
+            |r: &MembersResponse| r.cluster_id == best.cluster_id && r.answered_by == best.leader;
+        self.responses.iter().any(|(_, r)| is_leader(r) && r.waits_for_clock)
+    }
+
     pub fn result(&self) -> Result<Found, WireError> {
         let best = self.best().ok_or_else(|| self.error())?;
         Ok(Found {
