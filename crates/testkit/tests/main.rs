@@ -63,6 +63,7 @@ mod redis_port;
 mod redis_rights;
 mod redis_scripts;
 mod redis_spans;
+mod redis_start;
 mod redis_transactions;
 mod refusals;
 mod replica_count;

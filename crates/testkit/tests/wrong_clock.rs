@@ -1,14 +1,17 @@
-//! The meta service starts with a clock that is days ahead of its last timestamp.
+//! The clocks of meta members are hours or days away from the timestamps.
 
-use crate::common::client;
 use crate::common::operated::{Operated, PATIENCE};
 use crate::common::script::Script;
+use crate::common::{client, eventually};
 use isotherm_testkit::Member::{Meta, Node};
-use isotherm_testkit::{ClusterOptions, ProcessCluster, skip, unsupported};
-use std::time::Duration;
+use isotherm_testkit::redis::Reply;
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, skip, unsupported};
+use serde_json::Value;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const WEEKEND_SECONDS: i64 = 3 * 86_400;
 const CONFIRM: &str = "config set expiry.confirmed_time";
+const WAITS: &str = "waits until its clock is corrected or confirmed";
 
 /// A cluster that has run `write`. `None` if clocks cannot be changed here.
 async fn start(write: &str) -> Option<Operated> {
@@ -22,6 +25,7 @@ async fn start_with_members(meta_nodes: usize, write: &str) -> Option<Operated> 
         replicas: 1,
         ranges: 1,
         fake_clocks: true,
+        redis: true,
         ..ClusterOptions::default()
     };
     let mut cluster = match ProcessCluster::start(&options) {
@@ -39,10 +43,14 @@ async fn start_with_members(meta_nodes: usize, write: &str) -> Option<Operated> 
 }
 
 async fn launch_after_weekend(operator: &mut Operated) {
-    operator.cluster.clock_mut(Meta(0)).jump(WEEKEND_SECONDS).unwrap();
+    jump(operator, Meta(0), WEEKEND_SECONDS).await;
+    operator.launch(&[Meta(0)]);
+}
+
+async fn jump(operator: &mut Operated, member: Member, seconds: i64) {
+    operator.cluster.clock_mut(member).jump(seconds).unwrap();
     // A change of a clock takes effect after 50 ms.
     tokio::time::sleep(Duration::from_millis(100)).await;
-    operator.launch(&[Meta(0)]);
 }
 
 /// Waits for the problem, and returns the command that it names.
@@ -70,8 +78,14 @@ async fn rows_survive_a_start_with_a_wrong_clock_that_is_then_corrected() {
     assert_eq!(operator.run("config set expiry.in_use false").code, 5);
     operator.kill(&[Meta(0), Node(0)]);
     launch_after_weekend(&mut operator).await;
-    operator.launch(&[Node(0)]);
     advice(&operator);
+    let refused = operator.run("put b 1 --timeout 2s").err;
+    assert!(refused.contains(WAITS) && !refused.contains("quorum"), "{refused}");
+    operator.launch(&[Node(0)]);
+    let ready = format!("healthcheck {}", operator.cluster.process(Node(0)).http());
+    operator.until(&ready, |output| output.err.contains(WAITS));
+    let refused = operator.cluster.redis(Node(0)).await.run("SET b 1").await;
+    assert!(refused.is_error(WAITS), "{refused:?}");
     operator.until("status", |_| operator.log(Meta(0)).contains(CONFIRM));
     operator.cluster.clock_mut(Meta(0)).heal().unwrap();
     operator.eventually_ok("put b 1");
@@ -135,4 +149,85 @@ async fn start_followers_after_a_night(operator: &mut Operated) {
     tokio::time::sleep(Duration::from_millis(100)).await;
     operator.launch(&followers);
     operator.eventually_ok("put b 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_that_is_written_while_timestamps_lag_survives_a_restart() {
+    let Some(mut operator) = start("put a 1").await else { return };
+    jump(&mut operator, Meta(0), 2 * 3600).await;
+    operator.eventually_ok("put session 1 --ttl 1h");
+    // Meanwhile the leader reads its clock several times.
+    operator.ok("put timer 1 --ttl 8s");
+    operator.until("get timer", |output| output.code == 4);
+    operator.kill(&[Meta(0)]);
+    operator.launch(&[Meta(0)]);
+    operator.eventually_ok("put b 1");
+    operator.ok("get session");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unix_time_that_has_passed_only_for_the_cluster_deletes_nothing() {
+    let Some(mut operator) = start("config set redis.scripts true").await else { return };
+    operator.kill(&[Meta(0)]);
+    jump(&mut operator, Meta(0), 8 * 3600).await;
+    operator.launch(&[Meta(0)]);
+    operator.eventually_ok("put redis/0/k kept");
+    operator.cluster.clock_mut(Meta(0)).heal().unwrap();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let soon = now + 3600;
+    eventually(PATIENCE, async || {
+        match operator.cluster.redis(Node(0)).await.run("EVAL return(1) 0").await {
+            Reply::Error(why) => Err(why),
+            _ => Ok(()),
+        }
+    })
+    .await;
+    let mut redis = operator.cluster.redis(Node(0)).await;
+    for lines in [
+        format!("SET k new EXAT {soon}"),
+        format!("EXPIREAT k {soon}"),
+        format!("GETEX k PXAT {soon}000"),
+        format!("MULTI;SET k new;PEXPIREAT k {soon}000;EXEC"),
+        format!("EVAL redis.call('SET','k','new')redis.call('EXPIREAT','k',{soon}) 1 k"),
+    ] {
+        let mut reply = Reply::Null;
+        for line in lines.split(';') {
+            reply = redis.run(line).await;
+        }
+        assert!(reply.is_error("would expire at once"), "{lines}: {reply:?}");
+        assert_eq!(redis.run("GET k").await.text(), "kept", "{lines}");
+    }
+    for (time, value) in [(now + 86_400, "kept"), (now - 1, "nil")] {
+        assert_eq!(redis.run(&format!("EXPIREAT k {time}")).await.text(), "1");
+        assert_eq!(redis.run("GET k").await.text(), value);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_that_doubts_its_clock_hands_over_and_status_shows_all_clocks() {
+    let Some(mut operator) = start_with_members(3, "put a 1 --ttl 1h").await else { return };
+    let members = [Meta(0), Meta(1), Meta(2)];
+    operator.kill(&members);
+    // The right clock comes last, so a member with a wrong one is elected.
+    for member in &members[..2] {
+        jump(&mut operator, *member, WEEKEND_SECONDS).await;
+    }
+    operator.launch(&members[..2]);
+    advice(&operator);
+    operator.launch(&[Meta(2)]);
+    operator.eventually_ok("put b 1");
+    operator.eventually_ok("get a");
+
+    let clocks =
+        |status: &Value| [0, 1, 2].map(|n| status["meta"]["members"][n]["clock_ms"].as_i64());
+    let status = operator
+        .status_when(|status| status["meta"]["leader"] == 3 && !clocks(status).contains(&None));
+    let [first, second, right] = clocks(&status).map(Option::unwrap);
+    for wrong in [first, second] {
+        assert!(((wrong - right) / 1000 - WEEKEND_SECONDS).abs() < 60, "{status}");
+    }
+    operator.until("status -o table", |output| {
+        output.out.matches(" shows 2").count() == 3
+            && output.out.contains("ahead of that of member 3")
+    });
 }
