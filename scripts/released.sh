@@ -3,7 +3,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-commit=77d1d65
+commit=e7401da4
 dir=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/released/$commit
 
 mkdir -p "$dir"

@@ -1,6 +1,8 @@
 //! A cluster with certificates of its own, used through commands only: this process keeps its identity.
 
 use super::script::CommandOutput;
+use isotherm_net::Credentials;
+use isotherm_testkit::redis::RedisClient;
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
 use serde_json::Value;
 use std::fs;
@@ -25,7 +27,14 @@ pub struct Operator {
 
 impl Operator {
     /// Starts a cluster of `binary` with its data and certificates in `dir`, and returns its administrator.
-    pub fn start(
+    pub fn start(binary: PathBuf, dir: PathBuf, options: ClusterOptions) -> (Self, ProcessCluster) {
+        let (operator, cluster) = Self::launch(binary, dir, options);
+        operator.wait_ready(&cluster);
+        (operator, cluster)
+    }
+
+    /// As [`Self::start`], without waiting until the cluster serves.
+    pub fn launch(
         binary: PathBuf,
         dir: PathBuf,
         mut options: ClusterOptions,
@@ -45,9 +54,7 @@ impl Operator {
         }
         let cluster = ProcessCluster::start(&options).unwrap();
         operator.meta = cluster.meta_addresses().join(",");
-        let operator = operator.acting_as("root");
-        operator.wait_ready(&cluster);
-        (operator, cluster)
+        (operator.acting_as("root"), cluster)
     }
 
     /// The holder of the certificate or the token in the folder `certs`.
@@ -72,6 +79,13 @@ impl Operator {
             command.env("ISOTHERM_CERTS", certs).env("ISOTHERM_META", &self.meta);
         }
         command.env("ISOTHERM_TIMEOUT", "30s").output().unwrap().into()
+    }
+
+    /// A connection to the Redis port of the first node, with this certificate.
+    pub async fn redis(&self, cluster: &ProcessCluster) -> RedisClient {
+        let certs = self.dir.join(self.certs.as_ref().unwrap());
+        let credentials = Credentials::load(&certs, None).unwrap();
+        RedisClient::connect_as(cluster.redis_address(Member::Node(0)), &credentials).await.unwrap()
     }
 
     #[track_caller]

@@ -1,9 +1,8 @@
 //! The upgrade from the released binary, under load from its commands (`make test-upgrade`).
 
 use crate::common::eventually;
-use crate::common::operated::Operated;
+use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
-use crate::common::script::CommandOutput;
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
 use std::path::{Path, PathBuf};
@@ -14,6 +13,12 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOTAL: &str = "aggregate --prefix count/ --fn sum";
+/// Its keys are in two ranges, and one of them has a deadline.
+const TRANSFER: &str = "add asset 1 --ttl 1h\nadd debt -1\n";
+
+fn released_binary() -> PathBuf {
+    std::env::var_os("ISOTHERM_RELEASED_BIN").expect("make test-upgrade sets it").into()
+}
 
 /// Increments one counter until it is dropped. No command may fail, so the value is known after each.
 struct Writer {
@@ -23,14 +28,16 @@ struct Writer {
 }
 
 impl Writer {
-    fn start(client: Operator, key: &'static str) -> Self {
+    /// The first number that the command `line` prints is the counter.
+    fn start(client: Operator, line: &'static str) -> Self {
         let (done, stop) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
         let (counted, stopped) = (done.clone(), stop.clone());
         let thread = thread::spawn(move || {
             while !stopped.load(Ordering::SeqCst) {
-                let value = client.ok(&format!("incr {key}")).json();
+                let out = client.ok(line).out;
+                let value = out.split_whitespace().find_map(|word| word.parse::<u64>().ok());
                 let expected = counted.fetch_add(1, Ordering::SeqCst) + 1;
-                assert_eq!(value, expected, "an increment of {key} was lost or applied twice");
+                assert_eq!(value, Some(expected), "`{line}` was lost or applied twice");
                 // Leaves processor time to the cluster.
                 thread::sleep(Duration::from_millis(20));
             }
@@ -89,6 +96,9 @@ impl Rollout {
             self.old.until_ok("status");
             self.add_user();
             self.old.ok(TOTAL);
+            let restarts =
+                self.old.redis(&self.cluster).await.run("HINCRBY stats restarts 1").await;
+            assert_eq!(restarts.text(), self.users.len().to_string());
             for writer in &self.writers {
                 writer.goes_on().await;
             }
@@ -131,12 +141,11 @@ fn administer(root: &Operator, users: usize) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binary: make test-upgrade"]
 async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
-    let released = PathBuf::from(
-        std::env::var_os("ISOTHERM_RELEASED_BIN").expect("make test-upgrade sets it"),
-    );
+    let released = released_binary();
     let current = isotherm_binary().unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let options = ClusterOptions { meta_nodes: 3, ranges: 2, ..ClusterOptions::default() };
+    let options =
+        ClusterOptions { meta_nodes: 3, ranges: 2, redis: true, ..ClusterOptions::default() };
     let (old, cluster) = Operator::start(released.clone(), dir.path().to_owned(), options);
     let mut new = old.clone();
     new.binary.clone_from(&current);
@@ -165,8 +174,10 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     for member in cluster.meta_addresses() {
         old.acting_as("shop").until_ok(&format!("get count/a --meta {member}"));
     }
-    let writers = [("shop", "count/a"), ("app", "count/b")]
-        .map(|(name, key)| Writer::start(old.acting_as(name), key));
+    std::fs::write(dir.path().join("transfer"), TRANSFER).unwrap();
+    let writers =
+        [("shop", "incr count/a"), ("app", "incr count/b"), ("app", "txn transfer -o table")]
+            .map(|(name, line)| Writer::start(old.acting_as(name), line));
     let version = old.cluster_version();
     let metas_first = cluster.members();
     let nodes_first = [cluster.nodes(), cluster.metas()].concat();
@@ -179,7 +190,10 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     rollout.new.finalize();
     rollout.roll(&metas_first, &current).await;
 
-    let Rollout { writers, cluster, old, new, users } = rollout;
+    let Rollout { mut writers, cluster, old, new, users } = rollout;
+    let transfers = writers.pop().unwrap().finish();
+    assert_eq!(old.ok("get debt").out, format!("-{transfers}\n"));
+    assert_ne!(old.ok("ttl asset").out, "never\n");
     let sum: u64 = writers.into_iter().map(Writer::finish).sum();
     for root in [&old, &new] {
         assert_eq!(root.cluster_version(), ClusterVersion::CURRENT.0);
@@ -196,36 +210,19 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binary: make test-upgrade"]
-async fn release_drops_no_deadline_of_a_backup() {
-    let released = PathBuf::from(
-        std::env::var_os("ISOTHERM_RELEASED_BIN").expect("make test-upgrade sets it"),
-    );
-    let small = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
-    let new = Operated::start_empty(small.clone()).await;
-    let run_released = |line: String| {
-        let usual = new.script.command(&line.split(' ').collect::<Vec<_>>());
-        let mut command = std::process::Command::new(&released);
-        command.args(usual.get_args());
-        command.envs(usual.get_envs().filter_map(|(name, value)| value.map(|value| (name, value))));
-        CommandOutput::from(command.output().unwrap())
-    };
-    let [by_new, by_old] = ["by-new", "by-old"].map(|name| new.path(name).display().to_string());
-    new.ok("put a 1");
-    new.ok("put b 1 --ttl 1h");
-    new.ok(&format!("backup create {by_new}"));
-    let made = run_released(format!("backup create {by_old}"));
-    assert_eq!(made.code, 0, "{made:?}");
-    for backup in [&by_new, &by_old] {
-        let refused = run_released(format!("restore {backup} --into copy/"));
-        assert!(refused.code != 0 && refused.err.contains("newer"), "{refused:?}");
+async fn release_restores_deadlines_and_hashes_from_a_newer_backup() {
+    let new = Operated::start_empty(with_redis(1)).await;
+    let mut redis = new.cluster.redis(Member::Node(0)).await;
+    for line in ["HSET cart pears 2", "EXPIREAT cart 32503680000"] {
+        assert_eq!(redis.run(line).await.text(), "1");
     }
-    new.ok(&format!("restore {by_old} --into copy/"));
-    let entry = crate::common::client(&new.cluster).get_entry("copy/b", None).await.unwrap();
-    assert!(entry.unwrap().expires_at.is_some());
+    let backup = new.path("backup").display().to_string();
+    new.ok(&format!("backup create {backup}"));
 
-    let old = Operated::start_empty(ClusterOptions { binary: Some(released), ..small }).await;
-    old.ok("put kept 1");
-    let refused = old.run(&format!("restore {by_new} --overwrite --yes"));
-    assert!(refused.code == 5 && refused.err.contains("upgrade finalize"), "{refused:?}");
-    old.ok("get kept");
+    let dir = tempfile::tempdir().unwrap();
+    let (old, cluster) = Operator::start(released_binary(), dir.path().to_owned(), with_redis(1));
+    old.ok(&format!("restore {backup}"));
+    let mut redis = old.redis(&cluster).await;
+    assert_eq!(redis.run("HGET cart pears").await.text(), "2");
+    assert_eq!(redis.run("EXPIRETIME cart").await.text(), "32503680000");
 }
