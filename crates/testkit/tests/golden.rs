@@ -12,11 +12,20 @@ use isotherm_client::{Client, ScanOptions};
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
 use isotherm_types::{ClusterVersion, KeyRange};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use tempfile::TempDir;
 
-const ARCHIVE: &str = "tests/golden/cluster-version-5.tar.gz";
+/// Unpacks `names`, or everything, from the archive of a cluster `version`.
+fn unpack(version: u16, names: &[&str]) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
+    let archive = format!("{package}/tests/golden/cluster-version-{version}.tar.gz");
+    let unpacked =
+        Command::new("tar").arg("-xzf").arg(archive).args(names).current_dir(&dir).status();
+    assert!(unpacked.unwrap().success());
+    dir
+}
 
 async fn assert_data_is_there(client: &Client) {
     let span = KeyRange::prefix(b"golden/");
@@ -45,10 +54,7 @@ async fn assert_data_is_there(client: &Client) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn directories_of_an_earlier_release_are_served_and_upgraded() {
-    let parent = tempfile::tempdir().unwrap();
-    let archive = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join(ARCHIVE);
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).current_dir(&parent).status();
-    assert!(unpacked.unwrap().success());
+    let parent = unpack(5, &[]);
     let parents = [Member::Meta(0), Member::Node(0)].map(|m| (m, parent.path().to_owned()));
     let options = ClusterOptions {
         nodes: 1,

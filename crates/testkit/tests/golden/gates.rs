@@ -1,21 +1,16 @@
 //! A cluster of an earlier version refuses transactions and deadlines until its upgrade is finalized.
 
-use super::ARCHIVE;
+use super::unpack;
 use crate::common::channel;
 use crate::common::script::Script;
 use isotherm_proto::v1::PutRequest;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_and_deadlines_are_refused_until_the_upgrade_is_finalized() {
-    let parent = tempfile::tempdir().unwrap();
-    let archive = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join(ARCHIVE);
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).current_dir(&parent).status();
-    assert!(unpacked.unwrap().success());
+    let parent = unpack(5, &[]);
     let data_parents =
         [Member::Meta(0), Member::Node(0)].map(|m| (m, parent.path().to_owned())).into();
     let options = ClusterOptions {
@@ -47,6 +42,11 @@ async fn transactions_and_deadlines_are_refused_until_the_upgrade_is_finalized()
             "{args:?}: {refused:?}"
         );
     }
+    let with_deadlines = unpack(9, &["backups"]);
+    let backup = with_deadlines.path().join("backups/full");
+    let refused = script.run(&["restore", backup.to_str().unwrap(), "--overwrite", "--yes"]);
+    assert!(refused.code == 5 && refused.err.contains("upgrade finalize"), "{refused:?}");
+    assert_eq!(script.run(&["get", "golden/001"]).out, "value 1\n");
     let address = cluster.process(Member::Node(0)).spec().listen;
     let put = PutRequest { key: "new/grpc".into(), ttl_ms: Some(3_600_000), ..Default::default() };
     let refused = KvClient::new(channel(address).await.unwrap()).put(put).await.unwrap_err();

@@ -1,22 +1,23 @@
-//! What the release with cluster version 8 has stored opens whole. `scripts/golden.py` wrote the archive.
+//! What the releases with cluster versions 8 and 9 have stored opens whole. `scripts/golden.py` wrote the archives.
 
+use super::unpack;
+use crate::common::eventually;
+use crate::common::operated::{PATIENCE, with_members, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
 use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
 use serde_json::{Value, json};
 use std::path::Path;
-use std::process::Command;
+use std::time::SystemTime;
 
-const ARCHIVE: &str = "tests/golden/cluster-version-8.tar.gz";
-
-/// Unpacks `names`, or everything, into `dir`, and starts a cluster there. Also returns what the release printed.
-fn start(dir: &Path, names: &[&str], options: ClusterOptions) -> (Operator, ProcessCluster, Value) {
-    let archive = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join(ARCHIVE);
-    let unpacked =
-        Command::new("tar").arg("-xzf").arg(archive).args(names).current_dir(dir).status();
-    assert!(unpacked.unwrap().success());
+/// Starts a cluster in `dir`, where an archive was unpacked. Also returns what the release printed.
+fn start(dir: &Path, options: ClusterOptions) -> (Operator, ProcessCluster, Value) {
     let expected = std::fs::read_to_string(dir.join("expected.json")).unwrap();
-    let (root, cluster) = Operator::start(isotherm_binary().unwrap(), dir.to_owned(), options);
+    let (root, cluster) = Operator::launch(isotherm_binary().unwrap(), dir.to_owned(), options);
+    // A cluster with deadlines waits for this, because it has been down since the archive was written.
+    let now = humantime::format_rfc3339_seconds(SystemTime::now());
+    root.until_ok(&format!("config set expiry.confirmed_time {now}"));
+    root.wait_ready(&cluster);
     (root, cluster, serde_json::from_str(&expected).unwrap())
 }
 
@@ -33,8 +34,17 @@ fn extends(found: &Value, expected: &Value) -> bool {
     }
 }
 
-fn assert_answers(root: &Operator, answers: &Value) {
+async fn assert_answers(root: &Operator, cluster: &ProcessCluster, answers: &Value) {
     for answer in answers.as_array().unwrap() {
+        if let Some(line) = answer["redis"].as_str() {
+            // The node learns restored prefixes with its next heartbeat.
+            eventually(PATIENCE, async || {
+                let found = root.redis(cluster).await.run(line).await.text();
+                if answer["output"] == found { Ok(()) } else { Err(format!("{answer}: {found}")) }
+            })
+            .await;
+            continue;
+        }
         let (line, expected) = (answer["command"].as_str().unwrap(), &answer["output"]);
         let out = root.ok(&format!("{line} -o json")).out;
         let found: Value = out.lines().map(|text| text.parse::<Value>().unwrap()).collect();
@@ -67,28 +77,37 @@ fn assert_rights(root: &Operator) {
     assert_eq!(root.acting_as("stolen").run("get counter --timeout 1s").code, DISCONNECTED);
 }
 
-#[test]
-fn released_cluster_keeps_everything_through_an_upgrade_and_a_restart() {
-    let dir = tempfile::tempdir().unwrap();
-    let options = ClusterOptions { meta_nodes: 3, ranges: 2, ..ClusterOptions::default() };
-    let (root, mut cluster, expected) = start(dir.path(), &[], options);
+#[tokio::test(flavor = "multi_thread")]
+async fn released_cluster_keeps_everything_through_an_upgrade_and_a_restart() {
+    upgrade_and_restart(8).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_cluster_keeps_everything_with_deadlines_hashes_and_unfinished_transactions() {
+    upgrade_and_restart(9).await;
+}
+
+async fn upgrade_and_restart(released: u16) {
+    let dir = unpack(released, &[]);
+    let options = ClusterOptions { redis: true, ..with_members(3) };
+    let (root, mut cluster, expected) = start(dir.path(), options);
     for name in ["trusted", "stolen"] {
         root.ok(&format!("cert create-client {name} --ca ca --out {name}"));
     }
     // Not `status`, which reports the protected timestamp once it is a day old.
-    let check = |version: ClusterVersion| {
+    let check = async |cluster: &ProcessCluster, version: ClusterVersion| {
         assert_eq!(root.cluster_version(), version.0);
-        assert_answers(&root, &expected["cluster"]);
+        assert_answers(&root, cluster, &expected["cluster"]).await;
         assert_rights(&root);
     };
-    check(ClusterVersion(8));
+    check(&cluster, ClusterVersion(released)).await;
     root.finalize();
-    check(ClusterVersion::CURRENT);
+    check(&cluster, ClusterVersion::CURRENT).await;
 
     cluster.kill(&cluster.members()).unwrap();
     cluster.start_all().unwrap();
     root.wait_ready(&cluster);
-    check(ClusterVersion::CURRENT);
+    check(&cluster, ClusterVersion::CURRENT).await;
 
     // The chain of backups goes on, and pruning keeps the bases that the release wrote.
     root.ok("backup create backups/next --base backups/incremental");
@@ -96,16 +115,23 @@ fn released_cluster_keeps_everything_through_an_upgrade_and_a_restart() {
     root.ok("backup verify backups/next --deep");
 }
 
-#[test]
-fn released_backups_restore_rows_settings_indexes_and_users() {
+#[tokio::test(flavor = "multi_thread")]
+async fn released_backups_restore_rows_settings_indexes_and_users() {
+    restore(8).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_backups_restore_deadlines_and_hashes() {
+    restore(9).await;
+}
+
+async fn restore(released: u16) {
     for name in ["full", "incremental"] {
-        let dir = tempfile::tempdir().unwrap();
-        let options =
-            ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
-        let (root, _cluster, expected) = start(dir.path(), &["expected.json", "backups"], options);
+        let dir = unpack(released, &["expected.json", "backups"]);
+        let (root, cluster, expected) = start(dir.path(), with_redis(1));
         root.ok(&format!("backup verify backups/{name} --deep"));
         root.ok(&format!("restore backups/{name} --settings --yes"));
-        assert_answers(&root, &expected[name]);
+        assert_answers(&root, &cluster, &expected[name]).await;
     }
 }
 
