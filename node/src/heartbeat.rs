@@ -12,6 +12,7 @@ use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::witness::Witness;
+use isotherm_net::Policy;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
@@ -111,6 +112,8 @@ impl Heartbeat {
                 }
                 Some(Err(error)) => {
                     self.note_failure(&error);
+                    // Open connections end only when their token leaves the policy.
+                    Policy::drop_expired();
                     // A new meta leader starts without any reports.
                     reports.forget();
                     loads.forget_reports();

@@ -125,7 +125,7 @@ impl Policy {
     /// The user with this token, if it is valid.
     pub(crate) fn user_of(&self, digest: TokenDigest) -> Option<&Peer> {
         let (user, expires) = self.tokens.get(&digest)?;
-        // While the meta service is unavailable, expired tokens stay in the map.
+        // An expired token stays in the map until the next `drop_expired`.
         (*expires > SystemTime::now()).then_some(user)
     }
 }

@@ -3,11 +3,11 @@
 use crate::common::eventually;
 use crate::common::operated::{PATIENCE, with_redis};
 use crate::common::operator::Operator;
-use isotherm_net::Credentials;
+use isotherm_net::{Credentials, Token, TokenDigest};
 use isotherm_testkit::redis::{RedisClient, Reply};
 use isotherm_testkit::{Member, ProcessCluster, isotherm_binary};
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tempfile::TempDir;
 
 const NODE: Member = Member::Node(0);
@@ -251,4 +251,21 @@ async fn audit_log_has_no_characters_that_steer_a_terminal() {
         if parsed.any(|event| event["value"] == text) { Ok(()) } else { Err(events.clone()) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connection_ends_with_its_token_while_the_meta_service_is_down() {
+    let mut shop = Shop::start().await;
+    shop.token = "ab".repeat(32);
+    let (digest, expires) =
+        (TokenDigest::of(&shop.token), SystemTime::now() + Duration::from_secs(12));
+    // `token create` takes only days.
+    let token = Token { user: "shop".into(), digest, expires }.to_string();
+    let set = shop.root.run_args(&["config", "set", &format!("token.{token:.12}"), &token]);
+    assert_eq!(set.code, 0, "{set:?}");
+    eventually(PATIENCE, || shop.runs_scripts()).await;
+    let redis = shop.log_in().await;
+    shop.cluster.kill(&[Member::Meta(0)]).unwrap();
+    wait_until_closed(redis).await;
+    shop.audited("refusal", "the client was revoked").await;
 }

@@ -73,8 +73,12 @@ impl Operator {
 
     /// Runs the command whose arguments are the words of `line`.
     pub fn run(&self, line: &str) -> CommandOutput {
+        self.run_args(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    pub fn run_args(&self, args: &[&str]) -> CommandOutput {
         let mut command = Command::new(&self.binary);
-        command.args(line.split(' ')).current_dir(&self.dir).env_clear().stdin(Stdio::null());
+        command.args(args).current_dir(&self.dir).env_clear().stdin(Stdio::null());
         if let Some(certs) = &self.certs {
             command.env("ISOTHERM_CERTS", certs).env("ISOTHERM_META", &self.meta);
         }
