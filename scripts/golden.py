@@ -1,15 +1,20 @@
 #!/usr/bin/env python3
 """Lets a released binary write the archive that crates/testkit/tests/golden/release.rs opens.
 
-    scripts/golden.py "$(scripts/released.sh)" crates/testkit/tests/golden/cluster-version-8.tar.gz
+    scripts/golden.py "$(scripts/released.sh)" crates/testkit/tests/golden/cluster-version-9.tar.gz
 
 The archive has the directories of three meta members and three nodes, a full and an incremental backup, and
 expected.json: commands, with what the release printed for them. It has no certificates: the test makes its own.
+The directories contain a row that expires while they are down, and transactions that were interrupted.
+The latter depends on timing: `isotherm debug dump` should show a Prepare without a Commit, and a Commit without a Resolve.
 """
 
 import hashlib
 import json
 import os
+import shutil
+import socket
+import ssl
 import subprocess
 import sys
 import tarfile
@@ -21,13 +26,15 @@ from typing import Any
 # The directories remember their addresses, and no other test listens on this one.
 HOST = "127.77.0.1"
 PORT = 11400
+REDIS_PORT = PORT + 10
 META = [f"{HOST}:{PORT + n}" for n in range(3)]
 MEMBERS = [f"{kind}-{n}" for kind in ("meta", "node") for n in (1, 2, 3)]
 # The meta service logs the absolute path of a backup. This one is the same on every machine.
 BACKUPS = "/proc/self/cwd/backups"
-# Tokens and the protected timestamp last until the year 3000.
+# Tokens, deadlines and the protected timestamp last until the year 3000.
 END, END_SECONDS = "3000-01-01T00:00:00.000Z", 32503680000
 META_SNAPSHOT_ENTRIES = 5000
+TRANSFERS = 30
 TOTALS = "--prefix sales/ --fn count,sum --group-by prefix:7"
 
 
@@ -53,17 +60,32 @@ class Cluster:
     def values(self, line: str) -> list[Any]:
         return [json.loads(text) for text in self.run(line, "-o", "json").splitlines()]
 
-    def start(self) -> None:
+    def redis(self, line: str) -> str:
+        """Sends a command whose reply is a number or one line of text."""
+        context = ssl.create_default_context(cafile="root/ca.crt")
+        context.load_cert_chain("root/tls.crt", "root/tls.key")
+        with context.wrap_socket(socket.create_connection((HOST, REDIS_PORT), 30), server_hostname=HOST) as stream:
+            stream.sendall(f"{line}\r\n".encode())
+            replies = stream.makefile()
+            first = replies.readline().strip()
+            if first.startswith(("-", "$-")):
+                raise RuntimeError(f"{line}: {first}")
+            return replies.readline().strip() if first.startswith("$") else first[1:]
+
+    def start(self, node_flags: str = "") -> None:
         join = ",".join(f"{n + 1}={address}" for n, address in enumerate(META))
         for n, member in enumerate(MEMBERS):
             line = f"meta --id {n + 1} --join {join} --bootstrap-ranges 2" if n < 3 else f"node --label zone=z{n - 2}"
             line += f" --listen {HOST}:{PORT + n} --data-dir {member}-data --certs node --log error"
+            if n >= 3:
+                line += f" --redis-listen {HOST}:{REDIS_PORT + n - 3} {node_flags}"
             self.processes[member] = subprocess.Popen([self.binary, *line.split()], env=self.env)
         deadline = time.monotonic() + 60
         while True:
             try:
                 self.run("status")
                 self.run("range checksum --all")
+                self.redis("DBSIZE")
                 return
             except RuntimeError:
                 if time.monotonic() > deadline:
@@ -93,7 +115,7 @@ class Cluster:
         def select(value: Any) -> Any:
             if isinstance(value, list):
                 return [select(item) for item in value]
-            return {field: value[field] for field in fields.split()} if fields else value
+            return {field: value[field] for field in fields.split() if field in value} if fields else value
 
         return {"command": line, "output": select(self.values(line))}
 
@@ -102,6 +124,15 @@ def write_first_half(cluster: Cluster) -> str:
     """Writes what the full backup contains. Returns the protected timestamp."""
     cluster.run("config set scheduler.enabled false")
     cluster.run("config set history.retention 20m")
+    cluster.run("config set redis.prefixes 1=cache/")
+    for line in [
+        f"SET lease holder EXAT {END_SECONDS}",
+        f"SET persisted yes EXAT {END_SECONDS}",
+        "HSET cart apples 1 pears 2 plums 3",
+        "HSET session user ada",
+        f"EXPIREAT session {END_SECONDS}",
+    ]:
+        cluster.redis(line)
     cluster.run("import -", stdin="".join(f"sales/{'abc'[n % 3]}/{n:03}\t{n}\n" for n in range(60)))
     for line in [
         f"index create sales {TOTALS}",
@@ -143,6 +174,8 @@ def fill_meta_log(cluster: Cluster) -> None:
 
 
 def write_second_half(cluster: Cluster) -> None:
+    for line in [f"EXPIREAT lease {END_SECONDS + 1}", "PERSIST persisted", "HINCRBY cart pears 5", "HDEL cart plums"]:
+        cluster.redis(line)
     cluster.run("user create dropped")
     cluster.run("grant dropped read")
     cluster.token("dropped", "dropped")
@@ -164,13 +197,36 @@ def write_second_half(cluster: Cluster) -> None:
 
 def contents(cluster: Cluster) -> list[dict[str, Any]]:
     """What a backup of this moment has to restore."""
+    reads = ["HGET cart pears", "HLEN cart", "HGET session user"]
+    reads += [f"EXPIRETIME {key}" for key in ("lease", "persisted", "cart", "session")]
     return [
-        cluster.answer("scan --hex", "key value"),
+        cluster.answer("scan --hex", "key value type expires_at"),
+        *({"redis": line, "output": cluster.redis(line)} for line in reads),
         cluster.answer(f"aggregate {TOTALS}", "rows groups"),
         cluster.answer("user list"),
         cluster.answer("index list", "name fn value group_by from to"),
-        cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked"),
+        cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked redis.prefixes"),
     ]
+
+
+def interrupt_transactions(cluster: Cluster) -> None:
+    """Ends the cluster while transfers between two ranges are at each of their steps."""
+    clients = []
+    for n in range(TRANSFERS):
+        Path(f"transfer-{n}").write_text(f"add from/{n:02} -5\nadd to/{n:02} 5\n")
+        command = [str(cluster.binary), "txn", f"transfer-{n}"]
+        clients.append(subprocess.Popen(command, env=cluster.env, stdout=subprocess.DEVNULL))
+        time.sleep(0.1)
+    # Without timestamps no further step is proposed. Those under way reach all replicas, so every later start decides alike.
+    for process in [*(cluster.processes[member] for member in MEMBERS[:3]), *clients]:
+        process.kill()
+    for process in clients:
+        process.wait()
+    time.sleep(3)
+    # This node has the intents and records in its tables, and the others only in their logs.
+    cluster.processes["node-1"].terminate()
+    cluster.processes["node-1"].wait(60)
+    cluster.kill()
 
 
 def write(cluster: Cluster) -> dict[str, Any]:
@@ -181,24 +237,34 @@ def write(cluster: Cluster) -> dict[str, Any]:
     fill_meta_log(cluster)
     # A clean stop flushes the first half into tables. The second half stays in the logs.
     cluster.stop()
-    cluster.start()
+    # Slow syncs give transactions the time to be interrupted.
+    cluster.start("--log-sync-delay 200ms")
     write_second_half(cluster)
-    cluster.run(f"backup create {BACKUPS}/incremental --base {BACKUPS}/full")
     expected["incremental"] = contents(cluster)
+    # The backup, the index and the directories have this row, but it has expired when they are opened.
+    cluster.run("put sales/b/offer 500 --ttl 40s")
+    cluster.run(f"backup create {BACKUPS}/incremental --base {BACKUPS}/full")
     cluster.run("put unflushed yes")
+    # Nodes store the policy that their next heartbeat returns.
+    time.sleep(3)
+    cluster.run("get sales/b/offer")
+    interrupt_transactions(cluster)
+    for name in ["backups", *(f"{member}-data" for member in MEMBERS)]:
+        shutil.copytree(name, f"archive/{name}")
+    # The release shows what becomes of that row and of the transactions.
+    time.sleep(40)
+    cluster.start()
     expected["cluster"] = [
         *contents(cluster),
         cluster.answer("scan --hex"),
         cluster.answer(f"scan --hex --at {at}"),
         cluster.answer(f"aggregate {TOTALS} --at {at}", "rows groups"),
         cluster.answer("token list"),
-        cluster.answer("config show", "protected.golden backup.last"),
+        cluster.answer("config show", "protected.golden backup.last expiry.in_use redis.scripts"),
         cluster.answer("range list --hex", "id start end"),
         cluster.answer("node list", "id intent"),
         cluster.answer("operation list", "id kind range state"),
     ]
-    # Nodes store the policy that their next heartbeat returns.
-    time.sleep(3)
     return expected
 
 
@@ -222,12 +288,12 @@ def main() -> None:
         os.chdir(directory)
         cluster = Cluster(binary)
         try:
-            Path("expected.json").write_text(json.dumps(write(cluster), indent=1))
+            Path("archive/expected.json").write_text(json.dumps(write(cluster), indent=1))
         finally:
             cluster.kill()
         with tarfile.open(out, "w:gz") as archive:
-            for name in ["expected.json", "backups", *(f"{member}-data" for member in MEMBERS)]:
-                archive.add(name, filter=portable)
+            for path in sorted(Path("archive").iterdir()):
+                archive.add(path, path.name, filter=portable)
 
 
 if __name__ == "__main__":
