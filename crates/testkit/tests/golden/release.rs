@@ -135,6 +135,26 @@ async fn restore(released: u16) {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn bulk_writes_are_refused_until_the_upgrade_is_finalized() {
+    let dir = unpack(9, &[]);
+    let (root, cluster, _) = start(dir.path(), ClusterOptions { redis: true, ..with_members(3) });
+    let replies = async |line: &str, part: &str| {
+        eventually(PATIENCE, async || {
+            let found = root.redis(&cluster).await.run(line).await.text();
+            if found.contains(part) { Ok(()) } else { Err(found) }
+        })
+        .await;
+    };
+    // Few enough for the Prepare of an older node, but not for its Resolve.
+    let pairs: String = (0..1500).map(|n| format!(" bulk{n} new")).collect();
+    replies(&format!("MSET{pairs}"), "the limit is 1000 until the upgrade is finished").await;
+    replies("GET bulk0", "nil").await;
+    root.finalize();
+    replies(&format!("MSET{pairs}"), "OK").await;
+    replies("GET bulk1499", "new").await;
+}
+
 #[test]
 fn answer_may_gain_fields_and_nothing_else() {
     let expected = json!([{"key": "a"}]);
