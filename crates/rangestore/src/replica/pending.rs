@@ -97,15 +97,20 @@ impl Pending {
         self.changed.notify_waiters();
     }
 
-    /// Waits for the writes of `key` whose timestamps were requested before this call. Also waits for the few
-    /// other batches before the last of them.
-    pub async fn wait_for_pending(&self, key: &[u8]) {
-        let hash = self.hasher.hash_one(key);
-        let last = self.state.lock().writes_of_key.get(&hash).map(|writes| writes.last);
-        if let Some(last) = last {
-            let is_done = |b: &Batch| b.number > last || b.done;
-            self.wait(|state| state.batches.iter().all(is_done)).await;
+    /// The last pending batch that writes one of `keys`.
+    pub fn last_write_of<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) -> Option<BatchNumber> {
+        let state = self.state.lock();
+        if state.writes_of_key.is_empty() {
+            return None;
         }
+        let writes = keys.filter_map(|key| state.writes_of_key.get(&self.hasher.hash_one(key)));
+        writes.map(|writes| BatchNumber(writes.last)).max()
+    }
+
+    /// Waits for the batch `last`, and for the few before it.
+    pub async fn wait_through(&self, last: BatchNumber) {
+        let is_done = |b: &Batch| b.number > last.0 || b.done;
+        self.wait(|state| state.batches.iter().all(is_done)).await;
     }
 
     /// The number that the next batch will get: all pending batches have lower ones.
@@ -139,6 +144,14 @@ impl Pending {
 mod tests {
     use super::*;
     use futures::FutureExt;
+
+    impl Pending {
+        async fn wait_for_pending(&self, key: &[u8]) {
+            if let Some(last) = self.last_write_of([key].into_iter()) {
+                self.wait_through(last).await;
+            }
+        }
+    }
 
     #[test]
     fn read_of_a_key_waits_only_for_writes_of_that_key() {

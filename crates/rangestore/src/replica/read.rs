@@ -1,8 +1,8 @@
 //! Reads by the leader.
 //!
 //! Order of steps (ARCHITECTURE.md, "Reads"): wait for pending writes, ensure leadership and wait for apply,
-//! take a RocksDB snapshot, and only then check the span against the applied descriptor and the gate of a
-//! proposed split. Another range may write the keys only after a split. Either the split was not proposed yet
+//! take a RocksDB snapshot, and only then check the span against the gate of a proposed split and the
+//! applied descriptor. Another range may write the keys only after a split. Either the split was not proposed yet
 //! when the snapshot was taken (then the snapshot is current), or the check sees it. Reads at a timestamp
 //! check the safe point before and after (`context/safe_point.rs`).
 
@@ -96,17 +96,18 @@ impl Replica {
         timer: Option<&StageTimer>,
     ) -> Result<FirstLook, RangeError> {
         let reads = &reads[..reads.len().min(RESPONSE_ROWS)];
-        for read in reads {
-            match read.at {
-                None => self.pending.wait_for_pending(&read.key).await,
-                Some(at) => {
-                    self.ctx.oracle.check_issued(at).await?;
-                    self.ctx.safe_point.check(at)?;
-                    // After the timestamp was issued: a batch that begins later gets a higher one.
-                    let before = self.pending.next_batch();
-                    self.pending.wait_for_all_pending(before, at).await;
-                }
-            }
+        // The group waits once. Later writes are concurrent with all of its reads, and a hot key always has some.
+        let newest = reads.iter().filter(|read| read.at.is_none());
+        let last_write = self.pending.last_write_of(newest.map(|read| &read.key[..]));
+        let latest = reads.iter().filter_map(|read| read.at).max();
+        if let Some(at) = latest {
+            self.ctx.oracle.check_issued(at).await?;
+            reads.iter().filter_map(|r| r.at).try_for_each(|at| self.ctx.safe_point.check(at))?;
+            // After the timestamp was issued: a batch that begins later gets a higher one.
+            self.pending.wait_for_all_pending(self.pending.next_batch(), at).await;
+        }
+        if let Some(last) = last_write {
+            self.pending.wait_through(last).await;
         }
         if let Some(timer) = timer {
             timer.end(Stage::PendingWrites);
@@ -307,6 +308,10 @@ impl Replica {
             // The replica is being destroyed: the snapshot may lack rows that other replicas still serve.
             return Err(RangeError::NotLeader { leader: None });
         }
+        // The gate before the descriptor, because a split publishes its descriptor and then opens the gate.
+        let is_leaving = self.gate.is_closed()
+            && !self.ctx.faults.is_on(Fault::NoSplitGate)
+            && spans().iter().any(|span| self.gate.refuses(leadership.term, span));
         let descriptor = self.descriptor();
         if descriptor.epoch.version != version || !covers(&descriptor.span) {
             return Err(self.epoch_mismatch());
@@ -315,10 +320,7 @@ impl Replica {
             // The range that absorbs it may accept writes of these keys from now on.
             return Err(Self::frozen_error());
         }
-        if self.gate.is_closed()
-            && !self.ctx.faults.is_on(Fault::NoSplitGate)
-            && spans().iter().any(|span| self.gate.refuses(leadership.term, span))
-        {
+        if is_leaving {
             return Err(RangeError::Busy { retry_after: std::time::Duration::from_millis(20) });
         }
         Ok(taken)
@@ -382,8 +384,48 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::{Cluster, put};
+    use futures::FutureExt;
     use isotherm_storage::{DataBatch, DataEngine, DataOptions, Overlay};
     use std::time::Duration;
+
+    #[tokio::test]
+    async fn group_of_reads_waits_only_for_the_writes_that_were_pending_at_its_arrival() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        cluster.write(vec![put("k", "v")]).await;
+        let replica = cluster.store(1).replica(range.id).unwrap();
+        let write = || replica.pending.begin([b"k".as_slice()].into_iter());
+        let reads = vec![PointRead { key: "k".into(), at: None }; RESPONSE_ROWS];
+        let earlier = write();
+        let mut group = Box::pin(replica.read_many(range.epoch.version, &reads, None));
+        assert!(group.as_mut().now_or_never().is_none());
+        let later = write();
+        replica.pending.finish(earlier);
+        let look = tokio::time::timeout(Duration::from_secs(10), group).await;
+        assert_eq!(look.expect("no wait for the later write").unwrap().rows.len(), reads.len());
+        replica.pending.finish(later);
+        cluster.stop().await;
+    }
+
+    /// A split that is applied after the descriptor was read opens the gate again.
+    #[tokio::test]
+    async fn read_is_refused_if_the_gate_opens_after_it_has_seen_the_old_descriptor() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        cluster.write(vec![put("k", "v")]).await;
+        let replica = cluster.store(1).replica(range.id).unwrap();
+        replica.gate.close(replica.leadership().unwrap().term, KeyRange::all());
+        let covers = |_: &KeyRange| {
+            replica.gate.open();
+            true
+        };
+        let (version, spans) = (range.epoch.version, || vec![KeyRange::all()]);
+        let read = replica.read_checked(version, WhenAsleep::Wake, covers, spans, || ()).await;
+        assert!(matches!(read, Err(RangeError::Busy { .. })), "{read:?}");
+        cluster.stop().await;
+    }
 
     /// A scan at a time before most rows were written makes progress, page by page, although it finds almost
     /// nothing: each page covers the examined rows.
