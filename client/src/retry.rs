@@ -127,7 +127,12 @@ impl<'a> Attempts<'a> {
 
     /// Waits until the next attempt is due; `false` if there is no time for one.
     pub async fn again(&mut self, next: Next) -> bool {
-        let delay = self.delay(next);
+        self.again_within(next, Duration::MAX).await
+    }
+
+    /// The same, but also `false` if the attempt is not due within `pause_max`.
+    pub async fn again_within(&mut self, next: Next, pause_max: Duration) -> bool {
+        let delay = self.delay(next).filter(|delay| *delay <= pause_max);
         if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
             tokio::time::sleep(delay).await;
         }

@@ -7,7 +7,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_rangestate::txn::{StepReply, TxnStep};
 use isotherm_rangestore::{RangeError, TimestampSource};
 use isotherm_txn::{Ranges, Sent, StepError};
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, fault};
 use std::time::Duration;
 
 /// The ranges of the cluster, as the coordinator of this node reaches them.
@@ -29,8 +29,9 @@ impl Ranges for StepSender {
 
     async fn send(&self, step: &TxnStep, timeout: Duration) -> Sent {
         let ((lowest, highest), encoded) = (bounds(step), isotherm_codec::encode(step));
+        let holds_keys = step.spanning().is_some() && !fault!(PrepareAllAtOnce);
         let (reply, mut is_in_doubt) =
-            self.client.send_step(lowest, highest, encoded.into(), timeout).await;
+            self.client.send_step(lowest, highest, encoded.into(), holds_keys, timeout).await;
         let reply = match reply {
             Ok(Some(reply)) => isotherm_codec::decode::<StepReply, _>(&reply).map_err(|error| {
                 is_in_doubt = true;

@@ -12,7 +12,10 @@ use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{range_request, range_response};
 use isotherm_proto::{Retry, WireError};
 use isotherm_types::{KeyRange, NodeId};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// How long a step that holds keys elsewhere pauses for a new route. It covers a split or a transfer of leadership.
+const HOLDING_PAUSES_MAX: Duration = Duration::from_millis(100);
 
 /// The encoded reply, or `None` if the keys are not in one range; and whether the outcome of some copy is unknown.
 type StepResponse = (Result<Option<Bytes>, WireError>, bool);
@@ -37,20 +40,22 @@ impl Client {
     }
 
     /// Sends an encoded `step` to the range that has its `lowest` and its `highest` key, until it has a reply, is refused
-    /// for good, or `timeout` has passed.
+    /// for good, or `timeout` has passed. If its attempt `holds_keys` in other ranges, it only follows the route, and does not
+    /// wait for a range that is busy or unavailable.
     #[doc(hidden)]
     pub fn send_step<'a>(
         &'a self,
         lowest: &'a [u8],
         highest: &'a [u8],
         step: Bytes,
+        holds_keys: bool,
         timeout: Duration,
     ) -> BoxFuture<'a, StepResponse> {
         Box::pin(async move {
             let connection = &*self.connection;
             connection.meta.refresh_members_soon();
             let mut attempts = Attempts::new(&connection.budget, timeout);
-            let mut is_in_doubt = false;
+            let (began, mut is_in_doubt) = (Instant::now(), false);
             loop {
                 let (error, next) = match connection.locate(&attempts, lowest).await {
                     Ok(route) if !route.descriptor.span.contains(highest) => {
@@ -79,7 +84,15 @@ impl Client {
                     Code::Indeterminate | Code::Internal | Code::Unspecified
                 );
                 let is_final = matches!(error.retry(), Retry::AsNewWrite | Retry::Never);
-                if is_final || !attempts.again(next).await {
+                let tries_again = if is_final || (holds_keys && error.code() == Code::Busy) {
+                    false
+                } else if holds_keys {
+                    let pause_max = HOLDING_PAUSES_MAX.saturating_sub(began.elapsed());
+                    attempts.again_within(next, pause_max).await
+                } else {
+                    attempts.again(next).await
+                };
+                if !tries_again {
                     return (Err(error), is_in_doubt);
                 }
             }

@@ -16,6 +16,9 @@ use tokio::time::Instant;
 /// Most time at the end of a request in which no Prepare or Commit runs.
 const RESERVE_MAX: Duration = Duration::from_millis(400);
 
+/// How long an attempt that has failed keeps its intents while it asks the home.
+const SETTLE_MAX: Duration = Duration::from_secs(1);
+
 /// The deadlines of a request. Both precede that of its caller, to whom a missing response is an unknown outcome.
 #[derive(Clone, Copy)]
 pub struct Deadlines {
@@ -105,26 +108,38 @@ pub struct Attempting<'a, R> {
 impl<R: Ranges> Attempting<'_, R> {
     /// Runs the attempt until its outcome is known, or cannot be learned in time.
     pub async fn decide(&mut self) -> Verdict {
-        let (own, others) = match self.steps.locate(&self.attempt.home, self.deadlines.commit).await
-        {
-            Ok(home) => divide(&self.transaction.ops, &home),
+        let home = match self.steps.locate(&self.attempt.home, self.deadlines.commit).await {
+            Ok(home) => home,
             Err(error) => return Verdict::Error(error),
         };
+        let (own, others) = divide(&self.transaction.ops, &home);
         if others.is_empty() {
-            return Verdict::of(self.commit(own, None).await);
+            return Verdict::of(self.commit(&home, own, None).await);
         }
-        let before = match self.prepare(others).await {
-            Ok(before) => before,
-            Err(verdict) => return self.settle(verdict).await,
+        let shared = &self.steps.shared;
+        let turns = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
+            true => [Vec::new(), others],
+            false => shared.failing.partition(others, |op| op.op.key()),
         };
-        let reply = self.commit(own, before).await;
+        let mut before: Option<Timestamp> = None;
+        for ops in turns.into_iter().filter(|ops| !ops.is_empty()) {
+            match self.prepare(ops).await {
+                Ok(earliest) => before = before.into_iter().chain(earliest).min(),
+                Err(verdict) => return self.settle(verdict).await,
+            }
+        }
+        let reply = self.commit(&home, own, before).await;
         let is_decided = matches!(reply, Ok(StepReply::Decided { .. }));
         let verdict = Verdict::of(reply);
         if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutHome) {
             self.is_in_doubt = false;
             return verdict;
         }
-        self.withdraw(verdict).await
+        if self.is_in_doubt || self.steps.shared.faults.is_on(Fault::IntentsNeedHome) {
+            return self.withdraw(verdict).await;
+        }
+        // Every copy of the Commit was refused and no other is sent, so the intents can go without the home.
+        self.settle(verdict).await
     }
 
     /// Prepares `ops`. Returns the earliest deadline of their guarded rows.
@@ -154,6 +169,7 @@ impl<R: Ranges> Attempting<'_, R> {
 
     async fn commit(
         &mut self,
+        home: &KeyRange,
         ops: Vec<TxnOp>,
         before: Option<Timestamp>,
     ) -> Result<StepReply, StepError> {
@@ -167,30 +183,38 @@ impl<R: Ranges> Attempting<'_, R> {
             wants_results: self.transaction.wants_results,
         };
         let sent = self.steps.send(step, self.deadlines.commit).await;
+        // This node sends no Prepare to a range whose transactions all begin there.
+        if sent.reply.is_ok() {
+            self.steps.shared.failing.note(home, &sent);
+        }
         self.is_in_doubt = sent.is_in_doubt;
         sent.reply
     }
 
     /// Aborts the attempt at the home, unless the request has an outcome already.
-    async fn abort(&self, failure: Option<GuardFailure>) -> Verdict {
+    async fn abort(&self, failure: Option<GuardFailure>, until: Instant) -> Verdict {
         let (request, digest) = (Some(self.transaction.request), self.transaction.digest());
         let step = TxnStep::Abort { attempt: self.attempt.clone(), request, digest, failure };
-        match self.steps.send(step, self.deadlines.response).await.reply {
+        match self.steps.send(step, until).await.reply {
             decided @ Ok(StepReply::Decided { .. }) => Verdict::of(decided),
             other => Verdict::Error(error_of(other)),
         }
     }
 
-    /// After a Prepare that did not succeed. The cause may be that an earlier attempt has committed, so only the home
-    /// can make a failure final.
+    /// After a step that was refused, when this attempt cannot commit. The cause may be that an earlier attempt has
+    /// committed, so only the home can make a failure final.
     async fn settle(&self, verdict: Verdict) -> Verdict {
         if self.steps.shared.faults.is_on(Fault::UnsettledFailure) {
             return verdict;
         }
+        let until = match self.prepared.is_empty() {
+            true => self.deadlines.response,
+            false => self.deadlines.response.min(Instant::now() + SETTLE_MAX),
+        };
         match verdict {
-            Verdict::GuardFailed(failure) => self.abort(Some(failure)).await,
+            Verdict::GuardFailed(failure) => self.abort(Some(failure), until).await,
             Verdict::Error(error) if error.retry() == Retry::Never => {
-                match self.abort(None).await {
+                match self.abort(None, until).await {
                     Verdict::Again(_) | Verdict::Error(_) => Verdict::Error(error),
                     outcome => outcome,
                 }
@@ -201,7 +225,7 @@ impl<R: Ranges> Attempting<'_, R> {
 
     /// After a Commit without a decision. A copy of it could still succeed, so only the home can abort.
     async fn withdraw(&mut self, verdict: Verdict) -> Verdict {
-        match self.abort(None).await {
+        match self.abort(None, self.deadlines.response).await {
             Verdict::Again(_) => {
                 self.is_in_doubt = false;
                 verdict

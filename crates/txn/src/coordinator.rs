@@ -13,7 +13,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_types::FaultSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
 
 /// Approximate memory of a transaction and of each operation, without keys and values.
@@ -24,6 +24,8 @@ const OP_BYTES: usize = 1 << 10;
 pub struct Coordinator<R> {
     shared: Arc<Shared<R>>,
     memory: Arc<Semaphore>,
+    /// The half of `memory` that transactions with a failing range may take. They keep it for seconds.
+    failing_memory: Arc<Semaphore>,
     bytes_max: usize,
 }
 
@@ -32,7 +34,8 @@ impl<R: Ranges> Coordinator<R> {
     pub fn new(ranges: R, bytes_max: usize) -> Self {
         let bytes_max = bytes_max.clamp(1, u32::MAX as usize);
         let memory = Arc::new(Semaphore::new(bytes_max));
-        Self { shared: Arc::new(Shared::new(ranges)), memory, bytes_max }
+        let failing_memory = Arc::new(Semaphore::new(bytes_max / 2));
+        Self { shared: Arc::new(Shared::new(ranges)), memory, failing_memory, bytes_max }
     }
 
     /// The fault switches of this coordinator.
@@ -55,7 +58,7 @@ impl<R: Ranges> Coordinator<R> {
         // Keys and values exist once more in the encoded steps.
         let bytes: usize = transaction.ops.iter().map(|op| OP_BYTES + 2 * op.size_bytes()).sum();
         let bytes = (TRANSACTION_BYTES + bytes).min(self.bytes_max);
-        let Ok(held) = self.memory.clone().try_acquire_many_owned(bytes as u32) else {
+        let Some(held) = self.admit(&transaction, bytes) else {
             metrics::counter!(names::TRANSACTIONS, "outcome" => "overloaded").increment(1);
             return Err(busy("this node coordinates too many transactions: try again later"));
         };
@@ -71,6 +74,16 @@ impl<R: Ranges> Coordinator<R> {
             let why = "the coordinator of the transaction ended: its outcome is unknown";
             Err(WireError::new(Code::Indeterminate, why))
         })
+    }
+
+    /// Takes memory for `transaction`.
+    fn admit(&self, transaction: &Transaction, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
+        let is_failing = transaction.ops.iter().any(|op| self.shared.failing.contains(op.key()));
+        let failing_bytes = if is_failing { bytes.min(self.bytes_max / 2) } else { 0 };
+        let take = |from: &Arc<Semaphore>, bytes: usize| {
+            from.clone().try_acquire_many_owned(bytes as u32).ok()
+        };
+        Some([take(&self.failing_memory, failing_bytes)?, take(&self.memory, bytes)?])
     }
 
     /// Finishes what `find` returns, and deletes the records of finished transactions. Calls `find` five times a second,

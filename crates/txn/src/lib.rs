@@ -12,6 +12,7 @@
 //! | `results` | the results of a committed transaction |
 //! | `steps` | sends steps to all ranges that have some of their keys |
 //! | `shared` | what the transactions of a node share |
+//! | `failing` | the ranges whose last step has failed |
 //! | `transaction` | requests and their outcomes |
 //! | `ranges` | the trait through which steps reach ranges |
 //! | `metrics` | names of the metrics |
@@ -20,6 +21,7 @@
 
 mod attempt;
 mod coordinator;
+mod failing;
 mod metrics;
 mod ranges;
 mod resolver;

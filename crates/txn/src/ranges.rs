@@ -15,7 +15,8 @@ pub trait Ranges: Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = Result<KeyRange, WireError>> + Send;
 
-    /// Sends `step` to the range of its keys. Repeats it within `timeout`, as long as that can help.
+    /// Sends `step` to the range of its keys. Repeats it within `timeout`, as long as that can help. A step that is
+    /// [`TxnStep::spanning`] fails soon instead, so that its attempt can free the keys that it holds in other ranges.
     ///
     /// A Resolve waits for the results that it asks for. A Commit with `others` must not: two transactions could each be
     /// queued behind an intent that the other has yet to resolve.

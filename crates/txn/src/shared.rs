@@ -1,5 +1,6 @@
 //! What the transactions of a node share.
 
+use crate::failing::FailingSpans;
 use crate::metrics as names;
 use crate::ranges::{Ranges, busy};
 use isotherm_proto::WireError;
@@ -20,6 +21,7 @@ pub type RecordName = (Key, AttemptId);
 pub struct Shared<R> {
     pub ranges: R,
     pub faults: FaultSet,
+    pub failing: FailingSpans,
     pub commits: metrics::Counter,
     pub seconds: metrics::Histogram,
     /// The last timestamp, and when it arrived.
@@ -35,6 +37,7 @@ impl<R: Ranges> Shared<R> {
             faults: FaultSet::from_env(),
             commits: metrics::counter!(names::TRANSACTIONS, "outcome" => "committed"),
             seconds: metrics::histogram!(names::TRANSACTION_SECONDS),
+            failing: FailingSpans::default(),
             clock: Mutex::default(),
             finished: Mutex::default(),
         }

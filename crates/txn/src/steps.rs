@@ -151,11 +151,15 @@ impl<R: Ranges> Steps<R> {
             if let Some((items, is_in_doubt)) = unsent.take() {
                 match self.group(items, until).await {
                     Ok(groups) => {
-                        for (_, items) in groups {
+                        for (span, items) in groups {
                             let step = step(&items);
+                            let is_prepare = matches!(step, TxnStep::Prepare { .. });
                             sending.push(async move {
                                 let mut sent = self.send(step, until).await;
                                 sent.is_in_doubt |= is_in_doubt;
+                                if is_prepare {
+                                    self.shared.failing.note(&span, &sent);
+                                }
                                 (items, sent)
                             });
                         }

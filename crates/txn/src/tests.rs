@@ -58,6 +58,10 @@ fn failure(code: Code) -> Sent {
     Sent { reply: Err(StepError::Failed(WireError::new(code, "scripted"))), is_in_doubt: true }
 }
 
+fn refusal() -> Sent {
+    Sent { is_in_doubt: false, ..failure(Code::Unavailable) }
+}
+
 struct Calls(mpsc::UnboundedReceiver<Call>);
 
 impl Calls {
@@ -148,7 +152,7 @@ async fn prepare_is_divided_after_a_split_and_commit_gets_the_earliest_deadline(
 async fn blocked_commit_is_aborted_at_the_home_and_retried_with_the_same_age() {
     let (response, mut calls) = start_transfer();
     let first = calls.prepare(prepared()).await;
-    calls.reply("Commit", conflict()).await;
+    calls.respond("Commit", Sent { reply: Ok(conflict()), is_in_doubt: true }).await;
     calls.decide("Abort", Outcome::Aborted).await;
     calls.resolve(first.id, None).await;
     let second = calls.prepare(prepared()).await;
@@ -183,6 +187,41 @@ async fn lost_commit_is_indeterminate_and_keeps_its_intents_unless_the_home_abor
         assert_eq!(response.await.unwrap().unwrap_err().code(), code);
         assert_eq!(calls.take().await.map(|call| call.0), None);
     }
+}
+
+#[tokio::test]
+async fn commit_that_was_certainly_refused_frees_its_keys_without_the_home() {
+    let (response, mut calls) = start_transfer();
+    let attempt = calls.prepare(prepared()).await;
+    calls.respond("Commit", refusal()).await;
+    calls.resolve(attempt.id, None).await;
+    assert_eq!(response.await.unwrap().unwrap_err().code(), Code::Unavailable);
+}
+
+#[tokio::test]
+async fn failing_range_is_prepared_alone_and_its_transactions_leave_memory_for_others() {
+    let (sender, calls) = mpsc::unbounded_channel();
+    let coordinator = Coordinator::new(Scripted(sender, AtomicBool::new(false)), 32 << 10);
+    let (mut calls, mut doomed) = (Calls(calls), transfer());
+    doomed.ops.push(Write::incr("c", 3).into());
+    let start = |transaction| coordinator.transact(transaction, WAIT).now_or_never();
+    assert_eq!(start(doomed.clone()), None);
+    let attempt = calls.prepare(prepared()).await;
+    assert_eq!(calls.respond("Prepare", refusal()).await.key(), "c");
+    calls.resolve(attempt.id, None).await;
+
+    let mut waiting = Vec::new();
+    while start(doomed.clone()).is_none() {
+        waiting.push(calls.take().await.unwrap());
+    }
+    assert!(!waiting.is_empty() && waiting.iter().all(|call| call.0.key() == "c"), "{waiting:?}");
+    assert_eq!(start(transfer()), None, "a transaction of healthy ranges is admitted");
+    let healthy = calls.take().await.unwrap();
+    assert_eq!(healthy.0.key(), "b");
+
+    // When the range is back, the attempt goes on to the others.
+    waiting.remove(0).1.send(Sent { reply: Ok(prepared()), is_in_doubt: false }).unwrap();
+    assert_eq!(calls.reply("Prepare", prepared()).await.key(), "b");
 }
 
 #[tokio::test]

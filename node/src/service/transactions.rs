@@ -58,11 +58,11 @@ impl Transactions {
         let bytes = transaction.ops.iter().map(Op::size_bytes).sum();
         let held = HeldRequests { count: 1, bytes, are_writes: true };
         let timeout = store.hold(range, held, timeout).await;
-        let checked = store
-            .check_coordinator(range, version)
-            .and_then(|()| check_bulk(&transaction.ops, store.cluster_version()));
+        let checked = store.check_coordinator((range, version), &transaction.ops, timeout).await;
+        let checked = checked
+            .and_then(|left| check_bulk(&transaction.ops, store.cluster_version()).map(|()| left));
         let finished = match checked {
-            Ok(()) => self.coordinator.transact(transaction, timeout).await,
+            Ok(timeout) => self.coordinator.transact(transaction, timeout).await,
             Err(error) => Err(wire_error(error)),
         };
         match finished {

@@ -162,6 +162,15 @@ impl TxnStep {
         }
     }
 
+    /// The attempt of a step that takes keys here while it may have intents in other ranges.
+    pub fn spanning(&self) -> Option<&Attempt> {
+        match self {
+            Self::Prepare { attempt, .. } => Some(attempt),
+            Self::Commit { attempt, others, .. } if !others.is_empty() => Some(attempt),
+            _ => None,
+        }
+    }
+
     /// The first of its keys, or the empty key.
     pub fn key(&self) -> &Key {
         static EMPTY: Key = Key::new();

@@ -337,7 +337,7 @@ impl Replica {
     }
 
     /// The error for requests to a frozen range.
-    fn frozen_error() -> RangeError {
+    pub(crate) fn frozen_error() -> RangeError {
         RangeError::Busy { retry_after: Duration::from_millis(20) }
     }
 

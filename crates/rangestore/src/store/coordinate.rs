@@ -2,18 +2,30 @@
 
 use super::Store;
 use crate::context::RangeError;
-use isotherm_types::{ClusterVersion, RangeId};
+use crate::replica::Replica;
+use isotherm_rangestate::ops::Op;
+use isotherm_types::{ClusterVersion, Fault, RangeId};
+use std::time::{Duration, Instant};
 
 impl Store {
     /// Redirects a transaction like a write, unless this node leads its home `range` at `version`. Any node could
     /// coordinate it correctly, but its client would keep the wrong route.
-    pub fn check_coordinator(&self, range: RangeId, version: u64) -> Result<(), RangeError> {
+    ///
+    /// If some of the `ops` are in other ranges, the home must also be able to decide: their intents would block keys
+    /// until it does. Returns the rest of `timeout`.
+    pub async fn check_coordinator(
+        &self,
+        (range, version): (RangeId, u64),
+        ops: &[Op],
+        timeout: Duration,
+    ) -> Result<Duration, RangeError> {
         let replica = self.replicas.find(range)?;
         let instance = replica.instance().ok_or(RangeError::NotLeader { leader: None })?;
         if instance.leadership().is_none() {
             return Err(replica.not_leader(&instance));
         }
-        if replica.descriptor().epoch.version != version {
+        let descriptor = replica.descriptor();
+        if descriptor.epoch.version != version {
             return Err(self.with_neighbours(replica.epoch_mismatch()));
         }
         let needed = ClusterVersion::TRANSACTIONS;
@@ -24,6 +36,18 @@ impl Store {
                  upgrade with `isotherm upgrade finalize`"
             )));
         }
-        Ok(())
+        let is_within_home = ops.iter().all(|op| descriptor.span.contains(op.key()));
+        if is_within_home || self.ctx.faults.is_on(Fault::IntentsNeedHome) {
+            return Ok(timeout);
+        }
+        if replica.is_frozen() {
+            return Err(Replica::frozen_error());
+        }
+        let began = Instant::now();
+        let Ok(confirmed) = tokio::time::timeout(timeout / 2, replica.ensure_leadership()).await
+        else {
+            return Err(RangeError::Unavailable(format!("no quorum of {range} responds")));
+        };
+        confirmed.map(|_| timeout.saturating_sub(began.elapsed()))
     }
 }

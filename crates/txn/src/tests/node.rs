@@ -168,11 +168,7 @@ impl Node {
 
     /// Responds as the store does after this `reply` of apply. Where the store would wait, the call stays open.
     pub fn applied(&mut self, call: usize, reply: WriteReply) {
-        let spanning = match &self.calls[call].step {
-            TxnStep::Prepare { attempt, .. } => Some(attempt.age),
-            TxnStep::Commit { attempt, others, .. } if !others.is_empty() => Some(attempt.age),
-            _ => None,
-        };
+        let spanning = self.calls[call].step.spanning().map(|attempt| attempt.age);
         match reply {
             WriteReply::Done(outcome) if outcome.has_queued() && spanning.is_none() => {
                 self.calls[call].is_in_doubt = true;

@@ -157,6 +157,10 @@ faults! {
     BuildSkipsExpired = BUILD_SKIPS_EXPIRED;
     /// Reads do not wait for intents.
     ReadIgnoresIntents = READ_IGNORES_INTENTS;
+    /// A leader without a quorum coordinates, and only the home can free the keys of a refused Commit.
+    IntentsNeedHome = INTENTS_NEED_HOME;
+    /// All ranges are prepared at once and until the time is up, also those that have just failed.
+    PrepareAllAtOnce = PREPARE_ALL_AT_ONCE;
     /// One in this many coordinators ends between two steps, without a response.
     CoordinatorStops = COORDINATOR_STOPS;
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.

@@ -270,11 +270,7 @@ fn is_prepare(request: &WriteRequest) -> bool {
 
 /// The attempt of a step that may have intents in other ranges.
 fn spanning(request: &WriteRequest) -> Option<&Attempt> {
-    match request.as_step()? {
-        TxnStep::Prepare { attempt, .. } => Some(attempt),
-        TxnStep::Commit { attempt, others, .. } if !others.is_empty() => Some(attempt),
-        _ => None,
-    }
+    request.as_step()?.spanning()
 }
 
 fn must_yield(request: &WriteRequest, oldest: Option<Age>) -> bool {
