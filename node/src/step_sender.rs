@@ -29,7 +29,8 @@ impl Ranges for StepSender {
 
     async fn send(&self, step: &TxnStep, timeout: Duration) -> Sent {
         let ((lowest, highest), encoded) = (bounds(step), isotherm_codec::encode(step));
-        let holds_keys = step.spanning().is_some() && !fault!(PrepareAllAtOnce);
+        let holds_keys =
+            step.spanning().is_some() && !fault!(PrepareAllAtOnce) && !fault!(WaitForRoom);
         let (reply, mut is_in_doubt) =
             self.client.send_step(lowest, highest, encoded.into(), holds_keys, timeout).await;
         let reply = match reply {

@@ -123,9 +123,10 @@ impl<R: Ranges> Run<R> {
     /// Counts a setback. Returns what to tell the caller if it is the last one.
     fn note(&self, setback: Setback) -> &'static str {
         let (reason, why) = match setback {
-            Setback::Conflict => {
-                ("conflict", "older transactions hold some of the keys: try again")
-            }
+            Setback::Conflict => (
+                "conflict",
+                "older transactions hold some of the keys, or fill their range: try again",
+            ),
             Setback::Split => ("split", "a range of the transaction was split: try again"),
             Setback::Aborted => {
                 self.steps.shared.reset_clock();

@@ -4,20 +4,24 @@
 //! | file | what |
 //! |---|---|
 //! | `shared.rs` | the table behind its mutex, and what the store asks of it |
-//! | `table.rs` | all queues and records, and their limits |
+//! | `table.rs` | all queues and records |
+//! | `room.rs` | how many intents a range admits |
 //! | `awaited.rs` | results of queued operations that a request on this node waits for |
 //! | `admission.rs` | whether operations may join a queue |
 //! | `queue.rs` | the intents of one key, in the order of their positions |
 //! | `access.rs` | what operations do to a key, as far as conflicts depend on it |
 //! | `stored.rs` | an intent and a record |
+//! | `usage.rs` | what queued operations count against the limits |
 
 mod access;
 mod admission;
 mod awaited;
 mod queue;
+mod room;
 mod shared;
 mod stored;
 mod table;
+mod usage;
 
 pub use access::Access;
 pub(crate) use admission::{Verdict, admit};
@@ -26,3 +30,4 @@ pub(crate) use awaited::{RESPONSE_BYTES_MAX, ResultId};
 pub use shared::{ChangedKeys, LockSummary, Locks, Undecided};
 pub use stored::{Intent, LockEntry, TxnRecord};
 pub(crate) use table::Table;
+pub(crate) use usage::Usage;

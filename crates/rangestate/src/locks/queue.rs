@@ -2,6 +2,7 @@
 
 use super::access::Access;
 use super::stored::Intent;
+use super::usage::Usage;
 use crate::ops::Op;
 use crate::txn::{Age, AttemptId, Position};
 use isotherm_types::Timestamp;
@@ -17,6 +18,7 @@ pub(crate) struct Queue {
     /// The intents of transactions.
     places: BTreeMap<AttemptId, Place>,
     pub(super) access: Access,
+    pub(super) worst_case: Usage,
     /// How many adds have each bound.
     minimums: BTreeMap<i64, i32>,
     maximums: BTreeMap<i64, i32>,
@@ -75,6 +77,7 @@ impl Queue {
         }
         self.newest = self.newest.max(intent.admitted.ts);
         self.add_to_totals(&intent, 1);
+        self.worst_case += intent.worst_case();
         self.intents.insert(place, intent);
     }
 
@@ -84,6 +87,7 @@ impl Queue {
             self.places.remove(&intent.owner);
         }
         self.add_to_totals(&intent, -1);
+        self.worst_case -= intent.worst_case();
         Some(intent)
     }
 

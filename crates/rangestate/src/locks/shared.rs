@@ -26,6 +26,7 @@ pub struct Locks {
     has_records: AtomicBool,
     has_awaited: AtomicBool,
     progress: AtomicU64,
+    memory_bytes: AtomicU64,
 }
 
 /// The keys where an intent was decided or has left its queue.
@@ -103,6 +104,12 @@ impl Locks {
     #[inline]
     pub fn is_empty(&self) -> bool {
         !self.has_intents() && !self.has_records.load(SeqCst)
+    }
+
+    /// Approximate memory of the intents and records. It takes no lock.
+    #[inline]
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory_bytes.load(SeqCst)
     }
 
     /// A number that rises whenever [`Self::take_changed`] has something new. It takes no lock.
@@ -234,6 +241,7 @@ impl Drop for Editing<'_> {
         locks.has_large_queues.store(table.has_large_queues(), SeqCst);
         locks.has_records.store(!table.records.is_empty(), SeqCst);
         locks.has_awaited.store(!table.awaited.is_empty(), SeqCst);
+        locks.memory_bytes.store(table.memory_bytes(), SeqCst);
         if std::mem::take(&mut table.has_progressed) {
             locks.progress.fetch_add(1, SeqCst);
         }

@@ -1,5 +1,6 @@
 //! The rows of `lock`. The first byte of the suffix behind the user key says which kind a row is.
 
+use super::usage::Usage;
 use crate::ops::Op;
 use crate::txn::{Attempt, AttemptId, Position, TxnOp};
 use isotherm_codec as codec;
@@ -12,9 +13,9 @@ const RECORD: u8 = b'r';
 
 /// What a record and each of its keys count beside their bytes. The limits on a range use it, so it never changes.
 const OVERHEAD_BYTES: u64 = 64;
-/// The row that a queued operation will rewrite is unknown, so it counts this fraction of the largest one. In full, 256
-/// changes of small hashes would fill the queues of a range. It never changes either.
-const REWRITTEN_DIVISOR: usize = 8;
+/// Approximate memory of an intent with its queue, and of each of its operations, beside their bytes.
+const INTENT_MEMORY_BYTES: usize = 1024;
+const OP_MEMORY_BYTES: usize = 192;
 
 /// The operations of one request on one key, which are admitted but have not executed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,11 +61,17 @@ impl Intent {
         self.ops.iter().all(|op| matches!(op.op, Op::Check(_)))
     }
 
-    pub(super) fn size_bytes(&self) -> u64 {
-        let home = self.attempt.as_ref().map_or(0, |attempt| attempt.home.len());
-        let ops: usize = self.ops.iter().map(|op| op.op.size_bytes()).sum();
-        let rewritten: usize = self.ops.iter().map(|op| op.op.rewritten_bytes_max()).sum();
-        (home + ops + rewritten / REWRITTEN_DIVISOR) as u64 + self.met_bytes
+    fn home(&self) -> &[u8] {
+        self.attempt.as_ref().map_or(&[], |attempt| &attempt.home[..])
+    }
+
+    pub(crate) fn worst_case(&self) -> Usage {
+        Usage::worst_case(&self.ops, self.met_bytes, self.home())
+    }
+
+    pub(super) fn memory_bytes(&self) -> u64 {
+        let ops: usize = self.ops.iter().map(|op| OP_MEMORY_BYTES + op.op.size_bytes()).sum();
+        (INTENT_MEMORY_BYTES + self.home().len() + ops) as u64
     }
 
     fn suffix(&self) -> [u8; 17] {

@@ -2,15 +2,13 @@
 
 use super::awaited::Awaited;
 use super::queue::Queue;
+use super::room::Room;
 use super::stored::{Intent, TxnRecord};
 use crate::txn::{AttemptId, Conflict};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
-// A request is admitted while the range is below the limits, so that no valid one is too large for ever.
-const KEY_INTENTS_MAX: usize = 1024;
-const QUEUED_OPS_MAX: usize = 16_384;
-const INTENT_BYTES_MAX: u64 = 32 << 20;
+/// A record is admitted while the range is below this, so that no valid one is too large for ever.
 const RECORD_BYTES_MAX: u64 = 32 << 20;
 
 /// Intents of this size can rewrite 8 MiB of rows. It only decides where apply runs.
@@ -24,8 +22,8 @@ pub(crate) struct Table {
     /// None is empty.
     pub(super) queues: BTreeMap<Key, Queue>,
     pub(super) records: BTreeMap<AttemptId, TxnRecord>,
-    ops: usize,
-    intent_bytes: u64,
+    pub room: Room,
+    intent_memory_bytes: u64,
     record_bytes: u64,
     pub awaited: Awaited,
     /// Keys where an intent was decided or removed; `None`: any key.
@@ -41,7 +39,7 @@ impl Table {
     }
 
     pub fn has_large_queues(&self) -> bool {
-        self.intent_bytes >= LARGE_INTENT_BYTES
+        self.room.all.bytes >= LARGE_INTENT_BYTES
     }
 
     pub fn queue(&self, key: &[u8]) -> Option<&Queue> {
@@ -70,10 +68,9 @@ impl Table {
             .collect()
     }
 
-    pub fn has_room_in(&self, queue: Option<&Queue>) -> bool {
-        self.ops < QUEUED_OPS_MAX
-            && self.intent_bytes < INTENT_BYTES_MAX
-            && queue.is_none_or(|queue| queue.count() < KEY_INTENTS_MAX)
+    /// Approximate memory of the intents and records.
+    pub fn memory_bytes(&self) -> u64 {
+        self.intent_memory_bytes + self.record_bytes
     }
 
     pub fn has_room_for_record(&self) -> bool {
@@ -87,9 +84,8 @@ impl Table {
     }
 
     pub fn insert(&mut self, key: &Key, intent: Box<Intent>) {
-        self.ops += intent.ops.len();
-        self.intent_bytes += intent.size_bytes();
-        self.queues.entry(key.clone()).or_default().insert(intent);
+        self.intent_memory_bytes += intent.memory_bytes();
+        self.room.insert(self.queues.entry(key.clone()).or_default(), intent);
     }
 
     /// Removes the intent of `attempt`, unless it is decided.
@@ -109,12 +105,11 @@ impl Table {
     ) -> Option<Box<Intent>> {
         let queue = self.queues.get_mut(key)?;
         let place = choose(queue).map(|intent| (intent.position(), intent.admitted))?;
-        let intent = queue.remove(place)?;
+        let intent = self.room.remove(queue, place)?;
         if queue.count() == 0 {
             self.queues.remove(key);
         }
-        self.ops -= intent.ops.len();
-        self.intent_bytes -= intent.size_bytes();
+        self.intent_memory_bytes -= intent.memory_bytes();
         self.has_progressed = true;
         match &mut self.changed {
             Some(keys) if keys.len() < CHANGED_MAX => {

@@ -44,8 +44,21 @@ impl ReplicaState {
         let here = EntryResults::new(writes.len());
         let (sessions, floor) = (&self.sessions, self.applied.memory.floor);
         let version = self.applied.apply_version;
-        let mut entry =
-            Entry { ts, overlay, batch, table, sessions, floor, here, rules, version, is_awaited };
+        let divides_room = self.applied.apply_version >= ClusterVersion::CONTAINMENT
+            && !rules.txn_faults.wait_for_room;
+        let mut entry = Entry {
+            ts,
+            overlay,
+            batch,
+            table,
+            sessions,
+            floor,
+            here,
+            rules,
+            version,
+            divides_room,
+            is_awaited,
+        };
         for mut write in writes {
             entry.here.begin_request();
             let first = index;

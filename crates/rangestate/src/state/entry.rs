@@ -26,6 +26,8 @@ pub(super) struct Entry<'a> {
     pub rules: ApplyRules,
     /// The version whose rules the range follows.
     pub version: ClusterVersion,
+    /// Whether undecided intents and shared queues have separate budgets (`locks/room.rs`).
+    pub divides_room: bool,
     pub is_awaited: bool,
 }
 

@@ -44,7 +44,7 @@ impl Entry<'_> {
         // Stable, so the operations on one key keep their order.
         ops.sort_by(|a, b| a.op.key().cmp(b.op.key()));
         let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
-        let (mut all, mut has_room) = (Admitted::default(), true);
+        let (mut all, mut claim) = (Admitted::default(), self.table.room.claim(self.divides_room));
         let (mut failures, mut blocked, mut first_blocked) = (Vec::new(), Vec::new(), u32::MAX);
         for ops in ops.chunk_by(|a, b| a.op.key() == b.op.key()) {
             let key = ops[0].op.key();
@@ -54,7 +54,6 @@ impl Entry<'_> {
                 all.prepared.push(key.clone());
                 continue;
             }
-            has_room &= (is_commit && queue.is_none()) || self.table.has_room_in(queue);
             let row = self.overlay.get(key)?;
             let met_bytes = row.as_ref().map_or(0, |row| row.value.len() as u64);
             match admit(queue, row, ops, at.ts, ignores_bounds)? {
@@ -70,6 +69,9 @@ impl Entry<'_> {
                         met_bytes,
                         ops: ops.to_vec(),
                     };
+                    if queue.is_some_and(|queue| !claim.join(queue, intent.worst_case())) {
+                        blocked.push(key);
+                    }
                     all.new.push((key.clone(), Box::new(intent)));
                 }
                 Verdict::Failed(failure) => failures.push(failure),
@@ -84,10 +86,13 @@ impl Entry<'_> {
         if let Some(failure) = failure.filter(|failure| failure.number <= first_blocked) {
             return Ok(Admission::Failed(failure));
         }
+        if !is_commit && !all.new.is_empty() {
+            claim.prepare(attempt.age);
+        }
         Ok(match self.table.conflict(blocked) {
             Some(conflict) => Admission::Refused(WriteReply::Blocked(conflict)),
-            None if has_room => Admission::Admitted(all),
-            None => Admission::Refused(WriteReply::Busy),
+            None if claim.is_refused() => Admission::Refused(WriteReply::Busy),
+            None => Admission::Admitted(all),
         })
     }
 

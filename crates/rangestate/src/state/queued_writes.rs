@@ -3,7 +3,7 @@
 use super::entry::Entry;
 use super::evaluate::evaluate_all;
 use crate::command::{OpResult, WriteOp, WriteReply};
-use crate::locks::{Intent, ResultId, Verdict, admit};
+use crate::locks::{Intent, ResultId, Usage, Verdict, admit};
 use crate::txn::{Position, TxnOp};
 use isotherm_storage::StorageError;
 use isotherm_types::{Key, SessionId};
@@ -33,16 +33,19 @@ impl Entry<'_> {
             by_key.entry(op.key()).or_default().push(TxnOp { number: 0, op: op.write.clone() });
         }
         let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
-        let (mut blocked, mut has_room) = (Vec::new(), true);
+        let (mut blocked, mut claim) = (Vec::new(), self.table.room.claim(self.divides_room));
         for (key, ops) in by_key {
-            let queue = self.table.queue(key);
-            has_room &= self.table.has_room_in(queue);
-            let verdict = admit(queue, self.overlay.get(key)?, &ops, self.ts, ignores_bounds)?;
-            if !matches!(verdict, Verdict::Admitted(_)) {
+            let (queue, row) = (self.table.queue(key), self.overlay.get(key)?);
+            // Each operation becomes an intent that has met the value.
+            let met_bytes = row.as_ref().map_or(0, |row| (row.value.len() * ops.len()) as u64);
+            let worst_case = Usage::worst_case(&ops, met_bytes, &[]);
+            let fits = queue.is_none_or(|queue| claim.join(queue, worst_case));
+            let verdict = admit(queue, row, &ops, self.ts, ignores_bounds)?;
+            if !fits || !matches!(verdict, Verdict::Admitted(_)) {
                 blocked.push(key);
             }
         }
-        let busy = (!has_room).then_some(WriteReply::Busy);
+        let busy = claim.is_refused().then_some(WriteReply::Busy);
         Ok(self.table.conflict(blocked).map(WriteReply::Blocked).or(busy))
     }
 

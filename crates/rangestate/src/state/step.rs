@@ -73,6 +73,8 @@ pub struct TxnFaults {
     pub commit_after_expiry: bool,
     /// [`Fault::SweepIgnoresIntents`].
     pub sweep_ignores_intents: bool,
+    /// [`Fault::WaitForRoom`].
+    pub wait_for_room: bool,
 }
 
 impl TxnFaults {
@@ -85,6 +87,7 @@ impl TxnFaults {
         check_without_intent: false,
         commit_after_expiry: false,
         sweep_ignores_intents: false,
+        wait_for_room: false,
     };
 
     /// The switches that are on in `faults`.
@@ -97,6 +100,7 @@ impl TxnFaults {
             check_without_intent: faults.is_on(Fault::CheckWithoutIntent),
             commit_after_expiry: faults.is_on(Fault::CommitAfterExpiry),
             sweep_ignores_intents: faults.is_on(Fault::SweepIgnoresIntents),
+            wait_for_room: faults.is_on(Fault::WaitForRoom),
         }
     }
 }

@@ -51,10 +51,53 @@ fn queued_results_are_collected_once_and_with_large_values() {
 
 #[test]
 fn full_queue_refuses_writes_until_it_is_resolved() {
-    let mut ranges = Ranges::new(Vec::new());
-    run(&mut ranges, "write prepare 1 incr a 1");
-    run(&mut ranges, &format!("write incr a 1{}", " | incr a 1".repeat(1022)));
-    assert_eq!(run(&mut ranges, "write seq=1 incr a 1 | prepare 2 incr a 1"), ["Busy", "Busy"]);
-    run(&mut ranges, "write resolve 1 a");
-    assert_eq!(run(&mut ranges, "write seq=1 incr a 1")[0], "@5.0 1024");
+    for (version, refusal) in [("version=9", "Busy"), ("version=10", "blocked on a by 1")] {
+        let mut ranges = Ranges::new(vec![version]);
+        run(&mut ranges, "write prepare 1 incr a 1");
+        run(&mut ranges, &format!("write incr a 1{}", " | incr a 1".repeat(1022)));
+        assert_eq!(run(&mut ranges, "write seq=1 incr a 1 | prepare 2 incr a 1"), [refusal; 2]);
+        run(&mut ranges, "write resolve 1 a");
+        assert_eq!(run(&mut ranges, "write seq=1 incr a 1")[0], "@5.0 1024");
+    }
+}
+
+/// Prepares `count` operations on keys of its own for the attempt `number`. Returns whether they were admitted.
+fn prepare_many(ranges: &mut Ranges, number: usize, op: &str, count: usize) -> bool {
+    let ops: Vec<_> = (0..count).map(|key| format!("{op} {number}/{key} 1")).collect();
+    let reply = run(ranges, &format!("write prepare {number} {}", ops.join(" , "))).remove(0);
+    assert!(reply == "Busy" || reply.ends_with("prepared"), "{reply}");
+    reply != "Busy"
+}
+
+#[test]
+fn appends_to_small_rows_count_their_real_size() {
+    for (version, admitted) in [("version=9", 3), ("version=10", 12)] {
+        let mut ranges = Ranges::new(vec![version]);
+        let prepared = (1..=12).filter(|number| prepare_many(&mut ranges, *number, "APPEND", 100));
+        assert_eq!(prepared.count(), admitted, "{version}");
+    }
+}
+
+#[test]
+fn full_range_admits_older_transactions_up_to_twice_its_limit() {
+    for (version, older) in [("version=9", 0), ("version=10", 16)] {
+        let mut ranges = Ranges::new(vec![version]);
+        let mut fits = |number: &usize| prepare_many(&mut ranges, *number, "incr", 1000);
+        assert_eq!((100..200).take_while(&mut fits).count(), 17, "{version}");
+        assert_eq!((1..100).rev().take_while(&mut fits).count(), older, "{version}");
+    }
+}
+
+#[test]
+fn writes_behind_blocked_keys_leave_room_for_transactions_on_other_keys() {
+    for (version, has_room) in [("version=9", false), ("version=10", true)] {
+        let mut ranges = Ranges::new(vec![version]);
+        run(&mut ranges, "write prepare 1 put a 1 , put b 1 , put c 1 , put d 1 , put e 1");
+        let queued = ["a", "b", "c", "d", "e"].map(|key| {
+            let write = format!("write put {key} x*1000000");
+            (0..40).take_while(|_| run(&mut ranges, &write)[0].ends_with("put")).count()
+        });
+        assert_eq!(queued, if has_room { [8, 8, 8, 8, 1] } else { [34, 0, 0, 0, 0] });
+        assert_eq!(prepare_many(&mut ranges, 2, "put", 10), has_room, "{version}");
+    }
 }

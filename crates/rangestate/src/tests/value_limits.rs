@@ -33,13 +33,15 @@ fn small_operations_are_limited_by_the_rows_that_they_rewrite_and_return() {
 
 #[test]
 fn queued_operations_count_what_they_may_rewrite() {
-    let mut ranges = Ranges::new(Vec::new());
-    assert_eq!(
-        write(&mut ranges, &format!("prepare 1 {}", times(255, "APPEND a x"))),
-        "@1.0 prepared"
-    );
-    assert_eq!(write(&mut ranges, "APPEND a x"), "@2.0 Queued");
-    assert_eq!(write(&mut ranges, "APPEND a x"), "Busy");
+    for (version, count, refusal) in
+        [("version=9", 255, "Busy"), ("version=10", 62, "blocked on a by 1")]
+    {
+        let mut ranges = Ranges::new(vec![version]);
+        let prepare = format!("prepare 1 {}", times(count, "APPEND a x"));
+        assert_eq!(write(&mut ranges, &prepare), "@1.0 prepared");
+        assert_eq!(write(&mut ranges, "APPEND a x"), "@2.0 Queued");
+        assert_eq!(write(&mut ranges, "APPEND a x"), refusal);
+    }
 }
 
 #[test]

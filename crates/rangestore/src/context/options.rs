@@ -58,6 +58,8 @@ pub struct StoreTuning {
     pub session_retention: Duration,
     /// Largest number of remembered results per range.
     pub session_results_max: u32,
+    /// Memory for the intents and records of all ranges, beyond which leaders admit no more to the largest users.
+    pub intent_memory_bytes: usize,
     /// Largest size of a snapshot file in bytes.
     pub snapshot_file_bytes: u64,
     /// Limit for all outgoing snapshots together; 0: no limit.
@@ -107,6 +109,7 @@ impl Default for StoreTuning {
             log_retain_node_bytes: 1 << 30,
             session_retention: Duration::from_secs(60),
             session_results_max: 128 << 10,
+            intent_memory_bytes: 128 << 20,
             snapshot_file_bytes: 16 << 20,
             snapshot_bytes_per_second: 64 << 20,
             promote_lag_max: 256,

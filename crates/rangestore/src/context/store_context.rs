@@ -12,7 +12,7 @@ use isotherm_types::{ClusterVersion, NodeId, RaftTiming};
 use parking_lot::RwLock;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -67,6 +67,8 @@ pub struct StoreContext {
     pub spans: SpanTable,
     /// Ranges that are being created or destroyed on this node.
     pub claims: Claims,
+    /// The part of `tuning.intent_memory_bytes` that a range may use now.
+    pub intent_share_bytes: AtomicU64,
     /// Threads for long reads.
     pub scans: ScanPool,
     /// Slots for outgoing snapshots.
@@ -109,6 +111,7 @@ impl StoreContext {
             snapshot_rate_limiter: RateLimiter::new(tuning.snapshot_bytes_per_second),
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
+            intent_share_bytes: AtomicU64::new(tuning.intent_memory_bytes as u64),
             tuning,
             safe_point: SafePoint::new(log.clone(), data.clone()),
             data_flushes: DataFlushes::new(log.clone(), data.clone()),

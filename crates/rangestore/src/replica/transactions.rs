@@ -1,9 +1,11 @@
 //! What a range reports about its transactions: to their recovery, and to operators.
 
 use super::Replica;
-use isotherm_rangestate::txn::{Attempt, AttemptId, Position};
+use isotherm_rangestate::command::WriteRequest;
+use isotherm_rangestate::txn::{Attempt, AttemptId, Position, TxnStep};
 use isotherm_types::{Key, RangeId, Timestamp};
 use std::cmp::Reverse;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// Age at which the coordinator of an undecided intent is presumed dead …
@@ -62,6 +64,25 @@ impl Replica {
     /// Whether the range has intents or records.
     pub(crate) fn has_transactions(&self) -> bool {
         !self.locks.is_empty()
+    }
+
+    /// Approximate memory of its intents and records.
+    pub(crate) fn transaction_bytes(&self) -> u64 {
+        self.locks.memory_bytes()
+    }
+
+    /// Whether `request` would add intents to a range that has used up its share of the node's memory for them.
+    pub(super) fn lacks_memory_for(&self, request: &WriteRequest) -> bool {
+        if self.transaction_bytes() <= self.ctx.intent_share_bytes.load(Ordering::Relaxed) {
+            return false;
+        }
+        match request.as_step() {
+            Some(TxnStep::Prepare { .. }) => true,
+            Some(TxnStep::Commit { .. }) | None => {
+                request.keys().any(|key| self.locks.access(key).is_some())
+            }
+            Some(_) => false,
+        }
     }
 
     /// The oracle's time, estimated without a request: the newest known timestamp, and the time since a call first saw it.

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 use tokio::sync::oneshot;
 
-/// Most watchers of one kind in a range.
-const WATCHERS_MAX: usize = 16_384;
+/// Most watchers of one kind on a key.
+const KEY_WATCHERS_MAX: usize = 16_384;
+/// The same in a range. It is more, so that a key that is blocked for long leaves room for the others.
+const WATCHERS_MAX: usize = 2 * KEY_WATCHERS_MAX;
 
 /// Receives the end of a wait.
 pub type Passed = oneshot::Receiver<Result<(), RangeError>>;
@@ -35,7 +37,8 @@ impl Watchers {
 
     /// Adds a watcher that gives up at `until`.
     pub fn add(&mut self, key: &[u8], at: Timestamp, until: Instant) -> Result<Passed, RangeError> {
-        if self.count >= WATCHERS_MAX {
+        let of_key = self.keys.get(key).map_or(0, BTreeMap::len);
+        if self.count >= WATCHERS_MAX || of_key >= KEY_WATCHERS_MAX {
             return Err(Wait::TooMany.error());
         }
         let (passed, receiver) = oneshot::channel();
@@ -82,6 +85,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use std::cell::Cell;
+
+    #[test]
+    fn watchers_of_one_key_leave_room_for_those_of_another() {
+        let (mut watchers, now) = (Watchers::default(), Instant::now());
+        while watchers.add(b"blocked", Timestamp(1), now).is_ok() {}
+        assert!(watchers.add(b"other", Timestamp(1), now).is_ok());
+    }
 
     #[test]
     fn hot_key_wakes_only_the_watchers_that_can_go_on() {

@@ -344,3 +344,27 @@ async fn range_that_remembers_too_much_accepts_transactions_again_without_a_plai
     assert_eq!(send(&cluster, prepare(2, debit(1))).await, StepReply::Prepared { before: None });
     cluster.stop().await;
 }
+
+#[tokio::test]
+async fn ranges_with_the_most_intents_get_no_more_while_the_node_is_over_its_budget() {
+    let tuning = StoreTuning { intent_memory_bytes: 1 << 20, ..StoreTuning::default() };
+    let cluster = Cluster::start(1, tuning).await;
+    cluster.seed_on(&[1], &[("", "m"), ("m", "x"), ("x", "")], 1).await;
+    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
+    let admits = async |number, key: &str, bytes| {
+        let reply = send(&cluster, prepare(number, put(key, &"v".repeat(bytes)))).await;
+        cluster.store(1).unfinished_transactions();
+        !matches!(reply, StepReply::Yield(_))
+    };
+    assert!(admits(1, "k", 600_000).await && admits(2, "n", 600_000).await);
+    assert!(!admits(3, "a", 1).await && !admits(3, "o", 1).await);
+    assert!(admits(3, "y", 1).await && admits(4, "z", 1).await);
+    let writes = vec![plain(&cluster, put("k", "queued")), plain(&cluster, put("a", "free"))];
+    assert!(matches!(
+        start_writes(&cluster, writes).await[..],
+        [Progress::Done(Err(RangeError::Waiting(Wait::TooMany))), Progress::Done(Ok(_))]
+    ));
+    send(&cluster, resolve(1, None)).await;
+    assert!(admits(5, "a", 1).await && admits(5, "o", 1).await);
+    cluster.stop().await;
+}

@@ -3,16 +3,20 @@
 use super::Store;
 use crate::metrics as names;
 use crate::replica::{RangeWaits, Replica, Unfinished};
+use std::sync::atomic::Ordering;
 
 /// A report takes no further range when it has so many transactions.
 const UNFINISHED_MAX: usize = 8000;
 
 impl Store {
     /// The transactions that need a recovery. Call it several times per second: an idle range measures their age from
-    /// the first call that finds them. Also updates the gauges of transactions.
+    /// the first call that finds them. Also updates the gauges of transactions, and divides their memory.
     pub fn unfinished_transactions(&self) -> Unfinished {
         let mut replicas = self.replicas.select(Replica::has_transactions);
         set_gauges(&if replicas.is_empty() { Vec::new() } else { self.transaction_waits() });
+        let used = replicas.iter().map(|replica| replica.transaction_bytes()).collect();
+        let share = fair_share(used, self.ctx.tuning.intent_memory_bytes as u64);
+        self.ctx.intent_share_bytes.store(share, Ordering::Relaxed);
         // So that every range gets its turn while reports are full.
         fastrand::shuffle(&mut replicas);
         let mut all = Unfinished::default();
@@ -31,6 +35,21 @@ impl Store {
         led.sort_by_key(|replica| replica.range);
         led.iter().map(|replica| replica.transaction_waits()).collect()
     }
+}
+
+/// The most that a range may use, so that all fit into `budget`. Small ranges keep what they have `used`, and the others
+/// divide the rest equally (max-min fairness).
+fn fair_share(mut used: Vec<u64>, budget: u64) -> u64 {
+    used.sort_unstable();
+    let mut left = budget;
+    for (position, bytes) in used.iter().enumerate() {
+        let share = left / (used.len() - position) as u64;
+        if *bytes > share {
+            return share;
+        }
+        left -= bytes;
+    }
+    budget
 }
 
 fn set_gauges(ranges: &[RangeWaits]) {

@@ -161,6 +161,8 @@ faults! {
     IntentsNeedHome = INTENTS_NEED_HOME;
     /// All ranges are prepared at once and until the time is up, also those that have just failed.
     PrepareAllAtOnce = PREPARE_ALL_AT_ONCE;
+    /// Intents count their worst case, and a step waits for room while it holds room in other ranges.
+    WaitForRoom = WAIT_FOR_ROOM;
     /// One in this many coordinators ends between two steps, without a response.
     CoordinatorStops = COORDINATOR_STOPS;
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.

@@ -14,7 +14,7 @@ use futures::FutureExt;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
 use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::txn::{Age, Attempt, AttemptId, Conflict, StepReply, TxnStep};
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, Timestamp, fault};
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -33,6 +33,7 @@ type Claims = HashMap<Key, Option<Age>>;
 struct Parked {
     request: WriteRequest,
     keys: Vec<Key>,
+    bytes: usize,
     sent: Sent,
     since: Instant,
     until: Instant,
@@ -120,18 +121,20 @@ impl Parking {
             // The receiver of this is gone.
             return Progress::Done(Err(RangeError::Waiting(Wait::Transaction)));
         }
-        if self.keys >= KEYS_MAX || self.bytes >= BYTES_MAX {
-            return Progress::Done(Err(Wait::TooMany.error()));
+        if !self.has_room(blocked_on.as_ref()) {
+            return no_room(&request);
         }
         metrics::counter!(names::TRANSACTION_WAITS, "kind" => "write").increment(1);
         let keys: Vec<Key> = request.keys().cloned().collect();
-        self.keys += keys.len();
-        self.bytes += request.size_bytes();
+        self.keys += counted(&keys);
+        let bytes = request.size_bytes();
+        self.bytes += bytes;
         self.tickets += 1;
         let (response, ended) = oneshot::channel();
         let parked = Parked {
             request,
             keys,
+            bytes,
             sent: Sent { ticket: Some(self.tickets), ..sent },
             since: Instant::now(),
             until,
@@ -148,6 +151,18 @@ impl Parking {
             progress.finish().await
         };
         Progress::Waiting(result.boxed())
+    }
+
+    /// The writes that wait for one key get half of the room, because it may be blocked for long.
+    fn has_room(&self, blocked_on: Option<&Key>) -> bool {
+        let is_below_half = |keys, bytes| keys < KEYS_MAX / 2 && bytes < BYTES_MAX / 2;
+        if is_below_half(self.keys, self.bytes) {
+            return true;
+        }
+        let own = self.parked.values().filter(|parked| parked.blocked_on.as_ref() == blocked_on);
+        let (keys, bytes) =
+            own.fold((0, 0), |sum, parked| (sum.0 + counted(&parked.keys), sum.1 + parked.bytes));
+        self.keys < KEYS_MAX && self.bytes < BYTES_MAX && is_below_half(keys, bytes)
     }
 
     /// Ends the waits that are over, and returns the writes to propose again, in order. `oldest_on` gives the oldest
@@ -187,8 +202,8 @@ impl Parking {
         }
         for (ticket, result) in ended {
             let Some(parked) = self.parked.remove(&ticket) else { continue };
-            self.keys -= parked.keys.len();
-            self.bytes -= parked.request.size_bytes();
+            self.keys -= counted(&parked.keys);
+            self.bytes -= parked.bytes;
             let _ = parked.response.send(result);
         }
         self.is_at_rest = self.parked.values().all(|parked| parked.retry.is_none());
@@ -260,6 +275,11 @@ impl Parked {
     }
 }
 
+/// What a write with `keys` counts against [`KEYS_MAX`]. A single large one must not keep out all others.
+fn counted(keys: &[Key]) -> usize {
+    keys.len().min(KEYS_MAX / 4)
+}
+
 fn older(a: Option<Age>, b: Option<Age>) -> Option<Age> {
     a.into_iter().chain(b).min()
 }
@@ -275,6 +295,15 @@ fn spanning(request: &WriteRequest) -> Option<&Attempt> {
 
 fn must_yield(request: &WriteRequest, oldest: Option<Age>) -> bool {
     spanning(request).zip(oldest).is_some_and(|(attempt, oldest)| attempt.age >= oldest)
+}
+
+/// The reply to a request for which the range has no room. A step that may hold room in other ranges yields: transactions
+/// that wait for each other's room would stand still until they are aborted.
+pub fn no_room(request: &WriteRequest) -> Progress<WriteOutcome> {
+    match request.as_step().filter(|step| step.spanning().is_some() && !fault!(WaitForRoom)) {
+        Some(step) => yielded(Conflict { key: step.key().clone(), oldest: None }),
+        None => Progress::Done(Err(Wait::TooMany.error())),
+    }
 }
 
 fn yielded(conflict: Conflict) -> Progress<WriteOutcome> {

@@ -105,3 +105,13 @@ fn parked_write_ends_with_its_attempt_or_its_time() {
     assert_eq!(late.finish().now_or_never(), Some(Err(RangeError::Waiting(Wait::Transaction))));
     assert!(parking.count() == 0 && !holds(&mut parking, "k"));
 }
+
+#[test]
+fn one_key_leaves_room_for_the_writes_of_others_and_a_step_without_room_yields() {
+    let mut parking = Parking::default();
+    let mut is_parked =
+        |key| matches!(park(&mut parking, plain(&[key]), conflict(key)), Progress::Waiting(_));
+    let parked = ["a", "b", "c"].map(|key| (0..5000).take_while(|_| is_parked(key)).count());
+    assert_eq!(parked, [2048, 2048, 0]);
+    assert!(has_yielded(park(&mut parking, prepare(1, put("c", "v")), conflict("c"))));
+}

@@ -2,10 +2,11 @@
 
 use super::completions::Completions;
 use super::limits::weight;
+use super::parking::no_room;
 use super::proposal::{Response, Sent, WriteGroup, WriteResults};
 use super::queued;
 use super::{Applied, Proposal, Proposer};
-use crate::context::{Progress, RangeError, Wait};
+use crate::context::{Progress, RangeError};
 use crate::replica::Replica;
 use crate::replica::intent_waits::end_of_wait;
 use crate::stage_timer::{Stage, StageTimer};
@@ -152,6 +153,9 @@ impl Proposer {
         let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
         for (position, request) in group.requests.into_iter().enumerate() {
             match self.check_write(&request, descriptor) {
+                Ok(()) if self.replica.lacks_memory_for(&request) => {
+                    waiter.others.push((position, no_room(&request)));
+                }
                 Ok(()) if sent.ticket.is_none() && self.is_held(&request) => {
                     waiter.others.push((position, park(&self.replica, request, sent, None)));
                 }
@@ -274,7 +278,7 @@ fn send_results(
         waiter.respond(replies.by_ref().map(|(reply, request)| match reply {
             WriteReply::Done(outcome) => queued::complete(replica, request, outcome, sent),
             WriteReply::Blocked(conflict) => park(replica, request, sent, Some(conflict)),
-            WriteReply::Busy => failed(Wait::TooMany.error()),
+            WriteReply::Busy => no_room(&request),
             WriteReply::Stale => failed(RangeError::Stale),
             WriteReply::Expired => failed(RangeError::Expired),
             WriteReply::TooLarge(why) => failed(RangeError::TooLarge(why)),

@@ -1,0 +1,73 @@
+//! What queued operations count against the limits of their range. Apply depends on it, so it never changes.
+
+use crate::ops::Op;
+use crate::txn::TxnOp;
+use isotherm_values::ValueOp;
+use std::ops::{AddAssign, SubAssign};
+
+/// A rewritten row counts this fraction of its size: it takes time, but no memory while it waits.
+const REWRITTEN_DIVISOR: usize = 8;
+
+/// A number of queued operations, and the bytes that they hold, replace and rewrite.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    pub ops: u64,
+    pub bytes: u64,
+}
+
+impl Usage {
+    /// Of an intent with `ops` that met a value of `met_bytes`, if each rewrites a row of the largest size.
+    pub fn worst_case(ops: &[TxnOp], met_bytes: u64, home: &[u8]) -> Self {
+        let rewritten = ops.iter().map(|op| op.op.rewritten_bytes_max()).sum();
+        Self::of(ops, met_bytes, home, rewritten)
+    }
+
+    /// The same if no other request changes the row before them.
+    pub fn expected(ops: &[TxnOp], met_bytes: u64, home: &[u8]) -> Self {
+        let (mut row_bytes, mut rewritten) = (met_bytes as usize, 0);
+        for TxnOp { op, .. } in ops {
+            row_bytes += growth_bytes(op);
+            rewritten += row_bytes.min(op.rewritten_bytes_max());
+        }
+        Self::of(ops, met_bytes, home, rewritten)
+    }
+
+    fn of(ops: &[TxnOp], met_bytes: u64, home: &[u8], rewritten: usize) -> Self {
+        let own: usize = ops.iter().map(|op| op.op.size_bytes()).sum();
+        let bytes = (home.len() + own + rewritten / REWRITTEN_DIVISOR) as u64 + met_bytes;
+        Self { ops: ops.len() as u64, bytes }
+    }
+
+    pub fn is_below(self, max: Self) -> bool {
+        self.ops < max.ops && self.bytes < max.bytes
+    }
+
+    pub fn at_most(self, max: Self) -> Self {
+        Self { ops: self.ops.min(max.ops), bytes: self.bytes.min(max.bytes) }
+    }
+}
+
+/// By about how much `op` can enlarge its row.
+fn growth_bytes(op: &Op) -> usize {
+    match op {
+        // It fills the gap up to its offset.
+        Op::Value(value) if matches!(*value.op, ValueOp::SetRange { .. }) => {
+            op.bounds().written_bytes
+        }
+        _ => op.bounds().argument_bytes,
+    }
+}
+
+impl AddAssign for Usage {
+    fn add_assign(&mut self, other: Self) {
+        self.ops += other.ops;
+        self.bytes += other.bytes;
+    }
+}
+
+impl SubAssign for Usage {
+    fn sub_assign(&mut self, other: Self) {
+        self.ops -= other.ops;
+        self.bytes -= other.bytes;
+    }
+}
