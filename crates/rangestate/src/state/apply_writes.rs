@@ -53,6 +53,7 @@ impl ReplicaState {
             table,
             sessions,
             floor,
+            complete_since: self.applied.memory.complete_since(),
             here,
             rules,
             version,
@@ -74,7 +75,7 @@ impl ReplicaState {
                 weight = weight.saturating_add(bounds::weight_numbered(added));
                 continue;
             }
-            let known = self.deduplicate(&write, &entry.here, rules).filter(|_| !rules.no_dedup);
+            let known = self.deduplicate(&write, &entry).filter(|_| !rules.no_dedup);
             if let Some(mut reply) = known {
                 if let WriteReply::Done(WriteOutcome { ts, index, results }) = &mut reply {
                     for ((index, op), result) in (*index..).zip(&write.ops).zip(results) {
@@ -125,15 +126,10 @@ impl ReplicaState {
         Ok(RangeReply::Writes(replies))
     }
 
-    /// The reply to a write that must not be evaluated (again): a retry, or one that is too old. `here` has
-    /// the results of this entry so far, because two attempts of one write can be in the same entry.
-    fn deduplicate(
-        &self,
-        write: &WriteRequest,
-        here: &EntryResults,
-        rules: ApplyRules,
-    ) -> Option<WriteReply> {
-        let id = &write.id;
+    /// The reply to a write that must not be evaluated (again): a retry, or one that is too old. `entry` has
+    /// its own results so far, because two attempts of one write can be in the same entry.
+    fn deduplicate(&self, write: &WriteRequest, entry: &Entry<'_>) -> Option<WriteReply> {
+        let (id, here, rules) = (&write.id, &entry.here, entry.rules);
         if id.seq < id.lowest_outstanding_seq {
             return Some(WriteReply::Stale);
         }
@@ -142,7 +138,8 @@ impl ReplicaState {
         }
         let known = here.get(id.session, id.seq);
         let remembered = || self.remembered(id.session, id.seq, rules);
-        known.or_else(remembered).cloned().map(WriteReply::Done)
+        let done = known.or_else(remembered).cloned().map(WriteReply::Done);
+        done.or_else(|| entry.may_have_missed(id).then_some(WriteReply::Expired))
     }
 
     /// Whether results as old as this write are forgotten already.
@@ -188,6 +185,9 @@ impl ReplicaState {
             };
             write.ops.iter().map(known).collect::<Vec<_>>()
         };
+        if entry.may_have_missed(&write.id) && earlier.contains(&None) {
+            return Ok(WriteReply::Expired);
+        }
         let is_new =
             |(op, earlier): (WriteOp, &Option<OpResult>)| earlier.is_none().then(|| (seq(&op), op));
         let (seqs, new): (Vec<_>, Vec<_>) =

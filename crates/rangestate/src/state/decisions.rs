@@ -43,8 +43,8 @@ impl Entry<'_> {
                 },
                 // An ordinary write has used this identity.
                 Some(_) => return Err(WriteReply::Stale),
-                None if needs_record || self.rules.no_session_floor => {}
-                None if request.issued_at < self.floor => return Err(WriteReply::Expired),
+                None if needs_record => {}
+                None if self.may_have_missed(request) => return Err(WriteReply::Expired),
                 None => {}
             }
         }
@@ -59,7 +59,7 @@ impl Entry<'_> {
         first: Settlement,
     ) -> Result<Outcome, WriteReply> {
         // It may have had an outcome of its own, which was forgotten before `first` came.
-        if request.issued_at < self.floor {
+        if request.issued_at < self.complete_since {
             return Err(WriteReply::Expired);
         }
         // Remembered again, so that a late Commit is refused until it is expired. An aborted record would not suffice:

@@ -6,7 +6,7 @@ use crate::command::{OpResult, WriteOutcome};
 use crate::locks::{ResultId, Table};
 use isotherm_storage::{DataBatch, Overlay};
 use isotherm_types::limits::BATCH_OPS_MAX;
-use isotherm_types::{ClusterVersion, SessionId, Timestamp};
+use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId};
 
 /// From this many remembered results on, an entry forgets those of intents. The rest of a `DedupRow` is for the
 /// requests of the entry, which must be remembered.
@@ -21,6 +21,8 @@ pub(super) struct Entry<'a> {
     /// Results of earlier entries, which count above `floor`.
     pub sessions: &'a Sessions,
     pub floor: Timestamp,
+    /// A request without a result is new only if it was issued from this on. Above `floor` after a recovery.
+    pub complete_since: Timestamp,
     /// Results of this entry so far.
     pub here: EntryResults,
     pub rules: ApplyRules,
@@ -35,6 +37,11 @@ impl Entry<'_> {
     /// What an earlier request has left under an identity, in this entry or before.
     pub fn recall(&self, session: SessionId, seq: u64) -> Option<&WriteOutcome> {
         self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))
+    }
+
+    /// Whether a request without a result may have taken effect nevertheless.
+    pub fn may_have_missed(&self, request: &WriteId) -> bool {
+        request.issued_at < self.complete_since && !self.rules.no_session_floor
     }
 
     /// Remembers a result under the timestamp of this entry: that of its commit may be below the floor already.

@@ -8,6 +8,9 @@ use std::collections::VecDeque;
 /// within the time for which results are remembered.
 pub const ORIGINS_MAX: usize = 4096;
 
+/// The origin that stands for the replicas which a recovery has given up. No range has this id.
+const LOST: RangeId = RangeId::META;
+
 /// Describes which results of earlier writes the range still consults.
 ///
 /// All of it is a function of the applied entries, so that every replica gives a retry the same reply.
@@ -54,6 +57,25 @@ impl SessionMemory {
             }
         }
         self.drop_below_floor();
+    }
+
+    /// Notes that results up to `upto` may be lost. It is stored as an origin without results, so that it follows splits
+    /// and merges, and ends when the floor passes it. Only from `ClusterVersion::CONTAINMENT` on: older software would
+    /// ignore it.
+    pub fn note_loss(&mut self, upto: Timestamp) {
+        self.absorb(&Self::default(), LOST, upto);
+    }
+
+    /// Forgets all results up to `floor`.
+    pub fn raise_floor(&mut self, floor: Timestamp) {
+        self.floor = self.floor.max(floor);
+        self.drop_below_floor();
+    }
+
+    /// A request that was issued before this may have taken effect although it has no result here.
+    pub fn complete_since(&self) -> Timestamp {
+        let lost = self.origins.iter().find(|origin| origin.range == LOST);
+        lost.map_or(self.floor, |lost| lost.upto.max(self.floor))
     }
 
     fn drop_below_floor(&mut self) {

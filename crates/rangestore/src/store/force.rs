@@ -12,7 +12,7 @@ use isotherm_rangestate::state::{ReplicaState, SessionMemory};
 use isotherm_rangestate::txn::AttemptId;
 use isotherm_storage::{DataBatch, StateKind};
 use isotherm_types::limits::{ADMIN_TIMEOUT, LISTED_BYTES_MAX, RECOVERY_RANGES_MAX};
-use isotherm_types::{ClusterVersion, KeyRange, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{ClusterVersion, Fault, KeyRange, RangeDescriptor, RangeId, Timestamp};
 use prost::Message;
 use std::collections::BTreeSet;
 use std::io;
@@ -90,7 +90,10 @@ impl Store {
         let _turn = self.forcing.lock().await;
         let taken: Arc<[KeyRange]> =
             ranges.iter().map(|range| range.descriptor.span.clone()).collect();
-        for source in self.check_forced(&ranges).await? {
+        let sources = self.check_forced(&ranges).await?;
+        // The lost replicas commit nothing any more, so every request that they have applied was issued before this.
+        let now = self.ctx.oracle.timestamp().await?;
+        for source in sources {
             source.end().await;
             let taken = taken.clone();
             blocking(move || source.apply_tail(&taken)).await?;
@@ -133,7 +136,7 @@ impl Store {
         }
 
         let (ctx, replaced) = (self.ctx.clone(), old.clone());
-        let states = blocking(move || replace(&ctx, &replaced, &ranges)).await?;
+        let states = blocking(move || replace(&ctx, &replaced, &ranges, now)).await?;
         for replica in &old {
             self.replicas.remove(replica.range);
             self.ctx.events.publish(StoreEvent::ReplicaRemoved { range: replica.range });
@@ -228,6 +231,7 @@ fn replace(
     ctx: &StoreContext,
     old: &[Arc<Replica>],
     ranges: &[ForcedRange],
+    now: Timestamp,
 ) -> io::Result<Vec<ReplicaState>> {
     let (mut batch, mut before) = (DataBatch::new(), Vec::new());
     for replica in old {
@@ -258,6 +262,12 @@ fn replace(
             if descriptor.span.contains(of.span.start()) {
                 new.note_absorbed(of.id);
             }
+        }
+        // A retry whose result is lost must not be applied again: its transaction can have changed intact ranges.
+        match new.apply_version.max(ctx.cluster_version()) {
+            _ if ctx.faults.is_on(Fault::RetryAfterLoss) => {}
+            version if version >= ClusterVersion::CONTAINMENT => new.memory.note_loss(now),
+            _ => new.memory.raise_floor(now),
         }
         state.persist_into(&mut batch);
     }

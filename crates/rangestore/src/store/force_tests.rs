@@ -2,11 +2,13 @@
 #![allow(clippy::unwrap_used)]
 
 use super::ForcedRange;
-use crate::context::{RangeError, StoreTuning};
+use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::has_tombstone;
 use crate::testing::{Cluster, put};
+use isotherm_rangestate::command::WriteRequest;
 use isotherm_storage::{LogOp, ReplicaKey};
-use isotherm_types::{Fault, KeyRange, NodeId, RangeDescriptor, RangeId};
+use isotherm_types::{ClusterVersion, Fault, KeyRange, NodeId, RangeDescriptor, RangeId, WriteId};
+use std::time::Duration;
 
 const OLD: RangeId = RangeId(1);
 
@@ -21,6 +23,7 @@ fn forced(id: u64, start: &'static str, end: &'static str, source: Option<RangeI
 async fn with_stopped_follower(spans: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(spans).await;
+    cluster.raise_version(ClusterVersion::CURRENT).await;
     cluster.lead(OLD, 1).await;
     cluster.write(vec![put("a", "old")]).await;
     cluster.write(vec![put("x", "old")]).await;
@@ -165,4 +168,26 @@ async fn left_half_of_a_merge_in_the_tail_continues_without_a_damaged_right_half
     cluster.store(3).force(ranges).await.unwrap();
     assert_rows(&cluster, Some("new"), None).await;
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_whose_result_may_be_lost_is_refused_also_after_a_split() {
+    for version in [ClusterVersion::RANGE_RECOVERY, ClusterVersion::CONTAINMENT] {
+        let cluster = Cluster::start(3, StoreTuning::default()).await;
+        cluster.seed_on(&[3], &[("", "")], 1).await;
+        cluster.raise_version(version).await;
+        let new_id = async || WriteId {
+            issued_at: cluster.oracle.timestamp().await.unwrap(),
+            ..cluster.write_id()
+        };
+        let retry = WriteRequest::new(new_id().await, [put("x", "again")]);
+        cluster.store(3).force(vec![forced(10, "", "", Some(OLD))]).await.unwrap();
+        cluster.write_as(new_id().await, vec![put("a", "new")]).await;
+        cluster.split("m", 11).await;
+        cluster.write_as(new_id().await, vec![put("x", "new")]).await;
+        let (range, timeout) = (cluster.locate(b"x"), Duration::from_secs(20));
+        let retried = cluster.store(3).write(range.id, range.epoch.version, retry, timeout).await;
+        assert_eq!(retried, Err(RangeError::Expired), "version {version}");
+        cluster.stop().await;
+    }
 }

@@ -163,6 +163,8 @@ faults! {
     PrepareAllAtOnce = PREPARE_ALL_AT_ONCE;
     /// Intents count their worst case, and a step waits for room while it holds room in other ranges.
     WaitForRoom = WAIT_FOR_ROOM;
+    /// A recovered range takes a request from before the recovery for a new one, unless it has its result.
+    RetryAfterLoss = RETRY_AFTER_LOSS;
     /// One in this many coordinators ends between two steps, without a response.
     CoordinatorStops = COORDINATOR_STOPS;
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.
