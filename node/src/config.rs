@@ -161,7 +161,8 @@ impl NodeTuning {
             snapshot_bytes_per_second: self.snapshot_bytes_per_second,
             stall_limit: Duration::from_millis(self.disk_stall_limit_ms),
             read_quorum: self.read_quorum,
-            intent_memory_bytes: self.request_memory_bytes / 4,
+            large_result_bytes: self.request_memory_bytes / 4,
+            intent_memory_bytes: self.request_memory_bytes / 2,
             index_memory_bytes: self.index_memory_bytes,
             verify_indexes: self.verify_indexes,
             ..StoreTuning::default()

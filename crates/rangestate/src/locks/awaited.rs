@@ -59,7 +59,11 @@ impl Ticket {
     }
 
     /// Calls `visit` with the result of each operation.
-    fn visit(&self, outcome: &mut WriteOutcome, mut visit: impl FnMut(ResultId, &mut OpResult)) {
+    pub(crate) fn visit(
+        &self,
+        outcome: &mut WriteOutcome,
+        mut visit: impl FnMut(ResultId, &mut OpResult),
+    ) {
         for (position, result) in outcome.results.iter_mut().enumerate() {
             let (index, number) =
                 (outcome.index + position as u32, self.numbers.get(position).copied());

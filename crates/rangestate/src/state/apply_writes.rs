@@ -53,6 +53,8 @@ impl ReplicaState {
             table,
             sessions,
             floor,
+            large_results: self.large_results.as_deref(),
+            kept_bytes: 0,
             complete_since: self.applied.memory.complete_since(),
             here,
             rules,

@@ -169,30 +169,32 @@ fn check_value_ops(
 /// the condition failed. The same limit holds for the values of other results.
 pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
     for result in &mut outcome.results {
-        if let OpResult::Got { value: Some(value), expires_at } = result {
-            let deadline_bytes = expires_at.map_or(0, |_| isotherm_codec::uint_bytes(u64::MAX));
-            if value.len() + deadline_bytes > REMEMBERED_VALUE_BYTES_MAX {
-                *result = OpResult::Forgotten;
-            } else {
-                *value = Bytes::copy_from_slice(value);
+        let is_whole = is_remembered_whole(result);
+        // Values are copied, because they share memory with the block that they were read from.
+        match result {
+            OpResult::Cas { .. } if !is_whole => *result = OpResult::CasLost,
+            _ if !is_whole => *result = OpResult::Forgotten,
+            OpResult::Got { value: Some(value), .. }
+            | OpResult::Cas { current: Some(value), .. } => *value = Bytes::copy_from_slice(value),
+            OpResult::Value(returned) => {
+                if let ValueResult::Value(value) = &mut **returned {
+                    *value = Bytes::copy_from_slice(value);
+                }
             }
-        }
-        if let OpResult::Value(returned) = result {
-            if returned.value_bytes() > REMEMBERED_VALUE_BYTES_MAX {
-                *result = OpResult::Forgotten;
-            } else if let ValueResult::Value(value) = &mut **returned {
-                *value = Bytes::copy_from_slice(value);
-            }
-        }
-        let OpResult::Cas { applied, current: Some(current) } = result else { continue };
-        if !*applied && current.len() > REMEMBERED_VALUE_BYTES_MAX {
-            *result = OpResult::CasLost;
-        } else {
-            // Copied, because the value shares memory with the block that it was read from.
-            *current = Bytes::copy_from_slice(current);
+            _ => {}
         }
     }
     outcome
+}
+
+/// Whether [`remembered`] keeps the value of `result`.
+pub fn is_remembered_whole(result: &OpResult) -> bool {
+    let deadline_bytes = match result {
+        OpResult::Cas { applied: true, .. } => return true,
+        OpResult::Got { expires_at: Some(_), .. } => isotherm_codec::uint_bytes(u64::MAX),
+        _ => 0,
+    };
+    result.value_bytes() + deadline_bytes <= REMEMBERED_VALUE_BYTES_MAX
 }
 
 /// Weight of `ops` operations that are remembered one by one, in units of a remembered write.

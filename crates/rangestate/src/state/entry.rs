@@ -1,7 +1,7 @@
 //! What the requests of one entry work on.
 
 use super::entry_results::EntryResults;
-use super::{ApplyRules, Sessions, bounds};
+use super::{ApplyRules, LargeResults, Sessions, bounds};
 use crate::command::{OpResult, WriteOutcome};
 use crate::locks::{ResultId, Table};
 use isotherm_storage::{DataBatch, Overlay};
@@ -11,6 +11,8 @@ use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId};
 /// From this many remembered results on, an entry forgets those of intents. The rest of a `DedupRow` is for the
 /// requests of the entry, which must be remembered.
 const INTENT_RESULTS_MAX: usize = BATCH_OPS_MAX / 4 * 3;
+/// Most bytes that an entry copies to the node's large results. Thousands of queued gets can each meet a large value.
+const KEPT_BYTES_MAX: usize = 16 << 20;
 
 /// An entry with writes while it is applied.
 pub(super) struct Entry<'a> {
@@ -23,6 +25,9 @@ pub(super) struct Entry<'a> {
     pub floor: Timestamp,
     /// A request without a result is new only if it was issued from this on. Above `floor` after a recovery.
     pub complete_since: Timestamp,
+    pub large_results: Option<&'a LargeResults>,
+    /// Bytes of values that this entry has copied to `large_results`.
+    pub kept_bytes: usize,
     /// Results of this entry so far.
     pub here: EntryResults,
     pub rules: ApplyRules,
@@ -57,11 +62,29 @@ impl Entry<'_> {
     }
 
     /// Keeps the result of an operation in an intent, for the request that waits and for repetitions.
-    pub fn keep_result(&mut self, id: ResultId, result: &OpResult) {
+    pub fn keep_result(&mut self, id: ResultId, key: &[u8], result: &OpResult) {
         self.table.awaited.deliver(id, result, self.ts);
         if self.here.row.len() < INTENT_RESULTS_MAX {
             let (session, seq) = id.remembered_as();
             self.remember(session, seq, result.clone());
+            self.keep_if_large(id, key, result);
+        } else {
+            self.keep_on_node(id, key, result);
+        }
+    }
+
+    /// Has the node keep `result` if the range remembers it without its value.
+    pub fn keep_if_large(&mut self, id: ResultId, key: &[u8], result: &OpResult) {
+        if !bounds::is_remembered_whole(result) {
+            self.keep_on_node(id, key, result);
+        }
+    }
+
+    fn keep_on_node(&mut self, id: ResultId, key: &[u8], result: &OpResult) {
+        let kept_bytes = self.kept_bytes + result.value_bytes();
+        if let Some(large) = self.large_results.filter(|_| kept_bytes <= KEPT_BYTES_MAX) {
+            self.kept_bytes = kept_bytes;
+            large.keep(id, key, result, self.ts);
         }
     }
 

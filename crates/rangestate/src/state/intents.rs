@@ -104,7 +104,7 @@ impl Entry<'_> {
         results: &mut Results,
     ) -> Result<(), StorageError> {
         if !self.table.has_intent_before(key, self.ts) || intent.only_checks() {
-            return self.execute(*intent, Some(results));
+            return self.execute(key, *intent, Some(results));
         }
         intent.store(key, self.batch);
         self.table.insert(key, intent);
@@ -132,14 +132,14 @@ impl Entry<'_> {
             intent.delete(key, self.batch);
         } else if self.table.queue(key).is_none() || intent.only_checks() {
             intent.delete(key, self.batch);
-            self.execute(*intent, Some(&mut *results))?;
+            self.execute(key, *intent, Some(&mut *results))?;
         } else {
             self.table.insert(key, intent);
         }
         while let Some(ready) = self.table.take_ready(key) {
             ready.delete(key, self.batch);
             let results = (ready.owner == attempt).then_some(&mut *results);
-            self.execute(*ready, results)?;
+            self.execute(key, *ready, results)?;
         }
         if let Some(waiting) = self.table.intent(key, attempt) {
             waiting.store(key, self.batch);
@@ -149,6 +149,7 @@ impl Entry<'_> {
 
     fn execute(
         &mut self,
+        key: &Key,
         intent: Intent,
         mut results: Option<&mut Results>,
     ) -> Result<(), StorageError> {
@@ -156,7 +157,7 @@ impl Entry<'_> {
         for TxnOp { number, op } in intent.ops {
             let result = op.evaluate(&mut *self.overlay, ts, index)?;
             if intent.keeps_results {
-                self.keep_result(ResultId { owner: intent.owner, number }, &result);
+                self.keep_result(ResultId { owner: intent.owner, number }, key, &result);
             }
             if let Some(results) = &mut results {
                 results.push((number, result));

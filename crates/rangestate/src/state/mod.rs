@@ -11,6 +11,7 @@
 //! | `row_count.rs` | the number of rows, which is stored beside it |
 //! | `deadlines.rs`, `deadlines_stored.rs` | the earliest deadlines of the rows, and their stored lower bound |
 //! | `sessions.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
+//! | `large_results.rs` | results that are too large to remember, which each node keeps for a while |
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
@@ -41,6 +42,7 @@ mod evaluate;
 #[cfg(test)]
 mod index_tests;
 mod intents;
+mod large_results;
 mod members;
 #[cfg(test)]
 mod model_tests;
@@ -59,6 +61,7 @@ pub use bounds::REMEMBERED_OP_BYTES;
 pub use changes::ChangeConsumer;
 pub use deadlines::{Deadlines, DeadlinesStatus};
 pub use deadlines_stored::EarliestDeadline;
+pub use large_results::LargeResults;
 pub use members::{descriptor_after, is_joint, uniform};
 pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;

@@ -4,6 +4,7 @@ use super::entry::Entry;
 use super::evaluate::evaluate_all;
 use crate::command::{OpResult, WriteOp, WriteReply};
 use crate::locks::{Intent, ResultId, Usage, Verdict, admit};
+use crate::ops::Op;
 use crate::txn::{Position, TxnOp};
 use isotherm_storage::StorageError;
 use isotherm_types::{Key, SessionId};
@@ -18,13 +19,30 @@ impl Entry<'_> {
         ops: Vec<WriteOp>,
         first: u32,
     ) -> Result<Result<Vec<OpResult>, WriteReply>, StorageError> {
-        if !self.table.has_queues() || ops.iter().all(|op| self.table.queue(op.key()).is_none()) {
-            return evaluate_all(ops, self.ts, first, self.overlay).map(Ok);
+        // The value that a failed condition has met can be read again. One that is returned by its overwrite cannot.
+        let mut returning = Vec::new();
+        for (position, op) in ops.iter().enumerate() {
+            if matches!(op.write, Op::Value(_)) && op.write.may_return_value() {
+                let at = Position { ts: self.ts, index: first + position as u32 };
+                returning.push((
+                    position,
+                    ResultId::of_write(session, at, op.number),
+                    op.key().clone(),
+                ));
+            }
         }
-        match self.refusal_of_write(&ops)? {
-            Some(reply) => Ok(Err(reply)),
-            None => self.queue_write(session, ops, first).map(Ok),
+        let is_free = |op: &WriteOp| self.table.queue(op.key()).is_none();
+        let results = if !self.table.has_queues() || ops.iter().all(is_free) {
+            evaluate_all(ops, self.ts, first, self.overlay)?
+        } else if let Some(reply) = self.refusal_of_write(&ops)? {
+            return Ok(Err(reply));
+        } else {
+            self.queue_write(session, ops, first)?
+        };
+        for (position, id, key) in returning {
+            self.keep_if_large(id, &key, &results[position]);
         }
+        Ok(Ok(results))
     }
 
     fn refusal_of_write(&mut self, ops: &[WriteOp]) -> Result<Option<WriteReply>, StorageError> {

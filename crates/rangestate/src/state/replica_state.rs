@@ -1,7 +1,7 @@
 //! The applied state of one replica, in memory and on disk.
 
 use super::members::membership_of;
-use super::{AppliedState, Deadlines, DedupRow, SessionMemory, Sessions, ValueSizes};
+use super::{AppliedState, Deadlines, DedupRow, LargeResults, SessionMemory, Sessions, ValueSizes};
 use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
 use isotherm_index::RangeIndexes;
@@ -22,6 +22,8 @@ pub struct ReplicaState {
     pub applied: AppliedState,
     /// Results of writes that took effect.
     pub sessions: Sessions,
+    /// Gets the results that are too large for `sessions`, once the store has set it.
+    pub large_results: Option<Arc<LargeResults>>,
     /// The intents and records of transactions.
     pub locks: Arc<Locks>,
     /// The indexes of the replica, which learn of every change of a row. Their definitions change only between two
@@ -75,6 +77,7 @@ impl ReplicaState {
             descriptor: Arc::new(descriptor),
             applied,
             sessions,
+            large_results: None,
             locks: Arc::default(),
             indexes,
             deadlines: Arc::default(),

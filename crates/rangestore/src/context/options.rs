@@ -58,6 +58,8 @@ pub struct StoreTuning {
     pub session_retention: Duration,
     /// Largest number of remembered results per range.
     pub session_results_max: u32,
+    /// Memory for the results of all ranges that are too large to be remembered.
+    pub large_result_bytes: usize,
     /// Memory for the intents and records of all ranges, beyond which leaders admit no more to the largest users.
     pub intent_memory_bytes: usize,
     /// Largest size of a snapshot file in bytes.
@@ -109,6 +111,7 @@ impl Default for StoreTuning {
             log_retain_node_bytes: 1 << 30,
             session_retention: Duration::from_secs(60),
             session_results_max: 128 << 10,
+            large_result_bytes: 64 << 20,
             intent_memory_bytes: 128 << 20,
             snapshot_file_bytes: 16 << 20,
             snapshot_bytes_per_second: 64 << 20,

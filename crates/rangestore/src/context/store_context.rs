@@ -7,6 +7,7 @@ use super::{
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
+use isotherm_rangestate::state::LargeResults;
 use isotherm_storage::{DataEngine, LogEngine, StorageError};
 use isotherm_types::{ClusterVersion, NodeId, RaftTiming};
 use parking_lot::RwLock;
@@ -69,6 +70,8 @@ pub struct StoreContext {
     pub claims: Claims,
     /// The part of `tuning.intent_memory_bytes` that a range may use now.
     pub intent_share_bytes: AtomicU64,
+    /// Recent results that their ranges do not remember.
+    pub large_results: Arc<LargeResults>,
     /// Threads for long reads.
     pub scans: ScanPool,
     /// Slots for outgoing snapshots.
@@ -112,6 +115,10 @@ impl StoreContext {
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
             intent_share_bytes: AtomicU64::new(tuning.intent_memory_bytes as u64),
+            large_results: Arc::new(LargeResults::new(
+                tuning.large_result_bytes,
+                tuning.session_retention.as_millis() as u64,
+            )),
             tuning,
             safe_point: SafePoint::new(log.clone(), data.clone()),
             data_flushes: DataFlushes::new(log.clone(), data.clone()),

@@ -40,6 +40,13 @@ fn rules(replica: &Replica) -> ApplyRules {
     }
 }
 
+/// Locks the state for apply. One that was just loaded or split off does not know its node yet.
+fn lock_state(replica: &Replica) -> parking_lot::MutexGuard<'_, ReplicaState> {
+    let mut state = replica.state.lock();
+    state.large_results.get_or_insert_with(|| replica.ctx.large_results.clone());
+    state
+}
+
 /// Whether the instance of `generation` applies entries from `first` on. It does not if the range is a part of another
 /// one after a merge: then they have no effect, and the instance is about to end.
 fn applies(
@@ -73,7 +80,7 @@ pub fn apply_plain(
 ) -> io::Result<Vec<RangeReply>> {
     let first = work.first().map_or(0, |step| step.log_id.index);
     let (ops, bytes) = written(&work);
-    let mut state = replica.state.lock();
+    let mut state = lock_state(replica);
     if !applies(replica, &state, generation, first)? {
         return Ok(Vec::new());
     }
@@ -116,7 +123,7 @@ pub fn apply_structural(
     let ctx = &replica.ctx;
     let to_absorb = work.last().and_then(|step| step.work.absorbs());
     let right = to_absorb.and_then(|range| replica.host()?.neighbour(range));
-    let mut state = replica.state.lock();
+    let mut state = lock_state(replica);
     if !applies(replica, &state, generation, first)? {
         return Ok(Vec::new());
     }

@@ -7,11 +7,12 @@ use crate::testing::{Cluster, attempt, prepare, put, step_reply};
 use futures::FutureExt;
 use futures::future::join_all;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
-use isotherm_rangestate::ops::{Add, Get, Op, PutExpiring};
+use isotherm_rangestate::ops::{Add, Get, Op, PutExpiring, Value};
 use isotherm_rangestate::txn::{Outcome, Position, StepReply, TxnOp, TxnStep};
 use isotherm_storage::Row;
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Expiry, Fault, KeyRange, RangeId, ReplicaId};
+use isotherm_values::{ValueOp, ValueResult};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -366,5 +367,37 @@ async fn ranges_with_the_most_intents_get_no_more_while_the_node_is_over_its_bud
     ));
     send(&cluster, resolve(1, None)).await;
     assert!(admits(5, "a", 1).await && admits(5, "o", 1).await);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repetition_gets_the_value_that_it_deleted_after_a_split_and_from_a_new_leader() {
+    let cluster = Cluster::start(3, StoreTuning::default()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
+    let large = "v".repeat(100_000);
+    cluster.write(vec![put("k", &large), put("l", &large)]).await;
+    let take =
+        |key: &'static str| Op::Value(Value { key: key.into(), op: Box::new(ValueOp::GetDelete) });
+    let taken = OpResult::Value(Box::new(ValueResult::Value(large.into())));
+    let id = cluster.write_id();
+    send(&cluster, prepare(1, take("k"))).await;
+    let commit = commit_now(&cluster).await;
+    let repeat = async |when: &str| {
+        let results = vec![(1, taken.clone())];
+        assert!(
+            send(&cluster, resolve(1, commit)).await == StepReply::Resolved { results },
+            "{when}"
+        );
+        assert!(cluster.write_as(id, vec![take("l")]).await.results[0] == taken, "{when}");
+    };
+    repeat("at first").await;
+    cluster.split("j", 100).await;
+    repeat("after a split").await;
+    let child = cluster.locate(b"k").id;
+    cluster.lead(child, cluster.leader(child).await % 3 + 1).await;
+    repeat("after a transfer").await;
+    let foreign = cluster.write_as(id, vec![take("other")]).await;
+    assert!(foreign.results == [OpResult::Forgotten], "the value of a key that it does not name");
     cluster.stop().await;
 }

@@ -19,9 +19,7 @@ pub fn complete(
     mut outcome: WriteOutcome,
     sent: Sent,
 ) -> Progress<WriteOutcome> {
-    if matches!(request.as_step(), Some(TxnStep::Resolve { .. })) {
-        recall_large_values(replica, &request, &mut outcome);
-    }
+    replica.ctx.large_results.restore(&request, &mut outcome);
     if !outcome.has_queued() {
         return Progress::Done(Ok(outcome));
     }
@@ -83,26 +81,5 @@ fn step_results(outcome: &mut WriteOutcome) -> Option<&mut Vec<(u32, OpResult)>>
     match &mut **reply {
         StepReply::Decided { results, .. } | StepReply::Resolved { results } => Some(results),
         _ => None,
-    }
-}
-
-/// An operation of the home can execute between its Commit and the Resolve that asks for its result. Apply does not
-/// remember a large value, but this replica has kept it for the Commit.
-fn recall_large_values(replica: &Replica, request: &WriteRequest, outcome: &mut WriteOutcome) {
-    let mut remembered = Vec::new();
-    for (position, (_, result)) in step_results(outcome).into_iter().flatten().enumerate() {
-        if matches!(result, OpResult::Forgotten | OpResult::CasLost) {
-            remembered.push((position, std::mem::replace(result, OpResult::Queued)));
-        }
-    }
-    if remembered.is_empty() {
-        return;
-    }
-    replica.locks.collect(&Ticket::of(request), outcome);
-    let Some(results) = step_results(outcome) else { return };
-    for (position, result) in remembered {
-        if results[position].1 == OpResult::Queued {
-            results[position].1 = result;
-        }
     }
 }
