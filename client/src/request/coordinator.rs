@@ -130,8 +130,10 @@ impl Coordinator {
                             }
                         }
                         Event::End(error) => {
+                            // A follower that is asked in between must not hide why the leader refuses.
+                            let is_redirect = error.is_none() && self.is_redirected(id);
                             let Some((error, next)) = self.ended(id, error)? else { continue };
-                            last_error = Some(error);
+                            last_error = last_error.filter(|_| is_redirect).or(Some(error));
                             let Some(delay) = attempts.delay(next) else { break };
                             let at = Instant::now() + delay;
                             send_at = Some(send_at.map_or(at, |before| before.min(at)));
@@ -159,6 +161,11 @@ impl Coordinator {
         }
         self.keeper.release().await;
         Ok(Outcome::Done(self.into_sum()))
+    }
+
+    fn is_redirected(&self, request: u64) -> bool {
+        let refused = self.requests.get(&request).and_then(|request| request.refused.as_ref());
+        refused.is_some_and(|error| error.retry() == Retry::Reroute)
     }
 
     fn is_complete(&self) -> bool {
