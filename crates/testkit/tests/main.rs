@@ -15,6 +15,7 @@ mod clocks;
 mod command;
 mod common;
 mod console;
+mod contained_failures;
 mod contract;
 mod cut_meta;
 mod damage;
