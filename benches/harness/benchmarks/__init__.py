@@ -41,6 +41,7 @@ from harness.benchmarks import (
     totals,
     transfers,
     values,
+    written_key,
 )
 from harness.run import Run
 
@@ -74,6 +75,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "values": values,
     "keys": keys,
     "increments": increments,
+    "written-key": written_key,
     "append": append,
     "tls": tls,
     "import": imports,
