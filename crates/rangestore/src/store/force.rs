@@ -267,7 +267,9 @@ fn replace(
         match new.apply_version.max(ctx.cluster_version()) {
             _ if ctx.faults.is_on(Fault::RetryAfterLoss) => {}
             version if version >= ClusterVersion::CONTAINMENT => new.memory.note_loss(now),
-            _ => new.memory.raise_floor(now),
+            _ if source.is_none() => new.memory.raise_floor(now),
+            // A floor would discard the survivor's results, which protect the retries that name no time.
+            _ => {}
         }
         state.persist_into(&mut batch);
     }

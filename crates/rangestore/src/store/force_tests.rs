@@ -172,16 +172,20 @@ async fn left_half_of_a_merge_in_the_tail_continues_without_a_damaged_right_half
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_whose_result_may_be_lost_is_refused_also_after_a_split() {
-    for version in [ClusterVersion::RANGE_RECOVERY, ClusterVersion::CONTAINMENT] {
+    for (version, source) in
+        [(ClusterVersion::RANGE_RECOVERY, None), (ClusterVersion::CONTAINMENT, Some(OLD))]
+    {
         let cluster = Cluster::start(3, StoreTuning::default()).await;
-        cluster.seed_on(&[3], &[("", "")], 1).await;
+        if source.is_some() {
+            cluster.seed_on(&[3], &[("", "")], 1).await;
+        }
         cluster.raise_version(version).await;
         let new_id = async || WriteId {
             issued_at: cluster.oracle.timestamp().await.unwrap(),
             ..cluster.write_id()
         };
         let retry = WriteRequest::new(new_id().await, [put("x", "again")]);
-        cluster.store(3).force(vec![forced(10, "", "", Some(OLD))]).await.unwrap();
+        cluster.store(3).force(vec![forced(10, "", "", source)]).await.unwrap();
         cluster.write_as(new_id().await, vec![put("a", "new")]).await;
         cluster.split("m", 11).await;
         cluster.write_as(new_id().await, vec![put("x", "new")]).await;
