@@ -29,5 +29,6 @@ pub use awaited::{Collected, Ticket};
 pub(crate) use awaited::{RESPONSE_BYTES_MAX, ResultId};
 pub use shared::{ChangedKeys, LockSummary, Locks, Undecided};
 pub use stored::{Intent, LockEntry, TxnRecord};
+pub use table::LockMemory;
 pub(crate) use table::Table;
 pub(crate) use usage::Usage;

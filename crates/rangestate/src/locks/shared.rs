@@ -3,7 +3,7 @@
 use super::access::Access;
 use super::awaited::{Collected, Ticket};
 use super::stored::{LockEntry, TxnRecord};
-use super::table::Table;
+use super::table::{LockMemory, Table};
 use crate::command::WriteOutcome;
 use crate::txn::{Attempt, Conflict};
 use isotherm_storage::{DataSnapshot, StorageError};
@@ -26,7 +26,7 @@ pub struct Locks {
     has_records: AtomicBool,
     has_awaited: AtomicBool,
     progress: AtomicU64,
-    memory_bytes: AtomicU64,
+    memory: Mutex<LockMemory>,
 }
 
 /// The keys where an intent was decided or has left its queue.
@@ -106,10 +106,9 @@ impl Locks {
         !self.has_intents() && !self.has_records.load(SeqCst)
     }
 
-    /// Approximate memory of the intents and records. It takes no lock.
-    #[inline]
-    pub fn memory_bytes(&self) -> u64 {
-        self.memory_bytes.load(SeqCst)
+    /// Approximate memory of the intents and records. It does not wait for apply.
+    pub fn memory(&self) -> LockMemory {
+        *self.memory.lock()
     }
 
     /// A number that rises whenever [`Self::take_changed`] has something new. It takes no lock.
@@ -241,7 +240,7 @@ impl Drop for Editing<'_> {
         locks.has_large_queues.store(table.has_large_queues(), SeqCst);
         locks.has_records.store(!table.records.is_empty(), SeqCst);
         locks.has_awaited.store(!table.awaited.is_empty(), SeqCst);
-        locks.memory_bytes.store(table.memory_bytes(), SeqCst);
+        *locks.memory.lock() = table.memory();
         if std::mem::take(&mut table.has_progressed) {
             locks.progress.fetch_add(1, SeqCst);
         }

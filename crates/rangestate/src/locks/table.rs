@@ -17,13 +17,29 @@ const LARGE_INTENT_BYTES: u64 = 1 << 20;
 /// Most changed keys that are listed.
 const CHANGED_MAX: usize = 256;
 
+/// Approximate memory of a table. A node limits the parts separately, because blocked keys can fill the second one.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LockMemory {
+    /// Undecided intents, and records.
+    pub open_bytes: u64,
+    /// Decided intents that wait for their turn.
+    pub queued_bytes: u64,
+}
+
+impl LockMemory {
+    fn part_of(&mut self, intent: &Intent) -> &mut u64 {
+        if intent.commit.is_none() { &mut self.open_bytes } else { &mut self.queued_bytes }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     /// None is empty.
     pub(super) queues: BTreeMap<Key, Queue>,
     pub(super) records: BTreeMap<AttemptId, TxnRecord>,
     pub room: Room,
-    intent_memory_bytes: u64,
+    /// Without the records.
+    memory: LockMemory,
     record_bytes: u64,
     pub awaited: Awaited,
     /// Keys where an intent was decided or removed; `None`: any key.
@@ -69,8 +85,8 @@ impl Table {
     }
 
     /// Approximate memory of the intents and records.
-    pub fn memory_bytes(&self) -> u64 {
-        self.intent_memory_bytes + self.record_bytes
+    pub fn memory(&self) -> LockMemory {
+        LockMemory { open_bytes: self.memory.open_bytes + self.record_bytes, ..self.memory }
     }
 
     pub fn has_room_for_record(&self) -> bool {
@@ -84,7 +100,7 @@ impl Table {
     }
 
     pub fn insert(&mut self, key: &Key, intent: Box<Intent>) {
-        self.intent_memory_bytes += intent.memory_bytes();
+        *self.memory.part_of(&intent) += intent.memory_bytes();
         self.room.insert(self.queues.entry(key.clone()).or_default(), intent);
     }
 
@@ -109,7 +125,7 @@ impl Table {
         if queue.count() == 0 {
             self.queues.remove(key);
         }
-        self.intent_memory_bytes -= intent.memory_bytes();
+        *self.memory.part_of(&intent) -= intent.memory_bytes();
         self.has_progressed = true;
         match &mut self.changed {
             Some(keys) if keys.len() < CHANGED_MAX => {

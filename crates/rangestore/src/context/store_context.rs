@@ -7,13 +7,14 @@ use super::{
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
+use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
 use isotherm_storage::{DataEngine, LogEngine, StorageError};
 use isotherm_types::{ClusterVersion, NodeId, RaftTiming};
 use parking_lot::RwLock;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -68,8 +69,8 @@ pub struct StoreContext {
     pub spans: SpanTable,
     /// Ranges that are being created or destroyed on this node.
     pub claims: Claims,
-    /// The part of `tuning.intent_memory_bytes` that a range may use now.
-    pub intent_share_bytes: AtomicU64,
+    /// The part of `tuning.intent_memory_bytes` that a range may use now, once that was divided.
+    pub lock_share: RwLock<Option<LockMemory>>,
     /// Recent results that their ranges do not remember.
     pub large_results: Arc<LargeResults>,
     /// Threads for long reads.
@@ -114,7 +115,7 @@ impl StoreContext {
             snapshot_rate_limiter: RateLimiter::new(tuning.snapshot_bytes_per_second),
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
-            intent_share_bytes: AtomicU64::new(tuning.intent_memory_bytes as u64),
+            lock_share: RwLock::default(),
             large_results: Arc::new(LargeResults::new(
                 tuning.large_result_bytes,
                 tuning.session_retention.as_millis() as u64,

@@ -2,10 +2,10 @@
 
 use super::Replica;
 use isotherm_rangestate::command::WriteRequest;
+use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::txn::{Attempt, AttemptId, Position, TxnStep};
 use isotherm_types::{Key, RangeId, Timestamp};
 use std::cmp::Reverse;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// Age at which the coordinator of an undecided intent is presumed dead …
@@ -67,19 +67,22 @@ impl Replica {
     }
 
     /// Approximate memory of its intents and records.
-    pub(crate) fn transaction_bytes(&self) -> u64 {
-        self.locks.memory_bytes()
+    pub(crate) fn lock_memory(&self) -> LockMemory {
+        self.locks.memory()
     }
 
     /// Whether `request` would add intents to a range that has used up its share of the node's memory for them.
     pub(super) fn lacks_memory_for(&self, request: &WriteRequest) -> bool {
-        if self.transaction_bytes() <= self.ctx.intent_share_bytes.load(Ordering::Relaxed) {
+        if !self.has_transactions() {
             return false;
         }
+        let Some(share) = *self.ctx.lock_share.read() else { return false };
+        let used = self.lock_memory();
         match request.as_step() {
-            Some(TxnStep::Prepare { .. }) => true,
-            Some(TxnStep::Commit { .. }) | None => {
-                request.keys().any(|key| self.locks.access(key).is_some())
+            Some(TxnStep::Prepare { .. }) if used.open_bytes > share.open_bytes => true,
+            Some(TxnStep::Prepare { .. } | TxnStep::Commit { .. }) | None => {
+                used.queued_bytes > share.queued_bytes
+                    && request.keys().any(|key| self.locks.access(key).is_some())
             }
             Some(_) => false,
         }

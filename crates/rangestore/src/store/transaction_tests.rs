@@ -348,7 +348,7 @@ async fn range_that_remembers_too_much_accepts_transactions_again_without_a_plai
 
 #[tokio::test]
 async fn ranges_with_the_most_intents_get_no_more_while_the_node_is_over_its_budget() {
-    let tuning = StoreTuning { intent_memory_bytes: 1 << 20, ..StoreTuning::default() };
+    let tuning = StoreTuning { intent_memory_bytes: 2 << 20, ..StoreTuning::default() };
     let cluster = Cluster::start(1, tuning).await;
     cluster.seed_on(&[1], &[("", "m"), ("m", "x"), ("x", "")], 1).await;
     cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
@@ -360,13 +360,17 @@ async fn ranges_with_the_most_intents_get_no_more_while_the_node_is_over_its_bud
     assert!(admits(1, "k", 600_000).await && admits(2, "n", 600_000).await);
     assert!(!admits(3, "a", 1).await && !admits(3, "o", 1).await);
     assert!(admits(3, "y", 1).await && admits(4, "z", 1).await);
-    let writes = vec![plain(&cluster, put("k", "queued")), plain(&cluster, put("a", "free"))];
+    send(&cluster, resolve(1, None)).await;
+    assert!(admits(5, "a", 1).await && admits(5, "o", 1).await);
+
+    let large = "v".repeat(600_000);
+    cluster.write(vec![put("a", &large), put("a", &large)]).await;
+    let writes = vec![plain(&cluster, put("a", "queued")), plain(&cluster, put("b", "free"))];
     assert!(matches!(
         start_writes(&cluster, writes).await[..],
         [Progress::Done(Err(RangeError::Waiting(Wait::TooMany))), Progress::Done(Ok(_))]
     ));
-    send(&cluster, resolve(1, None)).await;
-    assert!(admits(5, "a", 1).await && admits(5, "o", 1).await);
+    assert!(admits(6, "c", 1).await, "queued writes take the memory of other transactions");
     cluster.stop().await;
 }
 

@@ -3,7 +3,7 @@
 use super::Store;
 use crate::metrics as names;
 use crate::replica::{RangeWaits, Replica, Unfinished};
-use std::sync::atomic::Ordering;
+use isotherm_rangestate::locks::LockMemory;
 
 /// A report takes no further range when it has so many transactions.
 const UNFINISHED_MAX: usize = 8000;
@@ -14,9 +14,12 @@ impl Store {
     pub fn unfinished_transactions(&self) -> Unfinished {
         let mut replicas = self.replicas.select(Replica::has_transactions);
         set_gauges(&if replicas.is_empty() { Vec::new() } else { self.transaction_waits() });
-        let used = replicas.iter().map(|replica| replica.transaction_bytes()).collect();
-        let share = fair_share(used, self.ctx.tuning.intent_memory_bytes as u64);
-        self.ctx.intent_share_bytes.store(share, Ordering::Relaxed);
+        let share = |part: fn(LockMemory) -> u64| {
+            let used = replicas.iter().map(|replica| part(replica.lock_memory())).collect();
+            fair_share(used, self.ctx.tuning.intent_memory_bytes as u64 / 2)
+        };
+        let (open_bytes, queued_bytes) = (share(|of| of.open_bytes), share(|of| of.queued_bytes));
+        *self.ctx.lock_share.write() = Some(LockMemory { open_bytes, queued_bytes });
         // So that every range gets its turn while reports are full.
         fastrand::shuffle(&mut replicas);
         let mut all = Unfinished::default();
