@@ -4,7 +4,7 @@
 use crate::clock_watch::ClockWatch;
 use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
-use crate::registry::{NodeState, RangeCounts, View};
+use crate::registry::{NodeState, RangeCounts, RangeHealth, View};
 use crate::replica_progress::ReplicaProgress;
 use crate::settings::Settings;
 use crate::state::{MetaState, NodeIntent};
@@ -96,18 +96,19 @@ fn quoted(key: &[u8]) -> String {
 }
 
 /// The oldest intent, if it should have been decided by now.
-fn wait_problem(view: &View<'_>) -> Option<String> {
+fn wait_problem(Nodes { view, states }: &Nodes<'_>) -> Option<String> {
     let waits = view.longest_waits().into_iter().find(|waits| waits.oldest_ms >= LONG_WAIT_MS)?;
-    let home = view.state.ranges().locate(&waits.home)?.id;
+    let home = view.state.ranges().locate(&waits.home)?;
+    let (health, home) = (RangeHealth::of(home, &view.reports, states, 0), home.id);
     let remedy = match view.live_leader(home) {
-        Some(node) => format!(
+        Some(node) if !health.is_unavailable => format!(
             "which {node} leads; check that both ranges accept writes and that their leaders reach each other, or try \
              `isotherm node drain {node}`"
         ),
-        None => {
-            "which has no leader; start its nodes, or run `isotherm recover plan` if those are lost"
-                .to_owned()
-        }
+        leader => format!(
+            "which has no {}; start its nodes, or run `isotherm recover plan` if those are lost",
+            if leader.is_some() { "quorum" } else { "leader" }
+        ),
     };
     Some(format!(
         "a transaction has blocked key {} in {} for {} s: it waits for its home, key {} in {home}, {remedy}",
@@ -289,7 +290,7 @@ impl Problems {
             problems.extend(unavailable_problem(ranges));
             problems.extend(nodes.down());
             problems.extend(nodes.replaced());
-            problems.extend(wait_problem(view));
+            problems.extend(wait_problem(&nodes));
             problems.extend(degraded_problem(ranges, &settings));
             problems.extend(catch_up_problem(ranges));
         }
