@@ -17,13 +17,13 @@ use crate::txn::Age;
 use std::collections::BTreeMap;
 
 /// Each of the two budgets of a range; the only one before there were two.
-const RANGE_MAX: Usage = Usage { ops: 16_384, bytes: 32 << 20 };
+const RANGE_MAX: Usage = Usage { ops: 16_384, bytes: 32 << 20, floats: 512 };
 /// Undecided intents of any age.
-const UNDECIDED_MAX: Usage = Usage { ops: 2 * RANGE_MAX.ops, bytes: 2 * RANGE_MAX.bytes };
+const UNDECIDED_MAX: Usage = RANGE_MAX.scaled(2, 1);
 /// The most that a transaction counts against younger ones, so that a single one in doubt does not stop them.
-const TRANSACTION_MAX: Usage = Usage { ops: RANGE_MAX.ops / 2, bytes: RANGE_MAX.bytes / 2 };
+const TRANSACTION_MAX: Usage = RANGE_MAX.scaled(1, 2);
 /// The shared queue of one key.
-const KEY_MAX: Usage = Usage { ops: RANGE_MAX.ops / 4, bytes: RANGE_MAX.bytes / 4 };
+const KEY_MAX: Usage = RANGE_MAX.scaled(1, 4);
 const KEY_INTENTS_MAX: usize = 1024;
 
 /// What the intents of a range take. It follows from them alone, so a restarted replica has the same.
@@ -116,7 +116,9 @@ impl Claim<'_> {
         joined += worst_case;
         self.shared -= shared_part(queue);
         self.shared += joined;
-        has_place && joined.is_below(KEY_MAX) && self.shared.is_below(RANGE_MAX)
+        // One Resolve can execute all of them, and a float with thousands of digits takes a millisecond.
+        let fits = |usage: Usage, max: Usage| usage.is_below(max) && usage.floats <= max.floats;
+        has_place && fits(joined, KEY_MAX) && fits(self.shared, RANGE_MAX)
     }
 
     /// Adds undecided intents of a transaction of this `age`.

@@ -13,6 +13,8 @@ const REWRITTEN_DIVISOR: usize = 8;
 pub(crate) struct Usage {
     pub ops: u64,
     pub bytes: u64,
+    /// The additions of floats among them. Only shared queues limit these, so the comparisons below leave them out.
+    pub floats: u64,
 }
 
 impl Usage {
@@ -35,7 +37,17 @@ impl Usage {
     fn of(ops: &[TxnOp], met_bytes: u64, home: &[u8], rewritten: usize) -> Self {
         let own: usize = ops.iter().map(|op| op.op.size_bytes()).sum();
         let bytes = (home.len() + own + rewritten / REWRITTEN_DIVISOR) as u64 + met_bytes;
-        Self { ops: ops.len() as u64, bytes }
+        let floats = ops.iter().filter(|op| adds_float(&op.op)).count() as u64;
+        Self { ops: ops.len() as u64, bytes, floats }
+    }
+
+    /// This times `numerator / denominator`.
+    pub const fn scaled(self, numerator: u64, denominator: u64) -> Self {
+        Self {
+            ops: self.ops * numerator / denominator,
+            bytes: self.bytes * numerator / denominator,
+            floats: self.floats * numerator / denominator,
+        }
     }
 
     pub fn is_below(self, max: Self) -> bool {
@@ -43,8 +55,13 @@ impl Usage {
     }
 
     pub fn at_most(self, max: Self) -> Self {
-        Self { ops: self.ops.min(max.ops), bytes: self.bytes.min(max.bytes) }
+        Self { ops: self.ops.min(max.ops), bytes: self.bytes.min(max.bytes), ..self }
     }
+}
+
+fn adds_float(op: &Op) -> bool {
+    let Op::Value(value) = op else { return false };
+    matches!(*value.op, ValueOp::IncrFloat(_) | ValueOp::HashIncrFloat { .. })
 }
 
 /// By about how much `op` can enlarge its row.
@@ -62,6 +79,7 @@ impl AddAssign for Usage {
     fn add_assign(&mut self, other: Self) {
         self.ops += other.ops;
         self.bytes += other.bytes;
+        self.floats += other.floats;
     }
 }
 
@@ -69,5 +87,6 @@ impl SubAssign for Usage {
     fn sub_assign(&mut self, other: Self) {
         self.ops -= other.ops;
         self.bytes -= other.bytes;
+        self.floats -= other.floats;
     }
 }

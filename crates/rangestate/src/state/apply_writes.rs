@@ -44,8 +44,6 @@ impl ReplicaState {
         let here = EntryResults::new(writes.len());
         let (sessions, floor) = (&self.sessions, self.applied.memory.floor);
         let version = self.applied.apply_version;
-        let divides_room = self.applied.apply_version >= ClusterVersion::CONTAINMENT
-            && !rules.txn_faults.wait_for_room;
         let mut entry = Entry {
             ts,
             overlay,
@@ -59,7 +57,6 @@ impl ReplicaState {
             here,
             rules,
             version,
-            divides_room,
             is_awaited,
         };
         for mut write in writes {

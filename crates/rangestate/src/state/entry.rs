@@ -33,8 +33,6 @@ pub(super) struct Entry<'a> {
     pub rules: ApplyRules,
     /// The version whose rules the range follows.
     pub version: ClusterVersion,
-    /// Whether undecided intents and shared queues have separate budgets (`locks/room.rs`).
-    pub divides_room: bool,
     pub is_awaited: bool,
 }
 
@@ -42,6 +40,11 @@ impl Entry<'_> {
     /// What an earlier request has left under an identity, in this entry or before.
     pub fn recall(&self, session: SessionId, seq: u64) -> Option<&WriteOutcome> {
         self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))
+    }
+
+    /// Whether undecided intents and shared queues have separate budgets (`locks/room.rs`).
+    pub fn divides_room(&self) -> bool {
+        self.version >= ClusterVersion::CONTAINMENT && !self.rules.txn_faults.wait_for_room
     }
 
     /// Whether a request without a result may have taken effect nevertheless.

@@ -44,7 +44,8 @@ impl Entry<'_> {
         // Stable, so the operations on one key keep their order.
         ops.sort_by(|a, b| a.op.key().cmp(b.op.key()));
         let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
-        let (mut all, mut claim) = (Admitted::default(), self.table.room.claim(self.divides_room));
+        let (mut all, mut claim) =
+            (Admitted::default(), self.table.room.claim(self.divides_room()));
         let (mut failures, mut blocked, mut first_blocked) = (Vec::new(), Vec::new(), u32::MAX);
         for ops in ops.chunk_by(|a, b| a.op.key() == b.op.key()) {
             let key = ops[0].op.key();

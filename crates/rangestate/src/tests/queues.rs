@@ -101,3 +101,13 @@ fn writes_behind_blocked_keys_leave_room_for_transactions_on_other_keys() {
         assert_eq!(prepare_many(&mut ranges, 2, "put", 10), has_room, "{version}");
     }
 }
+
+#[test]
+fn few_floats_queue_behind_an_intent_that_could_make_them_costly() {
+    for (version, queued) in [("version=9", 200), ("version=10", 128)] {
+        let mut ranges = Ranges::new(vec![version]);
+        run(&mut ranges, "write prepare 1 put a 1e4900");
+        let is_queued = |_: &i32| run(&mut ranges, "write INCRBYFLOAT a 1")[0].ends_with("Queued");
+        assert_eq!((0..200).take_while(is_queued).count(), queued, "{version}");
+    }
+}
