@@ -23,9 +23,10 @@ mod metrics;
 pub mod sizes;
 
 pub use data::{
-    Checksum, DataBatch, DataEngine, DataOptions, DataSnapshot, DeadlineChange, Garbage, InMemory,
-    LockRow, MvccScan, Overlay, Row, RowBuffer, RowCount, Scanned, SnapshotCf, SnapshotExport,
-    SnapshotFile, VerifyPosition, Visited,
+    COMPACTION_BYTES_MAX, Checksum, CompactionSizer, DataBatch, DataEngine, DataOptions,
+    DataSnapshot, DeadlineChange, Family, Garbage, InMemory, LockRow, MvccScan, Overlay, Row,
+    RowBuffer, RowCount, Scanned, SizedCompaction, SnapshotCf, SnapshotExport, SnapshotFile,
+    VerifyPosition, Visited,
 };
 pub use dir::{
     Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space, simulate_disks,

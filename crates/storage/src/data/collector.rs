@@ -17,6 +17,7 @@
 //! timestamp checks the safe point again afterwards (`rangestore/src/context/safe_point.rs`). A compaction uses
 //! the safe point at its start.
 
+use super::database::{HISTORY, LIVE};
 use super::row::{Kind, RawRow};
 use crate::metrics as names;
 use isotherm_types::Timestamp;
@@ -27,14 +28,33 @@ use std::ffi::CStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Column family that a filter is for.
+/// The column families with garbage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Family {
+pub enum Family {
+    /// The newest versions.
     Live,
+    /// The older versions.
     History,
 }
 
 impl Family {
+    pub(super) fn column(self) -> &'static str {
+        match self {
+            Self::Live => LIVE,
+            Self::History => HISTORY,
+        }
+    }
+
+    pub(super) fn is_garbage(self, value: &[u8], safe_point: Timestamp) -> bool {
+        // Unreadable rows are kept: newer software may be able to read them, and a read reports them.
+        let Ok(row) = RawRow::decode(value) else { return false };
+        let passed = row.ts <= safe_point;
+        match self {
+            Self::History => passed,
+            Self::Live => passed && row.kind == Kind::Tombstone,
+        }
+    }
+
     fn name(self) -> &'static CStr {
         match self {
             Self::Live => c"isotherm.live",
@@ -71,21 +91,9 @@ pub(super) struct Collector {
     bytes: u64,
 }
 
-impl Collector {
-    fn is_garbage(&self, value: &[u8]) -> bool {
-        // Unreadable rows are kept: newer software may be able to read them, and a read reports them.
-        let Ok(row) = RawRow::decode(value) else { return false };
-        let passed = row.ts <= self.safe_point;
-        match self.family {
-            Family::History => passed,
-            Family::Live => passed && row.kind == Kind::Tombstone,
-        }
-    }
-}
-
 impl CompactionFilter for Collector {
     fn filter(&mut self, _level: u32, key: &[u8], value: &[u8]) -> Decision {
-        if self.safe_point == Timestamp::ZERO || !self.is_garbage(value) {
+        if self.safe_point == Timestamp::ZERO || !self.family.is_garbage(value, self.safe_point) {
             return Decision::Keep;
         }
         self.rows += 1;

@@ -18,14 +18,20 @@ use rocksdb::{
 };
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 const MEMTABLES_PER_FAMILY: i32 = 4;
 /// A file of `lock` is compacted at once if it has so many deletions among twice as many consecutive rows.
 const LOCK_DELETIONS: usize = 1024;
 /// What a file adds to a row: its sequence number, lengths, and a share of the filter and the index.
-const ROW_OVERHEAD_BYTES: u64 = 16;
+pub(super) const ROW_OVERHEAD_BYTES: u64 = 16;
+/// Size of the level below level 0, in files.
+const BASE_LEVEL_FILES: u64 = 4;
+/// Size of one step of a compaction, in files. RocksDB's 25 would need more than the reserve of a disk.
+pub(super) const STEP_FILES: u64 = 8;
+/// With so much free space every compaction fits: RocksDB stops writes at 36 files in level 0.
+pub const COMPACTION_BYTES_MAX: u64 = 4 << 30;
 
 /// Settings of the data engine.
 #[derive(Debug, Clone)]
@@ -38,6 +44,10 @@ pub struct DataOptions {
     pub write_buffer_bytes: usize,
     /// Threads for flushes and compactions.
     pub background_jobs: i32,
+    /// Size of the files that compactions write. The space that they need is a multiple of it.
+    pub file_bytes: u64,
+    /// The first value of [`DataEngine::set_compacts`].
+    pub compacts: bool,
 }
 
 impl DataOptions {
@@ -52,6 +62,8 @@ impl Default for DataOptions {
             row_memory_bytes: 128 << 20,
             write_buffer_bytes: 64 << 20,
             background_jobs: 2,
+            file_bytes: 64 << 20,
+            compacts: true,
         }
     }
 }
@@ -64,6 +76,10 @@ pub struct DataEngine {
     safe_point: Arc<AtomicU64>,
     unflushed: Arc<Unflushed>,
     row_memory: Arc<RowMemoryTotal>,
+    /// The changes that wait in row buffers.
+    pub(super) buffered: Arc<RowMemoryTotal>,
+    pub(super) file_bytes: u64,
+    pub(super) compacts: Arc<AtomicBool>,
 }
 
 /// Position at which the next call of [`DataEngine::verify`] continues.
@@ -88,7 +104,9 @@ fn cf_options(
         _ => options.write_buffer_bytes,
     });
     cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
-    cf.set_target_file_size_base(64 << 20);
+    cf.set_target_file_size_base(options.file_bytes);
+    cf.set_max_bytes_for_level_base(options.file_bytes * BASE_LEVEL_FILES);
+    cf.set_max_compaction_bytes(options.file_bytes * STEP_FILES);
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_per_level(&[
         DBCompressionType::None,
@@ -143,7 +161,8 @@ impl DataEngine {
         ) -> std::result::Result<DB, rocksdb::Error>,
     ) -> Result<Self> {
         let cache = tables::block_cache(options.block_cache_bytes);
-        let mut db = Options::default();
+        // A compaction would allocate a whole file in advance, even if it writes a single row.
+        let mut db = Options::default().get_options_from_string("allow_fallocate=false")?;
         db.create_if_missing(true);
         db.create_missing_column_families(true);
         db.set_atomic_flush(true);
@@ -154,13 +173,22 @@ impl DataEngine {
         let safe_point = Arc::new(AtomicU64::new(0));
         let families = ALL.map(|name| {
             let mut family = cf_options(name, options, &cache, &safe_point);
+            let is_paused = !options.compacts && matches!(name, LIVE | HISTORY);
             // When RocksDB's threads compact depends on real time, and so would the sizes that nodes report.
-            family.set_disable_auto_compactions(isotherm_task::is_simulated());
+            family.set_disable_auto_compactions(is_paused || isotherm_task::is_simulated());
             ColumnFamilyDescriptor::new(name, family)
         });
         let db = open(&db, families)?;
         let row_memory = RowMemoryTotal::new(options.row_memory_bytes);
-        Ok(Self { db: Database::new(db), safe_point, unflushed: Arc::default(), row_memory })
+        Ok(Self {
+            db: Database::new(db),
+            safe_point,
+            unflushed: Arc::default(),
+            row_memory,
+            buffered: RowMemoryTotal::new(usize::MAX),
+            file_bytes: options.file_bytes,
+            compacts: Arc::new(AtomicBool::new(options.compacts)),
+        })
     }
 
     /// Memory for the rows of one more range.
@@ -217,6 +245,25 @@ impl DataEngine {
             self.db.property_int_value_cf(self.cf(name), property).ok().flatten().unwrap_or(0)
         };
         ALL.into_iter().map(size).sum()
+    }
+
+    /// Size of the changes that wait in row buffers, in bytes.
+    pub fn buffered_bytes(&self) -> u64 {
+        self.buffered.used() as u64
+    }
+
+    /// Whether a flush is running. Never true in a simulation, because it depends on RocksDB's threads.
+    pub fn is_flushing(&self) -> bool {
+        !isotherm_task::is_simulated() && self.is_positive(rocksdb::properties::NUM_RUNNING_FLUSHES)
+    }
+
+    /// Whether a [`DataSnapshot`] exists.
+    pub fn has_snapshots(&self) -> bool {
+        self.is_positive(rocksdb::properties::NUM_SNAPSHOTS)
+    }
+
+    pub(super) fn is_positive(&self, property: &rocksdb::properties::PropName) -> bool {
+        self.db.property_int_value(property).ok().flatten().is_some_and(|value| value > 0)
     }
 
     /// Updates the memory metrics. Visits every open file, so do not call it more often than every few
@@ -329,16 +376,17 @@ impl DataEngine {
 
     /// Compacts the older versions in a span down to the last level. Blocks for a long time.
     pub fn collect_history(&self, span: &KeyRange) {
-        self.compact(HISTORY, span);
+        self.compact(HISTORY, bounds(span));
     }
 
     /// Compacts the newest versions in a span, which drops tombstones and hidden values. Blocks for a long time.
     pub fn collect_tombstones(&self, span: &KeyRange) {
-        self.compact(LIVE, span);
+        self.compact(LIVE, bounds(span));
     }
 
-    fn compact(&self, family: &str, span: &KeyRange) {
-        let std::ops::Range { start, end } = bounds(span);
+    /// Compacts the files that overlap `keys`, whose end RocksDB includes.
+    pub(super) fn compact(&self, family: &str, keys: std::ops::Range<Vec<u8>>) {
+        let std::ops::Range { start, end } = keys;
         let mut options = CompactOptions::default();
         // Automatic compactions may run at the same time.
         options.set_exclusive_manual_compaction(false);

@@ -18,6 +18,7 @@
 
 mod batch;
 mod collector;
+mod compaction_space;
 mod database;
 mod engine;
 #[cfg(test)]
@@ -50,7 +51,9 @@ mod visit;
 mod write_stall;
 
 pub use batch::DataBatch;
-pub use engine::{DataEngine, DataOptions, VerifyPosition};
+pub use collector::Family;
+pub use compaction_space::{CompactionSizer, SizedCompaction};
+pub use engine::{COMPACTION_BYTES_MAX, DataEngine, DataOptions, VerifyPosition};
 pub use export::{SnapshotCf, SnapshotExport, SnapshotFile};
 pub use garbage::Garbage;
 pub use overlay::{DeadlineChange, InMemory, Overlay};

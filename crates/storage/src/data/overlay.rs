@@ -390,6 +390,7 @@ impl Overlay {
     /// scattered rows.
     pub fn drain_into(&mut self, batch: &mut DataBatch) {
         self.changed.sort_unstable();
+        let safe_point = self.engine.safe_point();
         for user_key in self.changed.drain(..) {
             let key_state = self.rows.get_mut(&user_key).expect("a changed key is in use");
             let encoded = key::encode(&user_key);
@@ -400,7 +401,10 @@ impl Overlay {
                 batch.note_hidden(encoded.len() + old.value.len());
             }
             for (old, end) in std::mem::take(&mut key_state.history) {
-                batch.put_history(key::history(&encoded, old.ts), old.encode(end));
+                // Otherwise the next compaction would drop it. So a late delete needs no disk space.
+                if end > safe_point {
+                    batch.put_history(key::history(&encoded, old.ts), old.encode(end));
+                }
             }
             key_state.changed = false;
             let row = newest.encode(newest.ts);

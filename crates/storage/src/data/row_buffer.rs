@@ -8,6 +8,7 @@
 //! A batch contains everything that its entries changed, and the progress of the range: the engine never has a part
 //! of an entry.
 
+use super::row_memory::RowMemory;
 use super::{DataBatch, DataEngine, Garbage, Overlay, RowCount};
 use crate::key::LocalKey;
 use crate::{Result, StorageError};
@@ -25,6 +26,8 @@ pub struct RowBuffer {
     broken: Option<String>,
     /// Whether there were changes since [`RowBuffer::write_and_trim`] was last called.
     is_busy: bool,
+    /// Its part of [`DataEngine::buffered_bytes`].
+    buffered: RowMemory,
 }
 
 impl RowBuffer {
@@ -38,6 +41,7 @@ impl RowBuffer {
             garbage: Garbage::default(),
             broken: None,
             is_busy: false,
+            buffered: RowMemory::new(engine.buffered.clone()),
         }
     }
 
@@ -75,6 +79,7 @@ impl RowBuffer {
     pub fn end_entries(&mut self, progress: Vec<(LocalKey, Vec<u8>)>) {
         self.progress = progress;
         self.is_busy = true;
+        self.buffered.set(self.pending_bytes());
     }
 
     /// Number of rows of the range, the changes included, if it is known.
@@ -97,7 +102,9 @@ impl RowBuffer {
         self.progress.drain(..).for_each(|(key, row)| batch.put_local(&key, &row));
         self.overlay.drain_into(&mut batch);
         self.garbage += batch.garbage();
-        self.engine.write(batch).inspect_err(|error| self.broken = Some(error.to_string()))
+        let written = self.engine.write(batch);
+        self.buffered.set(0);
+        written.inspect_err(|error| self.broken = Some(error.to_string()))
     }
 
     /// Writes everything, and frees the memory if nothing has changed since the last call.

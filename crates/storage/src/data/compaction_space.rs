@@ -1,0 +1,264 @@
+//! How much free space a compaction needs before it frees any.
+//!
+//! RocksDB compacts in *steps*, each of which merges some files into the next level and then deletes them. There are two
+//! bounds: a step writes no more than it reads, and no more than the rows that survive it. The first one needs only the
+//! list of files. The second one needs a scan, but lets a full disk drop files that consist of garbage.
+
+use super::DataEngine;
+use super::collector::Family;
+use super::database::{HISTORY, LIVE};
+use super::engine::{ROW_OVERHEAD_BYTES, STEP_FILES};
+use crate::Result;
+use crate::key::bounds;
+use isotherm_types::KeyRange;
+use rocksdb::{ReadOptions, properties};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+/// Encoded keys from `first` to `last`, both included.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Interval {
+    first: Vec<u8>,
+    last: Vec<u8>,
+}
+
+impl Interval {
+    fn of(span: &KeyRange) -> Self {
+        let bounds = bounds(span);
+        Self { first: bounds.start, last: bounds.end }
+    }
+
+    fn overlaps(&self, other: &Self) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+
+    fn include(&mut self, other: &Self) {
+        if other.first < self.first {
+            self.first.clone_from(&other.first);
+        }
+        if other.last > self.last {
+            self.last.clone_from(&other.last);
+        }
+    }
+}
+
+struct TableFile {
+    level: i32,
+    keys: Interval,
+    bytes: u64,
+}
+
+/// Widens `keys` until it cuts no file, and keeps only the `files` inside. They are sorted by their first keys.
+fn widen(mut keys: Interval, files: &mut Vec<TableFile>) -> Interval {
+    let mut runs: Vec<Interval> = Vec::new();
+    for file in files.iter() {
+        match runs.last_mut() {
+            Some(run) if run.overlaps(&file.keys) => run.include(&file.keys),
+            _ => runs.push(file.keys.clone()),
+        }
+    }
+    runs.retain(|run| run.overlaps(&keys));
+    runs.iter().for_each(|run| keys.include(run));
+    files.retain(|file| file.keys.overlaps(&keys));
+    keys
+}
+
+/// The most that one step of a compaction of `keys` reads. RocksDB exceeds `limit` only for level 0, and for a single file
+/// with those below it. `files` are sorted by their first keys.
+fn step_bytes(files: &[TableFile], keys: &Interval, limit: u64) -> u64 {
+    let sum = |files: &[&TableFile]| files.iter().map(|file| file.bytes).sum::<u64>();
+    let mut levels: BTreeMap<i32, Vec<&TableFile>> = BTreeMap::new();
+    files.iter().for_each(|file| levels.entry(file.level).or_default().push(file));
+    let mut largest = limit.min(files.iter().map(|file| file.bytes).sum());
+    for (level, upper) in &levels {
+        let lower = levels.range(level + 1..).next().map_or(&[][..], |(_, files)| &files[..]);
+        let below = |keys: &Interval| {
+            let from = lower.partition_point(|file| file.keys.last < keys.first);
+            sum(&lower[from..lower.partition_point(|file| file.keys.first <= keys.last)])
+        };
+        let mut chosen = upper.iter().filter(|file| file.keys.overlaps(keys));
+        if *level > 0 {
+            largest = chosen.map(|file| file.bytes + below(&file.keys)).fold(largest, u64::max);
+        } else if let Some(first) = chosen.next() {
+            let mut all = first.keys.clone();
+            upper.iter().for_each(|file| all.include(&file.keys));
+            largest = largest.max(sum(upper) + below(&all));
+        }
+    }
+    largest
+}
+
+/// A compaction, and the space that it needs.
+#[derive(Debug, Clone)]
+pub struct SizedCompaction {
+    family: Family,
+    keys: Interval,
+    bytes: u64,
+}
+
+impl SizedCompaction {
+    /// The most that it writes before it deletes files.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+/// Sizes the compactions of neighbouring spans in one column family.
+pub struct CompactionSizer {
+    engine: DataEngine,
+    family: Family,
+    /// Keys of which too many survive. Neighbours share their files, and would all scan them.
+    too_large: Option<Interval>,
+}
+
+impl CompactionSizer {
+    /// For compactions of `family`.
+    pub fn new(engine: &DataEngine, family: Family) -> Self {
+        Self { engine: engine.clone(), family, too_large: None }
+    }
+
+    /// A compaction that covers `span` and needs at most `bytes_max`, if there is one. Flush first: it considers only
+    /// files. Blocking.
+    pub fn fit(&mut self, span: &KeyRange, bytes_max: u64) -> Result<Option<SizedCompaction>> {
+        let (family, keys) = (self.family, Interval::of(span));
+        let mut files = self.engine.table_files(family.column())?;
+        let wide = widen(keys.clone(), &mut files);
+        let bytes = step_bytes(&files, &keys, self.engine.file_bytes * STEP_FILES);
+        if bytes <= bytes_max {
+            return Ok(Some(SizedCompaction { family, keys, bytes }));
+        }
+        if self.too_large.as_ref() == Some(&wide) {
+            return Ok(None);
+        }
+        // A hidden row is dropped only together with what hides it, so this bound holds only for the wider keys.
+        let bytes = self.surviving_bytes(&wide, &files, bytes_max)?;
+        if bytes <= bytes_max {
+            return Ok(Some(SizedCompaction { family, keys: wide, bytes }));
+        }
+        self.too_large = Some(wide);
+        Ok(None)
+    }
+
+    /// What a compaction of all `files` writes, before compression. Stops counting above `bytes_max`.
+    fn surviving_bytes(&self, keys: &Interval, files: &[TableFile], bytes_max: u64) -> Result<u64> {
+        let (engine, safe_point) = (&self.engine, self.engine.safe_point());
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        options.set_iterate_upper_bound([&keys.last[..], &[0]].concat());
+        let mut rows = engine.db.raw_iterator_cf_opt(engine.cf(self.family.column()), options);
+        rows.seek(&keys.first);
+        let (mut kept, mut markers) = (0, 0);
+        while let Some((key, value)) = rows.item()
+            && kept <= bytes_max
+        {
+            let key_bytes = key.len() as u64 + ROW_OVERHEAD_BYTES;
+            match self.family.is_garbage(value, safe_point) {
+                true => markers += key_bytes,
+                false => kept += key_bytes + value.len() as u64,
+            }
+            rows.next();
+        }
+        rows.status()?;
+        // Above the last level with files, a dropped row leaves a deletion marker.
+        let last = files.iter().map(|file| file.level).max().unwrap_or(0);
+        let upper = files.iter().filter(|file| file.level < last).map(|file| file.bytes);
+        Ok(kept + markers.min(upper.sum()))
+    }
+}
+
+impl DataEngine {
+    /// The files of a column family, sorted by their first keys.
+    fn table_files(&self, family: &str) -> Result<Vec<TableFile>> {
+        let all = self.db.live_files()?.into_iter();
+        let mut files: Vec<TableFile> = all
+            .filter(|file| file.column_family_name == family)
+            .filter_map(|file| {
+                let keys = Interval { first: file.start_key?, last: file.end_key? };
+                Some(TableFile { level: file.level, keys, bytes: file.size as u64 })
+            })
+            .collect();
+        files.sort_by(|a, b| a.keys.first.cmp(&b.keys.first));
+        Ok(files)
+    }
+
+    /// Runs a compaction. Blocks for a long time.
+    pub fn collect(&self, compaction: SizedCompaction) {
+        let SizedCompaction { family, keys, .. } = compaction;
+        self.compact(family.column(), keys.first..keys.last);
+    }
+
+    /// The most space that one of RocksDB's own compactions of rows can need now. Lists all files.
+    pub fn compaction_bytes_max(&self) -> Result<u64> {
+        let (all, limit) = (Interval::of(&KeyRange::all()), self.file_bytes * STEP_FILES);
+        let live = step_bytes(&self.table_files(LIVE)?, &all, limit);
+        Ok(live.max(step_bytes(&self.table_files(HISTORY)?, &all, limit)))
+    }
+
+    /// Sets whether RocksDB starts compactions of rows by itself. Running ones go on. Blocking.
+    pub fn set_compacts(&self, compacts: bool) -> Result<()> {
+        if self.compacts.swap(compacts, Ordering::Relaxed) == compacts {
+            return Ok(());
+        }
+        let option = [("disable_auto_compactions", if compacts { "false" } else { "true" })];
+        // The option takes effect even if the disk has no space to record it, so the second call is made in any case.
+        let live = self.db.set_options_cf(self.cf(LIVE), &option);
+        Ok(self.db.set_options_cf(self.cf(HISTORY), &option).and(live)?)
+    }
+
+    /// Whether a compaction is running.
+    pub fn is_compacting(&self) -> bool {
+        self.is_positive(properties::NUM_RUNNING_COMPACTIONS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::{DataBatch, DataOptions, Overlay};
+    use isotherm_types::{Key, Timestamp};
+
+    fn keys(first: u8, last: u8) -> Interval {
+        Interval { first: vec![first], last: vec![last] }
+    }
+
+    #[test]
+    fn step_reads_a_file_with_those_below_it_or_all_of_level_0() {
+        let files =
+            [(6, 0, 9, 100), (0, 1, 2, 1), (5, 2, 12, 10), (6, 10, 19, 200), (0, 30, 31, 500)];
+        let file = |(level, a, b, bytes)| TableFile { level, keys: keys(a, b), bytes };
+        let mut files = Vec::from(files.map(file));
+        assert_eq!(step_bytes(&files, &keys(15, 16), 0), 200);
+        assert_eq!(step_bytes(&files, &keys(5, 6), 0), 310);
+        assert_eq!(step_bytes(&files, &keys(1, 1), 0), 511);
+        assert_eq!(widen(keys(15, 16), &mut files), keys(0, 19));
+        assert_eq!(step_bytes(&files, &keys(15, 16), 1000), 311);
+    }
+
+    #[test]
+    fn garbage_needs_only_the_space_of_the_rows_that_survive() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = DataEngine::open(dir.path(), &DataOptions::default()).unwrap();
+        let write = |rows: std::ops::Range<u8>, value: Option<Key>, ts| {
+            let (mut overlay, mut batch) = (Overlay::new(&engine), DataBatch::new());
+            for n in rows {
+                overlay.set(&Key::from(vec![n]), value.clone(), Timestamp(ts), 0).unwrap();
+            }
+            overlay.drain_into(&mut batch);
+            engine.write(batch).unwrap();
+            engine.flush().unwrap();
+        };
+        let (all, room) = (KeyRange::all(), 150_000);
+        let fit = |family| CompactionSizer::new(&engine, family).fit(&all, room).unwrap();
+        write(0..100, Some(vec![1; 10_000].into()), 1);
+        assert!(fit(Family::Live).is_none());
+        write(0..90, None, 2);
+        engine.collect(fit(Family::Live).unwrap());
+        assert!(engine.live_size(&all) < room);
+        assert!(fit(Family::History).is_none(), "reads still need it");
+        engine.raise_safe_point(Timestamp(3));
+        engine.collect(fit(Family::History).unwrap());
+        write(90..100, None, 3);
+        assert_eq!(engine.history_size(&all), 0, "no version is written below the safe point");
+    }
+}
