@@ -117,6 +117,12 @@ impl StorageError {
             if is_damage(source) || is_failed_write(source.as_ref()))
     }
 
+    /// Whether RocksDB found the disk full. It accepts writes again by itself, once a memtable fits.
+    pub fn is_out_of_space(&self) -> bool {
+        matches!(self, Self::RocksDb(error) | Self::EngineStopped { source: error }
+            if error.kind() == ErrorKind::IOError && error.as_ref().contains(ENOSPC_TEXT))
+    }
+
     /// What is on disk is not what this software writes: `what`, and why it is refused.
     pub fn corrupt(what: &'static str, why: impl Into<String>) -> Self {
         Self::Corrupt { what, why: why.into() }
@@ -141,6 +147,7 @@ fn is_damage(error: &rocksdb::Error) -> bool {
     }
 }
 
+const ENOSPC_TEXT: &str = "No space left on device";
 const EIO_TEXT: &str = "Input/output error";
 
 /// How RocksDB's errors name the calls that change files (`env/io_posix.cc`, `env/fs_posix.cc`).

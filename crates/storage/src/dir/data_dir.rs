@@ -7,6 +7,7 @@
 //! last-start.json  a node's last start, so that it can start without the meta service
 //! load-history     a meta member's record of the load of the last days, for operators
 //! DAMAGE           description of damaged data: the process does not join while it exists
+//! SPARE            disk space that a node holds back (`spare.rs`)
 //! raft/            the log engine
 //! data/            the data engine
 //! snapshots/       snapshots that are being sent or received

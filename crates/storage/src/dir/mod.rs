@@ -9,6 +9,7 @@ mod last_start;
 mod read_only;
 mod small_files;
 mod space;
+mod spare;
 
 pub use damage::Damage;
 pub use data_dir::DataDir;

@@ -21,6 +21,7 @@ mod options;
 mod pending;
 mod progress;
 mod read_only;
+mod reclaim;
 mod rocks;
 mod shrink;
 mod simulated;

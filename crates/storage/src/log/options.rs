@@ -78,6 +78,9 @@ impl LogOptions {
         o.set_compression_type(DBCompressionType::None);
         o.set_write_buffer_size(self.write_buffer_bytes);
         o.set_max_write_buffer_number(4);
+        // These bound the space that a compaction takes, also by allocating its next file in advance.
+        o.set_target_file_size_base(self.write_buffer_bytes as u64);
+        o.set_max_bytes_for_level_base(16 * self.write_buffer_bytes as u64);
         o.set_max_background_jobs(2);
         o.set_max_open_files(crate::files::open_files_max(256));
         // Syncing an overwritten file takes half as long as syncing a growing one, because its blocks and

@@ -8,7 +8,7 @@ use super::progress::Progress;
 use super::shrink::{self, Shrinker};
 use super::simulated::SimulatedWriter;
 use super::writer::{Message, Numbers, Writer};
-use super::{files, keys};
+use super::{files, keys, reclaim};
 use crate::metrics as names;
 use crate::{Result, StorageError};
 use bytes::Bytes;
@@ -45,8 +45,9 @@ impl std::fmt::Debug for RocksLog {
 impl RocksLog {
     /// Opens the log in `dir`, creating it if it does not exist, and starts its writer thread.
     pub fn open(dir: &Path, options: LogOptions) -> Result<Self> {
-        let Opened { db, secret, last } =
-            groups::open(dir, &options.database(), options.accepts_loss)?;
+        let mut database = options.database();
+        reclaim::make_room(dir, &mut database);
+        let Opened { db, secret, last } = groups::open(dir, &database, options.accepts_loss)?;
         let db = Arc::new(db);
         if options.prepares_files {
             files::prepare(&db, dir, options.write_buffer_bytes)?;

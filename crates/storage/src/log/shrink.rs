@@ -5,7 +5,7 @@
 
 use super::engine::{LogEngine, LogOp};
 use super::keys;
-use crate::{Result, StorageError};
+use crate::{Result, StorageError, free_space};
 use parking_lot::Mutex;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Range, properties};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -70,6 +70,12 @@ impl Shrinker {
         }
         // What is still needed gets rewritten.
         if bytes.saturating_sub(needed) >= bytes_min.max(needed) {
+            let memtables = stored_bytes(db).saturating_sub(bytes);
+            if free_space(db.path())?.free_bytes < 2 * (needed + memtables) {
+                // The next call tries again. Other writers keep half of the space.
+                self.note_removal();
+                return Ok(());
+            }
             let mut options = CompactOptions::default();
             options.set_exclusive_manual_compaction(false);
             // Otherwise a file that is only moved to the last level keeps its garbage.

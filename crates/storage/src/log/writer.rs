@@ -18,6 +18,11 @@ use std::time::{Duration, Instant};
 /// After this idle time the writer announces the last synced group in an additional mark.
 const IDLE: Duration = Duration::from_millis(100);
 
+/// A write that finds the disk full is repeated at this interval …
+const SPACE_PAUSE: Duration = Duration::from_millis(100);
+/// … for this time. A start needs less space than RocksDB's recovery, so waiting for ever would be worse.
+const SPACE_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// A message to the writer.
 pub(super) enum Message {
     Op(Seq, LogOp),
@@ -171,12 +176,15 @@ impl Writer {
         let mut options = WriteOptions::default();
         options.set_sync(is_synced);
         let number = self.numbers.written + 1;
-        let mut batch = WriteBatch::default();
-        Mark { secret: self.secret, number, durable: self.numbers.durable }.begin(&mut batch);
-        group.write_to(&mut batch);
-        // A group without operations still writes its mark, and the sync then covers earlier unsynced
-        // operations, which a barrier guarantees.
-        self.db.write_opt(batch, &options)?;
+        let mark = Mark { secret: self.secret, number, durable: self.numbers.durable };
+        while_out_of_space(|| {
+            let mut batch = WriteBatch::default();
+            mark.begin(&mut batch);
+            group.write_to(&mut batch);
+            // A group without operations still writes its mark, and the sync then covers earlier unsynced
+            // operations, which a barrier guarantees.
+            Ok(self.db.write_opt(batch, &options)?)
+        })?;
         self.numbers = Numbers {
             written: number,
             durable: if is_synced { number } else { self.numbers.durable },
@@ -213,6 +221,27 @@ impl Writer {
                     None => Ok(()),
                 });
             }
+        }
+    }
+}
+
+/// Repeats `write` while the disk is full. That is safe, unlike after other errors: RocksDB accepts it only after it has
+/// flushed all earlier writes and begun a new write-ahead file.
+fn while_out_of_space(mut write: impl FnMut() -> Result<()>) -> Result<()> {
+    let mut full_since = None;
+    loop {
+        match write() {
+            Err(error) if error.is_out_of_space() && !isotherm_task::is_simulated() => {
+                let since = full_since.get_or_insert_with(|| {
+                    tracing::error!(%error, "the log waits for disk space");
+                    Instant::now()
+                });
+                if since.elapsed() >= SPACE_TIMEOUT {
+                    return Err(error);
+                }
+                isotherm_task::pause_thread(SPACE_PAUSE);
+            }
+            written => return written,
         }
     }
 }
