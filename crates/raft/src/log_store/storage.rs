@@ -24,6 +24,17 @@ impl LogStore {
         LogView::new(self.shared.clone())
     }
 
+    /// Index up to which an instance applies entries before its start returns.
+    pub fn replayed_index(&self) -> u64 {
+        self.shared.state.lock().committed.map_or(0, |id| id.index)
+    }
+
+    /// Has the instance start without applying entries. It learns from a quorum again which ones are committed, as it
+    /// does for the last ones after every start.
+    pub fn skip_replay(&self) {
+        self.shared.state.lock().committed = None;
+    }
+
     fn reader(&self) -> LogReader {
         LogReader::new(self.shared.clone())
     }

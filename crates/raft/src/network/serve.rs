@@ -4,7 +4,7 @@ use super::long_lease::LongLease;
 use super::method::Method;
 use crate::entry_codec::{RaftRecords, decode_append, decode_message, encode_message};
 use crate::sender::{FrameSink, FrameSource};
-use crate::types::{Raft, TransferLeaderRequest, TypeConfig, VoteRequest};
+use crate::types::{Entry, EntryPayload, Raft, TransferLeaderRequest, TypeConfig, VoteRequest};
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt, pin_mut, stream};
 use isotherm_codec::Record;
@@ -62,7 +62,7 @@ where
     match method {
         Method::AppendEntries => {
             let request = decode_append(&payload).map_err(|e| e.to_string())?;
-            if !has_disk_space && !request.entries.is_empty() {
+            if !has_disk_space && needs_disk_space(&request.entries) {
                 return Err(DISK_FULL.into());
             }
             long_lease.renew(&request.vote);
@@ -116,6 +116,11 @@ fn encode_response<T: Serialize + Record<RaftRecords>, E: Display>(
     response.map(|r| encode_message(&r).into()).map_err(|e| e.to_string())
 }
 
+/// The first entry of a leadership is accepted on a full disk, like its vote: without it the leader serves no reads.
+fn needs_disk_space(entries: &[Entry]) -> bool {
+    entries.iter().any(|entry| !matches!(entry.payload, EntryPayload::Blank))
+}
+
 /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it, or
 /// entries arrive while `has_disk_space` is false. Calls `taken` after each response of openraft.
 pub async fn serve_stream<S>(
@@ -138,7 +143,7 @@ pub async fn serve_stream<S>(
                 }
             };
             match decode_append(&frame) {
-                Ok(request) if !request.entries.is_empty() && !has_disk_space() => {
+                Ok(request) if needs_disk_space(&request.entries) && !has_disk_space() => {
                     tracing::debug!("{DISK_FULL}");
                     None
                 }
