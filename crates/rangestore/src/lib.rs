@@ -30,7 +30,7 @@ mod testing;
 
 pub use context::{
     DiskRoom, OracleError, Progress, RangeError, SpanOverlap, StoreError, StoreEvent, StoreOptions,
-    StoreTuning, TimestampSource, Wait,
+    StoreTuning, TimestampSource, Wait, disk_margin,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
 pub use isotherm_rangestate::ops::Op;

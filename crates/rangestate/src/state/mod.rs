@@ -57,7 +57,7 @@ mod value_sizes;
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
-pub use bounds::REMEMBERED_OP_BYTES;
+pub use bounds::{REMEMBERED_OP_BYTES, REPLACED_BYTES_MAX};
 pub use changes::ChangeConsumer;
 pub use deadlines::{Deadlines, DeadlinesStatus};
 pub use deadlines_stored::EarliestDeadline;
@@ -68,7 +68,7 @@ pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
 pub use sessions::{DedupRow, Sessions};
 pub use step::{ApplyRules, Step, Structural, TxnFaults, Work};
-pub use value_sizes::ValueSizes;
+pub use value_sizes::{SMALL_VALUE_BYTES_MAX, ValueSizes};
 
 use crate::command::{NotApplied, RangeReply};
 

@@ -5,7 +5,7 @@ use crate::command::WriteRequest;
 use parking_lot::Mutex;
 
 /// Largest value that counts as small, in bytes.
-const SMALL_VALUE_BYTES_MAX: usize = 128 << 10;
+pub const SMALL_VALUE_BYTES_MAX: usize = 128 << 10;
 // Otherwise any change of a hash would make the entries of its range short.
 const _: () = assert!(isotherm_types::limits::HASH_BYTES_MAX <= SMALL_VALUE_BYTES_MAX);
 

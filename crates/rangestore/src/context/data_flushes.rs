@@ -14,11 +14,14 @@ use isotherm_storage::{DataBatch, DataEngine, LocalKey, LogEngine, StorageError}
 use isotherm_types::fault;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// Name of the node's record in the log engine; its value is an encoded `u64`.
 const RECORD: &str = "data-flush";
 /// A flush that returned too early is repeated. The next one waits for it, so this is never reached.
 const ATTEMPTS_MAX: usize = 100;
+const SPACE_PAUSE: Duration = Duration::from_millis(200);
 
 /// Flushes the data engine of one node and numbers the flushes.
 pub struct DataFlushes {
@@ -26,12 +29,13 @@ pub struct DataFlushes {
     data: DataEngine,
     /// Number of the last flush that was begun. Held while it is written, so that the row never decreases.
     last: Mutex<u64>,
+    stop: CancellationToken,
 }
 
 impl DataFlushes {
     /// The flushes of a node with these engines, not checked yet.
-    pub fn new(log: Arc<dyn LogEngine>, data: DataEngine) -> Self {
-        Self { log, data, last: Mutex::new(0) }
+    pub fn new(log: Arc<dyn LogEngine>, data: DataEngine, stop: CancellationToken) -> Self {
+        Self { log, data, last: Mutex::new(0), stop }
     }
 
     /// Fails with [`StorageError::LostFlushes`] if the data engine lacks flushed writes. To be called before
@@ -46,8 +50,25 @@ impl DataFlushes {
         Ok(())
     }
 
-    /// Makes all earlier writes to the data engine durable. Blocking.
+    /// Makes all earlier writes to the data engine durable. On a full disk it waits for space until the store stops,
+    /// because a split or an install cannot be left half done. Blocking.
     pub fn flush(&self) -> Result<(), StorageError> {
+        let may_wait = || !self.stop.is_cancelled() && !isotherm_task::is_simulated();
+        let mut is_reported = false;
+        loop {
+            match self.flush_once() {
+                Err(error) if error.is_out_of_space() && may_wait() => {
+                    if !std::mem::replace(&mut is_reported, true) {
+                        tracing::error!(%error, "a flush waits for disk space");
+                    }
+                    isotherm_task::pause_thread(SPACE_PAUSE);
+                }
+                flushed => return flushed,
+            }
+        }
+    }
+
+    fn flush_once(&self) -> Result<(), StorageError> {
         let number = {
             let mut last = self.last.lock();
             let mut batch = DataBatch::new();
@@ -96,7 +117,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = Arc::new(RocksLog::open(&dir.path().join("log"), LogOptions::default()).unwrap());
         let data = DataEngine::open(&dir.path().join("data"), &DataOptions::default()).unwrap();
-        let flushes = DataFlushes::new(log.clone(), data.clone());
+        let flushes = DataFlushes::new(log.clone(), data.clone(), CancellationToken::new());
         let stop = AtomicBool::new(false);
         let is_right = || {
             flushes.flush().unwrap();

@@ -42,8 +42,11 @@ pub enum RangeError {
     /// The write is committed, but not executed yet. A repetition gets its result.
     #[error("the write is queued behind an unfinished transaction: its result is not known yet")]
     ResultPending,
-    /// The disk of the node is nearly full. Reads are still served.
-    #[error("the disk of this node is nearly full: it takes no writes until space is freed")]
+    /// The disk of the node is nearly full, or those of the followers that it needs. Reads are still served.
+    #[error(
+        "the disk of this node or of its followers is nearly full: free space, or delete keys. A delete needs \
+         space too: repeat a refused one after history.retention"
+    )]
     DiskFull,
     /// The request is invalid.
     #[error("{0}")]

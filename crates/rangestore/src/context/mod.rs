@@ -9,6 +9,7 @@
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
 //! | `data_flushes.rs` | flushes of the data engine, numbered to detect lost ones |
+//! | `disk_budget.rs`, `peer_rooms.rs` | the free disk space of this node, and of others |
 //! | `write_stall.rs` | whether a write to the data engine may block |
 //! | `span_table.rs`, `claims.rs` | which range owns which keys; who may create or destroy a replica |
 //! | `scan_pool.rs` | threads for long reads |
@@ -25,12 +26,14 @@
 mod claims;
 mod clock;
 mod data_flushes;
+mod disk_budget;
 mod error;
 mod events;
 mod liveness;
 mod options;
 mod oracle_client;
 mod payload;
+mod peer_rooms;
 mod progress;
 mod rate_limiter;
 mod safe_point;
@@ -45,12 +48,14 @@ mod write_stall;
 pub use claims::{Claim, Claims};
 pub use clock::Clock;
 pub use data_flushes::DataFlushes;
+pub use disk_budget::{DiskBudget, Floor, Purpose, Reservation, Shortage, disk_margin};
 pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};
 pub use liveness::{Liveness, LivenessChange, Ping};
 pub use options::{DiskRoom, StoreOptions, StoreTuning};
 pub use oracle_client::{OracleClient, OracleError, TimestampSource};
 pub use payload::{Payload, PayloadForm, decode_message, decode_payload};
+pub use peer_rooms::PeerRooms;
 pub use progress::Progress;
 pub use rate_limiter::RateLimiter;
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};

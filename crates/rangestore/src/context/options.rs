@@ -17,7 +17,7 @@ pub struct StoreOptions {
     pub tuning: StoreTuning,
 }
 
-/// How much disk space a node has left.
+/// How much disk space a node has left. Nodes send each other the numbers of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum DiskRoom {
     /// Enough: no restrictions.
@@ -25,7 +25,7 @@ pub enum DiskRoom {
     Enough,
     /// Little: only deletes and entries from leaders on other nodes are accepted.
     Little,
-    /// None: nothing is written any more.
+    /// None: only garbage is collected, and transactions are ended.
     None,
 }
 
@@ -75,6 +75,11 @@ pub struct StoreTuning {
     pub collect_interval: Duration,
     /// Least garbage in bytes that is compacted.
     pub collect_bytes: u64,
+    /// The free disk space in bytes below which only deletes are accepted; 0: the space is not checked.
+    pub disk_reserve_bytes: u64,
+    /// Replaces the available disk space from the start on.
+    #[cfg(test)]
+    pub pretended_disk_bytes: Option<u64>,
     /// A disk is considered stalled when a sync takes longer than this: the node then transfers its
     /// leaderships away.
     pub stall_after: Duration,
@@ -119,6 +124,9 @@ impl Default for StoreTuning {
             snapshots_at_once: 2,
             collect_interval: Duration::from_secs(5),
             collect_bytes: 4 << 20,
+            disk_reserve_bytes: 0,
+            #[cfg(test)]
+            pretended_disk_bytes: None,
             stall_after: Duration::from_secs(1),
             stall_limit: Duration::from_secs(60),
             scrub_interval: Duration::from_secs(7 * 24 * 3600),

@@ -1,9 +1,9 @@
 //! The services that all replicas of a node share.
 
 use super::{
-    Claims, Clock, DataFlushes, DiskRoom, Events, Liveness, OracleClient, PayloadForm, RateLimiter,
-    SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning, TimestampSource, VoteChecks,
-    WriteStall,
+    Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
+    PeerRooms, RateLimiter, SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning,
+    TimestampSource, VoteChecks, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
@@ -91,6 +91,10 @@ pub struct StoreContext {
     pub damage: watch::Sender<Option<String>>,
     /// The cluster version that the meta service last reported.
     pub cluster_version: AtomicU16,
+    /// The free disk space.
+    pub disk: DiskBudget,
+    /// The other nodes that are short of disk space.
+    pub peer_rooms: PeerRooms,
     /// How much disk space is left.
     disk_room: RwLock<DiskRoom>,
     /// The cluster setting; `tuning.read_quorum` can only make it stricter.
@@ -120,9 +124,11 @@ impl StoreContext {
                 tuning.large_result_bytes,
                 tuning.session_retention.as_millis() as u64,
             )),
+            disk: DiskBudget::new(staging.clone(), data.clone(), &tuning),
+            peer_rooms: PeerRooms::default(),
             tuning,
             safe_point: SafePoint::new(log.clone(), data.clone()),
-            data_flushes: DataFlushes::new(log.clone(), data.clone()),
+            data_flushes: DataFlushes::new(log.clone(), data.clone(), stop.clone()),
             write_stall: WriteStall::new(data.clone()),
             apply_threads: Semaphore::new(APPLY_THREADS),
             wide_applies: Semaphore::new(wide_applies_max()),
@@ -159,7 +165,7 @@ impl StoreContext {
 
     /// How much disk space is left.
     pub fn disk_room(&self) -> DiskRoom {
-        *self.disk_room.read()
+        if self.disk.is_starved() { DiskRoom::None } else { *self.disk_room.read() }
     }
 
     /// Sets how much disk space is left.

@@ -53,10 +53,15 @@ pub enum StoreMethod {
     Contention = 161,
     /// Up to which entry all members of some ranges have the log (`store/purge.rs`). From cluster version 9 on.
     Replicated = 151,
+    /// Announces the sender's [`DiskRoom`](super::DiskRoom), as one byte. Nodes that do not know this request refuse it.
+    DiskRoom = 171,
+    /// Asks the leader for a snapshot of at most so many bytes, a big-endian `u64`. Nodes that do not know this request
+    /// refuse it.
+    SmallerSnapshot = 172,
 }
 
 impl StoreMethod {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 20] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -75,6 +80,8 @@ impl StoreMethod {
         Self::Probe,
         Self::Contention,
         Self::Replicated,
+        Self::DiskRoom,
+        Self::SmallerSnapshot,
     ];
 
     /// The method with this number on the wire; `None` if it is not one of these.
@@ -110,7 +117,7 @@ mod tests {
             numbers,
             [
                 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141,
-                161, 151
+                161, 151, 171, 172
             ]
         );
         let found = numbers.map(StoreMethod::from_number);

@@ -69,10 +69,26 @@ impl Replica {
         instance.purge_log(upto).await;
     }
 
-    /// Purges the log up to the durable index, except for `keep_bytes` that are kept for slow followers.
-    pub(crate) async fn purge_log(&self, keep_bytes: u64) {
+    /// Whether a follower was sent a snapshot, and had not caught up at the last purge.
+    pub(crate) fn has_catch_ups(&self) -> bool {
+        !self.catch_ups.is_empty()
+    }
+
+    /// Purges the log up to the durable index, except for `keep_bytes` that are kept for slow followers, or up to
+    /// `catch_up_bytes` for those that were sent a snapshot.
+    pub(crate) async fn purge_log(&self, keep_bytes: u64, catch_up_bytes: u64) {
         let Some(instance) = self.instance() else { return };
-        let Some(upto) = instance.log.purgeable(self.durable_index(), keep_bytes) else { return };
+        let purgeable = |keep| instance.log.purgeable(self.durable_index(), keep).unwrap_or(0);
+        let matched = |follower| {
+            instance.leadership()?;
+            self.descriptor().replica(follower)?;
+            Some(instance.matched_index(follower).unwrap_or(0))
+        };
+        let unneeded = self.catch_ups.purgeable(purgeable(keep_bytes), matched);
+        let upto = unneeded.max(purgeable(catch_up_bytes));
+        if upto < instance.log.first_index().max(1) {
+            return;
+        }
         // This builds a snapshot, which consists of metadata only and has the durable id.
         instance.purge_log(upto).await;
     }

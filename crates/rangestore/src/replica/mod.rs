@@ -9,6 +9,8 @@
 //! | `leadership.rs`, `serve.rs`, `requests.rs` | who leads; requests of other replicas, and to them |
 //! | `state_machine.rs`, `apply.rs`, `publish.rs` | applies entries and publishes what they changed |
 //! | `durable.rs`, `background.rs` | what flushes, purges and garbage collection need |
+//! | `catch_up.rs` | the entries that followers need after a snapshot |
+//! | `write_cost.rs`, `disk_space.rs` | the disk space that writes take; reserving it |
 //! | `proposer/` | the task that assigns timestamps to writes and proposes them |
 //! | `pending.rs` | writes that are not applied yet, for reads |
 //! | `read.rs`, `read_index.rs`, `split_gate.rs` | reads, and what they wait for |
@@ -29,8 +31,10 @@
 
 mod apply;
 mod background;
+mod catch_up;
 mod damage;
 mod deadline_scan;
+mod disk_space;
 mod durable;
 mod end;
 mod hibernation;
@@ -73,6 +77,7 @@ mod transactions;
 mod vote_quorum;
 mod wake;
 mod watchers;
+mod write_cost;
 
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use hibernation::{Hibernation, Phase, WakeReason};
@@ -101,6 +106,7 @@ pub use transactions::{RangeWaits, Unfinished};
 use crate::context::{RangeError, StoreContext};
 use crate::load::LoadCounters;
 use arc_swap::{ArcSwap, ArcSwapOption};
+use catch_up::CatchUps;
 use intent_waits::IntentWaits;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::CommittedLeaderId;
@@ -165,6 +171,13 @@ pub struct Replica {
     applied: watch::Sender<u64>,
     /// Index that the last flush made durable. The log is purged up to it at most.
     durable: AtomicU64,
+    catch_ups: Arc<CatchUps>,
+    /// Bytes that the last sweep would have taken, if it was postponed for lack of disk space.
+    postponed_sweep: AtomicU64,
+    /// Set when the start of an instance has failed, because the disk has no space for its replay.
+    is_replay_postponed: AtomicBool,
+    /// Whether the leader has granted a snapshot that frees disk space here.
+    expects_smaller_snapshot: AtomicBool,
     /// Number of remembered results of writes, as of the last applied entries.
     remembered: AtomicUsize,
     pending: Pending,
@@ -229,6 +242,10 @@ impl Replica {
             version: AtomicU16::new(state.applied.apply_version.0),
             retired: AtomicBool::new(false),
             durable: AtomicU64::new(state.applied.index()),
+            catch_ups: Arc::default(),
+            postponed_sweep: AtomicU64::new(0),
+            is_replay_postponed: AtomicBool::new(false),
+            expects_smaller_snapshot: AtomicBool::new(false),
             remembered: AtomicUsize::new(state.sessions.count()),
             indexes: state.indexes.clone(),
             value_sizes: state.value_sizes.clone(),

@@ -1,5 +1,6 @@
 //! Starts a replica: its consensus instance, proposer and supervision.
 
+use super::catch_up::SNAPSHOT_TIMEOUT;
 use super::damage::{DAMAGED, note_lossy};
 use super::{Instance, ProposalQueue, Proposer, RangeStateMachine, Replica, SnapshotSource};
 use crate::context::StoreError;
@@ -14,10 +15,6 @@ use isotherm_types::Fault;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-
-/// Timeout for sending and installing a snapshot.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 impl Replica {
     /// Starts the replica. `queue` was created with it. Without `ticks` its clock is stopped at first.
@@ -39,6 +36,19 @@ impl Replica {
 
     /// Builds a consensus instance with the current state of the replica and makes it the current one.
     pub(super) async fn build_instance(self: &Arc<Self>, ticks: bool) -> Result<(), StoreError> {
+        let built = self.try_build_instance(ticks, true).await;
+        if !self.is_replay_postponed.swap(false, Ordering::AcqRel) {
+            return built;
+        }
+        tracing::info!(range_id = %self.range, "the rest of the log is applied when the disk has space for it");
+        Box::pin(self.try_build_instance(ticks, false)).await
+    }
+
+    async fn try_build_instance(
+        self: &Arc<Self>,
+        ticks: bool,
+        replays: bool,
+    ) -> Result<(), StoreError> {
         let ctx = &self.ctx;
         let generation = self.generation.fetch_add(1, Ordering::AcqRel) + 1;
         let applied = {
@@ -63,8 +73,11 @@ impl Replica {
         let (engine, current) = (ctx.log.clone(), self.generation.clone());
         let log = LogStore::open(engine, self.key(), current, generation, applied)
             .map_err(|e| self.unreadable(&e))?;
+        if !replays {
+            log.skip_replay();
+        }
         let view = log.view();
-        let machine = RangeStateMachine::new(self.clone(), generation, view.flushed());
+        let machine = RangeStateMachine::new(self.clone(), generation, &log);
         let started =
             Instance::start(self.id, generation, config, self.network(), log, machine).await;
         let mut instance = started.map_err(|reason| {

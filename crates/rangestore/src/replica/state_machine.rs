@@ -3,14 +3,17 @@
 //! Rules (ARCHITECTURE.md, "Apply"):
 //! * an entry is applied only after it is durable in the LOCAL log, so that the data is never ahead of the
 //!   log that explains it after a crash;
+//! * an entry is applied only when the disk has space for it (`disk_space.rs`);
 //! * replies are sent after the write, in order;
 //! * what may take long runs on a blocking thread. Small batches do not, because the hop would cost more than they do.
 
 use super::Replica;
 use super::apply::{apply_plain, apply_structural};
 use super::snapshot::{self, RangeSnapshotBuilder, SnapshotData};
+use crate::context::Purpose;
 use futures::{Stream, StreamExt};
 use isotherm_raft::consensus::{CommittedEntry, ReplicaStateMachine};
+use isotherm_raft::log_store::LogStore;
 use isotherm_raft::types::{
     ApplyResponder, Entry, EntryPayload, LogId, Reply, Snapshot, SnapshotMeta, StoredMembership,
 };
@@ -40,24 +43,48 @@ pub struct RangeStateMachine {
     generation: u64,
     /// Index up to which this instance's log is durable here.
     flushed: watch::Receiver<u64>,
+    /// Entries up to this index are applied while the instance starts.
+    replayed_index: u64,
 }
 
 struct Step {
     log_id: LogId,
     work: Work,
+    bytes: usize,
     responder: Option<ApplyResponder>,
 }
 
 impl RangeStateMachine {
     /// Creates the state machine for the instance of `generation`.
-    pub fn new(replica: Arc<Replica>, generation: u64, flushed: watch::Receiver<u64>) -> Self {
-        Self { replica, generation, flushed }
+    pub fn new(replica: Arc<Replica>, generation: u64, log: &LogStore) -> Self {
+        Self {
+            replica,
+            generation,
+            flushed: log.view().flushed(),
+            replayed_index: log.replayed_index(),
+        }
     }
 
     /// Waits until the local log is durable up to `index`.
     async fn wait_until_durable(&mut self, index: u64) -> io::Result<()> {
         let durable = self.flushed.wait_for(|flushed| *flushed >= index).await;
         durable.map_err(|_| io::Error::other("the log of this replica was closed"))?;
+        Ok(())
+    }
+
+    /// Applies `steps` together, or on a tight disk one by one: the cost of each depends on those before it.
+    async fn apply_within_space(&mut self, steps: Vec<Step>, bytes: usize) -> io::Result<()> {
+        let replica = self.replica.clone();
+        let reserved =
+            replica.reserve_bound(steps.iter().flat_map(|step| step.work.writes()), Purpose::Write);
+        if reserved.is_some() {
+            return self.apply_steps(steps, bytes).await;
+        }
+        for step in steps {
+            let (is_replay, bytes) = (step.log_id.index <= self.replayed_index, step.bytes);
+            let _reserved = replica.wait_for_space(&step.work, self.generation, is_replay).await?;
+            self.apply_steps(vec![step], bytes).await?;
+        }
         Ok(())
     }
 
@@ -177,13 +204,13 @@ impl ReplicaStateMachine for RangeStateMachine {
                 decode(&entry)?
             };
             let ends_batch = work.ends_batch();
-            steps.push(Step { log_id, work, responder });
+            steps.push(Step { log_id, work, bytes: size, responder });
             if ends_batch || bytes > bytes_max {
-                self.apply_steps(std::mem::take(&mut steps), bytes).await?;
+                self.apply_within_space(std::mem::take(&mut steps), bytes).await?;
                 bytes = 0;
             }
         }
-        self.apply_steps(steps, bytes).await
+        self.apply_within_space(steps, bytes).await
     }
 
     fn snapshot_builder(&self) -> RangeSnapshotBuilder {

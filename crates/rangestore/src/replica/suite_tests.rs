@@ -54,7 +54,7 @@ fn open_storage() -> (Guard, LogStore, RangeStateMachine) {
     let (replica, _) = Replica::new(ctx.clone(), host, 1.into(), state);
     let generation = replica.generation.clone();
     let store = LogStore::open(ctx.log.clone(), replica.key(), generation, 0, None).unwrap();
-    let machine = RangeStateMachine::new(replica, 0, store.view().flushed());
+    let machine = RangeStateMachine::new(replica, 0, &store);
     ((tmp, log), store, machine)
 }
 

@@ -1,10 +1,11 @@
 //! Sweeps, which delete expired rows, and the reads that need them.
 //!
 //! A scan leaves out expired rows by itself. Indexes and the number of rows include them until they are swept.
+//! While disk space is short, a row is swept only after the safe point has passed its deadline: then it needs no history.
 
 use super::Replica;
 use super::read::WhenAsleep;
-use crate::context::{DiskRoom, RangeError};
+use crate::context::RangeError;
 use crate::metrics as names;
 use isotherm_query::{Part, ScanReason};
 use isotherm_rangestate::state::Deadlines;
@@ -87,16 +88,24 @@ impl Replica {
         if self.unswept(span, at) == Some(0) {
             return Ok(false);
         }
-        // Beyond `at`, so that one entry serves all reads that wait for their turn.
-        let keys = self.due_keys(span, at.max(self.ctx.oracle.newest()));
-        if keys.is_empty() || self.ctx.disk_room() == DiskRoom::None || self.ctx.oracle.is_down() {
+        if self.ctx.oracle.is_down() {
             return Ok(false);
         }
-        let count = keys.len() as u64;
-        self.write_step(version, TxnStep::Sweep { keys }, TIMEOUT).await?;
-        metrics::counter!(names::EXPIRY_SWEEPS).increment(1);
-        metrics::counter!(names::EXPIRY_SWEPT_KEYS).increment(count);
-        Ok(true)
+        // Beyond `at`, so that one entry serves all reads that wait for their turn.
+        let now = at.max(self.ctx.oracle.newest());
+        for (upto, writes_history) in [(now, true), (self.ctx.safe_point.get(), false)] {
+            let keys = self.due_keys(span, upto);
+            if keys.is_empty() {
+                break;
+            }
+            let (count, step) = (keys.len() as u64, TxnStep::Sweep { keys });
+            let Some(_reserved) = self.admit_sweep(&step, writes_history).await else { continue };
+            self.write_step(version, step, TIMEOUT).await?;
+            metrics::counter!(names::EXPIRY_SWEEPS).increment(1);
+            metrics::counter!(names::EXPIRY_SWEPT_KEYS).increment(count);
+            return Ok(true);
+        }
+        Ok(false)
     }
 
     /// Calls `take` when indexes and the number of rows have every change of `part` up to `at`: pending writes,

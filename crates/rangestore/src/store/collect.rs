@@ -16,12 +16,17 @@
 //!
 //! One span is compacted at a time, on a blocking thread. After each compaction the task pauses for as long
 //! as the compaction took, so that it uses at most half of the disk's time.
+//!
+//! It runs at any fill level, but only compactions that fit. While space is short it is *urgent*: it does not pause, and
+//! drops hidden values at once. Reads find these in the history, so a delete then only moves its bytes.
 
 use super::replica_table::ReplicaTable;
-use crate::context::{DiskRoom, StoreContext};
+use crate::context::{DiskRoom, Floor, Purpose, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
-use isotherm_storage::{DataEngine, Garbage};
+use isotherm_storage::{
+    COMPACTION_BYTES_MAX, CompactionSizer, DataEngine, Family, Garbage, StorageError,
+};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -69,43 +74,62 @@ impl RangeGarbage {
         self.counter = counter;
         self.until = self.until.max(last_ts);
     }
+
+    /// Adds only the hidden values, which do not depend on the safe point.
+    fn add_hidden(&mut self, counter: Garbage) {
+        self.add(Garbage { hidden_bytes: counter.hidden_bytes, ..self.counter }, self.until);
+    }
+
+    /// What a compaction of `family` would drop.
+    fn due(&self, family: Family, round: Round) -> Garbage {
+        let Garbage { history_bytes, hidden_bytes, .. } = self.garbage;
+        match (family, self.until <= round.safe_point) {
+            (Family::History, true) => Garbage { history_bytes, ..Garbage::default() },
+            (Family::Live, true) => Garbage { history_bytes: 0, ..self.garbage },
+            (Family::Live, false) if round.is_urgent => {
+                Garbage { hidden_bytes, ..Garbage::default() }
+            }
+            _ => Garbage::default(),
+        }
+    }
 }
 
-/// The column families with garbage.
+/// What holds for one pass over all ranges.
 #[derive(Debug, Clone, Copy)]
-enum Family {
-    History,
-    Live,
+struct Round {
+    safe_point: Timestamp,
+    /// Whether disk space is short.
+    is_urgent: bool,
 }
 
-impl Family {
-    fn garbage_bytes(self, garbage: Garbage) -> u64 {
-        match self {
-            Self::History => garbage.history_bytes,
-            Self::Live => garbage.tombstone_bytes + garbage.hidden_bytes,
-        }
+fn size(data: &DataEngine, family: Family, span: &KeyRange) -> u64 {
+    match family {
+        Family::History => data.history_size(span),
+        Family::Live => data.live_size(span),
     }
+}
 
-    fn clear(self, garbage: &mut Garbage) {
-        match self {
-            Self::History => garbage.history_bytes = 0,
-            Self::Live => (garbage.tombstone_bytes, garbage.hidden_bytes) = (0, 0),
-        }
+/// Compacts `span` if the disk has space for that, and returns whether it did. Blocking.
+fn compact(
+    ctx: &StoreContext,
+    sizer: &mut CompactionSizer,
+    span: &KeyRange,
+) -> Result<bool, StorageError> {
+    let room = ctx.disk.above(Floor::Collection);
+    if room == 0 {
+        return Ok(false);
     }
-
-    fn size(self, data: &DataEngine, span: &KeyRange) -> u64 {
-        match self {
-            Self::History => data.history_size(span),
-            Self::Live => data.live_size(span),
-        }
+    if room < COMPACTION_BYTES_MAX {
+        ctx.data.flush()?;
     }
-
-    fn compact(self, data: &DataEngine, span: &KeyRange) {
-        match self {
-            Self::History => data.collect_history(span),
-            Self::Live => data.collect_tombstones(span),
-        }
+    // The log goes on meanwhile.
+    let bytes_max = ctx.disk.above(Floor::Margin).max(room / 4 * 3);
+    let Some(compaction) = sizer.fit(span, bytes_max)? else { return Ok(false) };
+    let reserved = ctx.disk.reserve(compaction.bytes(), Floor::Collection, Purpose::Compaction);
+    if reserved.is_ok() {
+        ctx.data.collect(compaction);
     }
+    Ok(reserved.is_ok())
 }
 
 /// Neighbours that are compacted together.
@@ -165,22 +189,35 @@ impl Collector {
     pub async fn run(mut self) {
         let stop = self.ctx.stop.clone();
         let interval = self.ctx.tuning.collect_interval;
-        while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
-            stop.run_until_cancelled(self.round()).await;
+        let ctx = self.ctx.clone();
+        let next = || tokio::time::timeout(interval, ctx.disk.collection_wanted());
+        while let Some(wanted) = stop.run_until_cancelled(next()).await {
+            let is_urgent = wanted.is_ok() || ctx.disk_room() != DiskRoom::Enough;
+            let uncollected = if is_urgent { ctx.disk.uncollected() } else { 0 };
+            stop.run_until_cancelled(self.round(is_urgent)).await;
+            ctx.disk.note_collected(uncollected);
         }
     }
 
-    async fn round(&mut self) {
+    async fn round(&mut self, is_urgent: bool) {
         let mut replicas = self.replicas.all();
         replicas.sort_by_cached_key(|replica| replica.descriptor().span.start().clone());
         let hosted: HashSet<RangeId> = replicas.iter().map(|r| r.range).collect();
         self.found.retain(|range, _| hosted.contains(range));
         // One value for the round: a range whose garbage is passed later must get its turn before `until` moves on.
         let safe_point = self.ctx.safe_point.get();
-        for family in [Family::History, Family::Live] {
-            self.collect(family, &replicas, safe_point).await;
+        if is_urgent {
+            // Learns of the newest hidden values, and moves no `until`.
+            self.update(&replicas, Timestamp::ZERO).await;
         }
-        for replica in &replicas {
+        for family in [Family::History, Family::Live] {
+            self.collect(family, &replicas, Round { safe_point, is_urgent }).await;
+        }
+        self.update(&replicas, safe_point).await;
+    }
+
+    async fn update(&mut self, replicas: &[Arc<Replica>], safe_point: Timestamp) {
+        for replica in replicas {
             if let Some(known) = self.updated(replica, safe_point).await {
                 self.found.insert(replica.range, known);
             }
@@ -188,30 +225,25 @@ impl Collector {
     }
 
     /// Compacts the spans of `family` that contain enough garbage. `replicas` are in the order of their keys.
-    async fn collect(&mut self, family: Family, replicas: &[Arc<Replica>], safe_point: Timestamp) {
+    async fn collect(&mut self, family: Family, replicas: &[Arc<Replica>], round: Round) {
         let (mut garbage, mut descriptors) = (Vec::new(), Vec::new());
         for replica in replicas {
             // A compaction that reads a damaged block stops the engine.
-            let known = self
-                .found
-                .get(&replica.range)
-                .filter(|known| known.until <= safe_point && !replica.is_damaged());
-            garbage.push(known.map_or(0, |known| family.garbage_bytes(known.garbage)));
+            let known = self.found.get(&replica.range).filter(|_| !replica.is_damaged());
+            let due = known.map(|known| known.due(family, round)).unwrap_or_default();
+            garbage.push(due.history_bytes + due.tombstone_bytes + due.hidden_bytes);
             descriptors.push(replica.descriptor());
         }
         let (ctx, all) = (self.ctx.clone(), descriptors.clone());
-        let planned = isotherm_task::blocking(move || match ctx.disk_room() {
-            DiskRoom::Enough => {
-                plan(&garbage, ctx.tuning.collect_bytes, |at| family.size(&ctx.data, &all[at].span))
-            }
+        let planned = isotherm_task::blocking(move || match round.is_urgent {
+            false => plan(&garbage, ctx.tuning.collect_bytes, |at| {
+                size(&ctx.data, family, &all[at].span)
+            }),
             // Disk space is scarce: the share of garbage does not matter, and each compaction must be small.
-            DiskRoom::Little | DiskRoom::None => plan_singly(&garbage),
+            true => plan_singly(&garbage),
         });
+        let mut sizer = CompactionSizer::new(&self.ctx.data, family);
         for Compaction { positions, garbage_bytes, .. } in planned.await.unwrap_or_default() {
-            // A compaction needs free space before it frees any.
-            if self.ctx.disk_room() == DiskRoom::None {
-                return;
-            }
             // Damage may have been found during the earlier compactions and pauses.
             if replicas[positions.clone()].iter().any(|replica| replica.is_damaged()) {
                 continue;
@@ -221,9 +253,14 @@ impl Collector {
             else {
                 continue;
             };
-            let (data, begun) = (self.ctx.data.clone(), Instant::now());
-            if isotherm_task::blocking(move || family.compact(&data, &span)).await.is_err() {
-                return;
+            let (ctx, begun) = (self.ctx.clone(), Instant::now());
+            let run = move || (compact(&ctx, &mut sizer, &span), sizer);
+            let Ok((compacted, returned)) = isotherm_task::blocking(run).await else { return };
+            sizer = returned;
+            if !matches!(compacted, Ok(true)) {
+                // The next round tries again. Reads and flushes report the errors of the disk.
+                tracing::debug!(range_id = %first.id, ?family, ?compacted, "garbage was not collected");
+                continue;
             }
             let took = begun.elapsed();
             metrics::counter!(names::COLLECTIONS).increment(positions.len() as u64);
@@ -238,10 +275,12 @@ impl Collector {
             );
             for replica in &replicas[positions] {
                 if let Some(known) = self.found.get_mut(&replica.range) {
-                    family.clear(&mut known.garbage);
+                    known.garbage = known.garbage.since(known.due(family, round));
                 }
             }
-            pause(took).await;
+            if !round.is_urgent {
+                pause(took).await;
+            }
         }
     }
 
@@ -263,6 +302,8 @@ impl Collector {
         {
             if known.until <= safe_point {
                 known.add(counter, last_ts);
+            } else {
+                known.add_hidden(counter);
             }
             return Some(known);
         }

@@ -5,7 +5,7 @@
 //! more entries are kept for slow followers, until all of them have these entries (`purge.rs`).
 
 use super::replica_table::ReplicaTable;
-use crate::context::{DiskRoom, StoreContext};
+use crate::context::{DiskRoom, StoreContext, StoreTuning};
 use crate::replica::Replica;
 use isotherm_storage::{DataBatch, DataEngine};
 use isotherm_types::{RangeId, Timestamp};
@@ -74,6 +74,10 @@ impl Flusher {
 
     /// Flushes the data, updates the durable ids and purges the logs.
     async fn flush_and_purge(&mut self) {
+        // Another program has taken the space. After a failed flush, RocksDB would accept no writes.
+        if !self.ctx.disk.can_flush() {
+            return self.purge(self.replicas.all()).await;
+        }
         let (ctx, all) = (self.ctx.clone(), self.replicas.all());
         let flush = move || {
             for replica in all {
@@ -89,9 +93,10 @@ impl Flusher {
                 self.ctx.engine_stopped(&error);
                 return;
             }
+            Ok(Err(error)) if error.is_out_of_space() && self.ctx.stop.is_cancelled() => return,
             Ok(Err(error)) => {
                 // RocksDB accepts no writes after this. All acknowledged writes are in the logs: a restart
-                // with enough free space replays them.
+                // replays them.
                 tracing::error!(error = %error, "cannot flush the data: the process ends");
                 std::process::abort();
             }
@@ -114,17 +119,31 @@ impl Flusher {
         if let Ok(floors) = isotherm_task::blocking(collect).await {
             self.collected = floors;
         }
-        let is_disk_low = self.ctx.disk_room() != DiskRoom::Enough;
-        let share = self.ctx.tuning.log_retain_node_bytes / (replicas.len().max(1) as u64);
-        let keep = match is_disk_low {
+        self.purge(replicas).await;
+    }
+
+    async fn purge(&self, replicas: Vec<Arc<Replica>>) {
+        let catching_up = replicas.iter().filter(|replica| replica.has_catch_ups()).count();
+        let (keep, catch_up) = match self.ctx.disk_room() {
+            DiskRoom::Enough => {
+                retention(&self.ctx.tuning, replicas.len() as u64, catching_up as u64)
+            }
             // Disk space is scarce: slow followers may need a snapshot.
-            true => LOG_BYTES_DISK_LOW,
-            false => self.ctx.tuning.log_retain_bytes.min(share.max(1 << 16)),
+            DiskRoom::Little | DiskRoom::None => (LOG_BYTES_DISK_LOW, LOG_BYTES_DISK_LOW),
         };
         for replica in replicas {
-            replica.purge_log(keep).await;
+            replica.purge_log(keep, catch_up).await;
         }
     }
+}
+
+/// The bytes of log that each of so many `ranges` keeps, and those for each that has a follower `catching_up` after a
+/// snapshot. These get at least half of the node's limit together.
+fn retention(tuning: &StoreTuning, ranges: u64, catching_up: u64) -> (u64, u64) {
+    let limit = tuning.log_retain_node_bytes;
+    let shared = if catching_up > 0 { limit / 2 } else { limit };
+    let keep = tuning.log_retain_bytes.min((shared / ranges.max(1)).max(1 << 16));
+    (keep, keep + limit.saturating_sub(keep * ranges) / catching_up.max(1))
 }
 
 /// Deletes the rows of remembered results that no replica on this node consults any more. A range that
@@ -151,5 +170,18 @@ fn collect_session_rows(data: &DataEngine, replicas: &[Arc<Replica>], collected:
     match data.write(batch) {
         Ok(()) => *collected = floors,
         Err(error) => tracing::error!(error = %error, "cannot delete old session rows"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn logs_for_followers_after_a_snapshot_stay_within_the_limit_of_the_node() {
+        let tuning = StoreTuning::default();
+        assert_eq!(retention(&tuning, 1, 1), (64 << 20, 1 << 30));
+        assert_eq!(retention(&tuning, 512, 0).0, 2 << 20);
+        assert_eq!(retention(&tuning, 512, 2), (1 << 20, 257 << 20));
     }
 }

@@ -21,7 +21,7 @@
 //! |---|---|
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
-//! | `flush.rs`, `purge.rs`, `collect.rs`, `scrub.rs`, `stall.rs` | data and disk |
+//! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `scrub.rs`, `stall.rs` | data and disk |
 //! | `indexer.rs`, `index_memory.rs`, `index_verifier.rs` | build indexes, limit their memory, compare them with the rows |
 //! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
 //! | `hibernate.rs`, `sleep_orders.rs` | puts idle groups to sleep |
@@ -33,6 +33,7 @@ mod campaign;
 #[cfg(test)]
 mod catch_up_tests;
 mod collect;
+mod compaction_watch;
 mod coordinate;
 #[cfg(test)]
 mod crash_tests;
@@ -40,6 +41,8 @@ mod create;
 #[cfg(test)]
 mod damage_tests;
 mod destroy;
+#[cfg(test)]
+mod disk_budget_tests;
 #[cfg(test)]
 mod disk_room_tests;
 mod distrust;

@@ -5,6 +5,7 @@ use super::admin::RangeAdmin;
 use super::admission::Admission;
 use super::campaign::Campaigner;
 use super::collect::Collector;
+use super::compaction_watch::watch_compactions;
 use super::expiry::{Refiller, Sweeper};
 use super::find_replicas::{Found, find_replicas};
 use super::flush::Flusher;
@@ -142,6 +143,10 @@ impl Store {
         let verifier = verify_indexes(ctx.clone(), replicas.clone(), self.indexes.subscribe());
         self.spawn_until_stop("verification of indexes", verifier);
         self.spawn_until_stop("stall watch", StallWatch::new(ctx, replicas).run());
+        // In a simulation RocksDB starts no compactions.
+        if ctx.tuning.disk_reserve_bytes > 0 && !isotherm_task::is_simulated() {
+            self.spawn_until_stop("compaction watch", watch_compactions(ctx.clone()));
+        }
         if !self.ctx.tuning.scrub_interval.is_zero() {
             self.spawn_until_stop("scrub", Scrubber::new(ctx, replicas).run());
         }

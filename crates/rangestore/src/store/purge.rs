@@ -8,7 +8,7 @@
 //! limits of `flush.rs` apply.
 
 use super::replica_table::ReplicaTable;
-use crate::context::{DiskRoom, StoreContext, StoreMethod, decode_message};
+use crate::context::{StoreContext, StoreMethod, decode_message};
 use crate::replica::Replica;
 use bytes::Bytes;
 use isotherm_proto::{ConvertError, internal as pb};
@@ -34,10 +34,6 @@ pub async fn purge_logs(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
 pub async fn shrink_log(ctx: Arc<StoreContext>) {
     let (interval, bytes_min) = (ctx.tuning.collect_interval * 2, ctx.tuning.collect_bytes);
     while ctx.stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
-        // A compaction needs free space before it frees any.
-        if ctx.disk_room() == DiskRoom::None {
-            continue;
-        }
         let log = ctx.log.clone();
         let shrink = isotherm_task::blocking(move || log.shrink(bytes_min));
         if let Some(Ok(Err(error))) = ctx.stop.run_until_cancelled(shrink).await {

@@ -81,6 +81,14 @@ impl Store {
             }
             StoreMethod::Contention => Ok(self.admission.report()),
             StoreMethod::Replicated => answer_replicated(&self.replicas, payload),
+            StoreMethod::DiskRoom => self.admin.take_disk_room(from, payload).map(done),
+            StoreMethod::SmallerSnapshot => {
+                let leader = self.named(header)?;
+                self.admin
+                    .grant_smaller_snapshot(&leader, header.from_replica, payload)
+                    .await
+                    .map(done)
+            }
             StoreMethod::Probe => match self.probe.is_responding().await {
                 true => Ok(Bytes::new()),
                 false => Err("the disk of this node does not respond".into()),
@@ -103,15 +111,19 @@ impl Store {
     }
 
     fn reserve_snapshot_slot(&self, header: &FrameHeader) -> Result<Bytes, String> {
-        self.addressee(header)?;
-        if self.ctx.disk_room() != DiskRoom::Enough {
-            return Err("the disk of this node is nearly full".into());
-        }
+        self.check_accepts_snapshot(&self.addressee(header)?.0)?;
         if self.snapshot_slots.reserve(header.range, Instant::now()) {
             Ok(Bytes::new())
         } else {
             Err("other snapshots are being received".into())
         }
+    }
+
+    fn check_accepts_snapshot(&self, replica: &Replica) -> Result<(), String> {
+        if self.ctx.disk_room() != DiskRoom::Enough && !replica.expects_smaller_snapshot() {
+            return Err("the disk of this node is nearly full".into());
+        }
+        Ok(())
     }
 
     /// Whether entries of leaders on other nodes are accepted.
@@ -170,9 +182,7 @@ impl FrameReceiver for Store {
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         Box::pin(async move {
             let (replica, instance) = self.addressee(&header)?;
-            if self.ctx.disk_room() != DiskRoom::Enough {
-                return Err("the disk of this node is nearly full".into());
-            }
+            self.check_accepts_snapshot(&replica)?;
             let slot = self.snapshot_slots.take(header.range, Instant::now());
             let _slot = slot.ok_or("other snapshots are being received")?;
             replica.serve_snapshot(&instance, chunks).await

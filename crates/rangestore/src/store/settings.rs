@@ -17,6 +17,11 @@ impl Store {
         self.ctx.set_disk_room(room);
     }
 
+    /// The free disk space less the rows that wait for a flush, in bytes; 0 while a committed entry waits for space.
+    pub fn available_disk_bytes(&self) -> u64 {
+        if self.ctx.disk.is_starved() { 0 } else { self.ctx.disk.settled() }
+    }
+
     /// While set, a quorum round confirms every read instead of a lease.
     pub fn set_read_quorum(&self, read_quorum: bool) {
         self.ctx.read_quorum.store(read_quorum, Ordering::Relaxed);

@@ -2,7 +2,7 @@
 //! applied.
 
 use super::Store;
-use crate::context::{DiskRoom, Progress, RangeError};
+use crate::context::{Progress, RangeError};
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
@@ -68,17 +68,11 @@ impl Store {
         timer: Option<Arc<StageTimer>>,
     ) -> Result<Vec<Progress<WriteOutcome>>, RangeError> {
         let replica = self.replicas.find(range)?;
-        let is_accepted = match self.ctx.disk_room() {
-            DiskRoom::Enough => true,
-            DiskRoom::Little => requests.iter().all(WriteRequest::frees_disk_space),
-            DiskRoom::None => false,
-        };
-        if !is_accepted || self.ctx.oracle.is_down() {
+        let admitted = replica.admit_to_disk(&requests).await;
+        if admitted.is_err() || self.ctx.oracle.is_down() {
             redirect_to_leader(&replica)?;
         }
-        if !is_accepted {
-            return Err(RangeError::DiskFull);
-        }
+        let _disk_space = admitted?;
         if self.ctx.oracle.is_down() {
             metrics::counter!(names::WRITES_REFUSED, "reason" => "oracle")
                 .increment(requests.len() as u64);

@@ -70,7 +70,7 @@ pub struct Cluster {
     pub net: Arc<Net>,
     pub oracle: Arc<Oracle>,
     timing: RaftTiming,
-    tuning: StoreTuning,
+    pub tuning: StoreTuning,
     root: tempfile::TempDir,
     nodes: BTreeMap<u64, Node>,
     paths: BTreeMap<u64, PathBuf>,

@@ -72,6 +72,12 @@ pub fn install(
     write_marker(ctx, replica.key(), Some(codec::encode(&marker)))?;
     // What waits in memory must not be written over the rows of the snapshot.
     replicas.iter().map(|absorbed| &absorbed.rows).chain([&replica.rows]).for_each(Rows::reset);
+    // A compaction of the old rows may not fit. But dropped files vanish from snapshots too, and an earlier leadership
+    // may have left a read.
+    if replica.expects_smaller_snapshot() && !ctx.data.has_snapshots() {
+        ctx.data.drop_files(&state.descriptor.span).map_err(io::Error::other)?;
+    }
+    replica.set_expects_smaller_snapshot(false);
     let loaded = roll_forward(ctx, replica.key(), &marker).map_err(io::Error::other)?;
     state.replace(ReplicaState { generation, ..loaded });
     let descriptor = state.descriptor.clone();

@@ -2,11 +2,11 @@
 
 use super::chunk::{DATA, DEDUP, DONE, END, FILE, HEADER, Preamble, SAFE_POINT};
 use super::{SnapshotData, SnapshotHeader, StagedSnapshot, new_dir};
-use crate::context::{Claim, StoreContext};
+use crate::context::{Claim, Floor, Purpose, Shortage, StoreContext};
 use crate::replica::{Instance, Replica};
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use isotherm_codec as codec;
 use isotherm_raft::SendError;
 use isotherm_raft::types::{Snapshot, SnapshotResponse};
@@ -16,11 +16,14 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Files of one staged snapshot, of rows and of remembered results each: 256 GiB at 16 MiB per file.
 pub const STAGED_FILES_MAX: usize = 16 << 10;
 /// Local replicas of absorbed ranges that one snapshot may replace.
 pub const ABSORBED_REPLICAS_MAX: usize = 1024;
+
+const SPACE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Receives a snapshot for `replica`: reserves its span, stages it on disk and installs it. `Ok` guarantees
 /// that it is installed.
@@ -53,6 +56,7 @@ pub async fn receive(
     let mut staging = Staging { replica: replica.clone(), dir: None, is_installing: false };
     let dir = new_dir(&replica.ctx, "in").map_err(|e| e.to_string())?;
     staging.dir = Some(dir.clone());
+    let mut chunks = within_disk_space(replica, chunks);
     let (staged, safe_point) = stage(header.clone(), dir, &mut chunks).await?;
     raise_safe_point(&replica.ctx, safe_point).await?;
     let snapshot =
@@ -65,6 +69,32 @@ pub async fn receive(
     let _ = isotherm_task::blocking(move || drop(staging)).await;
     drop(absorbed);
     Ok(codec::encode(&response).into())
+}
+
+/// Fails at the first chunk that does not fit on the disk. The size of a snapshot is not known in advance.
+fn within_disk_space(
+    replica: &Replica,
+    chunks: BoxStream<'static, Result<Bytes, SendError>>,
+) -> BoxStream<'static, Result<Bytes, SendError>> {
+    let floor = if replica.expects_smaller_snapshot() { Floor::Margin } else { Floor::Growth };
+    let ctx = replica.ctx.clone();
+    chunks.and_then(move |chunk| admit_chunk(ctx.clone(), chunk, floor)).boxed()
+}
+
+async fn admit_chunk(
+    ctx: Arc<StoreContext>,
+    chunk: Bytes,
+    floor: Floor,
+) -> Result<Bytes, SendError> {
+    loop {
+        match ctx.disk.reserve(chunk.len() as u64, floor, Purpose::Write).map(drop) {
+            Ok(()) => return Ok(chunk),
+            Err(Shortage::Passing) => tokio::time::sleep(SPACE_PAUSE).await,
+            Err(Shortage::Lasting(_)) => {
+                return Err(SendError::Refused("the snapshot does not fit on the disk".into()));
+            }
+        }
+    }
 }
 
 /// Reserved span and staged files of an incoming snapshot. Dropping it releases both: the replica then has

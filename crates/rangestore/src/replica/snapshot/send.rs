@@ -2,8 +2,9 @@
 
 use super::chunk::{DATA, DEDUP, DONE, END, FILE, HEADER, Preamble, SAFE_POINT, chunk};
 use super::{DedupRecord, Outgoing, SnapshotData, SnapshotHeader, new_dir};
-use crate::context::{StoreContext, StoreMethod};
+use crate::context::{Floor, StoreContext, StoreMethod};
 use crate::metrics as names;
+use crate::replica::catch_up::CatchUps;
 use crate::replica::{Host, Replica};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -16,7 +17,7 @@ use isotherm_raft::{FrameHeader, SendError};
 use isotherm_rangestate::state::AppliedState;
 use isotherm_storage::{DataSnapshot, SnapshotFile};
 use isotherm_types::limits::SNAPSHOT_CHUNK_BYTES;
-use isotherm_types::{NodeId, RangeId, Timestamp};
+use isotherm_types::{NodeId, RangeId, ReplicaId, Timestamp};
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -29,37 +30,44 @@ use tokio_stream::wrappers::ReceiverStream;
 const CHUNKS_AHEAD: usize = 4;
 /// More chunks than any snapshot of a simulation has.
 const CHUNKS_MAX: usize = 1 << 20;
+/// Size of the exported files on a disk without free space.
+const FILE_BYTES_MIN: u64 = 256 << 10;
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Produces the chunks of outgoing snapshots.
 pub struct SnapshotSource {
     ctx: Arc<StoreContext>,
     host: Weak<dyn Host>,
+    catch_ups: Arc<CatchUps>,
 }
 
 impl SnapshotSource {
     /// Creates the source for the snapshots of `replica`.
     pub fn new(replica: &Replica) -> Self {
-        Self { ctx: replica.ctx.clone(), host: replica.host.clone() }
+        Self {
+            ctx: replica.ctx.clone(),
+            host: replica.host.clone(),
+            catch_ups: replica.catch_ups.clone(),
+        }
     }
 }
 
 impl SnapshotSender for SnapshotSource {
     type SnapshotData = SnapshotData;
-    type SnapshotSlot = OwnedSemaphorePermit;
+    type SnapshotSlot = (OwnedSemaphorePermit, ReplicaId);
 
     fn admit(
         &self,
         to: NodeId,
         header: FrameHeader,
-    ) -> BoxFuture<'static, Result<OwnedSemaphorePermit, SendError>> {
+    ) -> BoxFuture<'static, Result<Self::SnapshotSlot, SendError>> {
         let ctx = self.ctx.clone();
-        Box::pin(async move { reserve_slots(&ctx, to, header).await })
+        Box::pin(async move { Ok((reserve_slots(&ctx, to, header).await?, header.to_replica)) })
     }
 
     fn chunks(
         &self,
-        slot: OwnedSemaphorePermit,
+        (slot, follower): Self::SnapshotSlot,
         vote: Vote,
         meta: SnapshotMeta,
         data: SnapshotData,
@@ -68,6 +76,7 @@ impl SnapshotSender for SnapshotSource {
             return Err(io::Error::other("only the current snapshot can be sent"));
         };
         let Outgoing { header, data } = *outgoing;
+        self.catch_ups.begin(follower, header.applied.index());
         let preamble = Preamble { vote, meta, header };
         // In a simulation nothing is read until all chunks are there.
         let ahead = if isotherm_task::is_simulated() { CHUNKS_MAX } else { CHUNKS_AHEAD };
@@ -140,7 +149,10 @@ impl Export<'_> {
     /// Sends all chunks. Files are made in `dir`, one at a time.
     fn run(&self, dir: &Path, preamble: &Preamble, data: &DataSnapshot) -> io::Result<()> {
         let SnapshotHeader { descriptor, applied } = &preamble.header;
-        let export = data.export(&descriptor.span, dir, self.ctx.tuning.snapshot_file_bytes);
+        // A full node must still be able to give its replicas away.
+        let affordable = (self.ctx.disk.above(Floor::Collection) / 8).max(FILE_BYTES_MIN);
+        let file_bytes = self.ctx.tuning.snapshot_file_bytes.min(affordable);
+        let export = data.export(&descriptor.span, dir, file_bytes);
         // Read after the iterators were created: the versions that they lack were dropped at this safe point
         // or a lower one.
         let safe_point = self.ctx.safe_point.get();

@@ -5,6 +5,7 @@ mod checksum;
 mod evacuation;
 mod merge;
 mod remove_lossy_replica;
+mod shortage;
 mod split;
 mod transfer_leader;
 

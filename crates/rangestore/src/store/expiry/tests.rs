@@ -138,7 +138,7 @@ async fn total_of_index_built_before_the_sweep(skips_expired: bool) -> Option<u6
         let sample = replica(&cluster).verify_sample(fastrand::Rng::with_seed(1)).await;
         assert_eq!(sample.unwrap(), Some(true));
     }
-    ctx.set_disk_room(DiskRoom::Little);
+    ctx.set_disk_room(DiskRoom::Enough);
     wait_until_swept(&cluster, R).await;
     let total = total(&cluster, now(&cluster).await).await;
     drop(ctx);

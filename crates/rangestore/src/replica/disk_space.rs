@@ -1,0 +1,172 @@
+//! Reserves disk space for writes: on the leader before they are proposed, and on every replica before they are applied.
+//!
+//! The leader refuses what does not fit, so that its own apply hardly ever waits. Apply cannot refuse. A delete that
+//! waits there fits at the latest when the safe point has passed it, because it then writes no history.
+
+use super::Replica;
+use super::write_cost::Footprint;
+use crate::context::{DiskRoom, Floor, Purpose, RangeError, Reservation, Shortage};
+use isotherm_rangestate::command::{TooLarge, WriteRequest};
+use isotherm_rangestate::state::Work;
+use isotherm_rangestate::txn::TxnStep;
+use isotherm_types::Timestamp;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const PAUSE: Duration = Duration::from_millis(100);
+/// A sweep that frees so many times what it takes may use the last reserve.
+const GAIN_MIN: u64 = 8;
+
+/// Refusing such a step would keep keys locked.
+fn ends_transaction(request: &WriteRequest) -> bool {
+    matches!(
+        request.as_step(),
+        Some(TxnStep::Abort { .. } | TxnStep::Resolve { .. } | TxnStep::Forget { .. })
+    )
+}
+
+impl Replica {
+    /// The room of the followers that this replica needs for a quorum.
+    pub(crate) fn quorum_room(&self) -> DiskRoom {
+        self.ctx.peer_rooms.of_quorum(&self.descriptor.load())
+    }
+
+    /// Reserves an upper bound for `requests`, which succeeds while the disk is far from full.
+    pub(super) fn reserve_bound<'a>(
+        &self,
+        requests: impl Iterator<Item = &'a WriteRequest>,
+        purpose: Purpose,
+    ) -> Option<Reservation<'_>> {
+        self.ctx.disk.reserve(self.cost_bound(requests), Floor::Ample, purpose).ok()
+    }
+
+    /// Reserves the space for proposing `requests`.
+    pub(crate) async fn admit_to_disk(
+        self: &Arc<Self>,
+        requests: &[WriteRequest],
+    ) -> Result<Option<Reservation<'_>>, RangeError> {
+        if requests.iter().all(ends_transaction) {
+            return Ok(None);
+        }
+        let room = self.ctx.disk_room().max(self.quorum_room());
+        if room == DiskRoom::Enough
+            && let Some(reserved) = self.reserve_bound(requests.iter(), Purpose::Proposal)
+        {
+            return Ok(Some(reserved));
+        }
+        let (disk, busy) = (&self.ctx.disk, RangeError::Busy { retry_after: PAUSE });
+        let only_removes = requests.iter().all(WriteRequest::frees_disk_space);
+        let floor = match (room, only_removes) {
+            (DiskRoom::Enough, false) => Floor::Growth,
+            (DiskRoom::Enough | DiskRoom::Little, true) => Floor::Removal,
+            (DiskRoom::None, true) if disk.hasten_collection() => return Err(busy),
+            _ => return Err(RangeError::DiskFull),
+        };
+        let cost = self.cost(requests.iter().map(Footprint::of).collect(), Timestamp::MAX).await;
+        match (disk.reserve(cost.bytes, floor, Purpose::Proposal), requests) {
+            (Ok(reserved), _) => Ok(Some(reserved)),
+            (Err(Shortage::Passing), _) => Err(busy),
+            _ if only_removes && disk.hasten_collection() => Err(busy),
+            // Clients of all versions divide a batch after this error, unless it is atomic.
+            (Err(Shortage::Lasting(limit)), [batch])
+                if only_removes && limit * batch.ops.len() as u64 >= cost.bytes =>
+            {
+                Err(TooLarge::Replaced { limit }.into())
+            }
+            _ => Err(RangeError::DiskFull),
+        }
+    }
+
+    /// Reserves the space for a sweep. One that writes history needs ample space, because it can wait until it writes none.
+    pub(super) async fn admit_sweep(
+        self: &Arc<Self>,
+        sweep: &TxnStep,
+        writes_history: bool,
+    ) -> Option<Reservation<'_>> {
+        let (disk, quorum) = (&self.ctx.disk, self.quorum_room());
+        let is_short = quorum.max(self.ctx.disk_room()) != DiskRoom::Enough;
+        if quorum == DiskRoom::None || (writes_history && is_short) {
+            return None;
+        }
+        let request = WriteRequest::step(sweep.clone());
+        if let Some(reserved) = self.reserve_bound([&request].into_iter(), Purpose::Proposal) {
+            return Some(reserved);
+        }
+        // The sweeper asks ten times a second, so the rows are read only if the answer can depend on them.
+        let (lowest, known_bytes) = match writes_history {
+            true => (Floor::Ample, self.postponed_sweep.load(Ordering::Relaxed)),
+            false => (Floor::Margin, 0),
+        };
+        if disk.above(lowest) <= known_bytes {
+            return None;
+        }
+        let cost = self.cost(vec![Footprint::of(&request)], Timestamp::MAX).await;
+        let gains_little = !writes_history && cost.replaced < GAIN_MIN * cost.bytes;
+        let floor = if gains_little { Floor::Removal } else { lowest };
+        let reserved = disk.reserve(cost.bytes, floor, Purpose::Proposal).ok();
+        let is_postponed = writes_history && reserved.is_none();
+        self.postponed_sweep.store(if is_postponed { cost.bytes } else { 0 }, Ordering::Relaxed);
+        reserved
+    }
+
+    /// Whether a snapshot is accepted although the disk is nearly full.
+    pub(crate) fn expects_smaller_snapshot(&self) -> bool {
+        self.expects_smaller_snapshot.load(Ordering::Relaxed)
+    }
+
+    /// Sets [`Self::expects_smaller_snapshot`].
+    pub(crate) fn set_expects_smaller_snapshot(&self, expects: bool) {
+        self.expects_smaller_snapshot.store(expects, Ordering::Relaxed);
+    }
+
+    /// Waits until the instance of `generation` can apply `work`. Fails if that instance ends.
+    ///
+    /// A replay fails instead of waiting, because the node collects no garbage until it has started (`start.rs`).
+    pub(super) async fn wait_for_space(
+        self: &Arc<Self>,
+        work: &Work,
+        generation: u64,
+        is_replay: bool,
+    ) -> io::Result<Option<Reservation<'_>>> {
+        // Without the other entries, a new leader could serve no reads.
+        let (Work::Envelope(entry), Some(_)) = (work, work.writes().next()) else {
+            return Ok(None);
+        };
+        if let Some(reserved) = self.reserve_bound(work.writes(), Purpose::Write) {
+            return Ok(Some(reserved));
+        }
+        let writes: Vec<Footprint> = work.writes().map(Footprint::of).collect();
+        let (disk, mut starved) = (&self.ctx.disk, None);
+        loop {
+            let safe_point = self.ctx.safe_point.get();
+            let cost = self.cost(writes.clone(), entry.ts).await;
+            loop {
+                match disk.reserve(cost.bytes, Floor::Margin, Purpose::Write) {
+                    Ok(reserved) => {
+                        disk.note_garbage(cost.replaced);
+                        return Ok(Some(reserved));
+                    }
+                    Err(_) if is_replay => {
+                        self.is_replay_postponed.store(true, Ordering::Release);
+                        return Err(io::Error::other("the disk has no space to replay the log"));
+                    }
+                    Err(Shortage::Lasting(_)) if starved.is_none() => {
+                        tracing::warn!(range_id = %self.range, bytes = cost.bytes, "an entry waits for disk space");
+                        starved = Some(disk.starve());
+                    }
+                    Err(_) => {}
+                }
+                if self.until_end(tokio::time::sleep(PAUSE)).await.is_none()
+                    || self.generation.load(Ordering::Acquire) != generation
+                {
+                    return Err(io::Error::other("stopped while an entry waited for disk space"));
+                }
+                if self.ctx.safe_point.get() != safe_point {
+                    break;
+                }
+            }
+        }
+    }
+}
