@@ -1,16 +1,18 @@
 //! The free-space watermarks: a node refuses writes before its disk is full.
 //!
+//! The rows that wait for a flush count as written. Between two checks, the store keeps writers within the space (ADR 0039).
+//!
 //! | free space | accepted |
 //! |---|---|
 //! | above the reserve | everything |
 //! | below the reserve | deletes, and log entries from other leaders; the node transfers its leaderships |
-//! | below a quarter of the reserve | nothing: the replicas fall behind until space is freed |
+//! | below a quarter of the reserve | nothing: the replicas fall behind until garbage is collected or space is freed |
 
 use crate::metrics as names;
-use isotherm_rangestore::{DiskRoom, Store};
-use isotherm_storage::{DiskSpace, free_space};
+use isotherm_rangestore::{DiskRoom, Store, disk_margin};
+use isotherm_storage::{COMPACTION_BYTES_MAX, DataDir, DataOptions, DiskSpace, free_space};
 use parking_lot::Mutex;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -21,6 +23,56 @@ const RESERVE_MAX: u64 = 1 << 30;
 /// With less free space than the reserve divided by this the node accepts nothing.
 const LAST_RESERVE_DIVISOR: u64 = 4;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The reserve holds so many files, so that a compaction fits into half of it.
+const FILES_PER_RESERVE: u64 = 16;
+const FILE_BYTES_MIN: u64 = 1 << 20;
+
+/// What follows from the disk at the start of a node.
+#[derive(Debug, Clone, Copy)]
+pub struct DiskPlan {
+    /// In bytes; 0 disables all checks.
+    pub reserve: u64,
+    /// Largest size of a memtable or a file.
+    pub file_bytes: usize,
+    /// Whether a compaction may need more than is free.
+    is_tight: bool,
+}
+
+impl DiskPlan {
+    /// Measures the disk of `dir`. If it is nearly full, frees the spare space for the start. Blocking.
+    pub fn prepare(dir: &DataDir, reserve: Option<u64>) -> Self {
+        // The watch reports the error.
+        let unknown = DiskSpace { total_bytes: u64::MAX, free_bytes: u64::MAX };
+        let space = free_space(dir.path()).unwrap_or(unknown);
+        let usual = RESERVE_MAX.min(space.total_bytes / 20);
+        let reserve = reserve.unwrap_or(usual);
+        if space.free_bytes < reserve.max(usual) {
+            set_spare(dir, 0);
+        }
+        // A small reserve on a large disk must not lead to millions of files.
+        let file_bytes = reserve.clamp(usual, RESERVE_MAX) / FILES_PER_RESERVE;
+        let is_tight = reserve > 0 && space.free_bytes < COMPACTION_BYTES_MAX;
+        Self { reserve, file_bytes: file_bytes.max(FILE_BYTES_MIN) as usize, is_tight }
+    }
+
+    /// Adapts the options of the data engine. The store resumes its compactions when they fit.
+    pub fn data(self, options: DataOptions) -> DataOptions {
+        // A simulation needs memtables that RocksDB's threads never flush.
+        let bytes_max = if isotherm_task::is_simulated() { usize::MAX } else { self.file_bytes };
+        DataOptions {
+            write_buffer_bytes: options.write_buffer_bytes.min(bytes_max),
+            file_bytes: self.file_bytes as u64,
+            compacts: !self.is_tight,
+            ..options
+        }
+    }
+}
+
+fn set_spare(dir: &DataDir, bytes: u64) {
+    if let Err(error) = dir.set_spare_bytes(bytes) {
+        tracing::info!(?error, bytes, "the spare disk space was not changed");
+    }
+}
 
 /// Size and free space of the disk at the last measurement.
 #[derive(Debug, Default)]
@@ -44,8 +96,8 @@ impl Disk {
         *self.level.lock() != DiskRoom::Enough
     }
 
-    /// Measures the free space once. Returns the new level if it changed.
-    fn measure(&self, dir: &Path, reserve: Option<u64>) -> Option<DiskRoom> {
+    /// Measures the free space once. Returns the level of `available` if it is a new one.
+    fn measure(&self, dir: &Path, available: u64, reserve: u64) -> Option<DiskRoom> {
         let space = match free_space(dir) {
             Ok(space) => space,
             Err(error) => {
@@ -56,9 +108,8 @@ impl Disk {
         self.total_bytes.store(space.total_bytes, Ordering::Relaxed);
         self.free_bytes.store(space.free_bytes, Ordering::Relaxed);
         metrics::gauge!(names::DISK_FREE_BYTES).set(space.free_bytes as f64);
-        let reserve = reserve.unwrap_or_else(|| RESERVE_MAX.min(space.total_bytes / 20));
         let mut level = self.level.lock();
-        let now = level_of(space.free_bytes, reserve, *level);
+        let now = level_of(available, reserve, *level);
         let changed = now != *level;
         *level = now;
         changed.then_some(now)
@@ -86,12 +137,23 @@ fn level_of(free: u64, reserve: u64, before: DiskRoom) -> DiskRoom {
 pub async fn watch(
     disk: Arc<Disk>,
     store: Arc<Store>,
-    dir: PathBuf,
-    reserve: Option<u64>,
+    dir: Arc<DataDir>,
+    reserve: u64,
     stop: CancellationToken,
 ) {
+    let (margin, mut spare) = (disk_margin(reserve), None);
     loop {
-        if let Some(level) = disk.measure(&dir, reserve) {
+        let available = store.available_disk_bytes();
+        let changed = disk.measure(dir.path(), available, reserve);
+        let is_ample = available.saturating_sub(margin) >= reserve;
+        let wanted = if available < margin { Some(0) } else { is_ample.then_some(margin) };
+        if let Some(bytes) = wanted.filter(|_| wanted != spare) {
+            spare = wanted;
+            let dir = dir.clone();
+            // An error means that the process is ending.
+            let _ = isotherm_task::blocking(move || set_spare(&dir, bytes)).await;
+        }
+        if let Some(level) = changed {
             let free_bytes = disk.space().free_bytes;
             match level {
                 DiskRoom::Enough => {

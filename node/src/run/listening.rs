@@ -14,7 +14,7 @@ use crate::policy::PolicyRecord;
 use crate::redis::Port;
 use crate::registration::{NodeStart, Registrar, Registration};
 use isotherm_raft_transport::Outbox;
-use isotherm_rangestore::{Store, StoreOptions};
+use isotherm_rangestore::{Store, StoreOptions, StoreTuning};
 use isotherm_storage::{DataEngine, Identity, LogEngine};
 use isotherm_task::{guarded, until};
 use isotherm_transport::{Peers, exclusion_of};
@@ -119,10 +119,13 @@ fn watch_pauses(store: Arc<Store>, peers: Peers, stop: CancellationToken) {
 /// Starts the disk watch, which measures into the returned value.
 fn watch_disk(process: &Process, store: &Arc<Store>) -> Arc<Disk> {
     let (disk, stop) = (Arc::new(Disk::default()), &process.servers);
-    let reserve = process.config.tuning.disk_reserve_bytes;
-    let path = process.dir.path().to_owned();
-    let watch = disk::watch(disk.clone(), store.clone(), path, reserve, stop.clone());
+    let (dir, reserve) = (process.dir.clone(), process.disk_plan.reserve);
+    let watch = disk::watch(disk.clone(), store.clone(), dir, reserve, stop.clone());
     tokio::spawn(until("disk watch", stop.clone(), watch));
+    let (store, stop) = (store.clone(), stop.clone());
+    tokio::spawn(until("reports of disk shortages", stop.clone(), async move {
+        stop.run_until_cancelled(store.admin().report_disk_shortages()).await
+    }));
     disk
 }
 
@@ -159,16 +162,16 @@ async fn open_store(
     peers: &Peers,
     oracle: Oracle,
 ) -> Result<Arc<Store>, NodeError> {
-    let Process { config, dir, log, .. } = process;
+    let Process { config, dir, log, disk_plan, .. } = process;
     let tuning = &config.tuning;
-    let data_options = tuning.data();
+    let data_options = disk_plan.data(tuning.data());
     let data_dir = dir.data_dir().to_owned();
     let data = blocking(move || DataEngine::open(&data_dir, &data_options)).await??;
     let options = StoreOptions {
         node: identity.node,
         cluster: identity.cluster,
         timing: identity.timing,
-        tuning: tuning.store(),
+        tuning: StoreTuning { disk_reserve_bytes: disk_plan.reserve, ..tuning.store() },
     };
     let engine: Arc<dyn LogEngine> = log.clone();
     let sender = Arc::new(Outbox(peers.clone()));

@@ -5,6 +5,7 @@ use super::health::NodeHealth;
 use super::process::Process;
 use super::registered::Registered;
 use crate::damage;
+use crate::disk::DiskPlan;
 use crate::high_water::HighWaterRecord;
 use crate::log_check::{LogPosition, record_start, record_unchecked};
 use crate::policy::PolicyRecord;
@@ -46,6 +47,10 @@ impl Opened {
             let path = config.data_dir.clone();
             Arc::new(blocking(move || DataDir::open(path, "node")).await??)
         };
+        let disk_plan = {
+            let (dir, reserve) = (dir.clone(), config.tuning.disk_reserve_bytes);
+            blocking(move || DiskPlan::prepare(&dir, reserve)).await?
+        };
         damage::check(&dir, config.clear_damage)?;
         let meta = Arc::new(MetaLink::new(config.meta.clone()));
         meta.pin(dir.identity().map_or(0, |identity| identity.cluster.get()));
@@ -62,10 +67,11 @@ impl Opened {
         tokio::spawn(until("HTTP server", servers.clone(), http));
         damage::check_quorums(&dir, &config.meta, stop).await?;
         // Reading the log may take long: health checks get responses meanwhile.
-        let log = open_log(&config, &dir).await;
+        let log = open_log(&config, &dir, disk_plan).await;
         let log = log.map_err(|error| damage::mark_if_damage(&dir, error))?;
         let http_address = config.http_address(http_address, &address);
-        let process = Process { notifier, servers, health, address, meta, log, dir, config };
+        let process =
+            Process { notifier, servers, health, address, meta, log, dir, disk_plan, config };
         Ok(Self { process, http_address, grpc, grpc_address, redis })
     }
 
@@ -131,9 +137,13 @@ fn listen(address: SocketAddr) -> Result<(Listener, SocketAddr), NodeError> {
 }
 
 /// Opens the log. Done before the registration, which includes the position of the log.
-async fn open_log(config: &NodeConfig, dir: &Arc<DataDir>) -> Result<Arc<RocksLog>, NodeError> {
+async fn open_log(
+    config: &NodeConfig,
+    dir: &Arc<DataDir>,
+    disk_plan: DiskPlan,
+) -> Result<Arc<RocksLog>, NodeError> {
     let options = LogOptions {
-        write_buffer_bytes: config.tuning.log_file_bytes,
+        write_buffer_bytes: config.tuning.log_file_bytes.min(disk_plan.file_bytes),
         // A simulated power failure cuts files to their synced length, so it would take nothing from a prepared file.
         prepares_files: !isotherm_task::is_simulated(),
         sync_delay: Duration::from_micros(config.tuning.log_sync_delay_us),

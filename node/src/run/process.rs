@@ -2,6 +2,7 @@
 
 use super::health::NodeHealth;
 use crate::NodeConfig;
+use crate::disk::DiskPlan;
 use isotherm_storage::{DataDir, RocksLog};
 use isotherm_transport::MetaLink;
 use std::sync::Arc;
@@ -21,5 +22,6 @@ pub struct Process {
     pub meta: Arc<MetaLink>,
     pub log: Arc<RocksLog>,
     pub dir: Arc<DataDir>,
+    pub disk_plan: DiskPlan,
     pub config: NodeConfig,
 }
