@@ -153,36 +153,37 @@ async fn node_with_a_nearly_full_disk_refuses_puts_and_serves_reads() {
     assert_eq!(client.get("k").await.unwrap().unwrap().value, "after");
 }
 
-/// Without a reserve the disk fills up completely: the process ends with an error, and after space was
-/// freed, all acknowledged writes are there.
+/// Without a reserve the disk fills up completely: the node waits, and goes on after space was freed. All
+/// acknowledged writes are there, also after a power loss.
 #[tokio::test(flavor = "multi_thread")]
-async fn full_disk_ends_the_process_without_data_loss() {
+async fn node_waits_on_a_completely_full_disk_and_loses_nothing() {
     let env = [("ISOTHERM_DISK_RESERVE_BYTES", "0"), ("ISOTHERM_FLUSH_BYTES", "1048576")];
     let env = BTreeMap::from(env.map(|(name, value)| (name.to_owned(), value.to_owned())));
     let options = ClusterOptions { disk_mib: Some(600), env, ..single_node() };
     let Some((mut cluster, client)) = started_on_disks(&options).await else { return };
     let ballast = fill(&cluster.process(NODE).spec().data_dir, 6 << 20);
     let value = "v".repeat(60_000);
-    let (mut acknowledged, mut ended) = (0, None);
+    let mut acknowledged = 0;
     let deadline = Instant::now() + Duration::from_secs(90);
-    // A put without a response is repeated with the same key until the process has ended.
-    while ended.is_none() && Instant::now() < deadline {
+    // A put without a response is repeated with the same key until a write of the node has failed.
+    while !tail(cluster.process(NODE).log(), 1000).contains("No space left") {
+        assert!(Instant::now() < deadline, "the disk did not fill up");
         let put = client.put(format!("k{acknowledged}"), value.clone());
         if let Ok(Ok(_)) = tokio::time::timeout(Duration::from_secs(3), put).await {
             acknowledged += 1;
         }
-        let process = cluster.process_mut(NODE);
-        ended = process.wait_ended(Duration::ZERO).await.unwrap_or(None);
     }
     assert!(acknowledged > 0, "no put was acknowledged");
-    let process = cluster.process(NODE);
-    let log = tail(process.log(), 8);
-    assert!(ended.is_some_and(|status| !status.success()), "{log}");
-    assert!(log.contains("No space left"), "{log}");
     drop(ballast);
+    eventually(Duration::from_secs(60), async || {
+        let put = client.put(format!("k{acknowledged}"), value.clone());
+        put.await.map(drop).map_err(|e| e.to_string())
+    })
+    .await;
+    cluster.power_loss(&[NODE]).unwrap();
     cluster.start_member(NODE).unwrap();
     cluster.wait_ready(Duration::from_secs(30)).await.unwrap();
-    for n in 0..acknowledged {
+    for n in 0..=acknowledged {
         let row = client.get(format!("k{n}")).await.unwrap();
         assert!(row.is_some_and(|row| row.value == value), "k{n} of {acknowledged} is lost");
     }
