@@ -15,7 +15,7 @@ fn damaged_request_is_refused_or_read_the_same_again() {
 #[test]
 fn any_pattern_is_matched_or_refused() {
     fuzz("lua_pattern", ["^(a*)%1.-%b()()%f[%w][^]a-c]+$"], |pattern| {
-        let source = "return string.find('aa(b)12', ARGV[1])".into();
+        let source = "local s, p = 'aa(b)12', ARGV[1] return {s:find(p), s:gsub(p, p)}".into();
         let call = Call { source, args: vec![Bytes::copy_from_slice(pattern)], ..Call::default() };
         let time = Duration::from_millis(20);
         // Any reply will do: the matcher must neither panic nor hang.

@@ -1,4 +1,4 @@
-//! The time that one script may take.
+//! The time and memory that one script may take.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::cell::{Cell, OnceCell};
@@ -6,6 +6,10 @@ use std::time::{Duration, Instant};
 
 /// Processor time of one script. Unlike elapsed time, it does not run out because the machine is busy.
 pub(in crate::script) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
+/// Memory of an interpreter: 16 MiB of live data, half as much garbage (see `library.lua`), and one new value.
+pub(super) const MEMORY_BYTES_MAX: usize = (16 + 8 + 2) * 1024 * 1024;
+/// How the error of a script begins that has reached a limit.
+pub(in crate::script) const CUT_OFF: &str = "ERR the script was cut off and was not applied";
 
 /// Decides when a script is cut off. After that every check fails, so the script cannot catch the error and go on.
 pub(super) struct Budget {
@@ -46,7 +50,7 @@ impl Budget {
 
     /// Ends the script. The first reason is kept.
     pub(super) fn cut_off(&self, reason: &str) -> mlua::Error {
-        let message = || format!("ERR the script was cut off and was not applied: {reason}");
+        let message = || format!("{CUT_OFF}: {reason}");
         mlua::Error::runtime(self.stopped.get_or_init(message))
     }
 

@@ -2,9 +2,9 @@
 --
 -- The time limit is checked between instructions. So every function in C that can catch the error, or can run for
 -- long without an instruction, is replaced here. The script may change any global, so only locals are used later.
-local check, describe, current_line, search, seed = ...
+local check, describe, current_line, search, replace, seed = ...
 local G, string, table, math, coroutine, redis = _G, string, table, math, coroutine, redis
-local error, pcall, xpcall, select, unpack = error, pcall, xpcall, select, unpack
+local error, pcall, xpcall, select, unpack, rawget = error, pcall, xpcall, select, unpack, rawget
 local type, tonumber, tostring, setmetatable = type, tonumber, tostring, setmetatable
 local sub, rep, floor, modf = string.sub, string.rep, math.floor, math.modf
 local concat, insert, remove, sort = table.concat, table.insert, table.remove, table.sort
@@ -41,7 +41,13 @@ local function caught(ok, ...)
   return ok, describe((...)) or (...)
 end
 
-function G.pcall(...) return caught(pcall(...)) end
+-- In Redis, pcall alone turns an error table into its text.
+local function as_text(ok, ...)
+  if ok or type((...)) ~= "table" then return ok, ... end
+  return ok, rawget((...), "err") or (...)
+end
+
+function G.pcall(...) return as_text(caught(pcall(...))) end
 function coroutine.resume(...) return caught(resume(...)) end
 
 -- A real handler would be called from the hook that checks the limit, where hooks are off.
@@ -63,8 +69,12 @@ local function index(number)
   return number
 end
 
-function G.unpack(list, first, last)
-  return unpack(list, index(integer(first, 1)), index(integer(last, #list)))
+-- Each further argument would leave room for one result less.
+function G.unpack(list, ...)
+  local first, last = ...
+  index(integer(first, 1))
+  index(integer(last, #list))
+  return unpack(list, ...)
 end
 
 function table.insert(list, ...)
@@ -151,44 +161,42 @@ function string.gmatch(s, pattern)
   return function() return advance(search(s, pattern, from)) end
 end
 
-local function substitute(replacement, whole, ...)
-  if type(replacement) == "function" then return replacement(...) or whole end
-  if type(replacement) == "table" then return replacement[(...)] or whole end
-  local result, from = "", 0
-  while true do
-    local first, last, escaped = search(replacement, "%%(.)", from)
-    if not first then return result .. sub(replacement, from + 1) end
-    local number = tonumber(escaped)
-    if number then escaped = select(number + 1, whole, ...) or error("invalid capture index", 3) end
-    result, from = result .. sub(replacement, from + 1, first - 1) .. escaped, last
-  end
-end
-
 function string.gsub(s, pattern, replacement, most)
   s, pattern = text(s), text(pattern)
-  if type(replacement) ~= "function" and type(replacement) ~= "table" then replacement = text(replacement) end
   most = integer(most, #s + 1)
   if most > 1 and sub(pattern, 1, 1) == "^" then most = 1 end
+  local kind = type(replacement)
+  if kind ~= "function" and kind ~= "table" then return replace(s, pattern, text(replacement), most) end
+  local look_up = kind == "function" and replacement or function(key) return replacement[key] end
   local parts, count, copied, from = {}, 0, 0, 0
-  while count < most do
-    local found = { search(s, pattern, from) }
-    local first, last = found[1], found[2]
-    if not first then break end
-    local new = substitute(replacement, sub(s, first, last), captures(s, unpack(found)))
+  local function substitute(first, last, ...)
+    if not first then return false end
+    local new = look_up(captures(s, first, last, ...)) or sub(s, first, last)
     count = count + 1
     parts[count] = sub(s, copied + 1, first - 1) .. text(new)
     copied, from = last, last < first and first or last
+    return true
   end
+  while count < most and substitute(search(s, pattern, from)) do end
   return concat(parts) .. sub(s, copied + 1), count
 end
 
--- The generator of the C library is shared by the whole process. This one is MINSTD.
+-- The generator of the C library is shared by the whole process. This one is lrand48 of POSIX, so a seed gives the
+-- same numbers as in Redis. Its state has two halves of 24 bits, whose products are exact.
 
-function math.randomseed(number) seed = integer(number) % 2147483646 + 1 end
+local HALF, upper, lower = 2 ^ 24, 0, 0
+
+function math.randomseed(number)
+  number = integer(number) % 2 ^ 32
+  upper, lower = floor(number / 256), number % 256 * 65536 + 0x330E
+end
+
+math.randomseed(seed)
 
 function math.random(low, high)
-  seed = seed * 48271 % 2147483647
-  local fraction = seed / 2147483647
+  local product = lower * 0xECE66D + 11
+  upper, lower = (upper * 0xECE66D + lower * 0x5DE + floor(product / HALF)) % HALF, product % HALF
+  local fraction = (upper * 128 + floor(lower / 2 ^ 17)) % 2147483647 / 2147483647
   if low == nil then return fraction end
   if high == nil then low, high = 1, low end
   low, high = integer(low), integer(high)
@@ -225,6 +233,11 @@ setmetatable(G, {
   __newindex = function() error("Attempt to modify a readonly table", 2) end,
   __metatable = false,
 })
+
+-- Garbage counts against the memory limit, and the incremental collector falls behind large strings. With these values
+-- it runs a whole cycle whenever the memory has grown by half.
+collectgarbage("setstepmul", 0)
+collectgarbage("setpause", 150)
 
 return function(script)
   local line

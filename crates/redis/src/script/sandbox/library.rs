@@ -3,6 +3,7 @@
 use super::budget::Budget;
 use super::convert::{cause, message};
 use super::matcher::{Capture, Matcher};
+use super::replace::{Replace, replace};
 use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, LuaString, MultiValue, Result, Table, Value};
 use sha1::{Digest, Sha1};
@@ -31,19 +32,21 @@ pub(super) fn install(lua: &Lua, redis: &Table, budget: &Rc<Budget>) -> Result<F
     let check = lua.create_function(move |_, ()| for_check.check())?;
     let traceback_bytes = Cell::new(0);
     let describe = lua.create_function(move |lua, error: Value| {
-        check_memory(&error, &for_describe)?;
+        check_limits(&error, &for_describe)?;
         Ok(match error {
             Value::Error(error) => {
                 free_tracebacks(lua, &error, &traceback_bytes)?;
                 Value::String(lua.create_string(message(&error))?)
             }
-            Value::Table(table) => table.raw_get::<Value>("err")?,
             _ => Value::Nil,
         })
     })?;
     let line = lua.create_function(|lua, ()| Ok(current_line(lua)))?;
     let find = lua.create_function(move |lua, wanted: Search| search(lua, wanted, &for_search))?;
-    compiled(lua)?.call((check, describe, line, find, fastrand::i32(1..i32::MAX)))
+    let for_replace = budget.clone();
+    let gsub =
+        lua.create_function(move |lua, wanted: Replace| replace(lua, wanted, &for_replace))?;
+    compiled(lua)?.call((check, describe, line, find, gsub, fastrand::i32(1..i32::MAX)))
 }
 
 /// A traceback is stored outside of the interpreter, so neither the memory limit nor the collector counts it.
@@ -58,10 +61,14 @@ fn free_tracebacks(lua: &Lua, caught: &Error, bytes: &Cell<usize>) -> Result<()>
     Ok(())
 }
 
-/// Cuts the script off if `error` says that its memory is used up.
-pub(super) fn check_memory(error: &Value, budget: &Budget) -> Result<()> {
+/// Cuts the script off if `error` says that its memory or the stack of mlua is used up.
+pub(super) fn check_limits(error: &Value, budget: &Budget) -> Result<()> {
     let used_up = match error {
         Value::String(text) => text.as_bytes().ends_with(b"not enough memory"),
+        // Lua 5.1 has 8,000 slots for references from Rust, of which mlua needs a few itself.
+        Value::Error(error) if matches!(cause(error), Error::StackError) => {
+            return Err(budget.cut_off("a command has more than 7900 arguments; divide it"));
+        }
         Value::Error(error) => matches!(cause(error), Error::MemoryError(_)),
         _ => false,
     };

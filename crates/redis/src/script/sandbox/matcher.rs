@@ -18,7 +18,7 @@ pub(super) enum Capture {
     Position(usize),
 }
 
-/// One search in a text.
+/// Searches in a text.
 pub(super) struct Matcher<'a> {
     text: &'a [u8],
     budget: &'a Budget,
@@ -34,6 +34,7 @@ impl<'a> Matcher<'a> {
 
     /// The first match that begins at the offset `from` or later.
     pub(super) fn find(&mut self, pattern: &[u8], from: usize) -> Result<Option<Range<usize>>> {
+        self.captures.clear();
         let anchored = pattern.strip_prefix(b"^");
         for start in from..=self.text.len() {
             if let Some(end) = self.end_of(anchored.unwrap_or(pattern), start, 0)? {
@@ -46,7 +47,8 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    fn spend(&mut self, work: usize) -> Result<()> {
+    /// Counts `work`, and fails if the script has to end.
+    pub(super) fn spend(&mut self, work: usize) -> Result<()> {
         self.work += work;
         if self.work >= WORK_PER_CHECK {
             self.work = 0;

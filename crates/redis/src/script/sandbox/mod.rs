@@ -5,15 +5,16 @@ mod budget;
 mod convert;
 mod library;
 mod matcher;
+mod replace;
 #[cfg(test)]
 mod tests;
 
-pub(super) use budget::CPU_TIME_MAX;
+pub(super) use budget::{CPU_TIME_MAX, CUT_OFF};
 pub(super) use convert::{COPY_BYTES_MAX, ELEMENT_BYTES};
 pub(super) use library::digest;
 
 use crate::resp::Reply;
-use budget::Budget;
+use budget::{Budget, MEMORY_BYTES_MAX};
 use bytes::Bytes;
 use convert::Export;
 use library::SCRIPT_NAME;
@@ -28,7 +29,6 @@ use std::time::{Duration, Instant};
 
 /// Size of a script. The compiler cannot be interrupted, and takes quadratic time for some expressions.
 const SOURCE_BYTES_MAX: usize = 64 * 1024;
-const MEMORY_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Few, because one instruction can compare or copy megabytes.
 const INSTRUCTIONS_PER_CHECK: u32 = 16;
 
@@ -67,11 +67,20 @@ pub(super) fn run(
     commands: &mut Commands<'_>,
 ) -> Result<Reply, Reply> {
     let budget = Rc::new(Budget::new(cpu_time, deadline));
-    let reply = interpreter().and_then(|lua| evaluate(&lua, call, &budget, commands));
-    match budget.stopped() {
-        Some(message) => Err(Reply::NotApplied(message.to_owned().into())),
-        None => reply.map_err(|error| Reply::error(convert::message(&error))),
+    let mut was_denied = false;
+    let mut observed =
+        |words: Vec<Bytes>| commands(words).inspect(|reply| was_denied |= is_denial(reply));
+    let reply = interpreter().and_then(|lua| evaluate(&lua, call, &budget, &mut observed));
+    if let Some(message) = budget.stopped() {
+        return Err(Reply::NotApplied(message.to_owned().into()));
     }
+    let reply = reply.map_err(|error| Reply::error(convert::message(&error)))?;
+    // As after any other command, this error means that nothing was written.
+    if was_denied && is_denial(&reply) { Err(reply) } else { Ok(reply) }
+}
+
+fn is_denial(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with(b"NOPERM"))
 }
 
 fn interpreter() -> mlua::Result<Lua> {
@@ -135,7 +144,7 @@ fn evaluate(
     if ok {
         return Export::new(budget).reply(value, 0);
     }
-    library::check_memory(&value, budget)?;
+    library::check_limits(&value, budget)?;
     let mut text = Export::new(budget).error(value)?;
     if let Some(line) = line {
         let place = format!(" script: {}, on {SCRIPT_NAME}:{line}.", digest(&call.source));

@@ -82,6 +82,7 @@ fn endless_scripts_are_cut_off() {
         "text:match(slow)",
         "text:gmatch(slow)()",
         "text:gsub(slow, '')",
+        "text:rep(1e3):gsub('', ('%0'):rep(1e5))",
         "table.sort(many(('\\0'):rep(1e6)))",
         "math.max(unpack(many(('0'):rep(1e6))))",
     ] {
@@ -139,6 +140,7 @@ fn a_script_cannot_go_on_beyond_a_limit() {
     for (source, reason) in [
         ("return ('x'):rep(1e4):rep(1e5)", "too much memory"),
         ("pcall(function() local s = 'x' while true do s = s .. s end end)", "too much memory"),
+        ("local s = ('x'):rep(1e5) pcall(s.gsub, s, '.', s)", "too much memory"),
         ("local t = {} t[1] = t return t", "32 levels"),
         ("local t = {} for i = 1, 30 do t = {t, t} end return t", "2097152 bytes"),
         ("local s = ('x'):rep(1e6) redis.pcall('e', s, s, s)", "2097152 bytes"),
@@ -146,6 +148,34 @@ fn a_script_cannot_go_on_beyond_a_limit() {
     ] {
         let error = show(&within(LONG, source).expect_err(source));
         assert!(error.contains("cut off") && error.ends_with(reason), "{source}: {error}");
+    }
+}
+
+#[test]
+fn garbage_does_not_count_against_the_memory_of_a_script() {
+    for kept in [0, 12] {
+        let source = format!(
+            "local value, kept = ('x'):rep(1e3):rep(1e3), {{}}
+             for i = 1, {kept} do kept[i] = i .. value end
+             for i = 1, 100 do local copy = value .. i end
+             return #kept"
+        );
+        assert_eq!(reply(&source), format!(":{kept}"));
+    }
+}
+
+#[test]
+fn a_command_with_thousands_of_arguments_runs_or_cuts_its_script_off() {
+    for count in [7900].into_iter().chain(7970..8000) {
+        let source = format!(
+            "local t = {{1}} for i = 2, {count} do t[i] = 'k' end return #redis.call('e', unpack(t))"
+        );
+        match within(LONG, &source) {
+            Ok(words) => assert_eq!(words, Reply::Integer(count + 1)),
+            Err(error) => {
+                assert!(count > 7900 && show(&error).contains("7900 arguments"), "{error:?}")
+            }
+        }
     }
 }
 
@@ -209,7 +239,7 @@ fn random_patterns_match_as_in_the_interpreter() {
           local s, p = some({'a', 'a', 'b', '1', ' ', '(', ')', '^'}, 7), some(items, 4)
           lines[i] = table.concat({s, p, try(s.find, s, p, random(13) - 6), try(s.match, s, p),
             try(all, s, p), try(s.gsub, s, p, s.upper, random(5)),
-            p:find('(', 1, true) and '' or try(s.gsub, s, p, '<%0%%%1>')}, '|')
+            try(s.gsub, s, p, '<%0%%%1>'), try(s.gsub, s, p, '%2', random(4) - 1)}, '|')
         end
         return lines"#;
     let lua = Lua::new();
