@@ -16,7 +16,9 @@ use isotherm_types::limits::{
     CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, ORDINARY_SETTINGS_MAX, PROTECTIONS_MAX, TOKENS_MAX,
     USERS_MAX,
 };
-use isotherm_types::{Expiry, HibernateAfter, HistoryProtection, ReadConfirm, RedisSettings};
+use isotherm_types::{
+    Expiry, HibernateAfter, HistoryProtection, ReadConfirm, RedisSettings, ScriptAccess,
+};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
@@ -175,13 +177,14 @@ const DEFINITIONS: &[Definition] = &[
         help: "Prefixes of the rows of Redis databases, such as `0=cache/,1=quota/`, with %2C for a comma. Any other \
                database N has `redis/N/`, and no prefix may begin with another. A change moves no rows, and \
                `FLUSHDB` deletes all rows with the prefix.",
-        apply: |_, value| RedisSettings::parse(value, false).map(drop),
+        apply: |_, value| RedisSettings::parse(value, ScriptAccess::Off).map(drop),
     },
     Definition {
         name: RedisSettings::SCRIPTS,
         default: "false",
-        help: "Whether Redis clients may run Lua scripts inside of the nodes: `true` or `false`.",
-        apply: |_, value| boolean(value).map(drop),
+        help: "Which Redis clients may run Lua scripts inside of the nodes: `true` for all, `false` for none, or \
+               `full-rights` for those that may write all data. A new cluster sets it to `full-rights`.",
+        apply: |_, value| value.parse::<ScriptAccess>().map(drop),
     },
     Definition {
         name: REPLICA_COUNT,

@@ -236,6 +236,13 @@ const REDIS: &[Metric] = &[
         "isotherm_redis_disconnects_total",
         "Redis connections that the node has cut off, by reason",
     ),
+    (Counter, "isotherm_redis_scripts_total", "Lua scripts that reached this node to run on it"),
+    (
+        Counter,
+        "isotherm_redis_scripts_failed_total",
+        "Lua scripts of this node's clients that failed, by reason: setting, cut_off, not_applied or unconfirmed",
+    ),
+    (Gauge, "isotherm_redis_scripts_pending", "Lua scripts that run or wait on this node"),
 ];
 
 const META: &[Metric] = &[

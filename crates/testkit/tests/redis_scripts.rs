@@ -72,6 +72,7 @@ async fn hot_limiter_counts_exactly_through_all_nodes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_need_the_setting_and_an_endless_one_harms_no_other() {
     let operator = &Operated::start_empty(with_redis(1)).await;
+    operator.ok("config set redis.scripts false");
     wait_for(operator, NODE, "`isotherm config set redis.scripts true`").await;
     operator.ok("config set redis.scripts true");
     wait_for(operator, NODE, "ran").await;
@@ -87,6 +88,37 @@ async fn one_node_with_scripts() -> Operated {
     operator.ok("config set redis.scripts true");
     wait_for(&operator, NODE, "ran").await;
     operator
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lua_gives_the_results_of_redis() {
+    let operator = one_node_with_scripts().await;
+    let (mut client, mut wrong) = (operator.cluster.redis(NODE).await, Vec::new());
+    for (body, expected) in [
+        ("math.randomseed(1) return {math.random(1e9), math.random(1e9)}", "[41630345, 454492445]"),
+        ("math.randomseed(-5) return math.random(1e9)", "816816493"),
+        ("math.randomseed(1e12) return math.random(1e9)", "759326152"),
+        ("return select(2, coroutine.resume(coroutine.create(fail))).code", "5"),
+        ("return {select(2, xpcall(fail, type)), select(2, pcall(fail))}", "[table, x]"),
+        ("local t = {} for i = 1, 7999 do t[i] = i end return #{unpack(t)}", "7999"),
+        ("for i = 1, 40 do local copy = large .. i end return 'done'", "done"),
+        ("local s = '' for i = 1, 50 do s = s .. large:sub(1, 2e4) end return #s", "1000000"),
+        ("local s, n = large:gsub(' ', '%0%0') return {#s, n}", "[1200000, 200000]"),
+        ("return (('a b c'):gsub('%a', {a = 1, c = 'x'}))", "1 b x"),
+        ("return redis.pcall('zadd').err:match(':(.*)')", " 'zadd' (Isotherm does not support it)"),
+        ("return redis.pcall('config', 'set').err:match(\"'(.*)'\")", "config set"),
+    ] {
+        let source = format!(
+            "local function fail() error({{err = 'x', code = 5}}) end
+             local large = ('word '):rep(2e5)
+             {body}"
+        );
+        let reply = eval(&mut client, &source, "0").await.text();
+        if reply != expected {
+            wrong.push((body, reply));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 async fn repeat(operator: &Operated, words: &[&str]) {
@@ -161,6 +193,39 @@ async fn scripts_of_an_unavailable_range_hold_up_no_others() {
         let reply = reply.unwrap();
         let expected = if n < TRANSACTIONS { "not applied" } else { "not applied: its first key" };
         assert!(reply.is_error(expected), "{n}: {reply:?}");
+    }
+    scripts_that_wait_for_a_later_key_give_way(&mut operator, node).await;
+}
+
+async fn scripts_that_wait_for_a_later_key_give_way(operator: &mut Operated, node: Member) {
+    const BOTH: &str = "redis.call('incr',KEYS[1]);return(redis.call('incr',ARGV[1]))";
+    let mut stuck = Vec::new();
+    for n in 0..36 {
+        let mut client = operator.cluster.redis(node).await;
+        let first = if n % 3 == 0 { "b".to_owned() } else { format!("c{n}") };
+        let mut line = format!("EVAL {BOTH} 1 {first} z{n}");
+        if n % 3 == 1 {
+            client.run("MULTI").await;
+            client.run(&line).await;
+            line = "EXEC".to_owned();
+        }
+        stuck.push(async move { client.run(&line).await });
+    }
+    let stuck: Vec<_> = stuck.into_iter().map(tokio::spawn).collect();
+    let mut other = operator.cluster.redis(node).await;
+    for expected in 1..=3 {
+        assert_eq!(eval(&mut other, BOTH, "1 b d").await, Reply::Integer(expected));
+    }
+    assert!(!stuck.iter().any(|script| script.is_finished()), "the other client had to wait");
+
+    // Those that the range answers in time start again, and count once.
+    operator.launch(&[if node == NODE { Member::Node(1) } else { NODE }]);
+    for (n, reply) in join_all(stuck).await.into_iter().enumerate().filter(|(n, _)| n % 3 > 0) {
+        let reply = reply.unwrap();
+        if !reply.is_error("may have been") {
+            let expected = if reply.is_error("not applied") { "nil" } else { "1" };
+            assert_eq!(other.run(&format!("GET c{n}")).await.text(), expected, "{n}: {reply:?}");
+        }
     }
 }
 

@@ -40,7 +40,7 @@ pub use ids::{ClusterId, Incarnation, NodeId, RangeId, ReplicaId};
 pub use key_range::{Key, KeyRange, KeyRangeError};
 pub use node_settings::{HibernateAfter, ReadConfirm};
 pub use range_map::{RangeMap, RangeMapError};
-pub use redis_settings::RedisSettings;
+pub use redis_settings::{RedisSettings, ScriptAccess};
 pub use row_change::RowChange;
 pub use session::{REQUEST_SEQ, SessionId, TRANSACTION_SEQ, WriteId, numbered_seq};
 pub use timestamp::Timestamp;

@@ -2,23 +2,58 @@
 
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
+use std::str::FromStr;
 
 const DATABASES: usize = 16;
+
+/// Who may run Lua scripts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ScriptAccess {
+    /// No client. A cluster of an earlier release has this value unless it was changed.
+    #[default]
+    Off,
+    /// Clients that may write all data. A new cluster stores this value, and earlier releases take it for `Off`.
+    FullRights,
+    /// Every client with a grant.
+    On,
+}
+
+impl ScriptAccess {
+    /// The value of the setting.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Off => "false",
+            Self::FullRights => "full-rights",
+            Self::On => "true",
+        }
+    }
+}
+
+impl FromStr for ScriptAccess {
+    type Err = String;
+
+    fn from_str(value: &str) -> Result<Self, String> {
+        let found = [Self::Off, Self::FullRights, Self::On]
+            .into_iter()
+            .find(|access| access.as_str() == value);
+        found.ok_or_else(|| format!("{value:?} is none of true, false, full-rights"))
+    }
+}
 
 /// The settings of the cluster for its Redis ports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedisSettings {
     /// The prefix of the rows of each database. None begins with another.
     pub prefixes: [Bytes; DATABASES],
-    /// Whether clients may run Lua scripts.
-    pub scripts: bool,
+    /// Who may run Lua scripts.
+    pub scripts: ScriptAccess,
 }
 
 impl Default for RedisSettings {
     fn default() -> Self {
         Self {
             prefixes: std::array::from_fn(|db| Bytes::from(format!("redis/{db}/"))),
-            scripts: false,
+            scripts: ScriptAccess::Off,
         }
     }
 }
@@ -30,7 +65,7 @@ impl RedisSettings {
     pub const SCRIPTS: &'static str = "redis.scripts";
 
     /// Parses `prefixes`, such as `0=cache/,1=quota/`. The error says what is wrong.
-    pub fn parse(prefixes: &str, scripts: bool) -> Result<Self, String> {
+    pub fn parse(prefixes: &str, scripts: ScriptAccess) -> Result<Self, String> {
         let mut settings = Self { scripts, ..Self::default() };
         let mut is_given = [false; DATABASES];
         for item in prefixes.split(',').map(str::trim).filter(|item| !item.is_empty()) {
@@ -74,8 +109,8 @@ mod tests {
 
     #[test]
     fn databases_that_are_not_named_keep_their_prefix() {
-        assert_eq!(RedisSettings::parse("", false), Ok(RedisSettings::default()));
-        let settings = RedisSettings::parse("0=a=%2C%FF, 15=redis/0/", false).unwrap();
+        assert_eq!(RedisSettings::parse("", ScriptAccess::Off), Ok(RedisSettings::default()));
+        let settings = RedisSettings::parse("0=a=%2C%FF, 15=redis/0/", ScriptAccess::Off).unwrap();
         assert_eq!(settings.prefix(0), Bytes::from_static(b"a=,\xff"));
         assert_eq!(settings.prefix(1), "redis/1/");
         assert_eq!(settings.prefix(15), "redis/0/");
@@ -83,7 +118,7 @@ mod tests {
 
     #[test]
     fn overlapping_and_malformed_prefixes_are_refused() {
-        let refusal = |text| RedisSettings::parse(text, false).unwrap_err();
+        let refusal = |text| RedisSettings::parse(text, ScriptAccess::Off).unwrap_err();
         for text in ["0=a,1=ab", "0=ab,1=a", "0=a,1=%61", "0=", "0=r", "0=redis/1/x", "1=redis/1"] {
             assert!(refusal(text).contains("overlap"), "{text}");
         }
@@ -101,7 +136,7 @@ mod tests {
 
         #[test]
         fn no_accepted_text_puts_a_key_into_two_databases(text in "([0-2]{1,2}=[abr%61é =]{0,4},){0,4}") {
-            if let Ok(RedisSettings { mut prefixes, .. }) = RedisSettings::parse(&text, false) {
+            if let Ok(RedisSettings { mut prefixes, .. }) = RedisSettings::parse(&text, ScriptAccess::Off) {
                 prefixes.sort();
                 assert!(prefixes.windows(2).all(|pair| !pair[1].starts_with(&pair[0])));
             }

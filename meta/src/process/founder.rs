@@ -6,7 +6,7 @@ use crate::registry::{NodeState, Registry};
 use crate::request_error::RequestError;
 use crate::state::{Command, Founding, Reply, SEED_NUMBER};
 use crate::upgrade::Upgrader;
-use isotherm_types::{ClusterId, KeyRange, NodeId};
+use isotherm_types::{ClusterId, KeyRange, NodeId, RedisSettings, ScriptAccess};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -125,6 +125,7 @@ impl Founder {
                  which version they support: raise it later with `isotherm upgrade finalize`"
             );
         }
+        self.allow_scripts(term).await?;
         let count = ranges.len();
         match self.meta.propose(Command::Bootstrap { ranges }, Some(term)).await? {
             Reply::Refused(why) => tracing::warn!(why, "the bootstrap was refused"),
@@ -134,6 +135,18 @@ impl Founder {
                     self.mark_automatic(term).await;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Stores the setting, because another default would also change the clusters that exist.
+    async fn allow_scripts(&self, term: u64) -> Result<(), RequestError> {
+        let _in_turn = self.meta.lock_settings().await;
+        let is_set = self.meta.state().settings().contains_key(RedisSettings::SCRIPTS);
+        if !is_set {
+            let (name, value) =
+                (RedisSettings::SCRIPTS.into(), ScriptAccess::FullRights.as_str().into());
+            self.meta.propose(Command::SetSetting { name, value }, Some(term)).await?;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use super::replica_count::REPLICA_COUNT;
 use isotherm_codec as codec;
 use isotherm_types::{
     ClusterId, ClusterVersion, Expiry, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
-    RangeDescriptor, RangeId, RedisSettings, Timestamp,
+    RangeDescriptor, RangeId, RedisSettings, ScriptAccess, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -131,6 +131,12 @@ impl Command {
             Self::SetSetting { name, .. } if name == REPLICA_COUNT => ClusterVersion::REPLICA_COUNT,
             Self::SetSetting { name, .. } if name == Expiry::IN_USE_SETTING => {
                 ClusterVersion::EXPIRY
+            }
+            // A new cluster stores it also if it has to start at an old version. Older nodes then refuse scripts.
+            Self::SetSetting { name, value }
+                if name == RedisSettings::SCRIPTS && value == ScriptAccess::FullRights.as_str() =>
+            {
+                ClusterVersion::FIRST
             }
             Self::SetSetting { name, .. }
                 if name == RedisSettings::PREFIXES || name == RedisSettings::SCRIPTS =>

@@ -46,7 +46,10 @@ impl FrontEnd {
     pub fn learn(&self, settings: &HashMap<String, String>, version: ClusterVersion) {
         // A meta service that lacks these settings is of a cluster version that allows no commands on data.
         let prefixes = settings.get(RedisSettings::PREFIXES).map_or("", String::as_str);
-        let scripts = settings.get(RedisSettings::SCRIPTS).is_some_and(|value| value == "true");
+        let scripts = settings
+            .get(RedisSettings::SCRIPTS)
+            .and_then(|value| value.parse().ok())
+            .unwrap_or_default();
         let Ok(settings) = RedisSettings::parse(prefixes, scripts) else { return };
         let learned = Learned { settings: Arc::new(settings), version };
         match self.learned.get() {
@@ -55,6 +58,11 @@ impl FrontEnd {
                 let _ = self.learned.set(Arc::new(RwLock::new(learned)));
             }
         }
+    }
+
+    /// How many scripts the setting has refused lately.
+    pub fn scripts_refused(&self) -> u64 {
+        self.server.get().map_or(0, RedisServer::scripts_refused)
     }
 
     /// The server; `None` until the settings are known.

@@ -5,7 +5,7 @@ use super::event::Warning;
 use isotherm_backup::Manifest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
-use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, limits};
+use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, ScriptAccess, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Settings = BTreeMap<String, String>;
@@ -83,8 +83,8 @@ pub async fn other_redis_prefixes(
     let current = settings.iter().find(|setting| setting.name == RedisSettings::PREFIXES);
     let current = current.map_or("", |setting| &setting.value);
     let saved = manifest.settings.get(RedisSettings::PREFIXES).map_or("", String::as_str);
-    let [old, new] =
-        [saved, current].map(|text| RedisSettings::parse(text, false).unwrap_or_default().prefixes);
+    let [old, new] = [saved, current]
+        .map(|text| RedisSettings::parse(text, ScriptAccess::Off).unwrap_or_default().prefixes);
     let is_restored = |prefix: &[u8]| KeyRange::prefix(prefix).intersect(span).is_some();
     let differs = old.iter().zip(&new).any(|(old, new)| old != new && is_restored(old));
     Ok(differs.then(|| saved.to_owned()))

@@ -111,6 +111,11 @@ impl Draft {
         self.truncate(savepoint.size);
     }
 
+    /// The size of its guards and writes.
+    pub fn commit_bytes(&self) -> usize {
+        self.size.commit_bytes
+    }
+
     /// Whether it has reached half of one of its limits.
     pub fn is_half_full(&self) -> bool {
         2 * self.size.rows >= TRANSACTION_KEYS_MAX

@@ -1,44 +1,83 @@
 //! The scripts that a node knows, by their digest.
 
+use super::shares::User;
 use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
 
 const SCRIPTS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Drops the oldest script that was not used since its last turn. Clients load it again after `NOSCRIPT`.
+/// All users see all scripts. When it is full, the user who occupies most of it loses the oldest script that was not
+/// used since its last turn. Clients load it again after `NOSCRIPT`.
 #[derive(Default)]
 pub(super) struct Cache {
-    /// Each source, and whether it was used.
-    scripts: HashMap<Vec<u8>, (Bytes, bool)>,
+    scripts: HashMap<Vec<u8>, Cached>,
+    owners: HashMap<User, Owned>,
+    bytes: usize,
+}
+
+struct Cached {
+    source: Bytes,
+    owner: User,
+    /// Who has used it since its last turn, and owns it after the next. Other users take precedence over the owner.
+    used_by: Option<User>,
+}
+
+/// The scripts that count against one user; at least one.
+#[derive(Default)]
+struct Owned {
     turns: VecDeque<Vec<u8>>,
     bytes: usize,
 }
 
 impl Cache {
-    pub(super) fn get(&mut self, digest: &[u8]) -> Option<Bytes> {
-        let (source, used) = self.scripts.get_mut(&digest.to_ascii_lowercase())?;
-        *used = true;
-        Some(source.clone())
+    pub(super) fn get(&mut self, user: &User, digest: &[u8]) -> Option<Bytes> {
+        let script = self.scripts.get_mut(&digest.to_ascii_lowercase())?;
+        if script.used_by.is_none() || script.owner != *user {
+            script.used_by = Some(user.clone());
+        }
+        Some(script.source.clone())
     }
 
     /// Copies `source`, which would otherwise keep the buffer of a connection alive.
-    pub(super) fn insert(&mut self, digest: &[u8], source: &[u8]) {
-        if self.scripts.contains_key(digest) {
+    pub(super) fn insert(&mut self, user: &User, digest: &[u8], source: &[u8]) {
+        if self.get(user, digest).is_some() {
             return;
         }
-        self.bytes += source.len();
-        while (self.bytes > BYTES_MAX || self.scripts.len() >= SCRIPTS_MAX)
-            && let Some(oldest) = self.turns.pop_front()
+        while (self.bytes + source.len() > BYTES_MAX || self.scripts.len() >= SCRIPTS_MAX)
+            && let Some(owner) = self.largest_owner()
         {
-            if self.scripts.get_mut(&oldest).is_some_and(|(_, used)| std::mem::take(used)) {
-                self.turns.push_back(oldest);
-            } else if let Some((dropped, _)) = self.scripts.remove(&oldest) {
-                self.bytes -= dropped.len();
+            // Ends at the first unused script, which is dropped.
+            while let Some((oldest, Cached { source, used_by: Some(heir), .. })) = self.pop(&owner)
+            {
+                self.push(heir, oldest, source);
             }
         }
-        self.scripts.insert(digest.to_vec(), (Bytes::copy_from_slice(source), false));
-        self.turns.push_back(digest.to_vec());
+        self.push(user.clone(), digest.to_vec(), Bytes::copy_from_slice(source));
+    }
+
+    fn largest_owner(&self) -> Option<User> {
+        let size = |owned: &Owned| owned.bytes.max(owned.turns.len() * (BYTES_MAX / SCRIPTS_MAX));
+        self.owners.iter().max_by_key(|(_, owned)| size(owned)).map(|(owner, _)| owner.clone())
+    }
+
+    fn push(&mut self, owner: User, digest: Vec<u8>, source: Bytes) {
+        let owned = self.owners.entry(owner.clone()).or_default();
+        owned.turns.push_back(digest.clone());
+        owned.bytes += source.len();
+        self.bytes += source.len();
+        self.scripts.insert(digest, Cached { source, owner, used_by: None });
+    }
+
+    fn pop(&mut self, owner: &User) -> Option<(Vec<u8>, Cached)> {
+        let owned = self.owners.get_mut(owner)?;
+        let (digest, script) = self.scripts.remove_entry(&owned.turns.pop_front()?)?;
+        owned.bytes -= script.source.len();
+        self.bytes -= script.source.len();
+        if owned.turns.is_empty() {
+            self.owners.remove(owner);
+        }
+        Some((digest, script))
     }
 }
 
@@ -47,15 +86,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_cache_keeps_the_scripts_in_use() {
-        for (count, size) in [(SCRIPTS_MAX + 1, 1), (20, BYTES_MAX / 16)] {
+    fn a_full_cache_keeps_the_scripts_in_use_and_those_of_other_users() {
+        let (greedy, other) = (&Some("a".into()), &Some("b".into()));
+        for (count, size) in [(3 * SCRIPTS_MAX, 1), (50, BYTES_MAX / 16)] {
             let (mut cache, source) = (Cache::default(), vec![b' '; size]);
-            cache.insert(b"hot", b"return 1");
-            for number in 0..count {
-                assert!(cache.get(b"HOT").is_some());
-                cache.insert(number.to_string().as_bytes(), &source);
+            for (user, digest) in [
+                (greedy, "hot"),
+                (other, "idle"),
+                (greedy, "both"),
+                (other, "both"),
+                (greedy, "both"),
+            ] {
+                cache.insert(user, digest.as_bytes(), b"return 1");
             }
-            assert!(cache.get(b"0").is_none());
+            for number in 0..count {
+                assert!(cache.get(greedy, b"HOT").is_some());
+                cache.insert(greedy, number.to_string().as_bytes(), &source);
+            }
+            let known =
+                ["0", "idle", "both"].map(|digest| cache.get(other, digest.as_bytes()).is_some());
+            assert_eq!(known, [false, true, true]);
             assert!(cache.bytes <= BYTES_MAX && cache.scripts.len() <= SCRIPTS_MAX);
         }
     }

@@ -1,30 +1,30 @@
 //! Executes the commands that a script calls, with the rights of its sender.
 
-use crate::command::{Command, SessionCommand, Span, lookup, pattern};
+use super::task::Task;
+use crate::command::{Command, Data, SessionCommand, Span, lookup, pattern};
 use crate::data::{Database, Draft, Plan};
 use crate::resp::Reply;
 use crate::span::keys_at;
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use std::time::Instant;
 use tokio::time::timeout_at;
 
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
+/// Most bytes of a name that an error repeats.
+const NAME_BYTES_MAX: usize = 128;
 
 /// Returns the reply that the script sees. `Err`: a row is unavailable or a limit is reached, and the caller has to
 /// roll the script back. Redis has no such errors, so scripts are not written to be committed halfway after one.
 pub(super) async fn execute(
     draft: &mut Draft,
-    database: &Database,
-    read_only: bool,
-    deadline: Instant,
-    words: Vec<Bytes>,
+    task: &Task,
+    words: &[Bytes],
 ) -> Result<Reply, String> {
-    let command = match parse(&words, read_only) {
+    let command = match parse(words, task.call.read_only) {
         Ok(command) => command,
         Err(error) => return Ok(error),
     };
-    match timeout_at(deadline.into(), run(draft, database, command)).await {
+    match timeout_at(task.deadline.into(), run(draft, &task.database, command)).await {
         Ok(Err(Reply::Error(text) | Reply::NotApplied(text) | Reply::Unconfirmed(text)))
             if !text.starts_with(b"NOPERM") =>
         {
@@ -39,6 +39,12 @@ pub(super) async fn execute(
     }
 }
 
+/// Whether a command needs the row of `key`, and no other.
+pub(super) fn uses_only(words: &[Bytes], key: &Bytes) -> bool {
+    let Ok(Command::Data(Data::Ops { ops, .. })) = parse(words, false) else { return false };
+    ops.iter().all(|(used, _)| used == key)
+}
+
 fn parse(words: &[Bytes], read_only: bool) -> Result<Command, Reply> {
     if words.is_empty() {
         return Err(Reply::error(
@@ -49,7 +55,10 @@ fn parse(words: &[Bytes], read_only: bool) -> Result<Command, Reply> {
         Reply::Error(text) if text.starts_with(b"ERR wrong number") => {
             Reply::error("ERR Wrong number of args calling Redis command from script")
         }
-        _ => Reply::error("ERR Unknown Redis command called from script"),
+        Reply::Error(text) if text.starts_with(b"ERR unknown subcommand") => {
+            unsupported(&words[..2].join(&b' '))
+        }
+        _ => unsupported(&words[0]),
     })?;
     if !spec.in_script {
         return Err(Reply::error(NOT_ALLOWED));
@@ -58,6 +67,13 @@ fn parse(words: &[Bytes], read_only: bool) -> Result<Command, Reply> {
         return Err(Reply::error("ERR Write commands are not allowed from read-only scripts."));
     }
     spec.parse(words)
+}
+
+fn unsupported(name: &[u8]) -> Reply {
+    let name = name[..name.len().min(NAME_BYTES_MAX)].escape_ascii();
+    Reply::error(format!(
+        "ERR Unknown Redis command called from script: '{name}' (Isotherm does not support it)"
+    ))
 }
 
 async fn run(draft: &mut Draft, database: &Database, command: Command) -> Result<Reply, Reply> {

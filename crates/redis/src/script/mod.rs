@@ -4,8 +4,11 @@
 //! | module | what |
 //! |---|---|
 //! | `sandbox` | the interpreter and its limits |
-//! | `threads` | where it runs |
+//! | `rights`, `refusals` | who may run a script, and reports about those who may not |
+//! | `shares` | limits for each user and key |
+//! | `task`, `threads` | an accepted script, and where it runs |
 //! | `commands` | executes `redis.call` |
+//! | `stalls` | takes a script that waits for a row off its thread |
 //! | `group` | commits the scripts of one key together |
 //! | `message` | forwards a script to the leader of that key |
 //! | `cache` | sources for `EVALSHA` |
@@ -16,27 +19,37 @@ mod commands;
 mod fuzz_tests;
 mod group;
 mod message;
+mod refusals;
+mod rights;
 mod sandbox;
+mod shares;
+mod stalls;
+mod task;
 mod threads;
 
 use crate::command::{Eval, Script, Source};
-use crate::data::{Database, Draft, TIMEOUT, error_reply};
+use crate::data::{Database, Draft, TIMEOUT};
 use crate::host::{CallError, Host, Topic};
+use crate::metrics as names;
 use crate::resp::Reply;
 use bytes::Bytes;
 use cache::Cache;
-use group::{Groups, RUN_TIMEOUT, first_row, outcome_unknown};
+use group::{Groups, outcome_unknown};
 use isotherm_codec::{decode, encode};
-use isotherm_gateway::request::GetMany;
-use isotherm_gateway::{Authorized, Gateway};
+use isotherm_gateway::Gateway;
 use isotherm_types::ClusterVersion;
 use message::{Messages, Request, Response, Sender};
 use parking_lot::Mutex;
-use sandbox::{CPU_TIME_MAX, Call};
+use refusals::Refusals;
+use rights::{authorize, authorize_keys, check_setting};
+use sandbox::{CPU_TIME_MAX, CUT_OFF, Call};
+use shares::{User, user_of};
+use stalls::{Stall, Stalls};
 use std::convert::identity;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use threads::{Threads, not_applied, wait_for_row};
+use task::{RUN_TIMEOUT, Task, first_row};
+use threads::{Threads, not_applied};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{timeout, timeout_at};
 
@@ -52,20 +65,37 @@ pub struct Scripts {
     gateway: Gateway,
     cache: Mutex<Cache>,
     threads: Threads,
+    stalls: Arc<Stalls>,
     groups: Arc<Groups>,
+    refusals: Mutex<Refusals>,
 }
 
 impl Scripts {
     /// Starts no thread and no task.
     pub fn new(host: Arc<dyn Host>, gateway: Gateway) -> Self {
-        let threads = Threads::new();
-        let groups = Groups::new(threads.clone());
-        Self { host, gateway, cache: Mutex::default(), threads, groups }
+        let (threads, stalls) = (Threads::new(), Arc::new(Stalls::new()));
+        let groups = Groups::new(threads.clone(), stalls.clone());
+        Self {
+            host,
+            gateway,
+            cache: Mutex::default(),
+            threads,
+            stalls,
+            groups,
+            refusals: Mutex::default(),
+        }
+    }
+
+    /// How many scripts the setting `redis.scripts` has refused lately.
+    pub fn refused(&self) -> u64 {
+        self.refusals.lock().recent(self.host.settings().scripts, Instant::now())
     }
 
     /// Executes a command, and commits what it writes.
     pub async fn run(&self, database: &Database, script: Script) -> Reply {
-        self.execute(None, database, script).await.unwrap_or_else(identity)
+        let reply = self.execute(None, database, script).await.unwrap_or_else(identity);
+        count_failure(&reply);
+        reply
     }
 
     /// Executes a command inside of `MULTI`. `Err`: it was refused or cut off, and `draft` must not be committed.
@@ -80,32 +110,39 @@ impl Scripts {
     ) -> Result<Reply, Reply> {
         timeout_at(started + RUN_TIMEOUT, self.execute(Some(draft), database, script))
             .await
-            .map_err(|_| not_applied("its transaction did not end in time"))?
+            .unwrap_or_else(|_| Err(not_applied("its transaction did not end in time")))
+            .inspect_err(count_failure)
     }
 
     /// Runs a script for another node. It is not forwarded again: any node can run it correctly.
     pub async fn answer(&self, body: Bytes) -> Bytes {
         let response = match decode::<Request, Messages>(&body) {
-            Ok(Request::Run { sender, number, prefix, call }) if self.check_enabled().is_ok() => {
+            Ok(Request::Run { sender, number, prefix, call }) if self.check_version().is_ok() => {
                 let sender = sender.map(Sender::into_principal).unwrap_or_default();
                 let (gateway, host) = (self.gateway.clone(), self.host.clone());
                 let database = Database { gateway, host, sender, number, prefix };
-                Response::Done(self.groups.run(database, call).await)
+                self.run_forwarded(database, call).await
             }
             _ => Response::Declined,
         };
         encode(&response).into()
     }
 
-    fn check_enabled(&self) -> Result<(), Reply> {
+    async fn run_forwarded(&self, database: Database, call: Call) -> Response {
+        if check_setting(self.host.settings().scripts, &database.sender).is_err() {
+            return Response::Declined;
+        }
+        // A node of an earlier release has asked only for the right to read.
+        if let Err(denied) = authorize_keys(&database, &call.keys, call.read_only) {
+            return Response::Done(denied);
+        }
+        Response::Done(self.groups.run(Task::new(database, call)).await.unwrap_or_else(identity))
+    }
+
+    fn check_version(&self) -> Result<(), Reply> {
         if self.host.cluster_version() < ClusterVersion::VALUE_OPS {
             return Err(Reply::error(
                 "ERR scripts need a newer cluster version: run `isotherm upgrade finalize`",
-            ));
-        }
-        if !self.host.settings().scripts {
-            return Err(Reply::error(
-                "ERR scripts are turned off: run `isotherm config set redis.scripts true`",
             ));
         }
         Ok(())
@@ -117,27 +154,32 @@ impl Scripts {
         database: &Database,
         script: Script,
     ) -> Result<Reply, Reply> {
-        self.check_enabled()?;
+        self.check_version()?;
+        let (setting, user) = (self.host.settings().scripts, &user_of(database));
+        check_setting(setting, &database.sender).inspect_err(|_| {
+            self.refusals.lock().note(setting, &database.sender, Instant::now())
+        })?;
         authorize(database, &script)?;
         match script {
             Script::Eval(eval) => {
-                let call = match self.resolve(eval).await? {
+                let call = match self.resolve(user, eval).await? {
                     Ok(call) => call,
                     Err(error) => return Ok(error),
                 };
                 if let Some(draft) = draft {
-                    return self.evaluate_in(draft, database, call).await;
+                    return self.evaluate_in(draft, Task::new(database.clone(), call)).await;
                 }
                 if let Some(reply) = self.forward(database, &call).await {
                     return Ok(reply);
                 }
-                Ok(self.groups.run(database.clone(), call).await)
+                self.groups.run(Task::new(database.clone(), call)).await
             }
             Script::Load(source) => {
-                Ok(self.load(&source).await?.map_or_else(identity, Reply::bulk))
+                Ok(self.load(user, &source).await?.map_or_else(identity, Reply::bulk))
             }
             Script::Exists(digests) => {
-                let known = |digest: &Bytes| Reply::Integer(self.cached(digest).is_some().into());
+                let known =
+                    |digest: &Bytes| Reply::Integer(self.cached(user, digest).is_some().into());
                 Ok(Reply::Array(digests.iter().map(known).collect()))
             }
             Script::Flush => {
@@ -147,32 +189,32 @@ impl Scripts {
         }
     }
 
-    fn cached(&self, digest: &[u8]) -> Option<Bytes> {
-        self.cache.lock().get(digest)
+    fn cached(&self, user: &User, digest: &[u8]) -> Option<Bytes> {
+        self.cache.lock().get(user, digest)
     }
 
     /// Caches a script if it compiles, and returns its digest.
-    async fn load(&self, source: &Bytes) -> Result<Checked<String>, Reply> {
+    async fn load(&self, user: &User, source: &Bytes) -> Result<Checked<String>, Reply> {
         let digest = sandbox::digest(source);
-        if self.cached(digest.as_bytes()).is_none() {
-            let (text, thread) = (source.clone(), self.threads.reserve().await?);
+        if self.cached(user, digest.as_bytes()).is_none() {
+            let (text, thread) = (source.clone(), self.threads.reserve(user).await?);
             if let Err(error) = thread.run(move || sandbox::check(&text)).await? {
                 return Ok(Err(error));
             }
-            self.cache.lock().insert(digest.as_bytes(), source);
+            self.cache.lock().insert(user, digest.as_bytes(), source);
         }
         Ok(Ok(digest))
     }
 
-    async fn resolve(&self, eval: Eval) -> Result<Checked<Call>, Reply> {
+    async fn resolve(&self, user: &User, eval: Eval) -> Result<Checked<Call>, Reply> {
         let Eval { source, keys, args, read_only } = eval;
         let source = match source {
             Source::Text(source) => {
-                let loaded = self.load(&source).await?;
+                let loaded = self.load(user, &source).await?;
                 loaded.map(|_| source)
             }
             Source::Digest(digest) => self
-                .cached(&digest)
+                .cached(user, &digest)
                 .ok_or_else(|| Reply::error("NOSCRIPT No matching script. Please use EVAL.")),
         };
         Ok(source.map(|source| Call { source, keys, args, read_only }))
@@ -197,21 +239,34 @@ impl Scripts {
         }
     }
 
+    async fn evaluate_in(&self, draft: &mut Draft, task: Arc<Task>) -> Result<Reply, Reply> {
+        if let Some(row) = first_row(&task.database, &task.call).filter(|row| !draft.has_read(row))
+        {
+            self.stalls.wait_for_first_row(&task, row, Some(draft.at())).await?;
+        }
+        let mut granted = Duration::ZERO;
+        loop {
+            let (savepoint, mut stalled) = (draft.savepoint(), None);
+            let outcome = self.attempt_in(draft, &task, granted, &mut stalled).await;
+            let Some(stall) = stalled else { return outcome };
+            draft.rollback(savepoint);
+            granted = self.stalls.wait_out(&task, stall).await?;
+        }
+    }
+
     /// A borrowed draft cannot move to the thread of the script, so the thread sends its commands here.
-    async fn evaluate_in(
+    async fn attempt_in(
         &self,
         draft: &mut Draft,
-        database: &Database,
-        call: Call,
+        task: &Arc<Task>,
+        granted: Duration,
+        stalled: &mut Option<Stall>,
     ) -> Result<Reply, Reply> {
-        let (deadline, read_only) = (Instant::now() + RUN_TIMEOUT, call.read_only);
-        if let Some(row) = first_row(database, &call).filter(|row| !draft.has_read(row)) {
-            wait_for_row(database, row, Some(draft.at()), deadline).await?;
-        }
         let (requests, mut requested) =
             mpsc::channel::<(Vec<Bytes>, oneshot::Sender<Result<Reply, String>>)>(1);
-        let script = self.threads.reserve().await?.run(move || {
-            sandbox::run(&call, CPU_TIME_MAX, deadline, &mut |words| {
+        let on_thread = task.clone();
+        let script = self.threads.reserve(&task.user).await?.run(move || {
+            sandbox::run(&on_thread.call, CPU_TIME_MAX, on_thread.deadline, &mut |words| {
                 let (reply, replied) = oneshot::channel();
                 requests.blocking_send((words, reply)).map_err(|error| error.to_string())?;
                 replied.blocking_recv().map_err(|error| error.to_string())?
@@ -219,8 +274,9 @@ impl Scripts {
         });
         let serve = async {
             while let Some((words, reply)) = requested.recv().await {
-                let _ = reply
-                    .send(commands::execute(draft, database, read_only, deadline, words).await);
+                let is_in_the_way = || self.threads.are_wanted();
+                let outcome = self.stalls.execute(draft, task, words, granted, is_in_the_way).await;
+                let _ = reply.send(outcome.unwrap_or_else(|stall| stall.interrupt(stalled)));
             }
         };
         let (outcome, ()) = tokio::join!(script, serve);
@@ -228,23 +284,13 @@ impl Scripts {
     }
 }
 
-/// Keeps a user with grants out of the queues of other users' keys, and from dropping their scripts. The commands
-/// inside of a script are checked when they run.
-fn authorize(database: &Database, script: &Script) -> Result<(), Reply> {
-    if database.sender.grants().is_none() {
-        return Ok(());
-    }
-    let keys = match script {
-        Script::Eval(eval) => {
-            eval.keys.iter().map(|key| database.row_key(key)).collect::<Result<Vec<_>, _>>()?
-        }
-        Script::Flush => {
-            return Err(Reply::error(
-                "NOPERM only a user with rights to all data may flush the scripts",
-            ));
-        }
-        Script::Load(_) | Script::Exists(_) => Vec::new(),
+/// The errors that a script raises itself are not counted.
+fn count_failure(reply: &Reply) {
+    let reason = match reply {
+        Reply::NotApplied(text) if text.starts_with(CUT_OFF.as_bytes()) => "cut_off",
+        Reply::NotApplied(_) => "not_applied",
+        Reply::Unconfirmed(_) => "unconfirmed",
+        _ => return,
     };
-    let allowed = Authorized::new(GetMany { keys, at: None }, &database.sender);
-    allowed.map(drop).map_err(|error| error_reply(error, false))
+    metrics::counter!(names::SCRIPTS_FAILED, "reason" => reason).increment(1);
 }

@@ -1,39 +1,39 @@
 //! Where scripts run: never on the threads that serve requests.
 
-use crate::data::{Database, TIMEOUT};
+use super::shares::{Pool, Share, User};
+use crate::data::TIMEOUT;
 use crate::resp::Reply;
-use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
-use std::time::Instant;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{timeout, timeout_at};
+use tokio::time::timeout;
 
 /// Scripts that run at once. This also bounds the memory of all interpreters.
 const THREADS_MAX: usize = 8;
 
 /// A share of the runtime's blocking threads, which start on demand and end when they are idle.
 #[derive(Clone)]
-pub(super) struct Threads(Arc<Semaphore>);
+pub(super) struct Threads(Arc<Pool>);
 
 impl Threads {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(THREADS_MAX)))
+        Self(Arc::new(Pool::new(THREADS_MAX)))
     }
 
     /// Waits for a free thread.
-    pub(super) async fn reserve(&self) -> Result<Thread, Reply> {
+    pub(super) async fn reserve(&self, user: &User) -> Result<Thread, Reply> {
         if isotherm_task::is_simulated() {
             return Err(not_applied("a simulation has no threads for it"));
         }
-        match timeout(TIMEOUT, self.0.clone().acquire_owned()).await {
-            Ok(Ok(permit)) => Ok(Thread(permit)),
-            _ => Err(busy()),
-        }
+        timeout(TIMEOUT, self.0.take_one(user)).await.map(Thread).map_err(|_| busy())
+    }
+
+    /// Whether a script waits for a thread.
+    pub(super) fn are_wanted(&self) -> bool {
+        self.0.has_waiters()
     }
 }
 
 /// The right to use one thread.
-pub(super) struct Thread(OwnedSemaphorePermit);
+pub(super) struct Thread(Share);
 
 impl Thread {
     /// Runs `work`, which may wait for tasks, and must not commit anything. Fails if it panics.
@@ -46,21 +46,6 @@ impl Thread {
             work()
         });
         done.await.map_err(|error| not_applied(&error.to_string()))
-    }
-}
-
-/// Waits for the first row of a script before it takes a thread. Otherwise the scripts of one unavailable range would
-/// hold all threads.
-pub(super) async fn wait_for_row(
-    database: &Database,
-    row: Key,
-    at: Option<Timestamp>,
-    deadline: Instant,
-) -> Result<(), Reply> {
-    match timeout_at(deadline.into(), database.probe(row, at)).await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(not_applied(&format!("its first key could not be read: {error}"))),
-        Err(_) => Err(not_applied("its first key could not be read in time; send it again later")),
     }
 }
 

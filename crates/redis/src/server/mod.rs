@@ -75,6 +75,11 @@ impl RedisServer {
         open.set(0.0);
     }
 
+    /// How many scripts the setting `redis.scripts` has refused lately.
+    pub fn scripts_refused(&self) -> u64 {
+        self.shared.scripts.refused()
+    }
+
     /// Responds to [`Host::call`] of another node.
     pub async fn answer(&self, topic: Topic, body: Bytes) -> Bytes {
         match topic {

@@ -16,6 +16,7 @@ pub const NOT_IN_REDIS: [&str; 2] = ["client|setinfo", "iso.aggregate"];
 
 const NOT_IN_MULTI: &str = "scan keys dbsize flushdb flushall";
 const NOT_IN_SCRIPTS: &str = "scan dbsize flushdb flushall info select";
+const UNKNOWN_IN_SCRIPT: &str = "ERR Unknown Redis command called from script";
 const UNSUPPORTED: &str = "(Isotherm does not support it";
 /// Generated deadlines from here on were given as absolute times, and must be exact.
 const ABSOLUTE_MS_MIN: i64 = 4_200_000_000_000;
@@ -88,6 +89,10 @@ pub const EXCEPTIONS: &[(&str, Rule)] = &[
     ("with a note that Isotherm does not support it", Rule::Errors(|ours, redis| {
         redis.starts_with("ERR unknown ")
             && ours.strip_prefix(redis).is_some_and(|note| note.trim_start().starts_with(UNSUPPORTED))
+    })),
+    ("The error for an unsupported command names it", Rule::Errors(|ours, redis| {
+        let Some(place) = redis.strip_prefix(UNKNOWN_IN_SCRIPT) else { return false };
+        ours.starts_with(UNKNOWN_IN_SCRIPT) && ours.ends_with(&format!("{UNSUPPORTED}){place}"))
     })),
     ("An absent key that is created and deleted again counts as unchanged", Rule::AbsentWatched),
     ("Keys are sorted", Rule::Replies("keys scan", |d| {

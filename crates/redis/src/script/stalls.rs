@@ -1,0 +1,132 @@
+//! Keeps scripts that wait for a row from holding up others.
+//!
+//! A waiting interpreter keeps its thread, its memory and the queue of its key. So a script that stalls while others
+//! need these is rolled back. It waits for the rows of its last command with none of them, and then starts again.
+
+use super::commands::{execute, uses_only};
+use super::sandbox::ELEMENT_BYTES;
+use super::shares::Pool;
+use super::task::Task;
+use super::threads::{busy, not_applied};
+use crate::data::Draft;
+use crate::resp::Reply;
+use bytes::Bytes;
+use isotherm_types::{Key, Timestamp};
+use parking_lot::Mutex;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+use tokio::time::{timeout, timeout_at};
+
+/// How long a command or a commit may hold up other scripts.
+pub(super) const PATIENCE: Duration = Duration::from_millis(100);
+/// The same for a command during an outage, when hundreds of scripts can stall one after the other.
+const OUTAGE_PATIENCE: Duration = Duration::from_millis(2);
+/// A row that takes this long indicates an outage.
+const OUTAGE_AFTER: Duration = Duration::from_millis(500);
+/// Longer than a script waits, so that clients which keep trying keep the outage known.
+const OUTAGE_FOR: Duration = Duration::from_secs(5);
+/// Size of the scripts that wait for rows. They take no room in the queues.
+const STALLED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The command at which a script gave way.
+pub(super) struct Stall {
+    words: Vec<Bytes>,
+    waited: Duration,
+}
+
+impl Stall {
+    /// Stores it in `slot`, and returns the error that ends the interpreter.
+    pub(super) fn interrupt(self, slot: &mut Option<Self>) -> Result<Reply, String> {
+        *slot = Some(self);
+        Err("it waits for a row".to_owned())
+    }
+}
+
+/// The scripts of a node that wait for rows.
+pub(super) struct Stalls {
+    memory: Pool,
+    outage_until: Mutex<Instant>,
+}
+
+impl Stalls {
+    pub(super) fn new() -> Self {
+        Self { memory: Pool::new(STALLED_BYTES_MAX), outage_until: Mutex::new(Instant::now()) }
+    }
+
+    /// Executes a command of a running script, unless it takes long while the script `is_in_the_way`. It gets at
+    /// least the time `granted`. After `Err` the caller has to roll the script back.
+    pub(super) async fn execute(
+        &self,
+        draft: &mut Draft,
+        task: &Task,
+        words: Vec<Bytes>,
+        granted: Duration,
+        is_in_the_way: impl Fn() -> bool,
+    ) -> Result<Result<Reply, String>, Stall> {
+        let (started, patience) = (Instant::now(), self.patience(task, &words).max(granted));
+        let mut command = pin!(execute(draft, task, &words));
+        loop {
+            if let Ok(outcome) = timeout(patience, &mut command).await {
+                return Ok(outcome);
+            }
+            if is_in_the_way() {
+                return Err(Stall { words: words.clone(), waited: started.elapsed() });
+            }
+        }
+    }
+
+    fn patience(&self, task: &Task, words: &[Bytes]) -> Duration {
+        let is_outage = Instant::now() < *self.outage_until.lock();
+        let has_answered = || task.call.keys.first().is_some_and(|first| uses_only(words, first));
+        if is_outage && !has_answered() { OUTAGE_PATIENCE } else { PATIENCE }
+    }
+
+    /// Waits until the stalled command works, and returns the time to grant to the commands of the next run. That time
+    /// grows, so a script whose rows are only slow comes to an end.
+    pub(super) async fn wait_out(&self, task: &Task, stall: Stall) -> Result<Duration, Reply> {
+        let bytes: usize = stall.words.iter().map(|word| ELEMENT_BYTES + word.len()).sum();
+        let _memory =
+            self.memory.try_take(&task.user, task.size_bytes() + bytes).ok_or_else(busy)?;
+        let started = Instant::now();
+        let trial = async {
+            let mut discarded = Draft::begin(&task.database).await?;
+            execute(&mut discarded, task, &stall.words).await.map_err(|why| not_applied(&why))
+        };
+        self.wait(task, "its keys", trial).await??;
+        Ok(4 * (stall.waited + started.elapsed()))
+    }
+
+    /// Waits for the first row of a script before it takes a thread. Most scripts use no other row.
+    pub(super) async fn wait_for_first_row(
+        &self,
+        task: &Task,
+        row: Key,
+        at: Option<Timestamp>,
+    ) -> Result<(), Reply> {
+        // The scripts of another range may have taken all room. This one is refused only if it stalls, too.
+        let Some(_memory) = self.memory.try_take(&task.user, task.size_bytes()) else {
+            return Ok(());
+        };
+        let probed = self.wait(task, "its first key", task.database.probe(row, at)).await?;
+        probed.map_err(|error| not_applied(&format!("its first key could not be read: {error}")))
+    }
+
+    async fn wait<T>(
+        &self,
+        task: &Task,
+        what: &str,
+        read: impl Future<Output = T>,
+    ) -> Result<T, Reply> {
+        let mut read = Box::pin(timeout_at(task.deadline.into(), read));
+        let outcome = match timeout(OUTAGE_AFTER, &mut read).await {
+            Ok(outcome) => outcome,
+            Err(_) => {
+                *self.outage_until.lock() = Instant::now() + OUTAGE_FOR;
+                read.await
+            }
+        };
+        outcome.map_err(|_| {
+            not_applied(&format!("{what} could not be read in time; send it again later"))
+        })
+    }
+}
