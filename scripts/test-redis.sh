@@ -39,22 +39,13 @@ part oxlint oxlint --deny-warnings $CLIENTS
 unset ISOTHERM_CERTS REDISCLI_AUTH
 export ISOTHERM_META=127.0.0.1:$PORT
 "$BIN" up --redis --detach --dir "$CLUSTER" --base-port "$PORT" --nodes 3
-"$BIN" config set redis.scripts true
 # The tests use keys on both sides of each split, so their transactions and scans cross ranges. Django adds `:1:`.
 "$BIN" range split redis/0/m
 "$BIN" range split redis/0/:1:m
 ISOTHERM_REDIS_NODES=$(grep -o '"redis": *"[^"]*' "$CLUSTER/cluster.json" | cut -d'"' -f4 | paste -sd,)
 export ISOTHERM_REDIS_NODES
 
-# The setting takes a moment to reach every node. If it never does, the tests of scripts show the error.
-for node in ${ISOTHERM_REDIS_NODES//,/ }; do
-    for _ in $(seq 100); do
-        [ "$(timeout 10 redis-cli -u "redis://$node" eval 'return 1' 0)" != 1 ] || break
-        sleep 0.2
-    done
-done
-
-part "redis-cli, redis-benchmark, redis-py, Django, limits" "$PYTHON" -m unittest discover --verbose --start-directory $CLIENTS
+part "redis-cli, redis-benchmark, redis-py, Django, django-redis, limits" "$PYTHON" -m unittest discover --verbose --start-directory $CLIENTS
 part "ioredis, node-redis" node --test --test-reporter=spec --test-concurrency=1 --test-timeout=120000 "$COPY"/*.test.mjs
 
 if [ ${#failed[@]} -gt 0 ]; then

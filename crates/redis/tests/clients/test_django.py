@@ -1,11 +1,7 @@
 """The Redis backend of Django's cache."""
 
-from cluster import URLS, ClusterTest
-from django.conf import settings
-from django.core.cache import cache
-
-# Django writes to the first address and reads from the others.
-settings.configure(CACHES={"default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": URLS}})
+from cluster import ClusterTest
+from django_caches import BUILT_IN as cache
 
 
 class DjangoCache(ClusterTest):
