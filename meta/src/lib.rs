@@ -22,6 +22,7 @@
 //! | `recording` | records the load history |
 //! | `scheduling` | execution of the decisions of `crates/scheduler`, and their journal |
 //! | `problems` | problems of the cluster for operators |
+//! | `warnings` | what they should know about a healthy cluster |
 //! | `replica_progress` | how far the ranges are from the configured number of replicas |
 //! | `can_stop` | whether a process may stop now |
 //! | `parts` | all of these together |
@@ -64,6 +65,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 mod upgrade;
+mod warnings;
 
 pub use config::{BootstrapConfig, MetaConfig};
 pub use error::MetaError;

@@ -182,6 +182,7 @@ impl Heartbeat {
             copy_revision: Some(catalog.revision),
             damaged_ranges: self.damaged_ranges(),
             waits: self.longest_waits(),
+            scripts_refused: self.redis.scripts_refused(),
             log_synced: self.log.synced_group(),
             high_water: Some(self.high_water.get().into()),
             registration: (!self.state.connected.load(Ordering::Acquire))

@@ -34,6 +34,9 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
             for problem in &status.problems {
                 output::line(&format!("  ! {problem}"))?;
             }
+            for warning in &health.warnings {
+                output::line(&format!("  warning: {warning}"))?;
+            }
             let (total, unavailable, under) =
                 (status.ranges_total, status.ranges_unavailable, status.ranges_under_replicated);
             output::line(&format!(

@@ -88,6 +88,8 @@ pub struct ClusterHealth {
     pub replicas: Option<ReplicaCount>,
     /// Up to 16 ranges with unfinished transactions, the oldest first.
     pub waits: Vec<TransactionWaits>,
+    /// What an operator should know although it leaves the cluster healthy, such as refused Redis scripts.
+    pub warnings: Vec<String>,
     /// The wall clocks of the meta members, in milliseconds since the Unix epoch. A member is missing if it has not
     /// responded lately, or if it or the leader runs a release that does not report clocks.
     pub clocks_ms: BTreeMap<NodeId, u64>,
@@ -125,6 +127,7 @@ impl Admin<'_> {
             members_not_voting: r.members_not_voting.into_iter().map(NodeId).collect(),
         });
         let waits = waits_of(status.waits);
+        let warnings = status.warnings;
         let clocks_ms = status.clocks.iter().map(|c| (NodeId(c.id), c.unix_ms)).collect();
         let status = ClusterStatus {
             cluster_id: ClusterId(status.cluster_id),
@@ -137,6 +140,6 @@ impl Admin<'_> {
             ranges_unavailable: status.ranges_unavailable,
             ranges_under_replicated: status.ranges_under_replicated,
         };
-        Ok(ClusterHealth { status, redundancy, replicas, waits, clocks_ms })
+        Ok(ClusterHealth { status, redundancy, replicas, waits, warnings, clocks_ms })
     }
 }

@@ -26,6 +26,7 @@ pub fn status(health: &ClusterHealth) -> Value {
     json!({
         "healthy": status.is_healthy(),
         "problems": status.problems,
+        "warnings": health.warnings,
         "cluster_id": digits(status.cluster_id.get()),
         "bootstrapped": status.bootstrapped,
         "meta": {

@@ -63,6 +63,7 @@ mod redis_limits;
 mod redis_pipelines;
 mod redis_port;
 mod redis_rights;
+mod redis_script_users;
 mod redis_scripts;
 mod redis_spans;
 mod redis_start;

@@ -72,6 +72,8 @@ pub struct Heartbeat {
     pub replicas_behind: u64,
     /// The last group of synced writes in the log of the node; 0: not reported.
     pub log_synced: u64,
+    /// Number of Redis scripts that the setting has refused lately.
+    pub scripts_refused: u64,
 }
 
 /// A replica as its node reports it.

@@ -72,6 +72,7 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         replicas_behind: request.replicas_behind,
         knows: ClusterVersion::from_wire(request.knows_version),
         log_synced: request.log_synced,
+        scripts_refused: request.scripts_refused,
     };
     let replicas = request.reports.into_iter().map(|report| replica_report(node, report));
     let damaged = request.damaged_ranges.into_iter().take(DAMAGED_RANGES_MAX);

@@ -8,6 +8,7 @@ use crate::parts::Parts;
 use crate::registry::{NodeState, View};
 use crate::replica_progress::ReplicaProgress;
 use crate::state::NodeIntent;
+use crate::warnings::warnings;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_types::limits::cut_text;
@@ -68,6 +69,7 @@ impl Service {
             cluster_id: view.state.cluster().map_or(0, ClusterId::get),
             bootstrapped: view.state.is_bootstrapped(),
             problems: self.parts.problems.find(&view, &states, &ranges, &not_voting),
+            warnings: warnings(&view),
             leader: self.parts.meta.me().get(),
             members: member_list(self.parts.meta.members()),
             nodes: node_list(&view, &states),

@@ -345,6 +345,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Within((NODES_MAX + 128) * SENTENCE),
         "one sentence per node, and few more: meta/src/problems.rs",
     ),
+    ("isotherm.internal.v1.StatusResponse.warnings", Within(SENTENCE), "meta/src/warnings.rs"),
     (
         "isotherm.internal.v1.RangeReport.catching_up",
         Items(REPLICAS_MAX),
