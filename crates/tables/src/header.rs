@@ -261,6 +261,10 @@ impl Search<'_> {
         if guess.is_doubtful {
             let why = "begins the line that is taken for the header: --skip-lines N says how many lines are above it";
             sink.warn(("title", 0), found.number, found.fields.get(0), why);
+        } else if guess.may_continue && self.options.header.is_none() {
+            let why = "begins the header, and only the row below it has no numbers: remove a second line of \
+                       names or units, or use --header if that row is data";
+            sink.warn(("title", 0), found.number, found.fields.get(0), why);
         }
         Ok(Some(found))
     }

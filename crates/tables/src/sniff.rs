@@ -5,6 +5,8 @@
 
 use crate::fields::{Dialect, Fields};
 use crate::file_lines::{FileLines, Position};
+use crate::message::utf8;
+use crate::numbers::is_number;
 use std::io;
 
 /// Size limits of the sample.
@@ -18,6 +20,8 @@ pub struct Guess {
     pub dialect: Option<Dialect>,
     /// Whether it also looks like a title.
     pub is_doubtful: bool,
+    /// Whether only the row below it has no numbers, like a second header or a row of units.
+    pub may_continue: bool,
 }
 
 /// The shape of a row that is not empty.
@@ -31,6 +35,7 @@ struct Row {
     is_set_apart: bool,
     /// Whether an empty cell is between two filled ones.
     has_gap: bool,
+    has_number: bool,
 }
 
 /// Reads from the first line that is not released. `None` if there are only empty rows.
@@ -45,7 +50,12 @@ pub fn header(
         file.rewind();
         let rows = sample(file, *dialect)?;
         let Some(first) = rows.first() else { continue };
-        guess.get_or_insert(Guess { start: first.start, dialect: None, is_doubtful: false });
+        guess.get_or_insert(Guess {
+            start: first.start,
+            dialect: None,
+            is_doubtful: false,
+            may_continue: false,
+        });
         let Some((count, width)) = usual_width(&rows).filter(|found| *found > best) else {
             continue;
         };
@@ -55,9 +65,18 @@ pub fn header(
         let above = rows.iter().rfind(|above| above.start.lines < row.start.lines);
         let is_doubtful = may_have_title
             && (row.is_set_apart || row.has_gap || above.is_some_and(|above| !above.is_set_apart));
+        let mut below = rows.iter().filter(|below| below.start.lines > row.start.lines).peekable();
+        let may_continue = below.next().is_some_and(|next| !next.has_number)
+            && below.peek().is_some()
+            && below.all(|later| later.has_number);
         if row.width != 1 {
             best = (count, width);
-            guess = Some(Guess { start: row.start, dialect: Some(*dialect), is_doubtful });
+            guess = Some(Guess {
+                start: row.start,
+                dialect: Some(*dialect),
+                is_doubtful,
+                may_continue,
+            });
         }
     }
     Ok(guess)
@@ -87,6 +106,7 @@ fn sample(file: &mut FileLines<'_>, dialect: Dialect) -> io::Result<Vec<Row>> {
                 // A column of row numbers is often named `#`.
                 is_set_apart: first.starts_with(b"#") && first.len() > 1,
                 has_gap: cells.any(<[u8]>::is_empty),
+                has_number: fields.iter().any(|cell| utf8(cell).is_ok_and(is_number)),
             });
         } else if let Some(above) = rows.last_mut() {
             above.is_set_apart = true;

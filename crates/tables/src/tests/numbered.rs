@@ -81,3 +81,16 @@ fn rows_that_repeat_a_key_are_counted_in_tables_and_lists() {
         assert_eq!((summary.repeated, summary.may_repeat_more), (3, false));
     }
 }
+
+#[test]
+fn second_line_of_names_or_units_gets_a_warning() {
+    let warns = |options, file: &str| outcome_of(&options, file.as_bytes()).1.contains("or units");
+    for file in ["Tree,Size\na,b\nx,5\ny,6\n", "a,b\n,m\nx,5\n"] {
+        assert!(
+            warns(records(), file) && !warns(Options { header: Some(true), ..records() }, file)
+        );
+    }
+    for file in ["a,b\nx,y\n", "a,b\nx,\ny,5\nz,\n", "a,b\nx,5\ny,6\n"] {
+        assert!(!warns(records(), file), "{file}");
+    }
+}
