@@ -274,7 +274,7 @@ API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
 api-pages: build ## test the programs of docs/book/programming
 	@scripts/deps-go.sh
 	python3 -m venv $(API_LIBRARIES)/python
-	$(API_LIBRARIES)/python/bin/pip install --quiet grpcio grpcio-tools grpcio-status
+	$(API_LIBRARIES)/python/bin/pip install --quiet -r crates/testkit/tests/api_pages/requirements.txt
 	npm install --silent --prefix $(API_LIBRARIES)/node @grpc/grpc-js @grpc/proto-loader
 	ISOTHERM_BIN=$(BIN) ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) \
 	  ISOTHERM_PYTHON=$(API_LIBRARIES)/python/bin/python NODE_PATH=$(API_LIBRARIES)/node/node_modules \

@@ -15,6 +15,7 @@ const CHANGES: &[&str] = &[
     "cas k2 2 --absent",
     "incr k3",
     "import rows.tsv",
+    "import rows.tsv --record --no-header --key-template gone{}",
     "txn txn.txt",
     "expire gone1 1h",
     "ttl gone1",
