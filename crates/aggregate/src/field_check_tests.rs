@@ -52,7 +52,7 @@ fn each_mistake_gets_one_warning() {
         ("json:n", "", "field:region", "did you mean json:region?"),
         ("json:n", "", "json:xyz", "the fields are "),
         ("json:n", "", "json:region,json:n", "only one field"),
-        ("json:n", "json:n = 1 or json:regoin = 'us'", "", "did you mean json:region?"),
+        ("json:n", "json:n = 1 or json:legion = 'us'", "", "did you mean json:region?"),
         ("json:n", "not json:Region = 'us'", "json:Region", "no row has json:Region"),
         ("json:n", "'1' = json:n", "", "json:n is a number, its comparison with text"),
         ("json:n", "json:zip = '10115'", "", "json:zip is a number"),
