@@ -124,10 +124,23 @@ impl Payments {
             return rng.choice(self.all());
         }
         let since = client.timestamp().await.ok()?;
+        Some(self.begin(since, rng))
+    }
+
+    /// Sends `count` new payments at once. They may fail.
+    pub async fn pay(&self, client: &Client, count: usize, rng: &mut Rng) -> anyhow::Result<()> {
+        let since = client.timestamp().await?;
+        let sent = (0..count).map(|_| self.begin(since, rng)).map(|payment| async move {
+            payment.send(client).await.map_or(Ok(()), |outcome| payment.note(&outcome))
+        });
+        try_join_all(sent).await.map(drop)
+    }
+
+    fn begin(&self, since: Timestamp, rng: &mut Rng) -> Rc<Payment> {
         let mut all = self.0.borrow_mut();
         let payment = Rc::new(Payment::new(all.len(), since, rng));
         all.push(payment.clone());
-        Some(payment)
+        payment
     }
 
     /// Allows that the payments so far lack their writes in `span`, and all of them if their home is there. Those that

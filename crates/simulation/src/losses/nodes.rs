@@ -15,6 +15,9 @@ use futures::FutureExt;
 use isotherm_recovery::ranges::{Plan, RangeRecovery, RecoveryError};
 use std::collections::BTreeSet;
 
+/// Payments that commit without a survivor that is cut off. Those of the churn mostly time out in the election.
+const MISSED_PAYMENTS: usize = 6;
+
 /// What has happened to the cluster.
 struct Failure {
     hosts: Vec<HostId>,
@@ -114,6 +117,7 @@ async fn fail(cluster: &Cluster, ledger: &Ledger, rng: &mut Rng) -> anyhow::Resu
     let has_lag = rng.u8(..3) == 0;
     if has_lag {
         cluster.send(Event::isolate(survivors[0], cluster.nodes.iter().copied()));
+        ledger.payments.pay(&cluster.operator.client, MISSED_PAYMENTS, rng).await?;
         churn::for_a_while(&client, ledger, rng).await?;
     }
     cluster.fail(&hosts[1..], pauses);

@@ -18,6 +18,8 @@ use tokio::time::sleep;
 const PREFIXES: [&str; 4] = ["a", "b", "c", "d"];
 /// Size of all rows that go.
 const ROWS_BYTES: u64 = 3 * DISK_RESERVE_BYTES;
+/// With enough space, a node leaves up to 4 MiB of garbage among the newest versions, and as much among the older ones.
+const LEFT_BYTES_MAX: u64 = 8 << 20;
 const VALUE_BYTES: usize = 32 << 10;
 /// Number of rows that are written or deleted at once.
 const BATCH: usize = 32;
@@ -105,12 +107,12 @@ async fn delete(client: &Client, keys: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until all nodes have more free space than any had at first, and enough to accept writes.
+/// Waits until all nodes have collected their garbage.
 async fn wait_for_space(client: &Client) -> anyhow::Result<()> {
     wait_for("the space of the rows", async || {
         for node in client.admin().nodes().await? {
-            let free = node.disk_free_bytes;
-            ensure!(free >= ROWS_BYTES, "{} has {free} bytes free", node.id);
+            let used = node.disk_total_bytes - node.disk_free_bytes;
+            ensure!(used <= LEFT_BYTES_MAX, "{} still uses {used} bytes", node.id);
         }
         anyhow::Ok(())
     })
