@@ -179,8 +179,9 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
     } = args;
     let without = without.as_deref().map(rule).transpose()?;
     let losses = losses.or(without.and_then(|rule| rule.loss()).map(Some));
+    let shortages = shortages.or(without.and_then(|rule| rule.shortage()).map(Some));
     let transactions = match without {
-        Some(rule) if rule.loss().is_some() || rule.situation().is_some() => {
+        Some(rule) if losses.is_some() || shortages.is_some() || rule.situation().is_some() => {
             anyhow::ensure!(
                 !transactions,
                 "{} has lives of its own: omit --transactions",

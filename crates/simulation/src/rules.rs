@@ -1,6 +1,7 @@
 //! Rules of the protocol that fault switches can break, to show that the simulation needs them.
 
 use crate::losses::Loss;
+use crate::shortages::Shortage;
 use crate::situations::Situation;
 use anyhow::Context;
 use isotherm_types::Fault;
@@ -30,8 +31,18 @@ impl Rule {
     /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
-            EXCLUSION => Some(Loss::TwoOfThree),
+            EXCLUSION | RECOVERY_FLOOR => Some(Loss::TwoOfThree),
             GENERATION => Some(Loss::AllMembers),
+            _ => None,
+        }
+    }
+
+    /// The shortage that every life has while this rule is broken, if the rule matters only then.
+    pub fn shortage(&self) -> Option<Shortage> {
+        match self.name {
+            HOME_QUORUM => Some(Shortage::HomeQuorum),
+            FAILED_FIRST => Some(Shortage::ParticipantQuorum),
+            ROOM_YIELD => Some(Shortage::IntentRoom),
             _ => None,
         }
     }
@@ -40,8 +51,12 @@ impl Rule {
 const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
 const EXCLUSION: &str = "exclusion";
 const GENERATION: &str = "generation";
+const RECOVERY_FLOOR: &str = "recovery-floor";
+const HOME_QUORUM: &str = "home-quorum";
+const FAILED_FIRST: &str = "failed-first";
+const ROOM_YIELD: &str = "room-yield";
 
-/// The rules that can be broken without transactions.
+/// The rules that can be broken without `--transactions`.
 const RULES: &[Rule] = &[
     // Entries are checked twice: against the version, and against the span.
     Rule {
@@ -75,6 +90,10 @@ const RULES: &[Rule] = &[
     Rule { name: "evacuation", switches: &[(Fault::NoEvacuation, 1)] },
     Rule { name: EXCLUSION, switches: &[(Fault::AdmitExcluded, 1)] },
     Rule { name: GENERATION, switches: &[(Fault::AdmitOlderGenerations, 1)] },
+    Rule { name: RECOVERY_FLOOR, switches: &[(Fault::RetryAfterLoss, 1)] },
+    Rule { name: HOME_QUORUM, switches: &[(Fault::IntentsNeedHome, 1)] },
+    Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
+    Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1)] },
 ];
 
 /// The rules of transactions and expiry whose interleavings come about by chance.

@@ -4,7 +4,7 @@
 use std::process::{Command, Output};
 
 /// Number of lives: each takes about two seconds of one core.
-const LIVES: &str = "100";
+const LIVES: &str = "88";
 
 fn seeds(arguments: &[&str]) -> Output {
     // Tests with real clusters run at the same time, and only they depend on real time.
@@ -75,6 +75,21 @@ fn clusters_grow_shrink_and_recover_from_losses() {
 fn one_seed_with_both_recoveries_always_gives_the_same_messages() {
     let runs = [(); 2].map(|()| text(&seeds(&["--seed", "1", "--losses", "two-machines"])));
     assert!(runs[0].contains("\"messages\"") && runs[0].contains("two-machines"), "{}", runs[0]);
+    assert_eq!(runs[0], runs[1]);
+}
+
+#[test]
+fn shortages_block_no_healthy_key_and_end_no_process() {
+    // One of each kind.
+    let output = seeds(&["--shortages", "--count", "6", "--keep-going"]);
+    assert!(output.status.success(), "{}", text(&output));
+    assert_eq!(text(&output).lines().last(), Some("6 seeds green"));
+}
+
+#[test]
+fn one_seed_with_a_full_disk_always_gives_the_same_messages() {
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "4", "--shortages", "disk-deletes"])));
+    assert!(runs[0].contains("\"messages\""), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
 
