@@ -18,7 +18,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{TimestampsRequest, TimestampsResponse};
 use isotherm_rangestore::{OracleError, TimestampSource};
 use isotherm_storage::Identity;
-use isotherm_transport::{Coalescer, MetaLink};
+use isotherm_transport::{Coalescer, DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::Timestamp;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -50,6 +50,7 @@ type Caller = oneshot::Sender<Result<Timestamp, OracleError>>;
 /// The source of timestamps for the replicas of the node.
 #[derive(Clone)]
 pub struct Oracle {
+    meta: Arc<MetaLink>,
     waiting: mpsc::Sender<Caller>,
     notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
@@ -72,7 +73,7 @@ impl Oracle {
         let down_since = Arc::new(Mutex::new(Instant::now()));
         let notice = ExpiryNotice::new(meta.clone());
         let task = Task {
-            meta,
+            meta: meta.clone(),
             identity,
             high_water,
             callers,
@@ -83,14 +84,16 @@ impl Oracle {
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
         tokio::spawn(isotherm_task::until("timestamps", stop, run));
-        Self { waiting, notice, is_down, down_since }
+        Self { meta, waiting, notice, is_down, down_since }
     }
 }
 
 impl TimestampSource for Oracle {
     fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
         if self.is_down() {
-            return Box::pin(async { Err(OracleError("it does not respond".to_owned())) });
+            let why =
+                if self.meta.waits_for_clock() { DOUBTFUL_CLOCK } else { "it does not respond" };
+            return Box::pin(async move { Err(OracleError(why.to_owned())) });
         }
         let (caller, response) = oneshot::channel();
         let sent = self.waiting.try_send(caller);

@@ -109,6 +109,8 @@ async fn recovered_meta_service_expires_rows_only_after_its_clock_was_confirmed(
     launch_after_weekend(&mut operator).await;
     let confirm = advice(&operator);
     assert_ne!(operator.run("put b 1 --timeout 500ms").code, 0);
+    let refused = operator.cluster.redis(Node(0)).await.run("SET b 1").await;
+    assert!(refused.is_error(WAITS), "{refused:?}");
     let refused = operator.run(&format!("{CONFIRM} 2020-01-01T00:00:00Z"));
     assert!(refused.code == 2 && refused.err.contains("confirms nothing"), "{refused:?}");
     operator.ok(&confirm);
