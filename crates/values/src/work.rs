@@ -1,4 +1,4 @@
-//! The time that an operation takes beyond copying bytes, in units of one visited field of a hash.
+//! The time that an operation takes beyond copying bytes. A unit is about that of scanning 128 bytes.
 //!
 //! Apply refuses requests by these numbers, so other ones need a new cluster version.
 
@@ -13,6 +13,9 @@ const FLOAT_WORK: usize = 32;
 const DIGIT_WORK: usize = 4;
 /// Bytes of a value that are scanned in one unit.
 const SCANNED_BYTES: usize = 128;
+/// Fields of a hash that count as one unit. They take longer, but programs rely on blocks that rewrite up to 64 MiB of
+/// hashes, and with 16 bytes per field these still fit.
+const VISITED_FIELDS: usize = 8;
 /// A field has at least its two lengths.
 const FIELDS_MAX: usize = HASH_BYTES_MAX / 8;
 
@@ -22,7 +25,7 @@ pub fn scan_work(bytes: usize) -> usize {
 }
 
 impl ValueOp {
-    /// Its work on `row`, in units of one visited field of a hash. Computing it takes only a part of that.
+    /// Its work on `row`, in the units of [`scan_work`].
     pub fn work(&self, row: Option<&Stored>) -> usize {
         let value = |kind| row.filter(|row| row.kind == kind).map_or(&[][..], |row| &row.value[..]);
         let (string, hash) = (value(ValueKind::String), value(ValueKind::Hash));
@@ -45,16 +48,17 @@ impl ValueOp {
         fields: impl Fn() -> usize,
         digits: impl Fn(&[u8]) -> usize,
     ) -> usize {
+        let visit = || fields() / VISITED_FIELDS;
         match self {
             Self::IncrFloat(by) => FLOAT_WORK + DIGIT_WORK * digits(by),
-            Self::HashIncrFloat { by, .. } => fields() + FLOAT_WORK + DIGIT_WORK * digits(by),
+            Self::HashIncrFloat { by, .. } => visit() + FLOAT_WORK + DIGIT_WORK * digits(by),
             Self::HashGet(_)
             | Self::HashAll
             | Self::HashLength
             | Self::HashFieldLength(_)
             | Self::HashSet { .. }
             | Self::HashDelete(_)
-            | Self::HashIncr { .. } => fields(),
+            | Self::HashIncr { .. } => visit(),
             // Indexes parse the value again after each change of its row.
             Self::GetExpire(_) | Self::Expire { .. } | Self::Persist => scan_work(bytes),
             Self::Get

@@ -104,17 +104,17 @@ fn only_sets_and_deletes_fill_a_bulk_step_which_needs_a_newer_version() {
 fn requests_are_limited_by_their_work_from_version_10_on() {
     for (version, is_limited) in [("version=9", false), ("version=10", true)] {
         let mut ranges = Ranges::new(vec![version]);
-        let fields: Vec<_> = (0..600).map(|n| format!("HINCRBY h {n} 1")).collect();
-        write(
-            &mut ranges,
-            &format!("put large x*1000000 , put huge 1e4900 , {}", fields.join(" , ")),
-        );
+        write(&mut ranges, "put large x*1000000 , put huge 1e4900");
+        for numbers in [0..1200, 1200..2400] {
+            let fields: Vec<_> = numbers.map(|n| format!("HINCRBY h {n} 1")).collect();
+            write(&mut ranges, &fields.join(" , "));
+        }
         for (request, is_costly) in [
             (times(2000, "INCRBYFLOAT f 0.1"), false),
             (times(30, "INCRBYFLOAT f 1e-4900"), true),
             (format!("commit 1 {}", times(30, "INCRBYFLOAT huge 1")), true),
-            (times(800, "HINCRBY h 0 1"), false),
-            (times(900, "HINCRBY h 0 1"), true),
+            (times(400, "HINCRBY h 0 1"), false),
+            (times(1800, "HINCRBY h 0 1"), true),
             (times(16_000, "incr n 1"), false),
             (times(70, "incr large 1"), true),
             (times(70, "expire large ttl=9000"), true),
