@@ -159,6 +159,9 @@ async fn bulk_calls_of_cache_libraries_set_and_delete_ten_thousand_keys_or_none(
     let reply = exec(redis, &format!("{} DEL a0;", for_keys(10_000, "DEL KEY;"))).await;
     assert!(reply == format!("[1, 0{}, 0]", ", 1".repeat(9998)), "{reply:.200}");
     ends_with(redis, "DBSIZE", "0").await;
+    // Too large, but it changes nothing.
+    let absent = for_keys(600, &format!("KEY{} ", "k".repeat(4000)));
+    assert_eq!(exec(redis, &format!("DEL {absent};")).await, "[0]");
 
     // As django-redis and keyv send it, with more bytes than other transactions have.
     let sets = for_keys(1500, &format!("SET KEY {} PX 900000;", "v".repeat(2000)));

@@ -32,7 +32,7 @@ pub fn is_too_large(error: &GatewayError) -> bool {
     kind_of(error) == Some(ErrorKind::TooLarge)
 }
 
-pub(super) fn kind_of(error: &GatewayError) -> Option<ErrorKind> {
+pub fn kind_of(error: &GatewayError) -> Option<ErrorKind> {
     if let GatewayError::Failed(error) = error { Some(error.kind) } else { None }
 }
 

@@ -25,7 +25,7 @@ mod write;
 pub use bulk::Bulk;
 pub use database::Database;
 pub use draft::{Draft, Retries};
-pub use error::{error_reply, is_not_applied, is_too_large};
+pub use error::{error_reply, is_not_applied, is_too_large, kind_of};
 pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};

@@ -5,10 +5,12 @@ use super::client::Client;
 use crate::command::{Command, Script, SessionCommand};
 use crate::data::{
     Bulk, Database, Draft, Ops, Plan, Retries, Watched, check_read_bytes, error_reply,
-    is_too_large, read_all, write_all, write_bulk,
+    is_too_large, kind_of, read_all, write_all, write_bulk,
 };
 use crate::resp::Reply;
+use isotherm_client::ErrorKind;
 use isotherm_gateway::GatewayError;
+use isotherm_types::ClusterVersion;
 
 /// A transaction makes all replies at once and after its commit, so a block with more costly ones runs as a draft.
 const COSTLY_REPLIES_MAX: usize = 4;
@@ -90,18 +92,33 @@ async fn run(
         if watched.is_empty()
             && let Some(bulk) = Bulk::of(&commands)
         {
-            let replies = write_bulk(&database.gateway, &commands, bulk).await;
-            return replies.map(Some).map_err(|error| error_reply(error, true));
+            let refusal = match write_bulk(&database.gateway, &commands, bulk).await {
+                Err(error) if may_fit_as_draft(client, &error) => error_reply(error, true),
+                replies => return replies.map(Some).map_err(|error| error_reply(error, true)),
+            };
+            // A draft takes more keys if it changes none, but its own limit would be the wrong one to report.
+            return match run_drafts(client, &database, work, watched).await {
+                Err(Reply::NotApplied(_)) => Err(refusal),
+                outcome => outcome,
+            };
         }
         if commands.iter().filter(|command| command.is_costly()).count() <= COSTLY_REPLIES_MAX {
             match write_all(&database.gateway, &commands, watched).await {
                 // A draft may still fit: it sends one write for each row, and needs no results.
-                Err(error) if is_too_large(&error) => {}
+                Err(error) if may_fit_as_draft(client, &error) => {}
                 outcome => return outcome.map_err(|error| error_reply(error, true)),
             }
         }
     }
     run_drafts(client, &database, work, watched).await
+}
+
+/// Whether a transaction was refused for its size. Until an upgrade is finished, its coordinator refuses a bulk
+/// transaction, with an error that depends on its software.
+fn may_fit_as_draft(client: &Client, error: &GatewayError) -> bool {
+    is_too_large(error)
+        || (client.shared.host.cluster_version() < ClusterVersion::CONTAINMENT
+            && matches!(kind_of(error), Some(ErrorKind::Invalid | ErrorKind::Condition)))
 }
 
 /// `None` if one row can decide about another.
