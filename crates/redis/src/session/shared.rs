@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize};
 use tokio::time::Instant;
 
-/// What a user may queue even on a small node.
+/// What a user may queue even on a small node, up to a quarter of the request memory.
 const BLOCK_BYTES_MIN: usize = 8 << 20;
 
 pub struct Shared {
@@ -36,7 +36,10 @@ impl Shared {
             scripts: Scripts::new(host.clone(), gateway.clone()),
             gateway,
             host,
-            blocks: BlockMemory::new(&half, (half.bytes_max() / 4).max(BLOCK_BYTES_MIN)),
+            blocks: BlockMemory::new(
+                &half,
+                BLOCK_BYTES_MIN.clamp(half.bytes_max() / 4, half.bytes_max() / 2),
+            ),
             started: Instant::now(),
             opened: AtomicI64::new(0),
             open: AtomicI64::new(0),
