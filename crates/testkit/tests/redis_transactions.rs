@@ -183,17 +183,18 @@ async fn repeated_keys_count_once_against_limits() {
 async fn values_that_a_command_does_not_return_count_once_against_its_limit() {
     let cluster = start().await;
     let redis = &mut cluster.redis(NODE).await;
-    for line in for_keys(17, "SETRANGE KEY 999999 x;").split_terminator(';') {
+    for line in for_keys(68, "SETRANGE KEY 999999 x;").split_terminator(';') {
         ends_with(redis, line, "1000000").await;
     }
-    let (keys, lengths) = (for_keys(17, " KEY"), for_keys(17, "STRLEN KEY;"));
+    let (keys, lengths) = (for_keys(68, " KEY"), for_keys(68, "STRLEN KEY;"));
     for commands in
         [format!("EXISTS{keys}"), format!("MULTI; {lengths} EXEC"), format!("WATCH{keys}")]
     {
         let reply = pipeline(redis, &commands).await.pop().unwrap();
         assert!(reply.is_error("bytes read at once"), "{commands}: {reply:?}");
     }
-    assert_eq!(pipeline(redis, &lengths).await, vec![Reply::Integer(1_000_000); 17]);
+    assert_eq!(pipeline(redis, &lengths).await, vec![Reply::Integer(1_000_000); 68]);
+    ends_with(redis, &format!("EXISTS{}", for_keys(20, " KEY KEY")), "40").await;
     let repeated = " a0 absent z1".repeat(1000);
     ends_with(redis, &format!("EXISTS{repeated}"), "2000").await;
     ends_with(redis, &format!("UNWATCH; WATCH{repeated}; MULTI; STRLEN a0; EXEC"), "[1000000]")

@@ -12,8 +12,10 @@ pub const TIMEOUT: Duration = Duration::from_secs(4);
 const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 /// Most keys of a command, and of a draft that only reads.
 pub(super) const KEYS_MAX: usize = 32 * 1024;
-/// Most bytes that one command or transaction reads or returns.
+/// Most bytes that one command or transaction keeps or returns.
 const READ_BYTES_MAX: usize = 16 << 20;
+/// Most bytes that it fetches, with the values that it does not keep.
+pub(super) const FETCHED_BYTES_MAX: usize = 64 << 20;
 /// Approximate memory for one key of a command, without its bytes.
 pub(super) const KEY_OVERHEAD_BYTES: usize = 256;
 

@@ -2,7 +2,9 @@
 
 use super::database::{Database, Permit};
 use super::error::{error_reply, kind_of};
-use super::limits::{KEY_OVERHEAD_BYTES, check_read_bytes, check_time};
+use super::limits::{
+    FETCHED_BYTES_MAX, KEY_OVERHEAD_BYTES, check_read_bytes, check_size, check_time,
+};
 use super::plan::Ops;
 use crate::resp::Reply;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -53,7 +55,7 @@ pub(super) fn fetch_all<'a>(
     let counted = reads.buffered(ROWS_AT_ONCE).map(move |fetched| {
         let fetched = fetched?;
         bytes += value_bytes(fetched.row.as_ref());
-        check_read_bytes(bytes).map(|()| fetched)
+        check_size(bytes, FETCHED_BYTES_MAX, "bytes read at once").map(|()| fetched)
     });
     counted.boxed()
 }
@@ -156,7 +158,10 @@ struct Snapshot<'a> {
     order: std::vec::IntoIter<usize>,
     at: Timestamp,
     started: Instant,
+    /// Of the replies.
     bytes: usize,
+    /// Of the values in `slots`.
+    kept_bytes: usize,
 }
 
 /// Keeps a row while it is needed.
@@ -183,7 +188,15 @@ impl<'a> Snapshot<'a> {
             order.push(position);
         }
         let rows = fetch_all(gateway, permits, Some(at));
-        Self { rows, slots, order: order.into_iter(), at, started: Instant::now(), bytes: 0 }
+        Self {
+            rows,
+            slots,
+            order: order.into_iter(),
+            at,
+            started: Instant::now(),
+            bytes: 0,
+            kept_bytes: 0,
+        }
     }
 
     /// Evaluates the next command. After an error the snapshot is unusable.
@@ -193,7 +206,10 @@ impl<'a> Snapshot<'a> {
         for (_, op) in &command.rows {
             let slot = &mut self.slots[self.order.next().expect("each operation has a slot")];
             let fetched = match slot.fetched.take() {
-                Some(fetched) => fetched,
+                Some(fetched) => {
+                    self.kept_bytes -= value_bytes(fetched.row.as_ref());
+                    fetched
+                }
                 None => self.rows.next().await.expect("each slot has a row")?,
             };
             let row = fetched.row.as_ref();
@@ -207,7 +223,11 @@ impl<'a> Snapshot<'a> {
             } else {
                 slot.users -= 1;
             }
-            slot.fetched = (slot.users > 0).then_some(fetched);
+            if slot.users > 0 {
+                self.kept_bytes += value_bytes(row);
+                check_read_bytes(self.kept_bytes)?;
+                slot.fetched = Some(fetched);
+            }
         }
         if is_costly {
             // Rows that were read ahead do not wait, and this thread has other tasks.
