@@ -30,8 +30,9 @@ pub const FIRST_NODE: HostId = 101;
 pub const PORT: u16 = 7000;
 /// Interval at which nodes flush their data, and then purge their logs.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
-/// Free space below which a node refuses writes. It matters only after [`Event::LimitDisk`].
-pub const DISK_RESERVE_BYTES: u64 = 4 << 20;
+/// Free space below which a node refuses writes. It matters only after [`Event::LimitDisk`]. It has to be well
+/// above the blocks of 1 MiB by which each memtable grows.
+pub const DISK_RESERVE_BYTES: u64 = 16 << 20;
 
 /// The addresses of the processes of `hosts`.
 pub fn addresses(hosts: impl IntoIterator<Item = HostId>) -> Vec<String> {

@@ -14,17 +14,18 @@ use isotherm_types::Timestamp;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Each begins a range, and is the key of a row that stays.
-const PREFIXES: [&str; 4] = ["a", "b", "c", "d"];
+/// Each begins a range.
+const PREFIXES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 /// Size of all rows that go.
-const ROWS_BYTES: u64 = 3 * DISK_RESERVE_BYTES;
-/// With enough space, a node leaves up to 4 MiB of garbage among the newest versions, and as much among the older ones.
-const LEFT_BYTES_MAX: u64 = 8 << 20;
+const ROWS_BYTES: u64 = DISK_RESERVE_BYTES / 2 * 3;
+/// With enough space, a node leaves the garbage of single ranges, because it is less than 4 MiB.
+const LEFT_BYTES_MAX: u64 = ROWS_BYTES / 2;
 const VALUE_BYTES: usize = 32 << 10;
 /// Number of rows that are written or deleted at once.
 const BATCH: usize = 32;
-/// The rows expire together, while all hosts are suspended for so long.
-const TTL: Duration = Duration::from_secs(40);
+/// All hosts are suspended for so long. Meanwhile the rows expire, and the time ends in which a new leader of the meta
+/// service keeps all history.
+const SUSPENSION: Duration = Duration::from_secs(60);
 
 /// Returns the number of rows.
 pub async fn run(
@@ -35,8 +36,8 @@ pub async fn run(
     rng: &mut Rng,
 ) -> anyhow::Result<usize> {
     let client = &operator.client;
-    operator.split_at(&PREFIXES).await?;
-    let keys = fill(client, shortage == Shortage::DiskExpiry, rng).await?;
+    let lasting = PREFIXES.map(lasting_key);
+    let keys = fill(operator, shortage == Shortage::DiskExpiry, rng).await?;
     if shortage == Shortage::DiskGarbage {
         delete(client, &keys).await?;
     }
@@ -45,7 +46,7 @@ pub async fn run(
     for &host in hosts {
         // Above the reserve, within it, and within its last quarter.
         let percent = match shortage {
-            Shortage::DiskExpiry => rng.u64(110..=250),
+            Shortage::DiskExpiry => rng.u64(105..=140),
             Shortage::DiskDeletes => rng.u64(60..=95),
             _ => rng.u64(15..=24),
         };
@@ -53,10 +54,8 @@ pub async fn run(
     }
     // The nodes measure their disks, and report that.
     sleep(Duration::from_secs(2)).await;
-    if shortage == Shortage::DiskExpiry {
-        operator.control.send(Event::Suspend(TTL));
-        sleep(TTL).await;
-    }
+    operator.control.send(Event::Suspend(SUSPENSION));
+    sleep(SUSPENSION + Duration::from_millis(rng.u64(..5_000))).await;
     let admin = client.admin();
     let shorten = async || anyhow::Ok(admin.set_setting("history.retention", "1s").await?);
     wait_for("a shorter retention", shorten).await?;
@@ -69,32 +68,43 @@ pub async fn run(
     if rng.u8(..3) == 0 {
         tokio::join!(relief, restart_one(operator, hosts, rng)).0?;
     } else {
-        timely_reads::during(reader, &PREFIXES.map(String::from), relief).await?;
+        timely_reads::during(reader, &lasting, relief).await?;
     }
     operator.wait_until_healthy().await?;
     let options = ScanOptions { keys_only: true, ..ScanOptions::default() };
     let left: Vec<_> = client.scan(options).collect().await?.into_iter().map(|row| row.0).collect();
-    ensure!(left == PREFIXES, "the rows that are left are {left:?}");
+    ensure!(left == lasting, "the rows that are left are {left:?}");
     Ok(keys.len())
 }
 
 /// Writes all rows. Returns the keys of those that go.
-async fn fill(client: &Client, expires: bool, rng: &mut Rng) -> anyhow::Result<Vec<String>> {
-    try_join_all(PREFIXES.map(|key| client.put(key, "stays"))).await?;
+async fn fill(operator: &Operator, expires: bool, rng: &mut Rng) -> anyhow::Result<Vec<String>> {
+    let client = &operator.client;
     let now_ms = client.timestamp().await?.physical_ms();
-    let deadline = Timestamp::from_physical_ms(now_ms + TTL.as_millis() as u64);
-    let numbered = (0..ROWS_BYTES / VALUE_BYTES as u64).zip(PREFIXES.iter().cycle());
-    let mut keys: Vec<_> = numbered.map(|(number, prefix)| format!("{prefix}/{number}")).collect();
-    keys.sort();
+    let deadline = Timestamp::from_physical_ms(now_ms + SUSPENSION.as_millis() as u64);
     // A value is larger than a block, so it cannot be compressed although all rows have the same.
     let mut value = vec![0; VALUE_BYTES];
     rng.fill(&mut value);
-    for batch in keys.chunks(BATCH) {
-        let puts = batch.iter().map(|key| Action::put(key.clone(), value.clone()));
-        let puts = puts.map(|put| if expires { put.expires_at(deadline) } else { put });
-        try_join_all(puts.map(|put| client.execute(put, None))).await.context("a put")?;
+    let mut all: Vec<String> = Vec::new();
+    for prefix in PREFIXES {
+        // A split flushes, so each range gets a table of its own. On a real disk of this size, RocksDB's threads would
+        // keep the tables smaller than the reserve.
+        operator.split_at(&[prefix]).await?;
+        client.put(lasting_key(prefix), "stays").await?;
+        let numbers = 0..ROWS_BYTES as usize / VALUE_BYTES / PREFIXES.len();
+        let keys: Vec<String> = numbers.map(|number| format!("{prefix}/{number:03}")).collect();
+        for batch in keys.chunks(BATCH) {
+            let puts = batch.iter().map(|key| Action::put(key.clone(), value.clone()));
+            let puts = puts.map(|put| if expires { put.expires_at(deadline) } else { put });
+            try_join_all(puts.map(|put| client.execute(put, None))).await.context("a put")?;
+        }
+        all.extend(keys);
     }
-    Ok(keys)
+    Ok(all)
+}
+
+fn lasting_key(prefix: &str) -> String {
+    format!("{prefix}/lasting")
 }
 
 /// Deletes `keys` as fast as the cluster accepts that.

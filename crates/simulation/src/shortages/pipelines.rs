@@ -47,9 +47,10 @@ fn spread(rng: &mut Rng) -> Pipeline {
 }
 
 /// The most commands of a transaction, in two ranges beside the home. Those of all clients exceed the room of both.
+/// All keys are hashes, because a range takes at most 256 `APPEND` at once.
 fn flood(rng: &mut Rng) -> Pipeline {
     let home = (PREFIXES[rng.usize(..2)], 0);
-    let others = (1..TRANSACTION_OPS_MAX).map(|at| (PREFIXES[2 + at % 2], at % 200));
+    let others = (1..TRANSACTION_OPS_MAX).map(|at| (PREFIXES[2 + at % 2], at % 200 * HASH_EVERY));
     std::iter::once(home).chain(others).collect()
 }
 
