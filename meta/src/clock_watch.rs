@@ -93,13 +93,20 @@ impl ClockWatch {
             let state = self.meta.state();
             (ClockGuard::of(&state, self.meta.me()), state.window().high.physical_ms() * 1000)
         };
-        let mut eligible = self.now_ms();
-        eligible.retain(|_, ms| guard.is_near(high_us, ms.saturating_mul(1000)));
-        if !eligible.is_empty() && !eligible.contains_key(&self.meta.me()) {
+        let clocks = self.now_ms();
+        let near = |time_us: u64| -> Vec<NodeId> {
+            let near =
+                clocks.iter().filter(|(_, ms)| guard.is_near(time_us, ms.saturating_mul(1000)));
+            near.map(|(id, _)| *id).collect()
+        };
+        let eligible = near(high_us);
+        // After a long downtime, one clock that has stood still must not overrule several right ones.
+        let is_outvoted = eligible.len() >= near(wall_us()).len();
+        if is_outvoted && !eligible.contains(&self.meta.me()) {
             tracing::warn!(
                 "the clock of this meta member is far ahead: it transfers its leadership"
             );
-            self.meta.group().transfer_to_any(|id| eligible.contains_key(&id)).await;
+            self.meta.group().transfer_to_any(|id| eligible.contains(&id)).await;
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The problems of the cluster for operators, the most serious first. Each names the command that mends it, or that
 //! shows when it has passed.
 
-use crate::clock_watch::ClockWatch;
 use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
 use crate::registry::{NodeState, RangeCounts, RangeHealth, View};
@@ -9,7 +8,7 @@ use crate::replica_progress::ReplicaProgress;
 use crate::settings::Settings;
 use crate::state::{MetaState, NodeIntent};
 use isotherm_transport::Peers;
-use isotherm_types::limits::{CLOCK_SKEW_MAX, SHOWN_KEY_BYTES_MAX};
+use isotherm_types::limits::SHOWN_KEY_BYTES_MAX;
 use isotherm_types::{NodeId, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,7 +28,6 @@ const ENABLE_SCHEDULER: &str =
 pub(crate) struct Problems {
     meta: Arc<Meta>,
     oracle: Oracle,
-    clocks: Arc<ClockWatch>,
     disk: Arc<DiskWatch>,
     /// Connections to the other members.
     peers: Peers,
@@ -257,14 +255,8 @@ impl Nodes<'_> {
 }
 
 impl Problems {
-    pub(crate) fn new(
-        meta: Arc<Meta>,
-        oracle: Oracle,
-        clocks: Arc<ClockWatch>,
-        disk: Arc<DiskWatch>,
-        peers: Peers,
-    ) -> Self {
-        Self { meta, oracle, clocks, disk, peers }
+    pub(crate) fn new(meta: Arc<Meta>, oracle: Oracle, disk: Arc<DiskWatch>, peers: Peers) -> Self {
+        Self { meta, oracle, disk, peers }
     }
 
     /// All problems, each as a sentence for the operator.
@@ -300,7 +292,6 @@ impl Problems {
         problems.extend(self.disk_problem());
         problems.extend(self.member_problem());
         problems.extend(self.vote_problem(not_voting));
-        problems.extend(self.differing_clocks());
         problems.extend(self.clock_problem());
         // The end of the window is at most a few seconds ahead of the time.
         problems.extend(history_problem(&view.state, view.state.window().high));
@@ -349,22 +340,6 @@ impl Problems {
                 (unreachable.len(), members.len(), unreachable.join(", "));
             format!("{count} of {members} meta members cannot be reached: {which}; start them, or replace a lost \
                  one with `isotherm meta replace ID NEW=HOST:PORT`")
-        })
-    }
-
-    fn differing_clocks(&self) -> Option<String> {
-        let clocks = self.clocks.now_ms();
-        let (first, first_ms) = clocks.iter().max_by_key(|(_, ms)| **ms)?;
-        let (last, last_ms) = clocks.iter().min_by_key(|(_, ms)| **ms)?;
-        let lead = Duration::from_millis(first_ms - last_ms);
-        (lead > CLOCK_SKEW_MAX).then(|| {
-            format!(
-                "the clock of meta member {} is {} s ahead of that of member {}, and rows expire by the clock of the \
-                 leader; synchronize them until `isotherm status` shows the same time for all",
-                first.get(),
-                lead.as_secs(),
-                last.get()
-            )
         })
     }
 

@@ -1,12 +1,31 @@
 //! What operators should know although the cluster is healthy. Clients can cause these, so unlike problems they change
 //! no exit code and raise no alert.
 
+use crate::clock_watch::ClockWatch;
 use crate::registry::View;
 use isotherm_types::NodeId;
+use isotherm_types::limits::CLOCK_SKEW_MAX;
+use std::time::Duration;
 
 /// All warnings, each as a sentence.
-pub(crate) fn warnings(view: &View<'_>) -> Vec<String> {
-    Vec::from_iter(refused_scripts(view))
+pub(crate) fn warnings(view: &View<'_>, clocks: &ClockWatch) -> Vec<String> {
+    differing_clocks(clocks).into_iter().chain(refused_scripts(view)).collect()
+}
+
+fn differing_clocks(watch: &ClockWatch) -> Option<String> {
+    let clocks = watch.now_ms();
+    let (first, first_ms) = clocks.iter().max_by_key(|(_, ms)| **ms)?;
+    let (last, last_ms) = clocks.iter().min_by_key(|(_, ms)| **ms)?;
+    let lead = Duration::from_millis(first_ms - last_ms);
+    (lead > CLOCK_SKEW_MAX).then(|| {
+        format!(
+            "the clock of meta member {} is {} s ahead of that of member {}, and rows expire by the clock of the \
+             leader; synchronize them until `isotherm status` shows the same time for all",
+            first.get(),
+            lead.as_secs(),
+            last.get()
+        )
+    })
 }
 
 fn refused_scripts(view: &View<'_>) -> Option<String> {

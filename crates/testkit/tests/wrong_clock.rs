@@ -217,6 +217,10 @@ async fn leader_that_doubts_its_clock_hands_over_and_status_shows_all_clocks() {
     operator.launch(&members[..2]);
     advice(&operator);
     operator.launch(&[Meta(2)]);
+    // Two clocks that agree may be the right ones, so the third does not take over yet.
+    operator.status_when(|status| status["meta"]["members"][2]["clock_ms"].is_u64());
+    assert_ne!(operator.run("put b 1 --timeout 3s").code, 0);
+    jump(&mut operator, Meta(1), 2 * WEEKEND_SECONDS).await;
     operator.eventually_ok("put b 1");
     operator.eventually_ok("get a");
 
@@ -225,11 +229,11 @@ async fn leader_that_doubts_its_clock_hands_over_and_status_shows_all_clocks() {
     let status = operator
         .status_when(|status| status["meta"]["leader"] == 3 && !clocks(status).contains(&None));
     let [first, second, right] = clocks(&status).map(Option::unwrap);
-    for wrong in [first, second] {
-        assert!(((wrong - right) / 1000 - WEEKEND_SECONDS).abs() < 60, "{status}");
-    }
+    assert!(((first - right) / 1000 - WEEKEND_SECONDS).abs() < 60, "{status}");
+    assert!(second - first > 86_400_000, "{status}");
     operator.until("status -o table", |output| {
-        output.out.matches(" shows 2").count() == 3
+        output.code == 0
+            && output.out.matches(" shows 2").count() == 3
             && output.out.contains("ahead of that of member 3")
     });
 }
