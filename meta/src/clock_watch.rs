@@ -111,7 +111,7 @@ impl ClockWatch {
     }
 }
 
-/// The leads of `clocks` over `time_ms`, if they differ enough from those that are `stored`. A silent member keeps its lead.
+/// The leads of `clocks` over `time_ms`, if they differ enough from those that are `stored`.
 fn changed_leads(
     stored: &ClockLeads,
     members: impl Iterator<Item = NodeId>,
@@ -119,11 +119,13 @@ fn changed_leads(
     time_ms: u64,
 ) -> Option<ClockLeads> {
     let (mut leads, mut is_due) = (ClockLeads::default(), false);
+    let lead_of = |ms: &u64| Duration::from_millis(ms.saturating_sub(time_ms));
+    let largest = clocks.values().map(lead_of).max().unwrap_or_default();
     for id in members {
         let old = stored.of(id);
-        let measured = clocks.get(&id).map(|ms| Duration::from_millis(ms.saturating_sub(time_ms)));
-        let new =
-            Some(measured.unwrap_or(old)).filter(|lead| *lead > CLOCK_SKEW_MAX).unwrap_or_default();
+        // The clock of a silent member may have been corrected together with the others.
+        let lead = clocks.get(&id).map_or(old.max(largest), lead_of);
+        let new = if lead > CLOCK_SKEW_MAX { lead } else { Duration::ZERO };
         is_due |= new.saturating_sub(old) > CLOCK_SKEW_MAX
             || old.saturating_sub(new) > DECREASE_MIN
             || (new.is_zero() && !old.is_zero());
@@ -139,7 +141,7 @@ mod tests {
     #[test]
     fn lead_is_recorded_when_it_rises_ends_or_has_shrunk_by_a_minute() {
         let (measured, silent) = (NodeId(1), NodeId(2));
-        let leads = |secs| ClockLeads([(measured, secs), (silent, 500)].into());
+        let leads = |secs| ClockLeads([(measured, secs), (silent, 9000)].into());
         for (stored, now, recorded) in [
             (0, 9, None),
             (0, 7200, Some(7200)),
@@ -153,6 +155,9 @@ mod tests {
             let changed = changed_leads(&leads(stored), members, &clocks, 0);
             assert_eq!(changed, recorded.map(leads), "{stored} {now}");
         }
-        assert_eq!(leads(0).of(NodeId(3)).as_secs(), 500, "a new member gets the largest lead");
+        assert_eq!(leads(0).of(NodeId(3)).as_secs(), 9000, "a new member gets the largest lead");
+        let (members, clocks) = ([measured, silent].into_iter(), [(measured, 9_000_000)].into());
+        let changed = changed_leads(&ClockLeads::default(), members, &clocks, 0);
+        assert_eq!(changed, Some(leads(9000)), "and so does a silent one");
     }
 }

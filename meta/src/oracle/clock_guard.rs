@@ -122,10 +122,16 @@ impl Doubt {
         });
         let effect =
             if self.is_waiting { WAITS_FOR_CLOCK } else { "timestamps do not follow the clock" };
+        let gently = if self.is_waiting {
+            ""
+        } else {
+            ". To keep those rows, raise `expiry.downtime_max` above the difference instead: timestamps then catch up at \
+             double speed"
+        };
         format!(
             "{effect}: the cluster is at {last}, but the clock of meta member {member} shows {wall}, and all rows with a \
              deadline in between would expire. Correct that clock, or if it is right, run \
-             `isotherm config set expiry.confirmed_time {wall}`"
+             `isotherm config set expiry.confirmed_time {wall}`{gently}"
         )
     }
 }

@@ -103,6 +103,9 @@ impl PhysicalClock {
         let verdict = self.guard.judge(expected, wall_us);
         self.physical_us = match verdict {
             Verdict::Doubtful => expected,
+            Verdict::Confirmed if self.is_waiting => {
+                self.guard.without_known_lead(wall_us).max(expected)
+            }
             Verdict::Confirmed => wall_us,
             Verdict::Plausible if self.is_waiting => {
                 let target_us = self.guard.without_known_lead(wall_us);
@@ -252,6 +255,13 @@ mod tests {
             clock.take_over(NOON_MS, now, us(NOON_MS + ahead_ms));
             let jump = clock.advance(now, us(NOON_MS + ahead_ms)) - NOON_MS;
             assert_eq!((jump, clock.is_waiting()), (jump_ms, waits), "{lead_ms} {ahead_ms}");
+            if waits {
+                clock.guard = guard_with_lead(NOON_MS + ahead_ms, lead_ms);
+                assert_eq!(
+                    clock.advance(now, us(NOON_MS + ahead_ms)),
+                    NOON_MS + ahead_ms - lead_ms
+                );
+            }
         }
     }
 
