@@ -41,7 +41,10 @@ pub async fn write(
         if name == Policy::REVOKED {
             continue;
         }
-        if name == REPLICA_COUNT {
+        // Every new cluster stores this value, so it is no choice that should replace the one of this cluster.
+        let is_initial =
+            name == RedisSettings::SCRIPTS && value == ScriptAccess::FullRights.as_str();
+        if name == REPLICA_COUNT || is_initial {
             let why = format!(
                 "the cluster keeps its own; to change it, run `isotherm config set {name} {value}`"
             );
