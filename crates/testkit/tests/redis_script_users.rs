@@ -66,8 +66,12 @@ async fn new_cluster_allows_scripts_with_full_rights_and_reports_the_others() {
     let log = std::fs::read_to_string(users.cluster.process(NODE).log()).unwrap();
     let lines: Vec<_> = log.lines().filter(|line| line.contains("script was refused")).collect();
     assert!(lines.len() == 1 && lines[0].contains("shop"), "{lines:?}");
+    users.root.ok("backup create saved --prefix empty/");
     users.allow_all().await;
     users.root.until("status", |status| status.code == 0 && !status.out.contains("scripts"));
+    let restored = users.root.ok("restore saved --settings --yes");
+    assert!(restored.err.contains("redis.scripts full-rights"), "{restored:?}");
+    assert_eq!(users.root.ok("config show -o json").json()["redis.scripts"], "true");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,7 +90,7 @@ async fn script_that_lacks_a_right_writes_nothing() {
         assert_eq!(shop.run("MGET cart:ada cart:bob").await.text(), "[nil, nil]", "{transfer}");
         assert!(replies.iter().all(|reply| reply.is_error("NOPERM")), "{replies:?}");
     }
-    assert_eq!(shop.run("EVAL_RO return(redis.call('get',KEYS[1])) 1 ledger:a").await, Reply::Null);
+    assert_eq!(shop.run("EVAL return(redis.call('get',KEYS[1])) 1 ledger:a").await, Reply::Null);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,7 +113,7 @@ async fn script_overtakes_the_slow_ones_of_another_user() {
     let mut root = users.connect("root").await;
     // They need the same key as readers, the same key as writers, and all threads.
     for (command, keys) in [("EVAL_RO", "1"), ("EVAL", "1"), ("EVAL", "0")] {
-        let mut clients = Vec::new();
+        let (mut clients, mut late) = (Vec::new(), users.connect("shop").await);
         for _ in 0..40 {
             clients.push(users.connect("shop").await);
         }
@@ -121,6 +125,9 @@ async fn script_overtakes_the_slow_ones_of_another_user() {
         }
         // Once one has ended, all others have arrived.
         slow = select_all(slow).await.2;
+        // This one is ahead in the queue of the key, and behind all others of its user.
+        late.write(&encode(&["EVAL", "return 1", "1", "cart:n"])).await.unwrap();
+        root.run("GET cart:n").await;
         let reply = root.run(COUNT).await;
         let waiting = slow.iter().filter(|script| !script.is_finished()).count();
         assert!(

@@ -48,9 +48,9 @@ impl Cache {
             && let Some(owner) = self.largest_owner()
         {
             // Ends at the first unused script, which is dropped.
-            while let Some((oldest, Cached { source, used_by: Some(heir), .. })) = self.pop(&owner)
+            while let Some((oldest, Cached { source, used_by: Some(next), .. })) = self.pop(&owner)
             {
-                self.push(heir, oldest, source);
+                self.push(next, oldest, source);
             }
         }
         self.push(user.clone(), digest.to_vec(), Bytes::copy_from_slice(source));

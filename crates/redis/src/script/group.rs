@@ -1,9 +1,10 @@
 //! Commits the scripts that wait for one key together. One by one they would conflict with each other, and each
 //! would wait for a round of replication.
 
+use super::rights::may_write;
 use super::sandbox::{self, COPY_BYTES_MAX, CPU_TIME_MAX};
 use super::shares::{Pool, Quotas, Share, User};
-use super::stalls::{PATIENCE, Stall, Stalls};
+use super::stalls::{PATIENCE, Run, Stall, Stalls};
 use super::task::{Task, first_row};
 use super::threads::{Threads, busy, not_applied};
 use crate::data::{Draft, TIMEOUT};
@@ -32,7 +33,7 @@ const AVAILABLE_FOR: Duration = Duration::from_millis(250);
 /// A script in a queue.
 struct Job {
     task: Arc<Task>,
-    /// See [`Stalls::execute`].
+    /// See [`Run::start`].
     granted: Duration,
     /// Most scripts in its group; conflicts lower it.
     group_max: usize,
@@ -55,7 +56,7 @@ impl Job {
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct QueueKey {
     row: Bytes,
-    /// Read-only scripts conflict with nothing, so those of each user have their own queue.
+    /// Scripts that cannot write the row have a queue for each user, in which they hold up no writer.
     reader: Option<User>,
 }
 
@@ -63,7 +64,7 @@ struct QueueKey {
 #[derive(Default)]
 struct Turns {
     jobs: VecDeque<Job>,
-    /// Whose script has ended the last group.
+    /// Who has had the last turn.
     last: User,
 }
 
@@ -100,8 +101,10 @@ impl Groups {
     /// Runs a script on this node, and returns its reply once its writes are durable.
     pub(super) async fn run(self: &Arc<Self>, task: Arc<Task>) -> Result<Reply, Reply> {
         let confirmed_by = Instant::now() + TIMEOUT;
-        let reader = task.call.read_only.then(|| task.user.clone());
-        let key = first_row(&task.database, &task.call).map(|row| QueueKey { row, reader });
+        let key = first_row(&task.database, &task.call).map(|row| {
+            let only_reads = task.call.read_only || !may_write(&task.database.sender, &row);
+            QueueKey { row, reader: only_reads.then(|| task.user.clone()) }
+        });
         if let Some(key) = key.as_ref().filter(|key| !self.is_available(key)) {
             self.stalls.wait_for_first_row(&task, key.row.clone(), None).await?;
             self.note_available(key);
@@ -211,7 +214,9 @@ impl Groups {
         turns: &mut Turns,
     ) -> Result<bool, Reply> {
         let Some(first) = turns.jobs.front().map(|job| job.task.clone()) else { return Ok(true) };
-        let running = self.running.take_one(&first.user).await;
+        turns.last.clone_from(&first.user);
+        let place = self.running.take_one(&first.user);
+        let Some(running) = self.wait_or_pass(key, turns, place).await else { return Ok(true) };
         let now = Instant::now();
         for job in std::mem::take(&mut turns.jobs) {
             if job.task.deadline <= now {
@@ -224,7 +229,10 @@ impl Groups {
             return Ok(true);
         }
         let mut draft = Draft::begin(&first.database).await?;
-        let thread = self.threads.reserve(&first.user).await?;
+        let thread = self.threads.reserve(&first.user);
+        let Some(thread) = self.wait_or_pass(key, turns, thread).await.transpose()? else {
+            return Ok(true);
+        };
         let (mut left, runtime) = (std::mem::take(turns), Handle::current());
         let (groups, queue) = (self.clone(), key.cloned());
         let work = move || {
@@ -248,6 +256,34 @@ impl Groups {
         Ok(true)
     }
 
+    /// Waits for a `share` of the user whose turn it is. `None`: that user's backlog on other keys would hold up
+    /// another user of this queue, so the turn passes.
+    async fn wait_or_pass<T>(
+        &self,
+        key: Option<&QueueKey>,
+        turns: &Turns,
+        share: impl Future<Output = T>,
+    ) -> Option<T> {
+        let mut share = std::pin::pin!(share);
+        loop {
+            if let Ok(taken) = timeout(PATIENCE, &mut share).await {
+                return Some(taken);
+            }
+            if self.should_pass(key, turns) {
+                return None;
+            }
+        }
+    }
+
+    fn should_pass(&self, key: Option<&QueueKey>, turns: &Turns) -> bool {
+        let has_quota = |user: &User| self.running.has_quota(user) && self.threads.has_quota(user);
+        let waiting = self.waiting.lock();
+        let arrived =
+            key.and_then(|key| waiting.get(key)).into_iter().flat_map(|queue| &queue.jobs);
+        let mut users = turns.jobs.iter().chain(arrived).map(|job| &job.task.user);
+        !has_quota(&turns.last) && users.any(|user| *user != turns.last && has_quota(user))
+    }
+
     /// Runs scripts from the front until the group is full, and returns those that wait for the commit.
     fn evaluate(
         &self,
@@ -263,10 +299,11 @@ impl Groups {
             last.clone_from(&job.task.user);
             let (task, savepoint) = (&job.task, draft.savepoint());
             let (mut command_failed, mut stalled) = (false, None);
+            let run = Run::start(job.granted);
             let is_in_the_way = || !done.is_empty() || !jobs.is_empty() || self.is_awaited(key);
             let outcome = sandbox::run(&task.call, CPU_TIME_MAX, task.deadline, &mut |words| {
                 runtime
-                    .block_on(self.stalls.execute(draft, task, words, job.granted, is_in_the_way))
+                    .block_on(self.stalls.execute(draft, task, words, run, is_in_the_way))
                     .unwrap_or_else(|stall| stall.interrupt(&mut stalled))
                     .inspect_err(|_| command_failed = true)
             });

@@ -41,10 +41,10 @@ use isotherm_types::ClusterVersion;
 use message::{Messages, Request, Response, Sender};
 use parking_lot::Mutex;
 use refusals::Refusals;
-use rights::{authorize, authorize_keys, check_setting};
+use rights::{authorize, check_setting};
 use sandbox::{CPU_TIME_MAX, CUT_OFF, Call};
 use shares::{User, user_of};
-use stalls::{Stall, Stalls};
+use stalls::{Run, Stall, Stalls};
 use std::convert::identity;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -131,10 +131,6 @@ impl Scripts {
     async fn run_forwarded(&self, database: Database, call: Call) -> Response {
         if check_setting(self.host.settings().scripts, &database.sender).is_err() {
             return Response::Declined;
-        }
-        // A node of an earlier release has asked only for the right to read.
-        if let Err(denied) = authorize_keys(&database, &call.keys, call.read_only) {
-            return Response::Done(denied);
         }
         Response::Done(self.groups.run(Task::new(database, call)).await.unwrap_or_else(identity))
     }
@@ -272,10 +268,11 @@ impl Scripts {
                 replied.blocking_recv().map_err(|error| error.to_string())?
             })
         });
+        let run = Run::start(granted);
         let serve = async {
             while let Some((words, reply)) = requested.recv().await {
                 let is_in_the_way = || self.threads.are_wanted();
-                let outcome = self.stalls.execute(draft, task, words, granted, is_in_the_way).await;
+                let outcome = self.stalls.execute(draft, task, words, run, is_in_the_way).await;
                 let _ = reply.send(outcome.unwrap_or_else(|stall| stall.interrupt(stalled)));
             }
         };

@@ -3,9 +3,8 @@
 use crate::command::Script;
 use crate::data::{Database, error_reply};
 use crate::resp::Reply;
-use bytes::Bytes;
 use isotherm_gateway::Authorized;
-use isotherm_gateway::request::{Access, KeyUse};
+use isotherm_gateway::request::GetMany;
 use isotherm_transport::Principal;
 use isotherm_types::ScriptAccess;
 
@@ -24,34 +23,32 @@ pub(super) fn check_setting(setting: ScriptAccess, sender: &Principal) -> Result
 }
 
 fn has_full_rights(sender: &Principal) -> bool {
-    sender
-        .grants()
-        .is_none_or(|grants| grants.iter().any(|grant| grant.may_write && grant.prefix.is_empty()))
+    may_write(sender, b"")
 }
 
+/// Whether `sender` may write all rows that begin with `prefix`.
+pub(super) fn may_write(sender: &Principal, prefix: &[u8]) -> bool {
+    sender.grants().is_none_or(|grants| {
+        grants.iter().any(|grant| grant.may_write && prefix.starts_with(&grant.prefix))
+    })
+}
+
+/// A user with grants must be able to read the keys that a script declares, and cannot drop the scripts of others.
 pub(super) fn authorize(database: &Database, script: &Script) -> Result<(), Reply> {
-    match script {
-        Script::Eval(eval) => authorize_keys(database, &eval.keys, eval.read_only),
-        Script::Flush if !has_full_rights(&database.sender) => {
-            Err(Reply::error("NOPERM only a user with rights to all data may flush the scripts"))
-        }
-        // Refuses a user without any grant.
-        Script::Flush | Script::Load(_) | Script::Exists(_) => authorize_keys(database, &[], true),
-    }
-}
-
-/// A script that may write needs that right for all keys that it declares, as in Redis. This also keeps readers out of
-/// the queues of writers.
-pub(super) fn authorize_keys(
-    database: &Database,
-    keys: &[Bytes],
-    read_only: bool,
-) -> Result<(), Reply> {
     if database.sender.grants().is_none() {
         return Ok(());
     }
-    let access = if read_only { Access::Read } else { Access::Write };
-    let uses = keys.iter().map(|key| database.row_key(key).map(|key| KeyUse { key, access }));
-    Authorized::precheck(&uses.collect::<Result<Vec<_>, _>>()?, &database.sender)
-        .map_err(|error| error_reply(error, false))
+    let keys = match script {
+        Script::Eval(eval) => {
+            eval.keys.iter().map(|key| database.row_key(key)).collect::<Result<Vec<_>, _>>()?
+        }
+        Script::Flush if !has_full_rights(&database.sender) => {
+            return Err(Reply::error(
+                "NOPERM only a user with rights to all data may flush the scripts",
+            ));
+        }
+        Script::Flush | Script::Load(_) | Script::Exists(_) => Vec::new(),
+    };
+    let allowed = Authorized::new(GetMany { keys, at: None }, &database.sender);
+    allowed.map(drop).map_err(|error| error_reply(error, false))
 }

@@ -80,6 +80,11 @@ impl Pool {
         Share { _of_user, _of_total: acquire(self.total.clone()).await }
     }
 
+    /// Whether the quota of `user` has anything left.
+    pub(super) fn has_quota(&self, user: &User) -> bool {
+        user.as_ref().is_none_or(|name| self.users.of(name).available_permits() > 0)
+    }
+
     pub(super) fn has_waiters(&self) -> bool {
         Arc::strong_count(&self.waiters) > 1
     }

@@ -27,6 +27,22 @@ const OUTAGE_AFTER: Duration = Duration::from_millis(500);
 const OUTAGE_FOR: Duration = Duration::from_secs(5);
 /// Size of the scripts that wait for rows. They take no room in the queues.
 const STALLED_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// A command with more words can take long although all its rows answer.
+const SHORT_WORDS_MAX: usize = 256;
+
+/// One run of a script.
+#[derive(Clone, Copy)]
+pub(super) struct Run {
+    started: Instant,
+    granted: Duration,
+}
+
+impl Run {
+    /// Each of its commands gets at least the time `granted`.
+    pub(super) fn start(granted: Duration) -> Self {
+        Self { started: Instant::now(), granted }
+    }
+}
 
 /// The command at which a script gave way.
 pub(super) struct Stall {
@@ -53,32 +69,46 @@ impl Stalls {
         Self { memory: Pool::new(STALLED_BYTES_MAX), outage_until: Mutex::new(Instant::now()) }
     }
 
-    /// Executes a command of a running script, unless it takes long while the script `is_in_the_way`. It gets at
-    /// least the time `granted`. After `Err` the caller has to roll the script back.
+    /// Executes a command of a running script, unless it takes long while the script `is_in_the_way`.
+    /// After `Err` the caller has to roll the script back.
     pub(super) async fn execute(
         &self,
         draft: &mut Draft,
         task: &Task,
         words: Vec<Bytes>,
-        granted: Duration,
+        run: Run,
         is_in_the_way: impl Fn() -> bool,
     ) -> Result<Result<Reply, String>, Stall> {
-        let (started, patience) = (Instant::now(), self.patience(task, &words).max(granted));
+        let (started, patience) = (Instant::now(), self.patience(task, &words).max(run.granted));
         let mut command = pin!(execute(draft, task, &words));
         loop {
             if let Ok(outcome) = timeout(patience, &mut command).await {
+                if outcome.is_err() && started.elapsed() >= OUTAGE_AFTER {
+                    self.note_outage();
+                }
                 return Ok(outcome);
             }
-            if is_in_the_way() {
+            // Work is thrown away only if the row is likely to blame, and there is time to repeat it.
+            let is_long = words.len() > SHORT_WORDS_MAX
+                || words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"keys"));
+            let can_repeat = Instant::now() + (started - run.started) < task.deadline;
+            if can_repeat && (!is_long || self.is_outage()) && is_in_the_way() {
                 return Err(Stall { words: words.clone(), waited: started.elapsed() });
             }
         }
     }
 
+    fn is_outage(&self) -> bool {
+        Instant::now() < *self.outage_until.lock()
+    }
+
+    fn note_outage(&self) {
+        *self.outage_until.lock() = Instant::now() + OUTAGE_FOR;
+    }
+
     fn patience(&self, task: &Task, words: &[Bytes]) -> Duration {
-        let is_outage = Instant::now() < *self.outage_until.lock();
         let has_answered = || task.call.keys.first().is_some_and(|first| uses_only(words, first));
-        if is_outage && !has_answered() { OUTAGE_PATIENCE } else { PATIENCE }
+        if self.is_outage() && !has_answered() { OUTAGE_PATIENCE } else { PATIENCE }
     }
 
     /// Waits until the stalled command works, and returns the time to grant to the commands of the next run. That time
@@ -121,7 +151,7 @@ impl Stalls {
         let outcome = match timeout(OUTAGE_AFTER, &mut read).await {
             Ok(outcome) => outcome,
             Err(_) => {
-                *self.outage_until.lock() = Instant::now() + OUTAGE_FOR;
+                self.note_outage();
                 read.await
             }
         };

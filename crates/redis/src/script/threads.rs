@@ -26,6 +26,10 @@ impl Threads {
         timeout(TIMEOUT, self.0.take_one(user)).await.map(Thread).map_err(|_| busy())
     }
 
+    pub(super) fn has_quota(&self, user: &User) -> bool {
+        self.0.has_quota(user)
+    }
+
     /// Whether a script waits for a thread.
     pub(super) fn are_wanted(&self) -> bool {
         self.0.has_waiters()

@@ -13,6 +13,7 @@ pub(super) use budget::{CPU_TIME_MAX, CUT_OFF};
 pub(super) use convert::{COPY_BYTES_MAX, ELEMENT_BYTES};
 pub(super) use library::digest;
 
+use crate::command::lookup;
 use crate::resp::Reply;
 use budget::{Budget, MEMORY_BYTES_MAX};
 use bytes::Bytes;
@@ -67,16 +68,27 @@ pub(super) fn run(
     commands: &mut Commands<'_>,
 ) -> Result<Reply, Reply> {
     let budget = Rc::new(Budget::new(cpu_time, deadline));
-    let mut was_denied = false;
-    let mut observed =
-        |words: Vec<Bytes>| commands(words).inspect(|reply| was_denied |= is_denial(reply));
+    let (mut was_denied, mut denied_write) = (false, None);
+    let mut observed = |words: Vec<Bytes>| -> Result<Reply, String> {
+        let writes = lookup(&words).is_ok_and(|spec| spec.writes);
+        let reply = commands(words)?;
+        was_denied |= is_denial(&reply);
+        if writes && is_denial(&reply) {
+            denied_write = Some(reply.clone());
+        }
+        Ok(reply)
+    };
     let reply = interpreter().and_then(|lua| evaluate(&lua, call, &budget, &mut observed));
     if let Some(message) = budget.stopped() {
         return Err(Reply::NotApplied(message.to_owned().into()));
     }
     let reply = reply.map_err(|error| Reply::error(convert::message(&error)))?;
     // As after any other command, this error means that nothing was written.
-    if was_denied && is_denial(&reply) { Err(reply) } else { Ok(reply) }
+    if was_denied && is_denial(&reply) {
+        return Err(reply);
+    }
+    // A script that ignores the error would commit half of its writes.
+    denied_write.map_or(Ok(reply), Err)
 }
 
 fn is_denial(reply: &Reply) -> bool {
