@@ -159,6 +159,16 @@ impl Candidate {
         })?;
         if number > start.lines + 1 {
             sink.recognized(&format!("a title above the header in line {number} (--skip-lines)"));
+            let options = sink.options;
+            if options.record
+                && options.selected().next().is_none()
+                && options.skip_lines.is_none()
+                && let Some(at) = columns.key.first()
+            {
+                let why = "makes this line the header, and those above it are left out: if it is a cell, \
+                           use --key-template '{}'";
+                sink.warn(("title", 0), number, fields.get(*at), why);
+            }
         } else if format == Format::Tsv && sink.options.header.is_none() {
             sink.recognized(&format!("a header in line {number} (--no-header)"));
         }
@@ -171,9 +181,13 @@ impl Candidate {
         if sink.options.header.is_none()
             && let Some(name) = fields.iter().find(|name| utf8(name).is_ok_and(is_number))
         {
-            let why =
-                "is taken for the name of a column: use --header, or --no-header if it is data";
-            sink.warn(("header", 0), number, name, why);
+            // Without a header, the first column would become the key.
+            let is_numbered = columns.key.is_empty() && sink.options.key_template.is_none();
+            let flags = if is_numbered { "--no-header --key-template '{}'" } else { "--no-header" };
+            let why = format!(
+                "is taken for the name of a column: use --header, or {flags} if it is data"
+            );
+            sink.warn(("header", 0), number, name, &why);
         }
         Ok(Layout { dialect, columns, header: fields })
     }

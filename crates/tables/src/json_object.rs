@@ -28,7 +28,7 @@ pub struct Objects<'a> {
     /// The position of [`HASH_FIELDS`] in `names`, before [`DEADLINE`] and the value. `None` if an option says what the
     /// value is.
     hash_at: Option<usize>,
-    /// Whether the first record had a key. Then a later one without a key is a mistake, and gets no number.
+    /// Whether the first record had a key. A later one that differs in this is a bad line.
     expects_keys: OnceCell<bool>,
 }
 
@@ -54,7 +54,7 @@ impl<'a> Objects<'a> {
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(format!("not a JSON object: {}", quoted(text)));
         }
-        if self.is_numbered(text) {
+        if self.is_numbered(text)? {
             return Ok((sink.row_number().into_bytes(), compact(utf8(text)?), ValueKind::String));
         }
         let exact = self.parse(number, text, false, sink);
@@ -68,14 +68,19 @@ impl<'a> Objects<'a> {
     }
 
     /// Whether the object is a record whose key is the number of its row.
-    fn is_numbered(&self, text: &[u8]) -> bool {
+    fn is_numbered(&self, text: &[u8]) -> Result<bool, String> {
         let is_open = self.options.key_template.is_none() && self.options.may_number_rows();
         if !is_open || self.expects_keys.get() == Some(&true) {
-            return false;
+            return Ok(false);
         }
-        let Ok(found) = self.find(text, true) else { return false };
+        let Ok(found) = self.find(text, true) else { return Ok(false) };
         let has_key = found.iter().any(Option::is_some);
-        !*self.expects_keys.get_or_init(|| has_key) && !has_key
+        if *self.expects_keys.get_or_init(|| has_key) != has_key {
+            let why = "it has a field \"key\", unlike the first record: use --key key, or \
+                       --key-template '{}' to number all rows";
+            return Err(why.to_owned());
+        }
+        Ok(!has_key)
     }
 
     /// The field of the object for each of `names`.

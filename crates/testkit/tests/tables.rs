@@ -121,7 +121,10 @@ async fn imports_of_numbered_rows_add_up_unless_one_is_resumed() {
     let resume = format!("--resume {}", first.json()["import_id"].as_str().unwrap());
     assert!(first.err.contains(&resume), "{first:?}");
     assert_eq!(import(&script, &format!("{line} {resume}"), file).json()["rows"], 3);
+    let other = import(&script, &format!("{line} {resume}"), b"region,amount\neu,5\neu,9\n");
+    assert!(other.code == 5 && other.err.contains("line 3 differs"), "{other:?}");
     assert_eq!(sum()["sum"], 5 * 13);
+    assert!(import(&script, &format!("{line} --resume 7"), file).err.contains("wrong id"));
 
     let keyed = import(&script, "t.csv --record --key region", file).json();
     assert!(keyed["rows_repeated"] == 1 && keyed["rows_repeated_exact"] == true, "{keyed}");

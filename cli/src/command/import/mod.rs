@@ -9,6 +9,7 @@ mod dry_run;
 mod line_writer;
 mod presplit;
 mod repeated;
+mod resume;
 mod source;
 
 pub use presplit::presplit;
@@ -91,16 +92,13 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         isotherm_tables::read(input, &options, send, source::note).map(|keys| (bad, keys))
     });
     let mut sample = Vec::new();
+    if let Some(id) = args.resume.and(import_id) {
+        read_ahead(&mut queue, &mut sample, resume::LINES).await;
+        resume::check(&client, id, &sample).await?;
+    }
     // A pipe can be read only once: the sample consists of its first rows.
     if let Some(pieces) = args.presplit.filter(|_| !args.file.is_file()) {
-        let mut bytes = 0;
-        while sample.len() < presplit::SAMPLE_ROWS
-            && bytes < SAMPLE_BYTES_MAX
-            && let Some(line) = queue.recv().await
-        {
-            bytes += line.bytes();
-            sample.push(line);
-        }
+        read_ahead(&mut queue, &mut sample, presplit::SAMPLE_ROWS).await;
         let keys = sample.iter().filter_map(|line| match line {
             Line::Row(_, key, ..) => Some(key.clone()),
             Line::Bad(..) => None,
@@ -120,6 +118,18 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
     match read {
         Ok((bad, keys)) => print(global, &written, keys).and_then(|()| bad.result()),
         Err(error) => stop_for(global, &error, written),
+    }
+}
+
+/// Moves lines to `sample`, until it has `count` of them or is too large.
+async fn read_ahead(queue: &mut row_queue::Receiver<Line>, sample: &mut Vec<Line>, count: usize) {
+    let mut bytes: usize = sample.iter().map(Line::bytes).sum();
+    while sample.len() < count
+        && bytes < SAMPLE_BYTES_MAX
+        && let Some(line) = queue.recv().await
+    {
+        bytes += line.bytes();
+        sample.push(line);
     }
 }
 

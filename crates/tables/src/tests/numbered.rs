@@ -94,3 +94,21 @@ fn second_line_of_names_or_units_gets_a_warning() {
         assert!(!warns(records(), file), "{file}");
     }
 }
+
+#[test]
+fn record_with_a_key_among_numbered_ones_is_bad() {
+    let json = Options { format_by_name: None, ..records() };
+    let (rows, _) = outcome_of(&json, "{}\n{\"key\":1}\n".as_bytes());
+    assert!(rows[1].starts_with("line 2: it has a field \"key\""), "{rows:?}");
+}
+
+#[test]
+fn warning_about_a_row_that_became_the_header_says_how_to_number_all() {
+    for (file, header, count) in
+        [("x,5\nx,6\n", Some(false), 2), ("word\nash\nkey\nelm\n", None, 3)]
+    {
+        assert!(outcome_of(&records(), file.as_bytes()).1.contains("--key-template"), "{file}");
+        let advised = Options { header, ..with_template("{}") };
+        assert_eq!(outcome_of(&advised, file.as_bytes()).0.len(), count, "{file}");
+    }
+}
