@@ -3,7 +3,7 @@
 use crate::common::eventually;
 use crate::common::operated::{PATIENCE, with_redis};
 use crate::common::operator::Operator;
-use futures::future::select_all;
+use futures::future::{join_all, select_all};
 use isotherm_net::Credentials;
 use isotherm_testkit::redis::{RedisClient, Reply, encode};
 use isotherm_testkit::{Member, ProcessCluster, isotherm_binary};
@@ -117,7 +117,7 @@ async fn script_overtakes_the_slow_ones_of_another_user() {
         for _ in 0..40 {
             clients.push(users.connect("shop").await);
         }
-        let request = encode(&[command, "for i = 1, 1e7 do end", keys, "cart:n"]);
+        let request = encode(&[command, "for i = 1, 6e6 do end", keys, "cart:n"]);
         let mut slow = Vec::new();
         for mut client in clients {
             client.write(&request).await.unwrap();
@@ -129,13 +129,13 @@ async fn script_overtakes_the_slow_ones_of_another_user() {
         late.write(&encode(&["EVAL", "return 1", "1", "cart:n"])).await.unwrap();
         root.run("GET cart:n").await;
         let reply = root.run(COUNT).await;
-        let waiting = slow.iter().filter(|script| !script.is_finished()).count();
+        slow.retain(|script| !script.is_finished());
+        let later: Vec<_> = join_all(slow).await.into_iter().map(Result::unwrap).collect();
+        // More than run at once, and not only those whose time was up.
+        let has_overtaken = later.len() > 10 && later.contains(&Reply::Null);
         assert!(
-            matches!(reply, Reply::Integer(_)) && waiting > 10,
-            "{command} {keys}: {reply:?}, {waiting}"
+            matches!(reply, Reply::Integer(_)) && has_overtaken,
+            "{command} {keys}: {reply:?}, {later:?}"
         );
-        for script in slow {
-            script.await.unwrap();
-        }
     }
 }
