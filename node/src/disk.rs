@@ -6,7 +6,7 @@
 //! |---|---|
 //! | above the reserve | everything |
 //! | below the reserve | deletes, and log entries from other leaders; the node transfers its leaderships |
-//! | below a quarter of the reserve | nothing: the replicas fall behind until garbage is collected or space is freed |
+//! | below a quarter of the reserve | sweeps and the ends of transactions: otherwise the replicas fall behind until garbage is collected or space is freed |
 
 use crate::metrics as names;
 use isotherm_rangestore::{DiskRoom, Store, disk_margin};
@@ -141,12 +141,16 @@ pub async fn watch(
     reserve: u64,
     stop: CancellationToken,
 ) {
-    let (margin, mut spare) = (disk_margin(reserve), None);
+    let (margin, mut spare) = (disk_margin(reserve), None::<u64>);
     loop {
         let available = store.available_disk_bytes();
         let changed = disk.measure(dir.path(), available, reserve);
-        let is_ample = available.saturating_sub(margin) >= reserve;
-        let wanted = if available < margin { Some(0) } else { is_ample.then_some(margin) };
+        // RocksDB recovers from a failed flush only with room for a memtable, which is not worth holding on an empty disk.
+        let size =
+            if available < COMPACTION_BYTES_MAX { reserve.min(RESERVE_MAX) / 8 } else { margin };
+        let size = size.max(spare.unwrap_or(0));
+        let is_ample = available.saturating_sub(size) >= reserve;
+        let wanted = if available < margin { Some(0) } else { is_ample.then_some(size) };
         if let Some(bytes) = wanted.filter(|_| wanted != spare) {
             spare = wanted;
             let dir = dir.clone();

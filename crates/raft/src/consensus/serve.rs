@@ -4,7 +4,7 @@ use super::instance::Instance;
 use super::state_machine::ReplicaStateMachine;
 use crate::network::{self, Method, VoteGate};
 use crate::sender::{FrameSink, FrameSource};
-use crate::types::{Snapshot, SnapshotResponse, Vote};
+use crate::types::{Entry, Snapshot, SnapshotResponse, Vote};
 use bytes::Bytes;
 use isotherm_types::ReplicaId;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ impl<S: ReplicaStateMachine> Instance<S> {
         method: Method,
         payload: Bytes,
         gate: VoteGate,
-        has_disk_space: bool,
+        has_disk_space: impl Fn(&[Entry]) -> bool + Send,
     ) -> Result<Bytes, String> {
         if matches!(method, Method::Vote) {
             self.vote_requests.fetch_add(1, Ordering::Relaxed);
@@ -28,12 +28,12 @@ impl<S: ReplicaStateMachine> Instance<S> {
     }
 
     /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it,
-    /// or entries arrive while `has_disk_space` is false. Calls `taken` after each response of openraft.
+    /// or entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
     pub async fn serve_stream(
         &self,
         source: FrameSource,
         sink: FrameSink,
-        has_disk_space: impl Fn() -> bool + Send + Sync + 'static,
+        has_disk_space: impl Fn(&[Entry]) -> bool + Send + Sync + 'static,
         taken: impl Fn(),
     ) {
         network::serve_stream(

@@ -6,6 +6,7 @@ use super::method::GroupMethod;
 use super::snapshot::collect;
 use super::state_machine::Instance;
 use crate::sender::{FrameHeader, FrameReceiver, FrameSink, FrameSource, SendError};
+use crate::types::Entry;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -64,7 +65,9 @@ impl<M: StateMachine> FrameReceiver for Group<M> {
                     Ok(Bytes::new())
                 }
                 GroupMethod::Raft(method) => {
-                    instance.serve_call(method, payload, gate, self.has_disk_space()).await
+                    instance
+                        .serve_call(method, payload, gate, |_: &[Entry]| self.has_disk_space())
+                        .await
                 }
             }
         })
@@ -80,7 +83,7 @@ impl<M: StateMachine> FrameReceiver for Group<M> {
         Box::pin(async move {
             if let Ok(instance) = self.checked_instance(&header) {
                 let group = self.clone();
-                let has_disk_space = move || group.has_disk_space();
+                let has_disk_space = move |_: &[Entry]| group.has_disk_space();
                 instance.serve_stream(source, sink, has_disk_space, || {}).await;
             }
         })

@@ -54,7 +54,7 @@ pub async fn serve_call<S>(
     method: Method,
     payload: Bytes,
     gate: VoteGate,
-    has_disk_space: bool,
+    has_disk_space: impl Fn(&[Entry]) -> bool + Send,
 ) -> Result<Bytes, String>
 where
     S: RaftStateMachine<TypeConfig>,
@@ -62,7 +62,7 @@ where
     match method {
         Method::AppendEntries => {
             let request = decode_append(&payload).map_err(|e| e.to_string())?;
-            if !has_disk_space && needs_disk_space(&request.entries) {
+            if needs_disk_space(&request.entries) && !has_disk_space(&request.entries) {
                 return Err(DISK_FULL.into());
             }
             long_lease.renew(&request.vote);
@@ -122,13 +122,13 @@ fn needs_disk_space(entries: &[Entry]) -> bool {
 }
 
 /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it, or
-/// entries arrive while `has_disk_space` is false. Calls `taken` after each response of openraft.
+/// entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
 pub async fn serve_stream<S>(
     raft: &Raft<S>,
     long_lease: Arc<LongLease>,
     source: FrameSource,
     mut sink: FrameSink,
-    has_disk_space: impl Fn() -> bool + Send + Sync + 'static,
+    has_disk_space: impl Fn(&[Entry]) -> bool + Send + Sync + 'static,
     taken: impl Fn(),
 ) where
     S: RaftStateMachine<TypeConfig>,
@@ -143,7 +143,9 @@ pub async fn serve_stream<S>(
                 }
             };
             match decode_append(&frame) {
-                Ok(request) if needs_disk_space(&request.entries) && !has_disk_space() => {
+                Ok(request)
+                    if needs_disk_space(&request.entries) && !has_disk_space(&request.entries) =>
+                {
                     tracing::debug!("{DISK_FULL}");
                     None
                 }

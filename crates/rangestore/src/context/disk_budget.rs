@@ -78,7 +78,11 @@ struct Account {
 
 impl Account {
     fn for_compactions(&self) -> u64 {
-        self.compacting.max(self.reserved[Purpose::Compaction as usize])
+        // RocksDB runs one at a time, and the size of the collector's is known better.
+        match self.reserved[Purpose::Compaction as usize] {
+            0 => self.compacting,
+            reserved => reserved,
+        }
     }
 }
 
@@ -86,8 +90,6 @@ impl Account {
 pub struct DiskBudget {
     dir: PathBuf,
     data: DataEngine,
-    /// Size of the memtables without rows.
-    empty_bytes: u64,
     /// 0: nothing is checked.
     reserve: u64,
     account: Mutex<Account>,
@@ -99,11 +101,10 @@ pub struct DiskBudget {
 }
 
 impl DiskBudget {
-    /// The budget of the disk that has `dir` and `data`, which was just opened.
+    /// The budget of the disk that has `dir` and `data`.
     pub fn new(dir: PathBuf, data: DataEngine, tuning: &StoreTuning) -> Self {
         Self {
             dir,
-            empty_bytes: data.unflushed_bytes(),
             data,
             reserve: tuning.disk_reserve_bytes.min(UNLIMITED),
             account: Mutex::new(Account {
@@ -141,8 +142,7 @@ impl DiskBudget {
 
     fn read_disk(&self, expected: u64) -> u64 {
         // In the order in which rows move, so that none is missed.
-        let unflushed = self.data.buffered_bytes()
-            + self.data.unflushed_bytes().saturating_sub(self.empty_bytes);
+        let unflushed = self.data.pending_bytes();
         let is_flushing = self.data.is_flushing();
         // The disk watch of the node reports the error.
         let free = free_space(&self.dir).map_or(UNLIMITED, |space| space.free_bytes.min(UNLIMITED));
@@ -179,8 +179,8 @@ impl DiskBudget {
         floor: Floor,
         purpose: Purpose,
     ) -> Result<Reservation<'_>, Shortage> {
-        let fits = |account: &Account| {
-            let mut taken = account.spent + account.reserved[Purpose::Write as usize];
+        let fits = |account: &Account, spent: u64| {
+            let mut taken = spent + account.reserved[Purpose::Write as usize];
             if purpose == Purpose::Proposal || floor == Floor::Ample {
                 taken += account.reserved[Purpose::Proposal as usize];
             }
@@ -193,15 +193,22 @@ impl DiskBudget {
         };
         let mut account = self.account.lock();
         let is_old = account.measured_at.is_none_or(|at| at.elapsed() >= MEASUREMENT_AGE_MAX);
-        if is_old || (account.spent > 0 && !fits(&account)) {
+        if is_old || (!fits(&account, account.spent) && fits(&account, 0)) {
             self.measure(&mut account);
         }
-        if !fits(&account) {
+        if !fits(&account, account.spent) {
             let room = account.settled.saturating_sub(self.bytes_of(floor));
-            return Err(if bytes <= room { Shortage::Passing } else { Shortage::Lasting(room) });
+            // The garbage of a running write is not noted yet.
+            let is_early =
+                purpose == Purpose::Proposal && account.reserved[Purpose::Write as usize] > 0;
+            return Err(if bytes <= room || is_early {
+                Shortage::Passing
+            } else {
+                Shortage::Lasting(room)
+            });
         }
         account.reserved[purpose as usize] += bytes;
-        Ok(Reservation { budget: self, bytes, purpose })
+        Ok(Reservation { budget: self, bytes, purpose, garbage: 0 })
     }
 
     /// Keeps `bytes` available for a compaction that RocksDB has started; 0: there is none.
@@ -221,12 +228,7 @@ impl DiskBudget {
         self.starved.load(Ordering::Relaxed) > 0
     }
 
-    /// Notes that a collection can free about `bytes` more.
-    pub fn note_garbage(&self, bytes: u64) {
-        self.uncollected.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    /// The garbage that was noted, and that no collection has looked at.
+    /// The [`Reservation::garbage`] that no collection has looked at.
     pub fn uncollected(&self) -> u64 {
         self.uncollected.load(Ordering::Relaxed)
     }
@@ -263,11 +265,14 @@ pub struct Reservation<'a> {
     budget: &'a DiskBudget,
     bytes: u64,
     purpose: Purpose,
+    /// Bytes that a collection can free after the write.
+    pub garbage: u64,
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         let mut account = self.budget.account.lock();
+        self.budget.uncollected.fetch_add(self.garbage, Ordering::Relaxed);
         account.reserved[self.purpose as usize] -= self.bytes;
         match self.purpose {
             Purpose::Proposal => {}

@@ -4,8 +4,10 @@
 //! waits there fits at the latest when the safe point has passed it, because it then writes no history.
 
 use super::Replica;
+use super::state_machine::decode;
 use super::write_cost::Footprint;
 use crate::context::{DiskRoom, Floor, Purpose, RangeError, Reservation, Shortage};
+use isotherm_raft::types::{Entry, EntryPayload};
 use isotherm_rangestate::command::{TooLarge, WriteRequest};
 use isotherm_rangestate::state::Work;
 use isotherm_rangestate::txn::TxnStep;
@@ -27,7 +29,36 @@ fn ends_transaction(request: &WriteRequest) -> bool {
     )
 }
 
+/// Whether `entry` only deletes expired rows, ends transactions, or changes no rows.
+fn only_cleans_up(entry: &Entry) -> bool {
+    let cleans_up = |request: &WriteRequest| {
+        ends_transaction(request) || matches!(request.as_step(), Some(TxnStep::Sweep { .. }))
+    };
+    decode(entry).is_ok_and(|work| !work.ends_batch() && work.writes().all(cleans_up))
+}
+
 impl Replica {
+    /// Whether a small entry would be applied at once.
+    fn has_margin(&self) -> bool {
+        !self.ctx.disk.is_starved() && self.ctx.disk.above(Floor::Margin) > 0
+    }
+
+    /// Whether this follower appends `entries`. A full disk still takes those that clean up, and the last ones that a new
+    /// leader has inherited: it serves no reads until they are committed.
+    pub(super) fn has_space_for(&self, entries: &[Entry]) -> bool {
+        if self.ctx.disk_room() != DiskRoom::None {
+            return true;
+        }
+        let is_inherited = entries.len() <= self.ctx.tuning.entries_in_flight + 1
+            && entries.last().is_some_and(|last| matches!(last.payload, EntryPayload::Blank));
+        self.has_margin() && (is_inherited || entries.iter().all(only_cleans_up))
+    }
+
+    /// Whether a snapshot is being staged or installed.
+    pub(crate) fn is_receiving_snapshot(&self) -> bool {
+        self.receiving.try_write().is_err()
+    }
+
     /// The room of the followers that this replica needs for a quorum.
     pub(crate) fn quorum_room(&self) -> DiskRoom {
         self.ctx.peer_rooms.of_quorum(&self.descriptor.load())
@@ -47,10 +78,10 @@ impl Replica {
         self: &Arc<Self>,
         requests: &[WriteRequest],
     ) -> Result<Option<Reservation<'_>>, RangeError> {
-        if requests.iter().all(ends_transaction) {
+        let room = self.ctx.disk_room().max(self.quorum_room());
+        if requests.iter().all(ends_transaction) && (room != DiskRoom::None || self.has_margin()) {
             return Ok(None);
         }
-        let room = self.ctx.disk_room().max(self.quorum_room());
         if room == DiskRoom::Enough
             && let Some(reserved) = self.reserve_bound(requests.iter(), Purpose::Proposal)
         {
@@ -87,7 +118,7 @@ impl Replica {
     ) -> Option<Reservation<'_>> {
         let (disk, quorum) = (&self.ctx.disk, self.quorum_room());
         let is_short = quorum.max(self.ctx.disk_room()) != DiskRoom::Enough;
-        if quorum == DiskRoom::None || (writes_history && is_short) {
+        if writes_history && is_short {
             return None;
         }
         let request = WriteRequest::step(sweep.clone());
@@ -144,8 +175,8 @@ impl Replica {
             let cost = self.cost(writes.clone(), entry.ts).await;
             loop {
                 match disk.reserve(cost.bytes, Floor::Margin, Purpose::Write) {
-                    Ok(reserved) => {
-                        disk.note_garbage(cost.replaced);
+                    Ok(mut reserved) => {
+                        reserved.garbage = cost.replaced;
                         return Ok(Some(reserved));
                     }
                     Err(_) if is_replay => {

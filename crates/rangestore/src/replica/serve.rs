@@ -4,6 +4,7 @@ use super::{Instance, Replica, snapshot};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use isotherm_raft::network::Method;
+use isotherm_raft::types::Entry;
 use isotherm_raft::{FrameHeader, FrameSink, FrameSource, SendError};
 use isotherm_types::NodeId;
 use std::sync::Arc;
@@ -26,20 +27,20 @@ impl Replica {
         self.instance().ok_or_else(|| format!("{} is starting", header.range))
     }
 
-    /// Serves one request of consensus. Entries are refused unless `has_disk_space`.
+    /// Serves one request of consensus.
     pub(crate) async fn serve_call(
         self: &Arc<Self>,
         instance: &Instance,
         from: NodeId,
         method: Method,
         payload: Bytes,
-        has_disk_space: bool,
     ) -> Result<Bytes, String> {
         if method == Method::TransferLeader && !self.may_lead() {
             return Err("this replica is damaged or lost log entries: it cannot lead".into());
         }
         self.wake_for_request(from, method)?;
         let gate = instance.vote_gate(self.is_voting_disabled());
+        let has_disk_space = |entries: &[Entry]| self.has_space_for(entries);
         let response = instance.serve_call(method, payload, gate, has_disk_space).await;
         self.appended();
         response
@@ -47,13 +48,14 @@ impl Replica {
 
     /// Serves a replication stream until it ends, or until entries arrive without disk space for them.
     pub(crate) async fn serve_stream(
-        &self,
+        self: &Arc<Self>,
         instance: &Instance,
         source: FrameSource,
         sink: FrameSink,
-        has_disk_space: impl Fn() -> bool + Send + Sync + 'static,
     ) {
         let appended = || self.appended();
+        let follower = Arc::clone(self);
+        let has_disk_space = move |entries: &[Entry]| follower.has_space_for(entries);
         instance.serve_stream(source, sink, has_disk_space, appended).await;
     }
 

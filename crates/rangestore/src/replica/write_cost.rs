@@ -32,7 +32,7 @@ pub struct Footprint {
     own_bytes: u64,
     /// For each key, whether the new value contains the old one.
     keys: BTreeMap<Key, bool>,
-    /// Apply refuses the request if it replaces more.
+    /// Apply replaces no more than so many bytes.
     replaced_max: u64,
 }
 
@@ -80,7 +80,12 @@ fn own_bytes(request: &WriteRequest) -> u64 {
 }
 
 fn replaced_max(request: &WriteRequest) -> u64 {
-    if request.as_step().is_some() { u64::MAX } else { REPLACED_BYTES_MAX }
+    match request.as_step() {
+        None => REPLACED_BYTES_MAX,
+        // Apply checks the limit only after every 16 keys.
+        Some(TxnStep::Sweep { .. }) => REPLACED_BYTES_MAX + 16 * VALUE_BYTES_MAX as u64,
+        Some(_) => u64::MAX,
+    }
 }
 
 impl Replica {

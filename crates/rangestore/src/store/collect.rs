@@ -109,7 +109,7 @@ fn size(data: &DataEngine, family: Family, span: &KeyRange) -> u64 {
     }
 }
 
-/// Compacts `span` if the disk has space for that, and returns whether it did. Blocking.
+/// Compacts `span` as far as the disk has space for that, and returns whether that was all. Blocking.
 fn compact(
     ctx: &StoreContext,
     sizer: &mut CompactionSizer,
@@ -124,12 +124,14 @@ fn compact(
     }
     // The log goes on meanwhile.
     let bytes_max = ctx.disk.above(Floor::Margin).max(room / 4 * 3);
-    let Some(compaction) = sizer.fit(span, bytes_max)? else { return Ok(false) };
-    let reserved = ctx.disk.reserve(compaction.bytes(), Floor::Collection, Purpose::Compaction);
-    if reserved.is_ok() {
-        ctx.data.collect(compaction);
+    let (compactions, mut is_complete) = sizer.fit(span, bytes_max)?;
+    for compaction in compactions {
+        match ctx.disk.reserve(compaction.bytes(), Floor::Collection, Purpose::Compaction) {
+            Ok(_reserved) => ctx.data.collect(compaction),
+            Err(_) => is_complete = false,
+        }
     }
-    Ok(reserved.is_ok())
+    Ok(is_complete)
 }
 
 /// Neighbours that are compacted together.

@@ -3,7 +3,7 @@
 //! RocksDB would write until the disk is full, and the log could fail in that moment. While it is paused, only the
 //! collector compacts.
 
-use crate::context::{Floor, StoreContext};
+use crate::context::{DiskRoom, Floor, StoreContext};
 use isotherm_storage::{COMPACTION_BYTES_MAX, StorageError};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,5 +25,7 @@ fn adjust(ctx: &StoreContext) -> Result<(), StorageError> {
     let needed = if room < COMPACTION_BYTES_MAX { ctx.data.compaction_bytes_max()? } else { 0 };
     // With half as much again, because the writes of this time make the next compaction larger.
     ctx.disk.set_compacting(if ctx.data.is_compacting() { needed + needed / 2 } else { 0 });
-    ctx.data.set_compacts(needed <= room)
+    // Below the reserve they would keep deletes waiting. Above it, a pause would let level 0 grow beyond all room.
+    let factor = if ctx.disk_room() == DiskRoom::Enough { 1 } else { 2 };
+    ctx.data.set_compacts(needed * factor <= room)
 }

@@ -4,9 +4,10 @@
 use crate::context::{DiskRoom, RangeError, StoreTuning};
 use crate::testing::{Cluster, attempt, prepare, put};
 use isotherm_rangestate::command::WriteRequest;
+use isotherm_rangestate::ops::{Op, PutExpiring};
 use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, KeyRange, RangeId};
+use isotherm_types::{ClusterVersion, Expiry, KeyRange, RangeId, Timestamp};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -69,7 +70,8 @@ async fn transaction_is_refused_by_the_values_that_it_replaces_but_can_always_en
     store.ctx.disk.pretend(RESERVE + RESERVE / 4);
     assert_eq!(write(prepare(1, put("large", "1"))).await, Err(RangeError::DiskFull));
     write(prepare(2, put("small", "1"))).await.unwrap();
-    store.set_disk_room(DiskRoom::None);
+    cluster.assert_replicas_agree("large").await;
+    cluster.stores().for_each(|(_, store)| store.set_disk_room(DiskRoom::None));
     let (keys, results) = (vec!["small".into()], Vec::new());
     let abort = TxnStep::Resolve { attempt: attempt(2).id, commit: None, keys, results };
     write(WriteRequest::step(abort)).await.unwrap();
@@ -134,5 +136,21 @@ async fn new_leader_serves_reads_although_all_disks_are_full() {
     cluster.stores().for_each(|(_, store)| store.set_disk_room(DiskRoom::None));
     cluster.lead(R, 2).await;
     assert!(cluster.read("large", None).await.is_some());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rows_that_expired_below_the_safe_point_are_swept_although_all_disks_are_full() {
+    let (cluster, hour_ms) = (start().await, 3_600_000);
+    let row = PutExpiring { key: "a".into(), value: "1".into(), expiry: Expiry::AfterMs(hour_ms) };
+    cluster.write_as(cluster.write_id(), vec![Op::PutExpiring(row)]).await;
+    cluster.assert_replicas_agree("a").await;
+    let reports = [1, 2, 3].map(|node| report_shortage(&cluster, node, DiskRoom::None));
+    let leader = || cluster.store(1).replica(R).unwrap();
+    cluster.wait_for("the leader knows", || leader().quorum_room() == DiskRoom::None).await;
+    cluster.oracle.skip_ms(2 * hour_ms);
+    cluster.raise_safe_point(cluster.store(1).ctx.oracle.timestamp().await.unwrap()).await;
+    cluster.wait_for("it is swept", || leader().deadlines().earliest() == Timestamp::MAX).await;
+    reports.iter().for_each(JoinHandle::abort);
     cluster.stop().await;
 }

@@ -126,11 +126,6 @@ impl Store {
         Ok(())
     }
 
-    /// Whether entries of leaders on other nodes are accepted.
-    fn accepts_entries(&self) -> bool {
-        self.ctx.disk_room() != DiskRoom::None
-    }
-
     /// The replica that a frame of openraft is addressed to, and its instance.
     fn addressee(&self, header: &FrameHeader) -> Result<(Arc<Replica>, Arc<Instance>), String> {
         let Some(replica) = self.replica(header.range) else {
@@ -154,8 +149,7 @@ impl FrameReceiver for Store {
             }
             let method = Method::try_from(header.method)?;
             let (replica, instance) = self.addressee(&header)?;
-            let accepts_entries = self.accepts_entries();
-            replica.serve_call(&instance, from, method, payload, accepts_entries).await
+            replica.serve_call(&instance, from, method, payload).await
         })
     }
 
@@ -168,8 +162,7 @@ impl FrameReceiver for Store {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if let Ok((replica, instance)) = self.addressee(&header) {
-                let accepts_entries = move || self.accepts_entries();
-                replica.serve_stream(&instance, source, sink, accepts_entries).await;
+                replica.serve_stream(&instance, source, sink).await;
             }
         })
     }

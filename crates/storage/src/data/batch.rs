@@ -118,6 +118,11 @@ impl DataBatch {
         self.bytes
     }
 
+    /// Number of rows that it sets or removes.
+    pub(super) fn rows(&self) -> usize {
+        self.ops.len() + self.locks.len()
+    }
+
     /// The encoded keys of its user rows, and their sizes in bytes.
     pub(super) fn user_rows(&self) -> impl Iterator<Item = (&[u8], u64)> {
         self.ops.iter().filter_map(|op| match op {
@@ -135,7 +140,7 @@ impl DataBatch {
 
     pub(super) fn into_rocksdb(self, db: &Database) -> rocksdb::WriteBatch {
         // Batches are large, and would be copied again and again while they grow.
-        let bytes = self.bytes + (self.ops.len() + self.locks.len()) * ROW_HEAD_BYTES;
+        let bytes = self.bytes + self.rows() * ROW_HEAD_BYTES;
         let mut batch = rocksdb::WriteBatch::with_capacity_bytes(bytes);
         for op in self.ops {
             match op {

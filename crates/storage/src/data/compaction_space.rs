@@ -48,30 +48,38 @@ struct TableFile {
     bytes: u64,
 }
 
-/// Widens `keys` until it cuts no file, and keeps only the `files` inside. They are sorted by their first keys.
-fn widen(mut keys: Interval, files: &mut Vec<TableFile>) -> Interval {
-    let mut runs: Vec<Interval> = Vec::new();
-    for file in files.iter() {
+/// Files that overlap each other, and no others.
+struct Run {
+    keys: Interval,
+    files: Vec<TableFile>,
+}
+
+/// The runs that overlap `keys`. `files` are sorted by their first keys.
+fn runs(files: Vec<TableFile>, keys: &Interval) -> Vec<Run> {
+    let mut runs: Vec<Run> = Vec::new();
+    for file in files {
         match runs.last_mut() {
-            Some(run) if run.overlaps(&file.keys) => run.include(&file.keys),
-            _ => runs.push(file.keys.clone()),
+            Some(run) if run.keys.overlaps(&file.keys) => {
+                run.keys.include(&file.keys);
+                run.files.push(file);
+            }
+            _ => runs.push(Run { keys: file.keys.clone(), files: vec![file] }),
         }
     }
-    runs.retain(|run| run.overlaps(&keys));
-    runs.iter().for_each(|run| keys.include(run));
-    files.retain(|file| file.keys.overlaps(&keys));
-    keys
+    runs.retain(|run| run.keys.overlaps(keys));
+    runs
 }
 
 /// The most that one step of a compaction of `keys` reads. RocksDB exceeds `limit` only for level 0, and for a single file
-/// with those below it. `files` are sorted by their first keys.
-fn step_bytes(files: &[TableFile], keys: &Interval, limit: u64) -> u64 {
+/// with those below it. Level 0 is merged into `base_level`. `files` are sorted by their first keys.
+fn step_bytes(files: &[TableFile], keys: &Interval, base_level: i32, limit: u64) -> u64 {
     let sum = |files: &[&TableFile]| files.iter().map(|file| file.bytes).sum::<u64>();
     let mut levels: BTreeMap<i32, Vec<&TableFile>> = BTreeMap::new();
     files.iter().for_each(|file| levels.entry(file.level).or_default().push(file));
     let mut largest = limit.min(files.iter().map(|file| file.bytes).sum());
     for (level, upper) in &levels {
-        let lower = levels.range(level + 1..).next().map_or(&[][..], |(_, files)| &files[..]);
+        let next = if *level == 0 { base_level.max(1) } else { level + 1 };
+        let lower = levels.get(&next).map_or(&[][..], |files| &files[..]);
         let below = |keys: &Interval| {
             let from = lower.partition_point(|file| file.keys.last < keys.first);
             sum(&lower[from..lower.partition_point(|file| file.keys.first <= keys.last)])
@@ -117,30 +125,41 @@ impl CompactionSizer {
         Self { engine: engine.clone(), family, too_large: None }
     }
 
-    /// A compaction that covers `span` and needs at most `bytes_max`, if there is one. Flush first: it considers only
-    /// files. Blocking.
-    pub fn fit(&mut self, span: &KeyRange, bytes_max: u64) -> Result<Option<SizedCompaction>> {
+    /// The compactions for `span` that need at most `bytes_max` each, and whether they leave no garbage in it. Flush
+    /// first: it considers only files. Blocking.
+    pub fn fit(&mut self, span: &KeyRange, bytes_max: u64) -> Result<(Vec<SizedCompaction>, bool)> {
         let (family, keys) = (self.family, Interval::of(span));
-        let mut files = self.engine.table_files(family.column())?;
-        let wide = widen(keys.clone(), &mut files);
-        let bytes = step_bytes(&files, &keys, self.engine.file_bytes * STEP_FILES);
+        let files = self.engine.table_files(family.column())?;
+        let bytes = self.engine.step_bytes(family.column(), &files, &keys)?;
         if bytes <= bytes_max {
-            return Ok(Some(SizedCompaction { family, keys, bytes }));
+            return Ok((vec![SizedCompaction { family, keys, bytes }], true));
         }
-        if self.too_large.as_ref() == Some(&wide) {
-            return Ok(None);
+        // A hidden row is dropped only together with what hides it, so the second bound holds only for whole runs.
+        let (mut fitting, mut is_complete) = (Vec::new(), true);
+        for Run { keys, files } in runs(files, &keys) {
+            if self.too_large.as_ref() == Some(&keys) {
+                is_complete = false;
+                continue;
+            }
+            let read = self.engine.step_bytes(family.column(), &files, &keys)?;
+            let sequence = self.engine.db.latest_sequence_number();
+            let (surviving, has_garbage) = self.survey(&keys, &files, bytes_max)?;
+            // RocksDB keeps hidden rows for a snapshot from before they were hidden. 0: there is none.
+            let oldest = self.engine.db.property_int_value("rocksdb.oldest-snapshot-sequence")?;
+            let is_pinned = family == Family::Live && (1..sequence).contains(&oldest.unwrap_or(0));
+            let bytes = if is_pinned || surviving > bytes_max { read } else { read.min(surviving) };
+            if bytes > bytes_max {
+                (self.too_large, is_complete) = (Some(keys), false);
+            } else if has_garbage || files.len() > 1 || surviving < read / 2 {
+                fitting.push(SizedCompaction { family, keys, bytes });
+            }
         }
-        // A hidden row is dropped only together with what hides it, so this bound holds only for the wider keys.
-        let bytes = self.surviving_bytes(&wide, &files, bytes_max)?;
-        if bytes <= bytes_max {
-            return Ok(Some(SizedCompaction { family, keys: wide, bytes }));
-        }
-        self.too_large = Some(wide);
-        Ok(None)
+        Ok((fitting, is_complete))
     }
 
-    /// What a compaction of all `files` writes, before compression. Stops counting above `bytes_max`.
-    fn surviving_bytes(&self, keys: &Interval, files: &[TableFile], bytes_max: u64) -> Result<u64> {
+    /// What a compaction of all `files` writes before compression, and whether its filter drops a row. Stops counting
+    /// above `bytes_max`, except in a single file.
+    fn survey(&self, keys: &Interval, files: &[TableFile], bytes_max: u64) -> Result<(u64, bool)> {
         let (engine, safe_point) = (&self.engine, self.engine.safe_point());
         let mut options = ReadOptions::default();
         options.fill_cache(false);
@@ -149,7 +168,7 @@ impl CompactionSizer {
         rows.seek(&keys.first);
         let (mut kept, mut markers) = (0, 0);
         while let Some((key, value)) = rows.item()
-            && kept <= bytes_max
+            && (kept <= bytes_max || files.len() == 1)
         {
             let key_bytes = key.len() as u64 + ROW_OVERHEAD_BYTES;
             match self.family.is_garbage(value, safe_point) {
@@ -162,7 +181,7 @@ impl CompactionSizer {
         // Above the last level with files, a dropped row leaves a deletion marker.
         let last = files.iter().map(|file| file.level).max().unwrap_or(0);
         let upper = files.iter().filter(|file| file.level < last).map(|file| file.bytes);
-        Ok(kept + markers.min(upper.sum()))
+        Ok((kept + markers.min(upper.sum()), markers > 0))
     }
 }
 
@@ -189,9 +208,14 @@ impl DataEngine {
 
     /// The most space that one of RocksDB's own compactions of rows can need now. Lists all files.
     pub fn compaction_bytes_max(&self) -> Result<u64> {
-        let (all, limit) = (Interval::of(&KeyRange::all()), self.file_bytes * STEP_FILES);
-        let live = step_bytes(&self.table_files(LIVE)?, &all, limit);
-        Ok(live.max(step_bytes(&self.table_files(HISTORY)?, &all, limit)))
+        let all = Interval::of(&KeyRange::all());
+        let live = self.step_bytes(LIVE, &self.table_files(LIVE)?, &all)?;
+        Ok(live.max(self.step_bytes(HISTORY, &self.table_files(HISTORY)?, &all)?))
+    }
+
+    fn step_bytes(&self, family: &str, files: &[TableFile], keys: &Interval) -> Result<u64> {
+        let base = self.db.property_int_value_cf(self.cf(family), properties::BASE_LEVEL)?;
+        Ok(step_bytes(files, keys, base.unwrap_or(1) as i32, self.file_bytes * STEP_FILES))
     }
 
     /// Sets whether RocksDB starts compactions of rows by itself. Running ones go on. Blocking.
@@ -227,12 +251,14 @@ mod tests {
         let files =
             [(6, 0, 9, 100), (0, 1, 2, 1), (5, 2, 12, 10), (6, 10, 19, 200), (0, 30, 31, 500)];
         let file = |(level, a, b, bytes)| TableFile { level, keys: keys(a, b), bytes };
-        let mut files = Vec::from(files.map(file));
-        assert_eq!(step_bytes(&files, &keys(15, 16), 0), 200);
-        assert_eq!(step_bytes(&files, &keys(5, 6), 0), 310);
-        assert_eq!(step_bytes(&files, &keys(1, 1), 0), 511);
-        assert_eq!(widen(keys(15, 16), &mut files), keys(0, 19));
-        assert_eq!(step_bytes(&files, &keys(15, 16), 1000), 311);
+        let files = Vec::from(files.map(file));
+        assert_eq!(step_bytes(&files, &keys(15, 16), 5, 0), 200);
+        assert_eq!(step_bytes(&files, &keys(5, 6), 5, 0), 310);
+        assert_eq!(step_bytes(&files, &keys(1, 1), 5, 0), 511);
+        assert_eq!(step_bytes(&files, &keys(1, 1), 4, 0), 501, "the base level is empty");
+        let run = runs(files, &keys(15, 16)).remove(0);
+        assert_eq!(run.keys, keys(0, 19));
+        assert_eq!(step_bytes(&run.files, &run.keys, 5, 1000), 311);
     }
 
     #[test]
@@ -249,10 +275,13 @@ mod tests {
             engine.flush().unwrap();
         };
         let (all, room) = (KeyRange::all(), 150_000);
-        let fit = |family| CompactionSizer::new(&engine, family).fit(&all, room).unwrap();
+        let fit = |family| CompactionSizer::new(&engine, family).fit(&all, room).unwrap().0.pop();
         write(0..100, Some(vec![1; 10_000].into()), 1);
         assert!(fit(Family::Live).is_none());
+        let snapshot = engine.snapshot();
         write(0..90, None, 2);
+        assert!(fit(Family::Live).is_none(), "the snapshot keeps the values");
+        drop(snapshot);
         engine.collect(fit(Family::Live).unwrap());
         assert!(engine.live_size(&all) < room);
         assert!(fit(Family::History).is_none(), "reads still need it");

@@ -78,6 +78,9 @@ pub struct DataEngine {
     row_memory: Arc<RowMemoryTotal>,
     /// The changes that wait in row buffers.
     pub(super) buffered: Arc<RowMemoryTotal>,
+    /// Bytes of all rows that were written, and of those among them that [`Self::flush`] has covered.
+    written: Arc<AtomicU64>,
+    flushed: Arc<AtomicU64>,
     pub(super) file_bytes: u64,
     pub(super) compacts: Arc<AtomicBool>,
 }
@@ -185,6 +188,8 @@ impl DataEngine {
             safe_point,
             unflushed: Arc::default(),
             row_memory,
+            written: Arc::default(),
+            flushed: Arc::default(),
             buffered: RowMemoryTotal::new(usize::MAX),
             file_bytes: options.file_bytes,
             compacts: Arc::new(AtomicBool::new(options.compacts)),
@@ -211,7 +216,9 @@ impl DataEngine {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         self.unflushed.note(batch.user_rows());
+        let bytes = batch.size_bytes() as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
         let written = self.db.write_opt(batch.into_rocksdb(&self.db), &options);
+        self.written.fetch_add(bytes, Ordering::SeqCst);
         written.map_err(|source| StorageError::EngineStopped { source })
     }
 
@@ -229,10 +236,12 @@ impl DataEngine {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         let started = Instant::now();
+        let written = self.written.load(Ordering::SeqCst);
         self.unflushed.begin_flush();
         let flushed = self.db.flush_cfs_opt(&families.iter().collect::<Vec<_>>(), &options);
         flushed.map_err(|source| StorageError::EngineStopped { source })?;
         self.unflushed.end_flush();
+        self.flushed.fetch_max(written, Ordering::SeqCst);
         metrics::counter!(names::DATA_FLUSHES).increment(1);
         metrics::histogram!(names::DATA_FLUSH_SECONDS).record(started.elapsed().as_secs_f64());
         Ok(())
@@ -247,9 +256,12 @@ impl DataEngine {
         ALL.into_iter().map(size).sum()
     }
 
-    /// Size of the changes that wait in row buffers, in bytes.
-    pub fn buffered_bytes(&self) -> u64 {
-        self.buffered.used() as u64
+    /// The disk space that the rows in row buffers and memtables will take, in bytes.
+    pub fn pending_bytes(&self) -> u64 {
+        let (buffered, flushed) =
+            (self.buffered.used() as u64, self.flushed.load(Ordering::SeqCst));
+        // The counters miss RocksDB's own flushes, and memtables grow by large blocks.
+        buffered + (self.written.load(Ordering::SeqCst) - flushed).min(self.unflushed_bytes())
     }
 
     /// Whether a flush is running. Never true in a simulation, because it depends on RocksDB's threads.

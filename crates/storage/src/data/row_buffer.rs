@@ -26,7 +26,7 @@ pub struct RowBuffer {
     broken: Option<String>,
     /// Whether there were changes since [`RowBuffer::write_and_trim`] was last called.
     is_busy: bool,
-    /// Its part of [`DataEngine::buffered_bytes`].
+    /// Its part of [`DataEngine::pending_bytes`].
     buffered: RowMemory,
 }
 

@@ -16,10 +16,15 @@ const CHUNK_BYTES: usize = 1 << 20;
 const FREE_FACTOR: u64 = 16;
 const FILES: u64 = 2;
 
+/// The free space of the disk of `dir`.
+pub(super) fn free_bytes(dir: &Path) -> Result<u64> {
+    let disk = rustix::fs::statvfs(dir).map_err(std::io::Error::from)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 /// Fills [`FILES`] files of `bytes` each in `dir`, the directory of `db`, which is not in use yet.
 pub(super) fn prepare(db: &DB, dir: &Path, bytes: usize) -> Result<()> {
-    let disk = rustix::fs::statvfs(dir).map_err(std::io::Error::from)?;
-    let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let free_bytes = free_bytes(dir)?;
     if free_bytes < bytes as u64 * FILES * FREE_FACTOR {
         tracing::info!(
             free_bytes,

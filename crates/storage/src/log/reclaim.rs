@@ -2,8 +2,8 @@
 //!
 //! Opening copies the write-ahead files into a table, and deletes unused files only afterwards.
 
-use super::groups;
-use crate::{Result, StorageError, free_space};
+use super::{files, groups};
+use crate::{Result, StorageError};
 use rocksdb::{DB, Options, properties};
 use std::fs::{self, File};
 use std::path::Path;
@@ -15,7 +15,7 @@ const ALLOCATION_BYTES: usize = 512 << 10;
 
 /// If the disk of the log in `dir` is tight, frees what the log does not need, and changes `options` to take little.
 pub(super) fn make_room(dir: &Path, options: &mut Options) {
-    if !free_space(dir).is_ok_and(|space| space.free_bytes < AMPLE_BYTES) {
+    if !files::free_bytes(dir).is_ok_and(|free| free < AMPLE_BYTES) {
         return;
     }
     options.set_manifest_preallocation_size(ALLOCATION_BYTES);

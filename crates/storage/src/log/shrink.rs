@@ -4,8 +4,8 @@
 //! compacts that.
 
 use super::engine::{LogEngine, LogOp};
-use super::keys;
-use crate::{Result, StorageError, free_space};
+use super::{files, keys};
+use crate::{Result, StorageError};
 use parking_lot::Mutex;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Range, properties};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -71,7 +71,7 @@ impl Shrinker {
         // What is still needed gets rewritten.
         if bytes.saturating_sub(needed) >= bytes_min.max(needed) {
             let memtables = stored_bytes(db).saturating_sub(bytes);
-            if free_space(db.path())?.free_bytes < 2 * (needed + memtables) {
+            if files::free_bytes(db.path())? < 2 * (needed + memtables) {
                 // The next call tries again. Other writers keep half of the space.
                 self.note_removal();
                 return Ok(());

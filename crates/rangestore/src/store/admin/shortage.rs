@@ -49,11 +49,14 @@ impl RangeAdmin {
     async fn request_smaller_snapshots(&self) {
         loop {
             tokio::time::sleep(self.ctx.tuning.collect_interval).await;
-            if self.ctx.disk_room() == DiskRoom::Enough {
-                continue;
-            }
+            // An install would wait behind the entry that waits for space.
+            let asks = self.ctx.disk_room() != DiskRoom::Enough && !self.ctx.disk.is_starved();
             for replica in self.replicas.all() {
-                replica.set_expects_smaller_snapshot(self.request_smaller_snapshot(&replica).await);
+                if (asks || replica.expects_smaller_snapshot()) && !replica.is_receiving_snapshot()
+                {
+                    let is_granted = asks && self.request_smaller_snapshot(&replica).await;
+                    replica.set_expects_smaller_snapshot(is_granted);
+                }
             }
         }
     }
