@@ -58,7 +58,7 @@ async fn transfer_without_quorum(options: ClusterOptions) -> Operated {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_without_a_quorum_blocks_no_key_of_a_healthy_range() {
     let operator = transfer_without_quorum(with_members(1)).await;
-    assert_eq!(operator.ok(&format!("get {OTHER}")).json()["value"], "0");
+    assert_eq!(operator.ok(&format!("get {OTHER} -o json")).json()["value"], "0");
     assert_eq!(operator.ok("aggregate --prefix ~ --fn sum").json()["sum"], 0);
 }
 
@@ -98,7 +98,7 @@ async fn payment_that_is_retried_after_the_recovery_of_its_home_is_not_made_agai
     // A new write of a client that was connected before is not taken for a retry.
     client.put(HOME, "0").await.unwrap();
     assert_eq!(pay().await.unwrap_err().kind, ErrorKind::Expired);
-    assert_eq!(operator.ok(&format!("get {OTHER}")).json()["value"], "100");
+    assert_eq!(operator.ok(&format!("get {OTHER} -o json")).json()["value"], "100");
 }
 
 #[tokio::test(flavor = "multi_thread")]
