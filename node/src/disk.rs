@@ -118,15 +118,13 @@ impl Disk {
 
 /// The level of `free` bytes when the last level was `before`. A `reserve` of 0 disables the check.
 fn level_of(free: u64, reserve: u64, before: DiskRoom) -> DiskRoom {
-    // Hysteresis: a level is left only at 1.5 times the watermark below which it was entered.
-    let is_below = |watermark: u64, from: DiskRoom| {
-        let needed =
-            if before >= from { watermark.saturating_add(watermark / 2) } else { watermark };
-        watermark > 0 && free < needed
+    // Hysteresis: a level is left above the watermark below which it was entered. The lowest one ends where deletes fit.
+    let is_below = |level: DiskRoom, entered: u64, left: u64| {
+        free < if before >= level { left } else { entered }
     };
-    if is_below(reserve / LAST_RESERVE_DIVISOR, DiskRoom::None) {
+    if is_below(DiskRoom::None, reserve / LAST_RESERVE_DIVISOR, reserve / 3) {
         DiskRoom::None
-    } else if is_below(reserve, DiskRoom::Little) {
+    } else if is_below(DiskRoom::Little, reserve, reserve.saturating_add(reserve / 2)) {
         DiskRoom::Little
     } else {
         DiskRoom::Enough
@@ -198,8 +196,8 @@ mod tests {
         assert_eq!(after(99), DiskRoom::Little);
         assert_eq!(after(149), DiskRoom::Little);
         assert_eq!(after(24), DiskRoom::None);
-        assert_eq!(after(36), DiskRoom::None);
-        assert_eq!(after(38), DiskRoom::Little);
+        assert_eq!(after(32), DiskRoom::None);
+        assert_eq!(after(33), DiskRoom::Little);
         assert_eq!(after(150), DiskRoom::Enough);
         assert_eq!(after(24), DiskRoom::None);
         assert_eq!(after(500), DiskRoom::Enough);

@@ -49,9 +49,14 @@ impl Replica {
         if self.ctx.disk_room() != DiskRoom::None {
             return true;
         }
-        let is_inherited = entries.len() <= self.ctx.tuning.entries_in_flight + 1
-            && entries.last().is_some_and(|last| matches!(last.payload, EntryPayload::Blank));
-        self.has_margin() && (is_inherited || entries.iter().all(only_cleans_up))
+        // A new leader sends old entries again while it searches for the end of this log.
+        let last = self.status().last_log_index;
+        let new = &entries[entries.partition_point(|entry| entry.log_id.index <= last)..];
+        let is_blank = |entry: &Entry| matches!(entry.payload, EntryPayload::Blank);
+        let is_inherited =
+            new.len() <= self.ctx.tuning.entries_in_flight + 1 && new.last().is_some_and(is_blank);
+        new.iter().all(is_blank)
+            || (self.has_margin() && (is_inherited || new.iter().all(only_cleans_up)))
     }
 
     /// Whether a snapshot is being staged or installed.

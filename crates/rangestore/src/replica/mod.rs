@@ -178,6 +178,8 @@ pub struct Replica {
     is_replay_postponed: AtomicBool,
     /// Whether the leader has granted a snapshot that frees disk space here.
     expects_smaller_snapshot: AtomicBool,
+    /// Set when a snapshot has turned all earlier rows into garbage, until the collector knows.
+    has_replaced_rows: AtomicBool,
     /// Number of remembered results of writes, as of the last applied entries.
     remembered: AtomicUsize,
     pending: Pending,
@@ -246,6 +248,7 @@ impl Replica {
             postponed_sweep: AtomicU64::new(0),
             is_replay_postponed: AtomicBool::new(false),
             expects_smaller_snapshot: AtomicBool::new(false),
+            has_replaced_rows: AtomicBool::new(false),
             remembered: AtomicUsize::new(state.sessions.count()),
             indexes: state.indexes.clone(),
             value_sizes: state.value_sizes.clone(),

@@ -4,7 +4,7 @@
 //! compacts. RocksDB's periodic compaction would rewrite all data again and again, current data included.
 //! This task therefore compacts only spans that contain enough garbage. New garbage is counted when it is
 //! written (`ReplicaState::garbage`); garbage from before the start of the process is found by one survey of
-//! each range, which is repeated after a split or merge.
+//! each range, which is repeated after a split, a merge or a snapshot.
 //!
 //! ```text
 //! survey ─► garbage ──(safe point passes `until`)──► enough? ─► compact, garbage = 0
@@ -220,6 +220,9 @@ impl Collector {
 
     async fn update(&mut self, replicas: &[Arc<Replica>], safe_point: Timestamp) {
         for replica in replicas {
+            if replica.take_replaced_rows() {
+                self.found.remove(&replica.range);
+            }
             if let Some(known) = self.updated(replica, safe_point).await {
                 self.found.insert(replica.range, known);
             }
