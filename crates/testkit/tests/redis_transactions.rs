@@ -52,8 +52,8 @@ async fn exec_runs_all_commands_across_ranges_or_none() {
         ("MULTI; INCR z; DBSIZE; EXEC", ABORTED),
         (refused_watch.as_str(), ABORTED),
         ("MULTI; INCR z; DISCARD; GET z", "2"),
-        // Scripts are turned off.
-        ("MULTI; INCR z; EVAL return(1) 0; EXEC; GET z", "2"),
+        // The script is cut off for its memory.
+        ("MULTI; INCR z; EVAL string.rep(1e9,1e7) 0; EXEC; GET z", "2"),
         ("MULTI; SELECT 1; INCR z; EXEC; GET z", "1"),
         ("RESET; MSETNX b 1 z 1; MGET b z", "[nil, 2]"),
         ("MULTI; HSET h f 1; EXPIREAT h 9000000000; RENAME h y; EXISTS h; EXEC", "[1, 1, OK, 0]"),
