@@ -1,7 +1,8 @@
 //! Disks of finite size. A life fails if a process syncs more than fits: RocksDB would stop, and end the process.
 //!
 //! Of the two databases only the tables of the data count. The sizes of the other files, the Raft log among them, depend
-//! on the threads of RocksDB, and a life must depend only on its seed.
+//! on the threads of RocksDB, and a life should depend only on its seed. These threads also delete replaced tables, so
+//! now and then a repetition still measures another size just after a compaction.
 
 use anyhow::bail;
 use isotherm_storage::DiskSpace;

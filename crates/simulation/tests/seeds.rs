@@ -87,8 +87,8 @@ fn shortages_block_no_healthy_key_and_end_no_process() {
 }
 
 #[test]
-fn one_seed_with_a_full_disk_always_gives_the_same_messages() {
-    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "4", "--shortages", "disk-deletes"])));
+fn one_seed_without_a_quorum_always_gives_the_same_messages() {
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "6", "--shortages", "home-quorum"])));
     assert!(runs[0].contains("\"messages\""), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
