@@ -53,7 +53,14 @@ impl SmallNode {
         self.operator.stop(NODE).await;
         self.operator.launch(&[NODE]);
         self.operator.eventually_ok("put probe 1");
-        Ballast::fill(self.disk.path(), left).unwrap()
+        self.fill(left).await
+    }
+
+    async fn fill(&self, left: u64) -> Ballast {
+        let ballast = Ballast::fill(self.disk.path(), left).unwrap();
+        // The node uses a measurement for 100 ms.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        ballast
     }
 
     async fn wait_until_collected(&mut self) {
@@ -88,6 +95,8 @@ fn noise() -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn deletes_and_overwrites_of_more_than_the_free_space_do_not_fill_the_disk() {
     let Some(mut node) = SmallNode::start("deletes").await else { return };
+    // A batch is refused as a whole only within one range.
+    node.operator.ok("config set scheduler.enabled false");
     node.put_rows("a/").await;
     node.put_rows("b/").await;
     let mut redis = node.operator.cluster.redis(NODE).await;
@@ -102,7 +111,7 @@ async fn deletes_and_overwrites_of_more_than_the_free_space_do_not_fill_the_disk
     assert_eq!(refused, Err(ErrorKind::DiskFull));
     drop(ballast);
 
-    let _ballast = Ballast::fill(node.disk.path(), RESERVE - MIB).unwrap();
+    let _ballast = node.fill(RESERVE - MIB).await;
     let mut redis = node.operator.cluster.redis(NODE).await;
     assert_eq!(redis.run("FLUSHDB").await.text(), "OK");
     // Its concurrent batches scatter the tombstones, so their compaction may fit only after the history has gone.
