@@ -120,11 +120,11 @@ fn changed_leads(
 ) -> Option<ClockLeads> {
     let (mut leads, mut is_due) = (ClockLeads::default(), false);
     let lead_of = |ms: &u64| Duration::from_millis(ms.saturating_sub(time_ms));
-    let largest = clocks.values().map(lead_of).max().unwrap_or_default();
+    let common = clocks.values().map(lead_of).min().unwrap_or_default();
     for id in members {
         let old = stored.of(id);
         // The clock of a silent member may have been corrected together with the others.
-        let lead = clocks.get(&id).map_or(old.max(largest), lead_of);
+        let lead = clocks.get(&id).map_or(old.max(common), lead_of);
         let new = if lead > CLOCK_SKEW_MAX { lead } else { Duration::ZERO };
         is_due |= new.saturating_sub(old) > CLOCK_SKEW_MAX
             || old.saturating_sub(new) > DECREASE_MIN
@@ -158,6 +158,10 @@ mod tests {
         assert_eq!(leads(0).of(NodeId(3)).as_secs(), 9000, "a new member gets the largest lead");
         let (members, clocks) = ([measured, silent].into_iter(), [(measured, 9_000_000)].into());
         let changed = changed_leads(&ClockLeads::default(), members, &clocks, 0);
-        assert_eq!(changed, Some(leads(9000)), "and so does a silent one");
+        assert_eq!(changed, Some(leads(9000)), "a silent one gets the lead of all others");
+        let members = [measured, silent, NodeId(3)].into_iter();
+        let clocks = [(measured, 9_000_000), (NodeId(3), 0)].into();
+        let changed = changed_leads(&ClockLeads::default(), members, &clocks, 0);
+        assert_eq!(changed.map(|leads| leads.of(silent)), Some(Duration::ZERO), "not of one");
     }
 }
