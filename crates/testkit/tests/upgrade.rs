@@ -94,11 +94,13 @@ impl Upgrade {
 
     /// The upgrade cannot be finalized while a process is down, because its version is unknown.
     async fn try_to_finalize_while_a_process_is_down(&mut self) {
-        for stopped in [Member::Node(2), Member::Meta(2)] {
+        for (stopped, kind) in [(Member::Node(2), "node"), (Member::Meta(2), "meta member")] {
+            // A process that was just restarted is a blocker too, but only for a moment.
+            self.status().await;
             self.cluster.kill(&[stopped]).unwrap();
             // Until the process counts as down, its version is known, and the upgrade could be finalized.
             eventually(TIMEOUT, async || match self.client.admin().upgrade_status().await {
-                Ok(status) if !status.blockers.is_empty() => Ok(()),
+                Ok(status) if status.blockers.iter().any(|why| why.starts_with(kind)) => Ok(()),
                 _ => Err(format!("{stopped} does not count as down")),
             })
             .await;
