@@ -5,7 +5,7 @@ use crate::error::GatewayError;
 use crate::execute::{Gateway, check_bounds};
 use crate::request::{Access, UsesData};
 use isotherm_client::{
-    Action, AggregateOptions, AggregatedGroups, BulkPace, ClientError, Scan, ScanOptions,
+    AggregateOptions, AggregatedGroups, BulkPace, ClientError, Scan, ScanOptions, Write,
 };
 use isotherm_types::{Key, KeyRange};
 use tokio::sync::SemaphorePermit;
@@ -92,7 +92,7 @@ impl Gateway {
                     hold = Some(self.client.hold(page.at).await.ok());
                 }
                 let deletes: Vec<_> =
-                    page.rows.into_iter().map(|(key, _)| Action::delete(key)).collect();
+                    page.rows.into_iter().map(|(key, _)| Write::delete(key)).collect();
                 progress.unknown = deletes.len();
                 self.delete_page(deletes, &pace).await?;
                 progress.deleted += std::mem::take(&mut progress.unknown);
@@ -101,13 +101,12 @@ impl Gateway {
         Ok(())
     }
 
-    async fn delete_page(&self, deletes: Vec<Action>, pace: &BulkPace) -> Result<(), ClientError> {
+    /// Both calls divide a page whose values are too large for one entry, or for the free disk space.
+    async fn delete_page(&self, deletes: Vec<Write>, pace: &BulkPace) -> Result<(), ClientError> {
         if deletes.len() > PROMPT_DELETES_MAX {
-            self.client.execute_bulk(deletes, pace).await?;
+            self.client.write_bulk(deletes, pace).await?;
         } else if !deletes.is_empty() {
-            for outcome in self.client.execute_batch(deletes, None).await? {
-                outcome?;
-            }
+            self.client.write_all(deletes).await?;
         }
         Ok(())
     }
