@@ -114,7 +114,9 @@ async fn overwrite_and_flush(name: &str) -> Option<(Ballast, SmallNode)> {
     let ballast = node.fill(RESERVE - MIB).await;
     let mut redis = node.operator.cluster.redis(NODE).await;
     let flushed = redis.run("FLUSHDB").await.text();
-    assert!(flushed == "OK" || flushed.contains("after history.retention"), "{flushed}");
+    // It stops when no collection fits, or when one outlasts its time limit.
+    let has_stopped = flushed.contains("after history.retention") || flushed.contains("overloaded");
+    assert!(flushed == "OK" || has_stopped, "{flushed}");
     let left: usize = redis.run("DBSIZE").await.text().parse().unwrap();
     assert!(left < ROWS, "{flushed}");
     node.assert_never_ran_out();
