@@ -10,7 +10,7 @@ use crate::situations::{QuietCluster, Situation};
 use crate::sleeping::Sleeping;
 use crate::snapshots;
 use crate::system;
-use crate::world::{Control, Size, World};
+use crate::world::{Control, Event, Size, World};
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
 use isotherm_client::Client;
@@ -191,7 +191,11 @@ impl Scenario {
         aftermath::check(&client, deadline).await.map_err(anyhow::Error::msg)?;
         // It moves more bytes than the rest of the life, and depends on no fault.
         if self.rng.u8(..8) == 0 {
-            large_results::check(&client).await?;
+            // A large value is applied as blocking work, which the slowest disks delay beyond the client's timeout.
+            for host in &self.hosts[1] {
+                self.control.send(Event::Disk(*host, Duration::ZERO));
+            }
+            large_results::check(&client).await.context("large results")?;
         }
         let situation = self.build_situation(client, lulls).await?;
         *counts.entry(situation.to_owned()).or_default() += 1;
