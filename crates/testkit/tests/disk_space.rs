@@ -92,9 +92,9 @@ fn noise() -> Vec<u8> {
     value
 }
 
-/// Overwrites and then flushes more than the free space.
-async fn overwrite_and_flush(name: &str) -> Option<(Ballast, SmallNode)> {
-    let mut node = SmallNode::start(name).await?;
+#[tokio::test(flavor = "multi_thread")]
+async fn deletes_and_overwrites_of_more_than_the_free_space_do_not_fill_the_disk() {
+    let Some(mut node) = SmallNode::start("all").await else { return };
     // A batch is refused as a whole only within one range.
     node.operator.ok("config set scheduler.enabled false");
     node.put_rows("a/").await;
@@ -111,31 +111,20 @@ async fn overwrite_and_flush(name: &str) -> Option<(Ballast, SmallNode)> {
     assert_eq!(refused, Err(ErrorKind::DiskFull));
     drop(ballast);
 
-    let ballast = node.fill(RESERVE - MIB).await;
+    let _ballast = node.fill(RESERVE - MIB).await;
     let mut redis = node.operator.cluster.redis(NODE).await;
     let flushed = redis.run("FLUSHDB").await.text();
     // It stops when no collection fits, or when one outlasts its time limit.
     let has_stopped = flushed.contains("after history.retention") || flushed.contains("overloaded");
     assert!(flushed == "OK" || has_stopped, "{flushed}");
-    let left: usize = redis.run("DBSIZE").await.text().parse().unwrap();
-    assert!(left < ROWS, "{flushed}");
     node.assert_never_ran_out();
-    Some((ballast, node))
-}
+    let left = redis.run("DBSIZE").await.text();
+    assert!(left.parse().is_ok_and(|left: usize| left < ROWS), "{left} after {flushed}");
 
-#[tokio::test(flavor = "multi_thread")]
-async fn deletes_and_overwrites_of_more_than_the_free_space_do_not_fill_the_disk() {
-    overwrite_and_flush("deletes").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "known fault: in some runs a table file finds no space, and scans fail"]
-async fn concurrent_deletes_of_more_than_the_free_space_do_not_fill_the_disk() {
-    let Some(mut filled) = overwrite_and_flush("all").await else { return };
-    let node = &mut filled.1;
     // Its concurrent batches scatter the tombstones, so their compaction may fit only after the history has gone.
     let deleted = node.operator.run("delete --all --yes --timeout 60s");
     assert!(deleted.code == 0 || deleted.err.contains("after history.retention"), "{deleted:?}");
+    eprintln!("OUTCOME {flushed} {left} {deleted:?}");
     node.operator.ok("scan --keys-only");
     node.assert_never_ran_out();
 }

@@ -216,6 +216,13 @@ impl DiskBudget {
         self.account.lock().compacting = bytes;
     }
 
+    /// Whether another step of the running compaction leaves the margin.
+    pub fn fits_compaction(&self) -> bool {
+        let account = self.measured();
+        let taken = account.for_compactions() + account.reserved[Purpose::Write as usize];
+        taken + self.bytes_of(Floor::Margin) <= account.available
+    }
+
     /// Notes that a committed entry does not fit, until the result is dropped.
     pub fn starve(&self) -> Starved<'_> {
         self.starved.fetch_add(1, Ordering::Relaxed);

@@ -19,6 +19,7 @@
 
 use super::database::{HISTORY, LIVE};
 use super::row::{Kind, RawRow};
+use super::step_hook::HookSlot;
 use crate::metrics as names;
 use isotherm_types::Timestamp;
 use rocksdb::CompactionDecision as Decision;
@@ -68,12 +69,14 @@ pub(super) struct Collectors {
     pub(super) family: Family,
     /// Safe point of the engine; 0: nothing may be dropped.
     pub(super) safe_point: Arc<AtomicU64>,
+    pub(super) step_hook: HookSlot,
 }
 
 impl CompactionFilterFactory for Collectors {
     type Filter = Collector;
 
     fn create(&mut self, _: CompactionFilterContext) -> Collector {
+        self.step_hook.call();
         let safe_point = Timestamp(self.safe_point.load(Ordering::SeqCst));
         Collector { family: self.family, safe_point, rows: 0, bytes: 0 }
     }

@@ -262,6 +262,22 @@ mod tests {
     }
 
     #[test]
+    fn batch_that_overfills_a_memtable_is_pending_or_on_disk_as_a_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = DataOptions { write_buffer_bytes: 1 << 20, ..DataOptions::default() };
+        let engine = DataEngine::open(dir.path(), &options).unwrap();
+        let (mut overlay, mut batch) = (Overlay::new(&engine), DataBatch::new());
+        for n in 0..80 {
+            let value = Some(vec![1; 100_000].into());
+            overlay.set(&Key::from(vec![n]), value, Timestamp(1), 0).unwrap();
+        }
+        overlay.drain_into(&mut batch);
+        engine.write(batch).unwrap();
+        let known = engine.pending_bytes() + engine.live_size(&KeyRange::all());
+        assert!(known >= 7_900_000, "{known}");
+    }
+
+    #[test]
     fn garbage_needs_only_the_space_of_the_rows_that_survive() {
         let dir = tempfile::tempdir().unwrap();
         let engine = DataEngine::open(dir.path(), &DataOptions::default()).unwrap();

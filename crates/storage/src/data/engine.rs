@@ -5,6 +5,7 @@ use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
+use super::step_hook::HookSlot;
 use super::unflushed::Unflushed;
 use super::{DataBatch, DataSnapshot, Garbage, tables};
 use crate::key::{LocalKey, bounds};
@@ -14,7 +15,7 @@ use isotherm_types::{KeyRange, RangeId, Timestamp};
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
     FlushOptions, IngestExternalFileOptions, IteratorMode, Options, ReadOptions, ReadTier,
-    WriteOptions,
+    WriteBatch, WriteOptions,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -26,6 +27,8 @@ const MEMTABLES_PER_FAMILY: i32 = 4;
 const LOCK_DELETIONS: usize = 1024;
 /// What a file adds to a row: its sequence number, lengths, and a share of the filter and the index.
 pub(super) const ROW_OVERHEAD_BYTES: u64 = 16;
+/// [`DataEngine::pending_bytes`] may miss a batch up to this size.
+const UNCOUNTED_BYTES_MAX: u64 = 64 << 10;
 /// Size of the level below level 0, in files.
 const BASE_LEVEL_FILES: u64 = 4;
 /// Size of one step of a compaction, in files. RocksDB's 25 would need more than the reserve of a disk.
@@ -83,6 +86,7 @@ pub struct DataEngine {
     flushed: Arc<AtomicU64>,
     pub(super) file_bytes: u64,
     pub(super) compacts: Arc<AtomicBool>,
+    pub(super) step_hook: HookSlot,
 }
 
 /// Position at which the next call of [`DataEngine::verify`] continues.
@@ -98,6 +102,7 @@ fn cf_options(
     options: &DataOptions,
     cache: &Cache,
     safe_point: &Arc<AtomicU64>,
+    step_hook: &HookSlot,
 ) -> Options {
     let mut cf = Options::default();
     // One full memtable flushes all column families, so none that is in use may be much smaller than the others.
@@ -136,8 +141,8 @@ fn cf_options(
         _ => None,
     };
     if let Some(family) = family {
-        let safe_point = safe_point.clone();
-        cf.set_compaction_filter_factory(Collectors { family, safe_point });
+        let (safe_point, step_hook) = (safe_point.clone(), step_hook.clone());
+        cf.set_compaction_filter_factory(Collectors { family, safe_point, step_hook });
     }
     cf
 }
@@ -173,9 +178,9 @@ impl DataEngine {
         db.set_bytes_per_sync(1 << 20);
         crate::files::limit_text_log(&mut db);
         db.set_max_open_files(crate::files::open_files_max(4096));
-        let safe_point = Arc::new(AtomicU64::new(0));
+        let (safe_point, step_hook) = (Arc::new(AtomicU64::new(0)), HookSlot::default());
         let families = ALL.map(|name| {
-            let mut family = cf_options(name, options, &cache, &safe_point);
+            let mut family = cf_options(name, options, &cache, &safe_point, &step_hook);
             let is_paused = !options.compacts && matches!(name, LIVE | HISTORY);
             // When RocksDB's threads compact depends on real time, and so would the sizes that nodes report.
             family.set_disable_auto_compactions(is_paused || isotherm_task::is_simulated());
@@ -193,6 +198,7 @@ impl DataEngine {
             buffered: RowMemoryTotal::new(usize::MAX),
             file_bytes: options.file_bytes,
             compacts: Arc::new(AtomicBool::new(options.compacts)),
+            step_hook,
         })
     }
 
@@ -217,7 +223,11 @@ impl DataEngine {
         options.disable_wal(true);
         self.unflushed.note(batch.user_rows());
         let bytes = batch.size_bytes() as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
-        let written = self.db.write_opt(batch.into_rocksdb(&self.db), &options);
+        let mut written = self.db.write_opt(batch.into_rocksdb(&self.db), &options);
+        if bytes > UNCOUNTED_BYTES_MAX {
+            // RocksDB stops counting the size of a memtable when it is full, until the next write replaces it.
+            written = written.and_then(|()| self.db.write_opt(WriteBatch::default(), &options));
+        }
         self.written.fetch_add(bytes, Ordering::SeqCst);
         written.map_err(|source| StorageError::EngineStopped { source })
     }

@@ -40,6 +40,7 @@ mod row_count;
 mod row_memory;
 mod scan;
 mod snapshot;
+mod step_hook;
 mod tables;
 #[cfg(test)]
 mod tables_tests;
@@ -63,4 +64,5 @@ pub use row_buffer::RowBuffer;
 pub use row_count::RowCount;
 pub use scan::{MvccScan, Scanned};
 pub use snapshot::{Checksum, DataSnapshot, LockRow};
+pub use step_hook::StepHook;
 pub use visit::Visited;

@@ -1,0 +1,84 @@
+//! Lets the owner of the engine delay a step of a compaction.
+//!
+//! A step frees the files that it replaces only when no iterator reads them any more. RocksDB begins the next step without
+//! waiting for that, so beside a long read the steps would add up until the disk is full.
+
+use super::DataEngine;
+use super::database::{HISTORY, LIVE};
+use parking_lot::RwLock;
+use rocksdb::properties::{LIVE_SST_FILES_SIZE, TOTAL_SST_FILES_SIZE};
+use std::sync::Arc;
+
+type Hook = Box<dyn Fn() + Send + Sync>;
+
+/// Where compactions find the hook. They borrow it, because it may own the engine, which cannot close on their thread.
+#[derive(Clone, Default)]
+pub(super) struct HookSlot(Arc<RwLock<Option<Hook>>>);
+
+impl HookSlot {
+    pub fn call(&self) {
+        if let Some(hook) = &*self.0.read() {
+            hook();
+        }
+    }
+}
+
+/// Removes the hook when it is dropped, after a running call has returned.
+pub struct StepHook(HookSlot);
+
+impl Drop for StepHook {
+    fn drop(&mut self) {
+        // Dropped outside the lock: closing the engine waits for its compactions.
+        let _hook = self.0.0.write().take();
+    }
+}
+
+impl DataEngine {
+    /// Calls `hook` on the thread of a compaction of rows before each step, which waits for it.
+    pub fn before_each_step(&self, hook: impl Fn() + Send + Sync + 'static) -> StepHook {
+        *self.step_hook.0.write() = Some(Box::new(hook));
+        StepHook(self.step_hook.clone())
+    }
+
+    /// Whether files that compactions have replaced still take disk space.
+    pub fn has_replaced_files(&self) -> bool {
+        let size = |name, property| self.db.property_int_value_cf(self.cf(name), property).ok();
+        let is_read = |name| size(name, TOTAL_SST_FILES_SIZE) > size(name, LIVE_SST_FILES_SIZE);
+        let unused = || self.db.property_int_value("rocksdb.obsolete-sst-files-size");
+        is_read(LIVE) || is_read(HISTORY) || unused().is_ok_and(|bytes| bytes > Some(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::{DataBatch, DataOptions, Overlay};
+    use isotherm_types::{Key, KeyRange, Timestamp};
+    use std::sync::mpsc;
+
+    #[test]
+    fn step_sees_the_files_that_a_read_keeps_from_earlier_steps() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = DataEngine::open(dir.path(), &DataOptions::default()).unwrap();
+        let (mut overlay, mut batch) = (Overlay::new(&engine), DataBatch::new());
+        overlay.set(&Key::from("key"), Some("value".into()), Timestamp(1), 0).unwrap();
+        overlay.drain_into(&mut batch);
+        engine.write(batch).unwrap();
+        engine.flush().unwrap();
+        let ((sender, seen), observed) = (mpsc::channel(), engine.clone());
+        let hook =
+            engine.before_each_step(move || sender.send(observed.has_replaced_files()).unwrap());
+        let first_step = || {
+            engine.collect_tombstones(&KeyRange::all());
+            seen.try_iter().collect::<Vec<bool>>().first().copied()
+        };
+        let read = engine.db.raw_iterator_cf(engine.cf(LIVE));
+        assert_eq!(first_step(), Some(false));
+        assert_eq!(first_step(), Some(true));
+        drop(read);
+        assert_eq!(first_step(), Some(false));
+        drop(hook);
+        assert_eq!(first_step(), None);
+    }
+}
