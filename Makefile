@@ -250,7 +250,7 @@ jepsen jepsen-sample: faults
 
 # Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the first SEEDS seeds are
 # run, as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
-# protocol is broken, and a seed must fail (crates/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
+# protocol is broken, and a seed must fail (crates/testing/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
 # commits do not count. With MISTAKES=1 or MISTAKES=KIND an operator makes a mistake in each cluster.
 # With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.
 # With SHORTAGES=1 or SHORTAGES=KIND each cluster lacks a quorum, room for intents or disk space.
@@ -274,7 +274,7 @@ API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
 api-pages: build ## test the programs of docs/book/programming
 	@scripts/deps-go.sh
 	python3 -m venv $(API_LIBRARIES)/python
-	$(API_LIBRARIES)/python/bin/pip install --quiet -r crates/testkit/tests/api_pages/requirements.txt
+	$(API_LIBRARIES)/python/bin/pip install --quiet -r crates/testing/testkit/tests/api_pages/requirements.txt
 	npm install --silent --prefix $(API_LIBRARIES)/node @grpc/grpc-js @grpc/proto-loader
 	ISOTHERM_BIN=$(BIN) ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) \
 	  ISOTHERM_PYTHON=$(API_LIBRARIES)/python/bin/python NODE_PATH=$(API_LIBRARIES)/node/node_modules \

@@ -1,10 +1,10 @@
 #!/bin/bash
-# Lets libFuzzer choose the inputs of the fuzz targets (crates/fuzz): those that reach new code are changed again.
+# Lets libFuzzer choose the inputs of the fuzz targets (crates/testing/fuzz): those that reach new code are changed again.
 #
 #   scripts/fuzz.sh --build             only builds the tests, with coverage counters
 #   scripts/fuzz.sh SECONDS [TARGET]    runs every target, or one, for SECONDS each
 #
-# A target is the name of a file with seeds, without its extension: crates/raft/fuzz/log_entry.hex. Inputs that
+# A target is the name of a file with seeds, without its extension: crates/range/raft/fuzz/log_entry.hex. Inputs that
 # reach new code are kept in ~/.cache/isotherm/fuzz and used by the next run.
 set -u
 cd "$(dirname "$0")/.."
@@ -66,7 +66,7 @@ build 2>&1 | tee "$cache/build.log"
 [ "$1" != --build ] || exit 0
 
 failed=0 found=0
-for seeds in "$root"/{crates/*,meta,node,client,cli}/fuzz/*.hex; do
+for seeds in "$root"/{crates/proto,crates/*/*,meta,node,client,cli}/fuzz/*.hex; do
     target=$(basename "$seeds" .hex)
     [ -e "$seeds" ] && [ "${2:-$target}" = "$target" ] || continue
     found=1

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Lets a released binary write the archive that crates/testkit/tests/golden/release.rs opens.
+"""Lets a released binary write the archive that crates/testing/testkit/tests/golden/release.rs opens.
 
-    scripts/golden.py "$(scripts/released.sh)" crates/testkit/tests/golden/cluster-version-9.tar.gz
+    scripts/golden.py "$(scripts/released.sh)" crates/testing/testkit/tests/golden/cluster-version-9.tar.gz
 
 The archive has the directories of three meta members and three nodes, a full and an incremental backup, and
 expected.json: commands, with what the release printed for them. It has no certificates: the test makes its own.

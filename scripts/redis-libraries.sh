@@ -1,9 +1,9 @@
 #!/bin/sh
-# Installs the libraries that crates/redis/tests/clients pins, if they are missing, and prints their directory.
+# Installs the libraries that crates/serve/redis/tests/clients pins, if they are missing, and prints their directory.
 set -eu
 cd "$(dirname "$0")/.."
 
-clients=crates/redis/tests/clients
+clients=crates/serve/redis/tests/clients
 command -v npm >/dev/null 2>&1 || scripts/install-packages.sh nodejs npm >&2
 if ! printf 'v20.19.0\n%s\n' "$(node --version)" | sort --version-sort --check=quiet; then
     echo "please install Node.js 20.19 or newer: the Redis clients do not support $(node --version)" >&2

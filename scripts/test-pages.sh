@@ -1,5 +1,5 @@
 #!/bin/bash
-# Starts a cluster and tests its console in Chromium (crates/console/tests/pages.mjs). PICTURE=FILE keeps a picture of
+# Starts a cluster and tests its console in Chromium (crates/serve/console/tests/pages.mjs). PICTURE=FILE keeps a picture of
 # the heat map.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -24,7 +24,7 @@ cleanup() {
 trap cleanup EXIT
 "$BIN" up --detach --dir "$CLUSTER" --base-port "$PORT" --nodes 3 --ranges 4
 # Node.js looks for libraries in the folders above the test.
-cp crates/console/tests/pages.mjs "$TEST/"
+cp crates/serve/console/tests/pages.mjs "$TEST/"
 export BIN CHROMIUM CLUSTER ISOTHERM_META=127.0.0.1:$PORT CONSOLE=http://127.0.0.1:$((PORT + 1010))
 export PICTURE=${PICTURE:+$(realpath -m "$PICTURE")}
 node --test --test-concurrency=1 "$TEST/pages.mjs"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Starts a cluster and runs real Redis clients against it (crates/redis/tests/clients). Also lints these tests, and checks
+# Starts a cluster and runs real Redis clients against it (crates/serve/redis/tests/clients). Also lints these tests, and checks
 # them against the types of their libraries. Runs every part, also after one has failed.
 #
 #   BIN=path/to/isotherm   the binary          REDIS_BASE_PORT=N  first port
@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 
 BIN=${BIN:?"the path of the isotherm binary"}
 PORT=${REDIS_BASE_PORT:-27850}
-CLIENTS=crates/redis/tests/clients
+CLIENTS=crates/serve/redis/tests/clients
 LIBRARIES=$(scripts/redis-libraries.sh)
 PYTHON=$LIBRARIES/python/bin/python
 PATH=$LIBRARIES/node_modules/.bin:$PATH

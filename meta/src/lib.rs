@@ -20,7 +20,7 @@
 //! | `steps` | changes of ranges that their leaders execute |
 //! | `operations` | planning and execution of moves and merges |
 //! | `recording` | records the load history |
-//! | `scheduling` | execution of the decisions of `crates/scheduler`, and their journal |
+//! | `scheduling` | execution of the decisions of `crates/logic/scheduler`, and their journal |
 //! | `problems` | problems of the cluster for operators |
 //! | `warnings` | what they should know about a healthy cluster |
 //! | `replica_progress` | how far the ranges are from the configured number of replicas |

@@ -1,4 +1,4 @@
-//! Names of the metrics of this crate. `crates/telemetry/src/catalogue.rs` has their descriptions.
+//! Names of the metrics of this crate. `crates/base/telemetry/src/catalogue.rs` has their descriptions.
 
 pub const DECIDE_SECONDS: &str = "isotherm_scheduler_decide_seconds";
 pub const DECISIONS: &str = "isotherm_scheduler_decisions_total";

@@ -1,4 +1,4 @@
-//! Names of the metrics of this crate. `crates/telemetry/src/catalogue.rs` has their descriptions.
+//! Names of the metrics of this crate. `crates/base/telemetry/src/catalogue.rs` has their descriptions.
 
 pub const DISK_FREE_BYTES: &str = "isotherm_disk_free_bytes";
 pub const REPLICAS: &str = "isotherm_replicas";

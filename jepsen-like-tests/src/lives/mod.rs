@@ -1,4 +1,4 @@
-//! Simulated clusters that have passed all checks (`crates/simulation`).
+//! Simulated clusters that have passed all checks (`crates/testing/simulation`).
 
 mod record;
 mod summary;

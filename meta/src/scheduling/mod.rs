@@ -7,7 +7,7 @@
 //! | `execute` | execution of one action |
 //! | `journal` | the newest decisions about each range, for operators |
 //!
-//! `crates/scheduler` makes the decisions. It has no IO and is tested without a cluster.
+//! `crates/logic/scheduler` makes the decisions. It has no IO and is tested without a cluster.
 
 mod dispatcher;
 mod execute;

@@ -51,7 +51,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.ListCopiesResponse.copies",
         Items(RECOVERY_RANGES_MAX),
-        "crates/rangestore/src/store/force.rs",
+        "crates/range/rangestore/src/store/force.rs",
     ),
     (
         "isotherm.internal.v1.ForceRangesRequest.ranges",
@@ -61,7 +61,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.ListAttemptsResponse.attempts",
         Cut(LISTED_BYTES_MAX),
-        "crates/rangestore/src/store/force.rs",
+        "crates/range/rangestore/src/store/force.rs",
     ),
     ("isotherm.internal.v1.AttemptCopy.home", Bytes(KEY_BYTES_MAX), "a key that was used"),
     (
@@ -95,7 +95,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.ReloadCertificatesResponse.refusal",
         Bytes(TEXT_BYTES_MAX),
-        "crates/transport/src/process.rs",
+        "crates/base/transport/src/process.rs",
     ),
 ];
 

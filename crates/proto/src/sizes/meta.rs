@@ -218,7 +218,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.ReportDamageRequest.what",
         Bytes(TEXT_BYTES_MAX),
-        "crates/storage/src/dir/damage.rs",
+        "crates/range/storage/src/dir/damage.rs",
     ),
     ("isotherm.internal.v1.HeartbeatRequest.loads", Cut(LOADS_BYTES_MAX), "node/src/loads.rs"),
     (
@@ -315,7 +315,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Within(CATALOG_BYTES_MAX),
         "meta/src/state/catalog/change.rs",
     ),
-    ("isotherm.internal.v1.ChangeUserRequest.user", Bytes(64), "crates/net/src/users.rs"),
+    ("isotherm.internal.v1.ChangeUserRequest.user", Bytes(64), "crates/base/net/src/users.rs"),
     ("isotherm.internal.v1.UserRight.prefix", Bytes(KEY_BYTES_MAX), "meta/src/service/catalog.rs"),
     ("isotherm.internal.v1.Setting.name", Bytes(SETTING_BYTES_MAX), "meta/src/settings.rs"),
     ("isotherm.internal.v1.Setting.value", Bytes(CATALOG_VALUE_BYTES_MAX), "meta/src/settings.rs"),

@@ -16,7 +16,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.RangeRequests.requests",
         Cut(GATHERED_BYTES_MAX),
-        "crates/transport/src/gather.rs",
+        "crates/base/transport/src/gather.rs",
     ),
     (
         "isotherm.internal.v1.RangeResponses.responses",
@@ -33,29 +33,29 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.PageResult.rows",
         Items(SCAN_PAGE_KEYS_MAX as usize),
-        "crates/rangestore/src/replica/read.rs",
+        "crates/range/rangestore/src/replica/read.rs",
     ),
     ("isotherm.internal.v1.Row.key", Bytes(KEY_BYTES_MAX), "a key that was written"),
     ("isotherm.internal.v1.Row.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     (
         "isotherm.internal.v1.AggregateQuery.functions",
         Bytes(QUERY_TEXT_BYTES_MAX),
-        "crates/aggregate/src/function.rs",
+        "crates/logic/aggregate/src/function.rs",
     ),
     (
         "isotherm.internal.v1.AggregateQuery.value",
         Bytes(QUERY_TEXT_BYTES_MAX),
-        "crates/aggregate/src/query.rs",
+        "crates/logic/aggregate/src/query.rs",
     ),
     (
         "isotherm.internal.v1.AggregateQuery.filter",
         Bytes(FILTER_BYTES_MAX),
-        "crates/aggregate/src/filter.rs",
+        "crates/logic/aggregate/src/filter.rs",
     ),
     (
         "isotherm.internal.v1.AggregateQuery.group_by",
         Bytes(QUERY_TEXT_BYTES_MAX),
-        "crates/aggregate/src/query.rs",
+        "crates/logic/aggregate/src/query.rs",
     ),
     (
         "isotherm.internal.v1.AggregateRequest.parts",
@@ -65,22 +65,22 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.AggregateResponse.covered",
         Cut(PIECES_BYTES_MAX),
-        "crates/query/src/limits.rs",
+        "crates/range/query/src/limits.rs",
     ),
     (
         "isotherm.internal.v1.AggregateResponse.partial",
         Bytes(PARTIAL_BYTES_MAX),
-        "crates/query/src/limits.rs",
+        "crates/range/query/src/limits.rs",
     ),
     (
         "isotherm.internal.v1.AggregateResponse.refusals",
         Cut(PIECES_BYTES_MAX),
-        "crates/query/src/limits.rs",
+        "crates/range/query/src/limits.rs",
     ),
     (
         "isotherm.internal.v1.AggregateResponse.work",
         Cut(PIECES_BYTES_MAX),
-        "crates/query/src/limits.rs",
+        "crates/range/query/src/limits.rs",
     ),
     ("isotherm.internal.v1.WriteBatch.ops", Items(BATCH_OPS_MAX), "node/src/service/convert.rs"),
     (
@@ -96,7 +96,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.OpResult.refused",
         Bytes(WORD + 32),
-        "crates/rangestate/src/command/write.rs",
+        "crates/range/rangestate/src/command/write.rs",
     ),
     (
         "isotherm.internal.v1.WriteOp.check_value",
@@ -183,52 +183,52 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.Frames.frames",
         Cut(GATHERED_BYTES_MAX),
-        "crates/transport/src/gather.rs",
+        "crates/base/transport/src/gather.rs",
     ),
     (
         "isotherm.internal.v1.Frame.payload",
         Bytes(PAYLOAD_BYTES_MAX),
-        "crates/transport/src/frame.rs",
+        "crates/base/transport/src/frame.rs",
     ),
     (
         "isotherm.internal.v1.SnapshotChunk.payload",
         Bytes(PAYLOAD_BYTES_MAX),
-        "crates/transport/src/frame.rs",
+        "crates/base/transport/src/frame.rs",
     ),
     (
         "isotherm.internal.v1.SnapshotResponse.payload",
         Bytes(64),
-        "a vote: crates/rangestore/src/replica/snapshot/chunk.rs",
+        "a vote: crates/range/rangestore/src/replica/snapshot/chunk.rs",
     ),
     (
         "isotherm.internal.v1.SleepOrders.orders",
         Items(SLEEP_ORDERS_MAX),
-        "crates/rangestore/src/store/sleep_orders.rs",
+        "crates/range/rangestore/src/store/sleep_orders.rs",
     ),
     (
         "isotherm.internal.v1.SleepRefusals.positions",
         Items(SLEEP_ORDERS_MAX),
-        "crates/rangestore/src/store/sleep_orders.rs",
+        "crates/range/rangestore/src/store/sleep_orders.rs",
     ),
     (
         "isotherm.internal.v1.VoteChecks.checks",
         Items(VOTE_CHECKS_MAX),
-        "crates/rangestore/src/context/vote_checks.rs",
+        "crates/range/rangestore/src/context/vote_checks.rs",
     ),
     (
         "isotherm.internal.v1.VoteCheckResults.confirmed",
         Items(VOTE_CHECKS_MAX),
-        "crates/rangestore/src/context/vote_checks.rs",
+        "crates/range/rangestore/src/context/vote_checks.rs",
     ),
     (
         "isotherm.internal.v1.ReplicatedRanges.range_ids",
         Items(REPLICATED_RANGES_MAX),
-        "crates/rangestore/src/store/purge.rs",
+        "crates/range/rangestore/src/store/purge.rs",
     ),
     (
         "isotherm.internal.v1.ReplicatedIndexes.indexes",
         Items(REPLICATED_RANGES_MAX),
-        "crates/rangestore/src/store/purge.rs",
+        "crates/range/rangestore/src/store/purge.rs",
     ),
 ];
 
@@ -251,7 +251,7 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     (
         "isotherm.internal.v1.WriteBatchResult",
         RANGE_RESPONSE_BYTES_MAX,
-        "refused beyond it: node/src/service/range_stream.rs; from cluster version 3 on at most 4 MiB of values: crates/rangestate/src/state/bounds.rs",
+        "refused beyond it: node/src/service/range_stream.rs; from cluster version 3 on at most 4 MiB of values: crates/range/rangestate/src/state/bounds.rs",
     ),
     (
         "isotherm.internal.v1.CasExpiring",
@@ -266,11 +266,11 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     (
         "isotherm.internal.v1.PageResult",
         PAGE + 2 * BOUND_BYTES_MAX + 64,
-        "pages are cut by bytes: crates/rangestore/src/replica/read.rs",
+        "pages are cut by bytes: crates/range/rangestore/src/replica/read.rs",
     ),
     (
         "isotherm.internal.v1.AggregateResponse",
         MESSAGE_BYTES_MAX,
-        "4 MiB of partials, and what was gathered until 8 MiB: crates/query/src/limits.rs",
+        "4 MiB of partials, and what was gathered until 8 MiB: crates/range/query/src/limits.rs",
     ),
 ];

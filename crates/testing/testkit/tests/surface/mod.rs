@@ -1,0 +1,15 @@
+//! The public surface only grows: each part is described as lines, and compared with a snapshot.
+
+mod grpc;
+mod json;
+mod names;
+mod redis;
+mod rust_api;
+mod rust_items;
+
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    // Read at run time, because several checkouts can share a target directory.
+    Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../..")
+}

@@ -1,0 +1,176 @@
+//! From a table to a grouped total, and back to a spreadsheet. `crates/operate/tables` tests the forms of files.
+
+use crate::common::script::{CommandOutput, Script};
+use isotherm_testkit::{ClusterOptions, ProcessCluster};
+use std::time::Duration;
+
+const ORDERS: &[u8] = b"order_id,region,item,amount\n007,eu,tea,30.25\n8,us,jam,3\n9,eu,oil,8.75\n";
+/// The rows `a` to `d` with the values 1 to 4, as TSV in gzip.
+const GZIP: &[u8] = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\x4b\xe4\x34\xe4\x4a\xe2\x34\xe2\
+    \x4a\xe6\x34\xe6\x4a\xe1\x34\xe1\x02\x00\x5a\x59\xa2\xa4\x10\x00\x00\x00";
+
+async fn started() -> (ProcessCluster, Script) {
+    let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
+    cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
+    let script = Script { meta: cluster.meta_addresses().join(",") };
+    (cluster, script)
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+/// Runs `import` with `line`, whose first word is the name of a file with this content.
+fn import(script: &Script, line: &str, content: &[u8]) -> CommandOutput {
+    let (dir, args) = (tempfile::tempdir().unwrap(), words(line));
+    let file = dir.path().join(args[0]);
+    std::fs::write(&file, content).unwrap();
+    script.command(&["import"]).arg(file).args(&args[1..]).output().unwrap().into()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_commands_give_the_sums_of_a_table_by_group() {
+    let (_cluster, script) = started().await;
+    let done = import(&script, "orders.csv --key order_id --record --prefix orders/", ORDERS);
+    assert!(done.code == 0 && done.err.is_empty(), "{done:?}");
+    let line = "aggregate --prefix orders/ --fn sum --value json:amount --group-by json:region";
+    let sums = script.run(&words(line)).json();
+    let groups = sums["groups"].as_array().unwrap().iter();
+    let found: Vec<_> =
+        groups.map(|group| (group["key"].as_str(), group["sum"].as_f64())).collect();
+    assert_eq!(found, [(Some("eu"), Some(39.0)), (Some("us"), Some(3.0))]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn problem_of_the_whole_file_writes_nothing_and_is_the_last_line() {
+    let (_cluster, script) = started().await;
+    for (line, content, cause) in [
+        ("orders.csv --key id --record", ORDERS, "no column \"id\""),
+        ("rows.tsv.gz --presplit 2", &GZIP[..GZIP.len() - 4], "truncated"),
+        ("rows.tsv", b"a\t1\n\xe9\t2\n".as_slice(), "--encoding"),
+    ] {
+        let done = import(&script, line, content);
+        assert!(done.code == 1 && done.err.lines().last().unwrap().contains(cause), "{done:?}");
+    }
+    assert_eq!(script.run(&["aggregate"]).json()["rows"], 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn presplit_samples_a_compressed_file() {
+    let (_cluster, script) = started().await;
+    let done = import(&script, "rows.tsv.gz --presplit 2", GZIP);
+    assert!(done.code == 0 && done.err.matches("gzip").count() == 1, "{done:?}");
+    let is_split = |sum: &CommandOutput| sum.code == 0 && sum.json()["ranges"] == 2;
+    let sum = script.until(&words("aggregate --fn sum"), is_split).json();
+    assert!(sum["ranges"] == 2 && sum["sum"] == 10, "{sum}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dry_run_shows_rows_and_writes_nothing() {
+    let (_cluster, script) = started().await;
+    let line =
+        "t.csv --key-template {a}/{b} --record --decimal , --total-row skip --dry-run -o table";
+    let done = import(&script, line, b"a;b;c\neu;007;1,50\nTotal;;1,50\n");
+    assert_eq!(done.out, "eu/007\t{\"a\":\"eu\",\"b\":\"007\",\"c\":1.50}\n", "{done:?}");
+    assert!(done.code == 0 && done.err.contains("separator \";\""), "{done:?}");
+    assert_eq!(script.run(&["aggregate"]).json()["rows"], 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_spreadsheet_export_changes_formulas() {
+    let (_cluster, script) = started().await;
+    assert_eq!(import(&script, "rows.tsv", b"@a\t=1+1\nb\t-5\nc\t=A1\n").code, 0);
+    let plain = script.run(&words("export --format csv"));
+    assert_eq!(plain.out, "key,value\n@a,=1+1\nb,-5\nc,=A1\n");
+    assert_eq!(plain.err.matches("--spreadsheet").count(), 1, "{plain:?}");
+    let safe = script.run(&words("export --format csv --spreadsheet"));
+    assert_eq!(safe.out, "key,value\n'@a,'=1+1\nb,-5\nc,'=A1\n");
+    assert_eq!(safe.err, "");
+    assert_eq!(script.run(&words("export --spreadsheet")).code, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn advice_of_aggregate_lists_the_skipped_rows() {
+    let (_cluster, script) = started().await;
+    assert_eq!(import(&script, "rows.tsv", b"k1\t1\nk2\tn/a\nk3\t-2\nk4\t1,300\n").code, 0);
+    let mut args = words("aggregate --fn sum --group-by prefix:1");
+    let said = script.run(&args).err;
+    assert!(said.contains("2 of 4 rows were skipped: their values are not numbers"), "{said}");
+    let advice: Vec<_> = said.split_once("with: ").unwrap().1.split('\'').collect();
+    args.extend(words(advice[0]));
+    args.push(advice[1]);
+    let listed = script.run(&args).json();
+    let groups = listed["groups"].as_array().unwrap().iter();
+    let keys: Vec<_> = groups.map(|group| group["key"].as_str().unwrap()).collect();
+    assert_eq!(keys, ["k2", "k4"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn imports_of_numbered_rows_add_up_unless_one_is_resumed() {
+    let (_cluster, script) = started().await;
+    let (line, file) = ("t.csv --record --prefix n/", b"region,amount\neu,5\neu,5\nus,3\n");
+    let sum = || script.run(&words("aggregate --prefix n/ --fn sum --value json:amount")).json();
+    let first = import(&script, line, file);
+    assert_eq!(sum()["sum"], 13, "{first:?}");
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| assert_eq!(import(&script, line, file).code, 0));
+        }
+    });
+    let resume = format!("--resume {}", first.json()["import_id"].as_str().unwrap());
+    assert!(first.err.contains(&resume), "{first:?}");
+    assert_eq!(import(&script, &format!("{line} {resume}"), file).json()["rows"], 3);
+    let other = import(&script, &format!("{line} {resume}"), b"region,amount\neu,5\neu,9\n");
+    assert!(other.code == 5 && other.err.contains("line 3 differs"), "{other:?}");
+    assert_eq!(sum()["sum"], 5 * 13);
+    assert!(import(&script, &format!("{line} --resume 7"), file).err.contains("wrong id"));
+
+    let keyed = import(&script, "t.csv --record --key region", file).json();
+    assert!(keyed["rows_repeated"] == 1 && keyed["rows_repeated_exact"] == true, "{keyed}");
+    let listed = import(&script, "t.tsv -o table", b"a\t1\nb\t2\na\t3\na\t4\n");
+    assert!(listed.out.contains("2 of them repeated a key"), "{listed:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn selecting_flag_with_two_values_is_refused_or_gets_a_warning() {
+    let (cluster, script) = started().await;
+    assert_eq!(import(&script, "rows.tsv", b"a\t1\nb\t2\n").code, 0);
+    let run = |line: &str| -> CommandOutput {
+        let mut command = script.command(&words(line));
+        command.current_dir(cluster.dir()).env("ISOTHERM_PREFIX", "z").output().unwrap().into()
+    };
+    for line in [
+        "backup create copy --prefix a --prefix b",
+        "restore copy --into a --into=b",
+        "delete --prefix=a --yes --prefix b",
+        "index create sums --fn sum --fn max",
+    ] {
+        let refused = run(line);
+        assert!(refused.code == 2 && refused.err.contains("takes one --"), "{line}: {refused:?}");
+    }
+    let read = run("scan --prefix a --prefix b");
+    assert!(read.out == "b\t2\n" && read.err.contains("--prefix \"a\" is ignored"), "{read:?}");
+    let same = run("backup create copy --prefix a --prefix=a -o json -o table");
+    assert!(same.out.contains("with the prefix a") && !same.err.contains("ignored"), "{same:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unknown_field_and_comparison_across_types_get_a_warning() {
+    let (_cluster, script) = started().await;
+    assert_eq!(import(&script, "t.csv --key order_id --record --prefix a/", ORDERS).code, 0);
+    let many: String = (0..15_000).map(|n| format!("{n}\t{{\"n\":1}}\n")).collect();
+    assert_eq!(import(&script, "t.tsv --prefix b/", many.as_bytes()).code, 0);
+    for (line, warning) in [
+        ("aggregate --to b --group-by json:Item", "no row has json:Item; did you mean json:item?"),
+        ("aggregate --to b --where json:amount='3'", "json:amount is a number"),
+        ("aggregate --where json:item='ink'", ""),
+        ("aggregate --where json:N=1", "none of the first"),
+        ("index create items --to b --group-by json:Item", "did you mean json:item?"),
+        ("top items", "did you mean json:item?"),
+    ] {
+        let done = script.run(&words(line));
+        let is_right = done.err.contains(warning) && done.err.is_empty() == warning.is_empty();
+        assert!(done.code == 0 && is_right, "{line}: {done:?}");
+    }
+}
