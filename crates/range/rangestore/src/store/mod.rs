@@ -30,93 +30,45 @@
 mod admin;
 mod admission;
 mod campaign;
-#[cfg(test)]
-mod catch_up_tests;
 mod collect;
 mod compaction_watch;
 mod coordinate;
-#[cfg(test)]
-mod crash_tests;
 mod create;
-#[cfg(test)]
-mod damage_tests;
 mod destroy;
-#[cfg(test)]
-mod disk_budget_tests;
-#[cfg(test)]
-mod disk_room_tests;
 mod distrust;
 mod expiry;
 mod find_replicas;
 mod flush;
 mod force;
-#[cfg(test)]
-mod force_tests;
 mod forget;
-#[cfg(test)]
-mod hand_over_tests;
 mod hibernate;
-#[cfg(test)]
-mod hibernation_tests;
-#[cfg(test)]
-mod history_tests;
 mod hold;
 mod host;
 mod index_memory;
-#[cfg(test)]
-mod index_tests;
 mod index_verifier;
 mod indexer;
 mod leader_search;
-#[cfg(test)]
-mod lease_tests;
 mod liveness_watch;
 mod load_meter;
-#[cfg(test)]
-mod merge_leftover_tests;
-#[cfg(test)]
-mod merge_tests;
-#[cfg(test)]
-mod move_tests;
-#[cfg(test)]
-mod numbered_tests;
 mod open;
-#[cfg(test)]
-mod payload_tests;
 mod purge;
 mod raise;
 mod read;
-#[cfg(test)]
-mod read_tests;
 mod reconcile;
-#[cfg(test)]
-mod removal_tests;
 mod replica_table;
 mod rpc;
-#[cfg(test)]
-mod rule_tests;
 mod scrub;
 mod seed;
 mod settings;
 mod sleep_orders;
 mod snapshot_slots;
-#[cfg(test)]
-mod snapshot_tests;
-#[cfg(test)]
-mod space_tests;
 mod stall;
-#[cfg(test)]
-mod stall_tests;
 mod start;
 mod status;
 mod stop;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod transaction_tests;
 mod transactions;
-#[cfg(test)]
-mod version_tests;
 mod wait_until;
 mod write;
 

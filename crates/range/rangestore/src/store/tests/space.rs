@@ -1,5 +1,4 @@
 //! Tests that logs and deleted rows give their space back without further writes.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::StoreTuning;
 use crate::testing::Cluster;

@@ -1,6 +1,5 @@
 //! Tests of numbered writes: each write of a batch has its own id and is applied once, however the retries of
 //! the batch are divided.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::testing::{Cluster, put, value};

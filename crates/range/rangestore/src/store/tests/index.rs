@@ -1,5 +1,4 @@
 //! Totals from indexes are those of a scan at the same timestamp, whatever happens to the ranges.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::PageRead;

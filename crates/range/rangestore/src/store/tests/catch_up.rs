@@ -1,7 +1,5 @@
 //! Tests with a node that has missed changes of ranges.
 
-#![allow(clippy::unwrap_used)]
-
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put};
 use isotherm_types::{NodeId, RangeId};

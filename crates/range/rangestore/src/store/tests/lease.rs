@@ -1,7 +1,5 @@
 //! Leaders shorten their leases before followers do.
 
-#![allow(clippy::unwrap_used)]
-
 use crate::PointRead;
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put};

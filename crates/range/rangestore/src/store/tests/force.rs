@@ -1,9 +1,8 @@
 //! Tests of ranges that continue from their last replica, which is on node 3.
-#![allow(clippy::unwrap_used)]
 
-use super::ForcedRange;
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::has_tombstone;
+use crate::store::ForcedRange;
 use crate::testing::{Cluster, put};
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_storage::{LogOp, ReplicaKey};

@@ -1,5 +1,4 @@
 //! Tests with nearly full and full disks.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{DiskRoom, RangeError, StoreTuning};
 use crate::testing::{Cluster, put};

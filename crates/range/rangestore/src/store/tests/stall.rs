@@ -1,5 +1,4 @@
 //! Tests with stalled disks.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put};

@@ -1,5 +1,4 @@
 //! Tests of leadership transfers: aborted ones, and late messages, which must not break a lease.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{StoreMethod, StoreTuning};
 use crate::testing::{Cluster, put};

@@ -1,6 +1,5 @@
 //! Tests of safety rules. Each scenario runs once with the rule, and once without it: then it must show the
 //! very error that the rule prevents.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::{PointRead, elect};
@@ -299,7 +298,7 @@ async fn write_with_stalled_worker(
         tokio::spawn(async move { store.write(R, 1, request, Duration::from_secs(60)).await })
     };
     let others: Vec<_> = cluster.stores().filter(|(_, s)| s.ctx.node != store.ctx.node).collect();
-    let applied = |s: &super::Store| s.replica(R).map_or(0, |r| r.applied_index());
+    let applied = |s: &crate::store::Store| s.replica(R).map_or(0, |r| r.applied_index());
     let committed = || others.iter().any(|(_, other)| applied(other) > before);
     cluster.wait_for("the increment is committed", committed).await;
     let failing = old.clone();

@@ -1,5 +1,4 @@
 //! Tests of merges: during writes, with crashes, and when the merge is cancelled.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning};
 use crate::replica::PointRead;

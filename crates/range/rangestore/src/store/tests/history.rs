@@ -1,9 +1,8 @@
 //! Tests of reads at past timestamps while old versions are deleted: a read is either exact or refused.
-#![allow(clippy::unwrap_used)]
 
-use super::Store;
 use crate::context::{RangeError, StoreTuning};
 use crate::replica::{Page, PageRead, PointRead};
+use crate::store::Store;
 use crate::testing::{Cluster, put, value};
 use isotherm_storage::Garbage;
 use isotherm_types::request::Write;

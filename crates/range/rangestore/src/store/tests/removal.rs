@@ -1,9 +1,8 @@
 //! Tests of removed and lossy replicas: when they are destroyed, when they must not be, and after crashes.
-#![allow(clippy::unwrap_used)]
 
-use super::create::CreationRecord;
 use crate::context::{StoreMethod, StoreTuning};
 use crate::replica::{DestroyPhase, Tombstone, elect};
+use crate::store::create::CreationRecord;
 use crate::testing::{Cluster, put};
 use bytes::Bytes;
 use isotherm_codec as codec;

@@ -1,9 +1,8 @@
 //! Tests of hibernation: when idle groups sleep and wake, and who leads them then.
-#![allow(clippy::unwrap_used)]
 
-use super::Store;
 use crate::context::{RangeError, StoreTuning};
 use crate::replica::PointRead;
+use crate::store::Store;
 use crate::testing::{Cluster, put};
 use isotherm_raft::network::Method;
 use isotherm_rangestate::command::WriteRequest;

@@ -1,5 +1,4 @@
 //! Tests of reads and writes that meet intents or deadlines. The tests take the part of the coordinator.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{DiskRoom, Progress, RangeError, StoreTuning, TimestampSource, Wait};
 use crate::replica::{PageRead, PointRead};

@@ -1,5 +1,4 @@
 //! Tests of reads: their order relative to concurrent writes, oracle outages, and the size of responses.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::{PageRead, PointRead};

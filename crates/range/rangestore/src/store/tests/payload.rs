@@ -1,11 +1,10 @@
 //! Tests of requests between stores while a cluster is upgraded: which form of their payloads is sent, and that
 //! both are read.
-#![allow(clippy::unwrap_used)]
 
-use super::{CreationRecord, Refused, SleepOrders};
 use crate::context::{
     Payload, PayloadForm, Ping, StoreMethod, StoreTuning, decode_payload as decode,
 };
+use crate::store::{CreationRecord, Refused, SleepOrders};
 use crate::testing::{Cluster, put};
 use isotherm_codec::{self as codec, Record};
 use isotherm_proto::internal as pb;

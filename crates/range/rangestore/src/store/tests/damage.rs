@@ -1,8 +1,7 @@
 //! Tests of damaged replicas: flipped bits in rows, and incomplete logs.
-#![allow(clippy::unwrap_used)]
 
-use super::scrub::Scrubber;
 use crate::context::StoreTuning;
+use crate::store::scrub::Scrubber;
 use crate::testing::{Cluster, put};
 use isotherm_raft::entry_codec::encode_message;
 use isotherm_raft::types::seed_log_id;

@@ -1,7 +1,6 @@
 //! Tests of replicas that missed the merge of their range.
-#![allow(clippy::unwrap_used)]
 
-use super::merge_tests::{L, R, WAIT, halves, purging};
+use super::merge::{L, R, WAIT, halves, purging};
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put, value};
 use isotherm_types::request::Write;

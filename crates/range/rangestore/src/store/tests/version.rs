@@ -1,6 +1,5 @@
 //! Tests of range versions. The limits of newer versions are also tested with the older version, which must
 //! show the problem that the limit prevents.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::elect;

@@ -1,5 +1,4 @@
 //! Tests of replicas whose disks have less space than their entries need.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{DiskRoom, RangeError, StoreTuning};
 use crate::testing::{Cluster, attempt, prepare, put};

@@ -1,5 +1,4 @@
 //! Tests of crashes: at every step of a split and of a snapshot install, and during flushes and purges.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put, value};

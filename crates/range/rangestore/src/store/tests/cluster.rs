@@ -1,5 +1,4 @@
 //! Tests of clusters: writes and reads, crashes, splits, snapshots, leadership.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::testing::{Cluster, ORACLE_START_MS, put, value};

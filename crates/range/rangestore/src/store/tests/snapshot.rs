@@ -1,8 +1,7 @@
 //! Tests of snapshot transfers: slots on both sides, and late snapshots.
-#![allow(clippy::unwrap_used)]
 
-use super::Store;
 use crate::context::StoreTuning;
+use crate::store::Store;
 use crate::testing::Cluster;
 use bytes::Bytes;
 use isotherm_types::RangeId;

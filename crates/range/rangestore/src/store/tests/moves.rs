@@ -1,5 +1,4 @@
 //! Tests of moves of replicas between nodes: during writes, with snapshots and with crashes.
-#![allow(clippy::unwrap_used)]
 
 use crate::context::{RangeError, StoreTuning};
 use crate::testing::{Cluster, put, value};

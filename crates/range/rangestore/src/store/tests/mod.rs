@@ -1,0 +1,28 @@
+//! Tests of whole stores: the nodes of a cluster run in one process (`crate::testing`).
+#![allow(clippy::unwrap_used)]
+
+mod catch_up;
+mod cluster;
+mod crash;
+mod damage;
+mod disk_budget;
+mod disk_room;
+mod force;
+mod hand_over;
+mod hibernation;
+mod history;
+mod index;
+mod lease;
+mod merge;
+mod merge_leftover;
+mod moves;
+mod numbered;
+mod payload;
+mod read;
+mod removal;
+mod rule;
+mod snapshot;
+mod space;
+mod stall;
+mod transaction;
+mod version;
