@@ -79,7 +79,7 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("names", nargs="*", metavar="BENCHMARK")
-    parser.add_argument("--pages", action="store_true", help="generate benches/RESULTS.md and the figures of README.md")
+    parser.add_argument("--pages", action="store_true", help="generate RESULTS.md and the tables of both READMEs")
     parser.add_argument("--check", action="store_true", help="fail if those pages are out of date")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="also write the tables of this run to a file")
     args = parser.parse_args()

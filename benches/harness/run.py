@@ -102,23 +102,30 @@ class Run:
             self.ports.remove(port)
 
     @contextmanager
-    def new_cluster(self, binary: Path, *flags: object, ranges: int = 8, sync_delay_ms: int = 0) -> Iterator[Cluster]:
-        """A cluster for one round: three nodes and three meta members, with the scheduler off."""
+    def new_cluster(
+        self, binary: Path, *flags: object, ranges: int | None = 8, sync_delay_ms: int = 0
+    ) -> Iterator[Cluster]:
+        """A cluster for one round: three nodes and three meta members, with the scheduler off.
+
+        With `ranges=None` it has the default ranges and its scheduler is on. `--ranges 8` would not do for that,
+        because the scheduler keeps the boundaries that an operator has asked for.
+        """
         members = self.count("BENCH_META_NODES", 3)
         with self.port() as port, tempfile.TemporaryDirectory(prefix="isotherm-bench.") as folder:
-            cluster = Cluster(binary, Path(folder), port, members, ["--ranges", ranges, *flags])
+            cluster = Cluster(binary, Path(folder), port, members, ["--ranges", ranges, *flags] if ranges else flags)
             if sync_delay_ms:
                 cluster.env["ISOTHERM_LOG_SYNC_DELAY"] = f"{sync_delay_ms}ms"
             self.clusters.append(cluster)
             try:
                 cluster.up()
-                cluster.schedule(False)
+                if ranges:
+                    cluster.schedule(False)
                 yield cluster
             finally:
                 self.clusters.remove(cluster)
                 cluster.down()
 
-    def cluster(self, binary: Path, *flags: object, ranges: int = 8, sync_delay_ms: int = 0) -> Cluster:
+    def cluster(self, binary: Path, *flags: object, ranges: int | None = 8, sync_delay_ms: int = 0) -> Cluster:
         """The same for all rounds."""
         return self.stack.enter_context(self.new_cluster(binary, *flags, ranges=ranges, sync_delay_ms=sync_delay_ms))
 

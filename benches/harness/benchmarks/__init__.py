@@ -26,6 +26,7 @@ from harness.benchmarks import (
     index_writers,
     keys,
     load,
+    merging,
     messages,
     profile,
     ranges,
@@ -52,6 +53,7 @@ class Benchmark(Protocol):
 
 BENCHMARKS: dict[str, Benchmark] = {
     "compare": compare,
+    "merging": merging,
     "redis": redis_port,
     "redis-idle": redis_idle,
     "load": load,

@@ -4,6 +4,12 @@ One load generator drives all systems. Each has 1,000,000 rows, of which gets an
 client, which sends batches to the leaders. "Isotherm, unary" is one `isotherm.v1` call per operation, over the same
 connections as for etcd, and is the like-for-like figure. Isotherm reads by the leader's lease, which relies on bounded
 clock drift; etcd confirms reads with a quorum. A single gRPC client uses another server in each round.
+
+Isotherm has its default settings, so the scheduler is on and merges ranges during the warm-up. The benchmark `merging`
+compares such a cluster with one that keeps its ranges.
+
+The CPU time of each process is read in whole clock ticks. PostgreSQL has one process per client, so its CPU time is
+unreliable with many clients, and can be far too low.
 """
 
 import json

@@ -1,7 +1,8 @@
 """The disk space of a node two minutes after 400 MB are deleted, above that of a new node.
 
 The values do not compress, `history.retention` is 1 s, and nothing is written afterwards.
-The figures are those of the largest of three nodes.
+The figures are those of the largest of three nodes. They count its whole directory, including the Raft log, and so
+can exceed the size of the rows.
 """
 
 import base64

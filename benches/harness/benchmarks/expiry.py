@@ -4,8 +4,7 @@ The rows have an index, and 1,000 further rows stay. One client asks for totals 
 afterwards at timestamps within that second, also by a scan. Each must be exact for its timestamp. These reads compete
 with the sweeps. Then `history.retention` is set to 1 s, and the turn waits up to `BENCH_SECONDS` for nine tenths of the
 space to return. Memory and space are those of the largest node; space is counted above that of a new node. The peak
-memory includes the load. The memory of deadlines is sampled; its default budget is 32 MiB.
-The space can end below 0, because it includes the Raft log, whose size varies.
+memory includes the load. The memory of expiry times ("deadlines") is sampled; its default budget is 32 MiB.
 """
 
 import re

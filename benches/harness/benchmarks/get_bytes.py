@@ -1,6 +1,8 @@
 """The bytes that one node reads from its files per get, among many small rows.
 
-Each round restarts the node and reads 200 random keys, so the cache has hardly any of their rows.
+Each round restarts the node and reads 200 random keys, so the cache has hardly any of their rows. Each size is imported
+once, and all rounds read the files that this import and its compactions left. So the figures show the order of magnitude,
+and not how it depends on the number of rows.
 """
 
 import random

@@ -1,7 +1,10 @@
 """Puts, gets and increments, and their CPU time.
 
-Closed loops of the Rust client. The rows fit in memory, and gets use the leader's lease. The CPU time of the nodes
+The Rust client runs in a closed loop. The rows fit in memory, and gets use the leader's lease. The CPU time of the nodes
 includes all three replicas.
+
+The gets are not comparable with those of `compare`, which has ten times as many rows, merged ranges and another load
+generator. Their rate also varies widely between rounds, so the median is only a rough guide.
 """
 
 from collections.abc import Iterator

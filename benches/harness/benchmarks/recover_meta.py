@@ -2,7 +2,8 @@
 
 Each round has a new cluster with rows in every range. All members get SIGKILL and their directories are deleted; the nodes
 keep running. Times count from the start of `recover meta`, which first waits until the nodes have been without a meta
-service for 4 s. Then one member starts, an export is compared with every acknowledged row, and a put succeeds.
+service for 4 s. That wait counts from the last response before the kill, so the command can take less than 4 s. Then one
+member starts, an export is compared with every acknowledged row, and a put succeeds.
 """
 
 import json

@@ -2,6 +2,7 @@
 
 import tempfile
 import unittest
+from dataclasses import replace
 from pathlib import Path
 
 from harness import pages, results
@@ -23,6 +24,8 @@ class PagesTest(unittest.TestCase):
         self.results, self.readme = self.root / "benches/results", self.root / "README.md"
         self.results.mkdir(parents=True)
         self.readme.write_text(f"before\n{pages.BEGIN}old\n{pages.END}\nafter\n")
+        self.method = self.root / "benches/README.md"
+        self.method.write_text(pages.BEGIN + pages.END)
         series = [puts("Isotherm", 100, 900, 200), puts("baseline", 50, 450, 100), puts("etcd", 400, 1000, 250)]
         builds = {CURRENT: {"commit": "abc", "built": "dist"}}
         machine = {"cpu": "a CPU", "cores": "2", "memory_gib": "8"}
@@ -32,11 +35,31 @@ class PagesTest(unittest.TestCase):
         self.page = (self.root / "benches/RESULTS.md").read_text()
 
     def test_a_table_has_medians_spreads_and_ratios_within_rounds(self) -> None:
-        self.assertIn("| put, 1 client: Isotherm | 200 (100–900) | 0.80 (0.25–0.90) × etcd | 2 |", self.page)
+        self.assertIn("| put, 1 client: Isotherm | 200 (100–900) | 0.80 (0.25–0.90) × etcd | 0.001 |", self.page)
+
+    def test_a_baseline_is_in_the_output_of_a_run_but_not_on_the_page(self) -> None:
+        printed = pages.section(self.result, "")
+        self.assertIn("× etcd | 2 |", printed)
+        self.assertIn("Isotherm (baseline)", printed)
+        self.assertNotIn("baseline", self.page)
 
     def test_a_benchmark_without_a_result_has_only_its_command(self) -> None:
-        self.assertIn("`benches/run tls`", self.page)
-        self.assertNotIn("## tls", self.page)
+        self.assertIn("`benches/run tls`", self.method.read_text())
+        self.assertNotIn("`benches/run compare`", self.method.read_text())
+        self.assertNotIn("tls", self.page)
+
+    def test_another_run_stands_apart_with_its_own_base_and_build(self) -> None:
+        series = [
+            Series("64 clients: 8 kept ranges", rounds=[{"operations/s": 30, "ranges afterwards": 8}]),
+            Series("64 clients: etcd", rounds=[{"operations/s": 60}]),
+        ]
+        builds = {CURRENT: {"commit": "def", "built": "release"}}
+        results.write(replace(self.result, benchmark="merging", builds=builds, series=series), self.results)
+        pages.update(self.root, DESCRIPTIONS)
+        comparison, others = self.readme.read_text().split("separate runs")
+        self.assertIn("commit abc (dist)", comparison)
+        self.assertNotIn("30/s", comparison)
+        self.assertIn("| 30/s in 8 ranges | etcd: 60/s | 0.50 × the rate | def (release) |", others)
 
     def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
         text = self.readme.read_text()
