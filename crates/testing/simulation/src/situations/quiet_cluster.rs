@@ -5,7 +5,7 @@ use crate::leaders::Leaders;
 use crate::network::HostId;
 use crate::world::{Control, Event};
 use isotherm_client::Client;
-use isotherm_types::HibernateAfter;
+use isotherm_types::settings::RANGE_HIBERNATE_AFTER;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -38,7 +38,7 @@ impl<'a> QuietCluster<'a> {
             control.send(Event::Disk(*host, Duration::ZERO));
         }
         if hibernates {
-            client.admin().set_setting(HibernateAfter::NAME, "off").await?;
+            client.admin().set_setting(RANGE_HIBERNATE_AFTER.name, "off").await?;
             sleep(SETTING_AFTER).await;
         }
         let hosts = Leaders::new(client.clone()).hosts().await?.into_iter();
