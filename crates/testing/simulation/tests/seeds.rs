@@ -3,9 +3,6 @@
 
 use std::process::{Command, Output};
 
-/// Number of lives: each takes about two seconds of one core.
-const LIVES: &str = "88";
-
 fn seeds(arguments: &[&str]) -> Output {
     // Tests with real clusters run at the same time, and only they depend on real time.
     Command::new("nice")
@@ -19,11 +16,23 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// Runs `count` lives, each of which takes about two seconds of one core.
+#[track_caller]
+fn assert_green(count: u32, arguments: &[&str]) {
+    let count = count.to_string();
+    let output = seeds(&[arguments, &["--count", count.as_str()]].concat());
+    assert!(output.status.success(), "{}", text(&output));
+    assert_eq!(text(&output).lines().last(), Some(&*format!("{count} seeds green")));
+}
+
+#[test]
+fn a_dozen_clusters_stay_correct_under_all_simulated_faults() {
+    assert_green(12, &["--from", "1"]);
+}
+
 #[test]
 fn clusters_keep_their_guarantees_under_all_simulated_faults() {
-    let output = seeds(&["--from", "1", "--count", LIVES]);
-    assert!(output.status.success(), "{}", text(&output));
-    assert_eq!(text(&output).lines().last(), Some(&*format!("{LIVES} seeds green")));
+    assert_green(88, &["--from", "1"]);
 }
 
 #[test]
@@ -49,11 +58,14 @@ fn other_lives_at_the_same_time_do_not_change_a_life() {
 }
 
 #[test]
+fn one_cluster_survives_each_kind_of_mistake() {
+    assert_green(9, &["--mistakes", "--keep-going"]);
+}
+
+#[test]
 fn clusters_survive_the_mistakes_of_an_operator() {
     // Three of each kind.
-    let output = seeds(&["--mistakes", "--count", "27", "--keep-going"]);
-    assert!(output.status.success(), "{}", text(&output));
-    assert_eq!(text(&output).lines().last(), Some("27 seeds green"));
+    assert_green(27, &["--mistakes", "--keep-going"]);
 }
 
 #[test]
@@ -64,11 +76,14 @@ fn one_seed_with_a_mistake_always_gives_the_same_messages() {
 }
 
 #[test]
+fn one_cluster_recovers_from_each_kind_of_loss() {
+    assert_green(7, &["--losses", "--keep-going"]);
+}
+
+#[test]
 fn clusters_grow_shrink_and_recover_from_losses() {
     // Two of each kind.
-    let output = seeds(&["--losses", "--count", "14", "--keep-going"]);
-    assert!(output.status.success(), "{}", text(&output));
-    assert_eq!(text(&output).lines().last(), Some("14 seeds green"));
+    assert_green(14, &["--losses", "--keep-going"]);
 }
 
 #[test]
@@ -81,9 +96,7 @@ fn one_seed_with_both_recoveries_always_gives_the_same_messages() {
 #[test]
 fn shortages_block_no_healthy_key_and_end_no_process() {
     // One of each kind.
-    let output = seeds(&["--shortages", "--count", "6", "--keep-going"]);
-    assert!(output.status.success(), "{}", text(&output));
-    assert_eq!(text(&output).lines().last(), Some("6 seeds green"));
+    assert_green(6, &["--shortages", "--keep-going"]);
 }
 
 #[test]
@@ -96,9 +109,7 @@ fn one_seed_without_a_quorum_always_gives_the_same_messages() {
 #[test]
 fn transactions_and_expiry_keep_their_guarantees_under_faults() {
     // One of each workload.
-    let output = seeds(&["--transactions", "--count", "5", "--keep-going"]);
-    assert!(output.status.success(), "{}", text(&output));
-    assert_eq!(text(&output).lines().last(), Some("5 seeds green"));
+    assert_green(5, &["--transactions", "--keep-going"]);
 }
 
 #[test]
