@@ -2,9 +2,10 @@
 #
 # `make help` lists the targets.
 #
-# RocksDB's library is compiled once for all profiles, target directories and clones of a user (`make deps`,
-# scripts/rocksdb.sh) and linked from there. check, quick and test share the cargo profile `quick`, which has debug
-# assertions. Every cargo call selects the whole workspace: with another selection cargo resolves features differently and
+# RocksDB's library is compiled once for all target directories and clones of a user (`make deps`, scripts/rocksdb.sh) and
+# linked from there. check, quick, test and demo share the cargo profile `quick`, which has debug assertions, and links a
+# prebuilt RocksDB where there is one (scripts/rocksdb-prebuilt.sh).
+# Every cargo call selects the whole workspace: with another selection cargo resolves features differently and
 # compiles half of the dependencies again.
 
 export ISOTHERM_CACHE ?= $(HOME)/.cache/isotherm
@@ -34,16 +35,30 @@ FROM ?= 1
 .PHONY: deps tools network env build binary dist dist-binary faults console demo test check tidy advisories fix bench bench-hotspot bench-append bench-index compare simulate-scheduler jepsen seeds abuse api-pages negative-controls fuzz clean
 
 # Installs libclang and a C++ compiler if they are missing, and builds RocksDB's library.
-deps: ## install the compilers and build RocksDB
+deps: ## Setup: install the compilers and build RocksDB
 	@scripts/deps.sh
 	@scripts/rocksdb.sh
 
+# The same for the targets that use the profile `quick`. They must all link one library, or cargo would compile again.
+QUICK_TARGETS := env check fix quick test test-long test-binary test-upgrade test-redis book-commands negative-controls bring-back
+QUICK_ROCKSDB := $(shell scripts/rocksdb-prebuilt.sh --dir)
+$(QUICK_TARGETS): export ROCKSDB_LIB_DIR := $(QUICK_ROCKSDB)
+$(QUICK_TARGETS): test-deps
+.PHONY: test-deps
+test-deps:
+	@scripts/deps.sh >&2
+	@scripts/rocksdb-prebuilt.sh
+
+# A target is listed if its line ends with two hashes, its group and its description.
 .PHONY: help
-help: ## list the targets
-	@sed -n 's/^\([a-z0-9 -]*\):.* ## /\1|/p' Makefile | sort | awk -F '|' '{ printf "%-24s%s\n", $$1, $$2 }'
+help: ## Start: list the targets
+	@for group in Start Build Check Test Faults Measure Setup; do \
+	  echo "$$group"; \
+	  sed -n "s/^\([a-z0-9 -]*\):.* ## $$group: /\1|/p" Makefile | sort -t '|' -k 1,1 | awk -F '|' '{ printf "  %-24s%s\n", $$1, $$2 }'; \
+	done
 
 # Installs cargo-deny, cargo-nextest and the programs of `make tidy`.
-tools: ## install the linters and the test runner
+tools: ## Setup: install the linters and the test runner
 	@scripts/tools.sh || scripts/skip.sh "the programs of scripts/tools.txt could not be installed"
 
 # Installs what tests need to cut the network between processes. Only root can do that.
@@ -51,26 +66,26 @@ network:
 	@[ "$$(id -u)" != 0 ] || scripts/deps-network.sh || scripts/skip.sh "ip, nft, iptables and nsenter could not be installed"
 
 # Prints the environment for calling cargo without make: `eval "$$(make -s env)"`.
-env: ## print the environment for calling cargo
+env: ## Setup: print the environment for calling cargo
 	@echo 'export CARGO_TARGET_DIR=$(CARGO_TARGET_DIR) ROCKSDB_LIB_DIR=$(ROCKSDB_LIB_DIR) ROCKSDB_STATIC=1'
 	@echo 'export PATH=$(shell scripts/tools.sh --dir):"$$PATH"'
 
-build: deps ## build all programs
+build: deps ## Build: build all programs
 	$(CARGO) build $(ALL) --bins
 
 # Builds the product, and the same program with switches that break invariants on purpose.
-faults: deps ## build the product with fault switches
+faults: deps ## Build: build the product with fault switches
 	$(CARGO) build $(ALL) --bin isotherm --example isotherm-faults
 
 # Builds a binary that tokio-console can observe, in a target directory of its own: its flags apply to every
 # crate. Tasks are visible only with debug assertions, because releases leave out everything below DEBUG.
-console: deps ## build for tokio-console
+console: deps ## Build: build for tokio-console
 	RUSTFLAGS="--cfg tokio_unstable -C debug-assertions=on" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/console \
 	  $(CARGO) build --release -p isotherm --features console
 
 # Builds what is measured and packaged: optimized as a whole, and by how often a cluster under load runs each part. That is
 # recorded the first time, which takes as long as the build. `make record-profile` does it again, after large changes.
-dist: deps ## build the optimized binary
+dist: deps ## Build: build the optimized binary
 	@[ -f $(PROFILE) ] || scripts/record-profile.sh $(PROFILE)
 	RUSTFLAGS="$$([ ! -f $(PROFILE) ] || echo -Cprofile-use=$(PROFILE))" CARGO_INCREMENTAL=0 \
 	  $(CARGO) build --profile dist --workspace $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
@@ -78,25 +93,26 @@ dist: deps ## build the optimized binary
 	@scripts/record-build.sh $(DIST_BIN) "dist, $$([ -f $(PROFILE) ] && echo with || echo without) the recorded profile"
 
 .PHONY: record-profile
-record-profile: deps ## record the profile that dist is optimized by
+record-profile: deps ## Build: record the profile that dist is optimized by
 	scripts/record-profile.sh $(PROFILE)
 
 dist-binary:
 	@echo $(DIST_BIN)
 
 # Builds only the product, and not the tools and tests beside it.
-binary: deps ## build only the product
+binary: deps ## Build: build only the product
 	$(CARGO) build $(ALL) --bin isotherm
 
-demo: binary ## run a real cluster, kill a node, verify every key
+demo: test-binary ## Start: run a real cluster, kill a node, verify every key
 	@scripts/deps-redis.sh || scripts/skip.sh "redis-cli could not be installed"
-	@BIN=$(BIN) scripts/demo.sh
+	@echo "The demo runs the build of the tests, which is slower than that of 'make dist'."
+	@BIN=$(TEST_BIN) scripts/demo.sh
 
 # With SECURE=1 the clusters of test, jepsen and demo use certificates.
 ifneq ($(filter-out 0,$(SECURE)),)
 export ISOTHERM_TEST_CERTS := $(ISOTHERM_CACHE)/test-certs
 export DEMO_SECURE := 1
-test test-redis jepsen jepsen-sample: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
+test test-long test-redis jepsen jepsen-sample: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
 $(ISOTHERM_TEST_CERTS)/admin/ca.crt: | test-binary
 	rm -rf $(ISOTHERM_TEST_CERTS)
 	$(TEST_BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
@@ -105,35 +121,41 @@ endif
 
 # Tests start processes of the binary, so it is built first. The other programs that they start are built with them.
 # What the compiler wrote is synced before: its writeback would stall the logs of the first clusters for a second.
-test: export ISOTHERM_BIN = $(TEST_BIN)
-test: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
-test: test-binary tools ## all tests that take minutes at most; TEST=name selects some
+test test-long: export ISOTHERM_BIN = $(TEST_BIN)
+test test-long: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
+test: test-binary tools ## Test: all tests but the long ones; TEST=name selects among all
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
 	  $(CARGO) nextest run $(TESTS) --no-run && sync && \
-	  scripts/count-skips.sh $(CARGO) nextest run $(TESTS) $(if $(TEST),-E 'test($(TEST))'); \
+	  scripts/count-skips.sh $(CARGO) nextest run $(TESTS) $(if $(TEST),-E 'test($(TEST))',--profile short); \
 	else \
 	  scripts/count-skips.sh $(CARGO) test $(CHECKED) --lib --bins --tests -- --test-threads=2 '$(TEST)'; \
 	fi
 
+# Runs exactly what `make test` leaves out (.config/nextest.toml).
+.PHONY: test-long
+test-long: test-binary tools ## Test: the long tests, which the nightly workflow runs
+	$(CARGO) nextest run $(TESTS) --no-run && sync
+	scripts/count-skips.sh $(CARGO) nextest run $(TESTS) --profile short --ignore-default-filter -E 'not default()'
+
 .PHONY: test-harness
 test: $(if $(TEST),,test-harness)
-test-harness: ## unit tests of the benchmark harness
+test-harness: ## Test: unit tests of the benchmark harness
 	python3 -m unittest discover --buffer --start-directory benches/harness/tests --top-level-directory benches
 
 # With the examples, so that cargo selects the features that the tests need, and compiles nothing twice.
 # For `make test` also with the tests, which use the other cores while the last crates wait for each other.
 .PHONY: test-binary
-test: MORE_TARGETS = --tests
-test-binary: deps
+test test-long: MORE_TARGETS = --tests
+test-binary:
 	$(CARGO) build $(CHECKED) --bin isotherm --examples $(MORE_TARGETS)
 
 # Leaves out the tests that wait for elections and timeouts in real time (.config/nextest.toml).
 .PHONY: quick
-quick: deps tools ## unit tests and a few simulated clusters, with debug assertions
+quick: tools ## Test: unit tests and a few simulated clusters, with debug assertions
 	$(CARGO) nextest run $(TESTS) --profile quick --lib --test seeds
 	$(TEST_DIR)/seeds --from $(FROM) --count 6
 
-check: deps tools ## format, lints, documentation, licences
+check: tools ## Check: format, lints, documentation, licences
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(CHECKED) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" $(CARGO) doc $(CHECKED) --no-deps --document-private-items --quiet
@@ -146,7 +168,7 @@ check: deps tools ## format, lints, documentation, licences
 # Runs ruff, mypy and shellcheck on the scripts.
 .PHONY: lint
 check: lint
-lint: tools ## lint and type-check the scripts
+lint: tools ## Check: lint and type-check the scripts
 	@scripts/packaged-tools.sh shellcheck || true
 	@scripts/lint.sh
 
@@ -157,14 +179,14 @@ deploy-tools: tools
 	@scripts/packaged-tools.sh helm promtool || true
 
 # Checks spelling, unused dependencies, the format of TOML files, documents and terms. Compiles nothing.
-tidy: tools ## spelling, unused dependencies, documents
+tidy: tools ## Check: spelling, unused dependencies, documents
 	@scripts/tidy.sh
 
 # Checks the dependencies for known vulnerabilities. Downloads the list of them from GitHub.
-advisories: tools ## known vulnerabilities of dependencies
+advisories: tools ## Check: known vulnerabilities of dependencies
 	$(CARGO) deny --log-level error check advisories
 
-fix: tools ## format the code and apply lints
+fix: tools ## Check: format the code and apply lints
 	$(CARGO) fmt --all
 	taplo fmt --config .config/taplo.toml
 	$(CARGO) clippy $(CHECKED) --all-targets --fix --allow-dirty --allow-staged
@@ -175,45 +197,45 @@ INDEX_BENCHMARKS := totals index-ranges index-writers index-rebuild index-cost i
 WRITE_BENCHMARKS := messages syncs failover increments values cpu ranges aggregates import keys restart steady
 
 bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows port-load rocksdb-scan
-bench: dist ## measure puts, gets, aggregates and indexes, or only PARTS
+bench: dist ## Measure: measure puts, gets, aggregates and indexes, or only PARTS
 	@$(BENCH) $(or $(PARTS),load scan aggregates $(INDEX_BENCHMARKS))
 
-bench-hotspot: dist ## measure a hot spot that is spread
+bench-hotspot: dist ## Measure: measure a hot spot that is spread
 	@$(BENCH) hotspot
 
 # Packs the optimized binary and its services for Debian.
 .PHONY: deb
-deb: dist ## build the package for Debian
+deb: dist ## Build: build the package for Debian
 	@BIN=$(DIST_BIN) scripts/deb.sh
 
 compare: DIST_TOOLS = compare disk-sync port-load
-compare: dist ## compare with etcd and other systems
+compare: dist ## Measure: compare with etcd and other systems
 	@$(BENCH) compare redis redis-idle
 
 # Compares totals from an index with scans.
-bench-index: dist ## compare totals from an index with scans
+bench-index: dist ## Measure: compare totals from an index with scans
 	@$(BENCH) $(INDEX_BENCHMARKS)
 
 # Measures the cost of TLS; and backup and restore beside writers.
 .PHONY: bench-tls bench-backup
-bench-tls bench-backup: dist ## measure TLS; backup and restore
+bench-tls bench-backup: dist ## Measure: measure TLS; backup and restore
 	@$(BENCH) $(@:bench-%=%)
 
 # Measures writes under the conditions that `compare` leaves out, or only PARTS of them.
 .PHONY: bench-writes
-bench-writes: dist ## measure writes under further conditions
+bench-writes: dist ## Measure: measure writes under further conditions
 	@$(BENCH) $(or $(PARTS),$(WRITE_BENCHMARKS))
 
 # Writes to benches/RESULTS.md, and to OUT, where the CPU time of a put goes. Needs perf.
 .PHONY: profile
-profile: dist ## show where the CPU time of a put goes
+profile: dist ## Measure: show where the CPU time of a put goes
 	@$(BENCH) profile $(if $(OUT),--markdown "$(OUT)")
 
-bench-append: dist ## measure ascending keys
+bench-append: dist ## Measure: measure ascending keys
 	@$(BENCH) append
 
 # Runs the scheduler's simulator at full size: 1,000 nodes and 100,000 ranges.
-simulate-scheduler: build ## the scheduler with 1,000 nodes
+simulate-scheduler: build ## Test: the scheduler with 1,000 nodes
 	$(CARGO) nextest run $(ALL) --run-ignored only -E 'package(isotherm-scheduler)'
 
 # With WORKLOAD or NEMESIS: runs a workload under faults for SECONDS, on NODES nodes with RANGES ranges and META_NODES
@@ -222,7 +244,7 @@ simulate-scheduler: build ## the scheduler with 1,000 nodes
 # 10 minutes; with THIS_COMMIT=1 results of other commits do not count (jepsen-like-tests/README.md).
 JEPSEN := scripts/own-network.sh $(CARGO_TARGET_DIR)/release/jepsen
 RESULTS := jepsen-like-tests/results
-jepsen: build ## workloads under faults, on real processes
+jepsen: build ## Faults: workloads under faults, on real processes
 ifeq ($(WORKLOAD)$(NEMESIS),)
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --results $(RESULTS) $(if $(LONG),--long,--seconds $(SECONDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) $(if $(filter-out 0,$(REDIS)),--redis) \
@@ -236,7 +258,7 @@ endif
 
 # Runs every fault once, with all workloads in turn, in about 20 minutes: JOBS runs at a time, for SECONDS (25) each.
 .PHONY: jepsen-sample
-jepsen-sample: build ## every fault and workload once, in about 20 minutes
+jepsen-sample: build ## Faults: every fault and workload once, in about 20 minutes
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --sample --results $(RESULTS) $(if $(JOBS),--jobs $(JOBS)) \
 	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED))
 
@@ -244,7 +266,7 @@ jepsen-sample: build ## every fault and workload once, in about 20 minutes
 .PHONY: disks
 disks:
 	@[ "$$(id -u)" != 0 ] || scripts/deps-disks.sh || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
-test jepsen jepsen-sample: disks network
+test test-long jepsen jepsen-sample: disks network
 # The fault `coordinator` needs fault switches.
 jepsen jepsen-sample: faults
 
@@ -255,7 +277,7 @@ jepsen jepsen-sample: faults
 # With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.
 # With SHORTAGES=1 or SHORTAGES=KIND each cluster lacks a quorum, room for intents or disk space.
 # With TRANSACTIONS=1 the clients use transactions and expiry, and the run prints what it has covered.
-seeds: build ## simulated clusters under faults
+seeds: build ## Faults: simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
 	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
 	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES))) \
@@ -264,14 +286,14 @@ seeds: build ## simulated clusters under faults
 	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions)
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
-abuse: build ## misbehaving clients, and memory over time
+abuse: build ## Faults: misbehaving clients, and memory over time
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} ISOTHERM_ABUSE_SECONDS=$(SECONDS) \
 	  $(CARGO) test $(ALL) --test processes -- abuse:: --nocapture
 
 # Tests the programs of docs/book/programming/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
 # libraries for Python and Node.js are installed in $(API_LIBRARIES), those for Go from Debian's packages.
 API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
-api-pages: build ## test the programs of docs/book/programming
+api-pages: build ## Test: test the programs of docs/book/programming
 	@scripts/deps-go.sh
 	python3 -m venv $(API_LIBRARIES)/python
 	$(API_LIBRARIES)/python/bin/pip install --quiet -r crates/testing/testkit/tests/api_pages/requirements.txt
@@ -282,33 +304,33 @@ api-pages: build ## test the programs of docs/book/programming
 
 # Tests the console in Chromium, while a hot spot moves and a node is killed. PICTURE=FILE keeps a picture.
 .PHONY: test-pages
-test-pages: binary ## test the console in Chromium
+test-pages: binary ## Test: test the console in Chromium
 	@BIN=$(BIN) scripts/test-pages.sh
 
 # Installs the package on a new Debian system, and stops its services under load. Only root can do that.
 .PHONY: test-deb
-test-deb: binary ## test the package on a new Debian system
+test-deb: binary ## Test: test the package on a new Debian system
 	@BIN=$(BIN) scripts/test-deb.sh
 
 # Generates commands.md, settings.md and metrics.md in docs/book/reference. Without the variable, these tests compare.
 .PHONY: book-commands
-book-commands: deps tools ## write the reference of commands, settings and metrics
+book-commands: tools ## Check: write the reference of commands, settings and metrics
 	ISOTHERM_WRITE_PAGES=1 $(CARGO) nextest run $(TESTS) --lib -E 'test(reference_page_is_up_to_date)'
 
 # Upgrades a cluster of the released binary process by process, under load. The first call builds that binary.
 .PHONY: test-upgrade
-test-upgrade: test-binary tools ## upgrade a cluster of the release under load, with a step back
+test-upgrade: test-binary tools ## Test: upgrade a cluster of the release under load, with a step back
 	released=$$(scripts/released.sh) && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
 	  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
 
 # Tests backups in a bucket of SeaweedFS, if it is installed.
 .PHONY: test-s3
-test-s3: binary ## test backups in a bucket of SeaweedFS
+test-s3: binary ## Test: test backups in a bucket of SeaweedFS
 	@BIN=$(BIN) scripts/test-s3.sh
 
 # Installs the Redis that tests compare replies with, and its tools. Starts no service.
 .PHONY: redis-tools
-test: redis-tools
+test test-long: redis-tools
 redis-tools: tools
 	@scripts/deps-redis.sh --server || scripts/skip.sh "redis-server could not be installed"
 
@@ -317,30 +339,30 @@ redis-tools: tools
 REDIS_SEEDS ?= 2000
 GIVEN_BIN := $(if $(filter file,$(origin BIN)),,$(abspath $(BIN)))
 .PHONY: test-redis test-redis-clients
-test-redis: deps test-redis-clients ## test real Redis clients, and compare replies with Redis
+test-redis: test-redis-clients ## Test: test real Redis clients, and compare replies with Redis
 	ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) ISOTHERM_REDIS_SEEDS=$(REDIS_SEEDS) ISOTHERM_NO_SKIPS=1 \
 	  $(CARGO) test $(CHECKED) --test system -- redis_differential:: --nocapture --test-threads=1
 
-test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## test only the real Redis clients
+test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## Test: test only the real Redis clients
 	@BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-redis.sh
 
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).
 negative-controls bring-back: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
-negative-controls: test-binary tools ## show that the checks can fail
+negative-controls: test-binary tools ## Faults: show that the checks can fail
 	ISOTHERM_BIN=$(TEST_BIN) $(CARGO) nextest run $(TESTS) \
 	  -E 'test(/^negative_controls::|lying_disks|at_different_times|(^|::)without_/)'
 	@SEEDS_BIN=$(TEST_DIR)/seeds scripts/negative-controls.sh
 
 # Runs TEST with the switch FAULT: the test must fail (jepsen-like-tests/README.md).
 .PHONY: bring-back
-bring-back: test-binary tools ## run a TEST with a FAULT switched on
+bring-back: test-binary tools ## Faults: run a TEST with a FAULT switched on
 	ISOTHERM_BIN=$$ISOTHERM_FAULTS_BIN ISOTHERM_FAULT_$(FAULT)=1 $(CARGO) nextest run $(TESTS) -E 'test($(TEST))'
 
 # Lets libFuzzer run the decoders and parsers, or one TARGET of them, on damaged inputs for SECONDS each. The build
 # has coverage counters and a target directory of its own (scripts/fuzz.sh).
-fuzz: deps ## fuzz the decoders and parsers
+fuzz: deps ## Faults: fuzz the decoders and parsers
 	@scripts/fuzz.sh $(SECONDS) $(TARGET)
 
-clean: ## remove what was built
+clean: ## Build: remove what was built
 	$(CARGO) clean

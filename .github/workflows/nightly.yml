@@ -10,6 +10,15 @@ permissions:
   contents: read
 
 jobs:
+  test-long:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/prepare
+      # Without root, the tests that cut networks and mount disks would be skipped.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ISOTHERM_PRIVILEGED=1 make test-long
+
   jepsen:
     strategy:
       fail-fast: false
