@@ -1,188 +1,37 @@
-//! The request stream of one client.
-//!
-//! Each inbound message carries all requests that were waiting, each outbound message all responses that
-//! are ready: a unary call would cost several times the CPU of an operation. One task per stream runs
-//! all of its operations; point reads of one range that came in one message share one leadership check
-//! (read index), and small writes one place in the queue of their range.
-//! Responses are produced only as fast as the client reads them: large sets of reads are
-//! answered in parts, each after the previous one was sent.
-//!
-//! Memory is bounded in bytes over all streams of the node (`RequestMemory`): a message counts
-//! until the last of its operations is done, a response from its creation until it is sent. A message that
-//! does not fit into the budget is refused as `Busy`, and so is a read whose response does not fit. A write
-//! whose response does not fit is already applied: it is reported as `Indeterminate`, and its retry gets
-//! the result that the range has recorded.
+//! Turns the requests of a message into operations on the store.
 //!
 //! A read or write that waits for a transaction leaves its group: the transaction may need the response to another
 //! request of that group.
 
-use super::convert::{
-    numbered_request, page_read, page_result, point_read, point_result, transaction, wire_error,
-    write_body, write_request, write_result,
+use super::{Completed, Context, Operation, RESPONSES_MAX, Running, busy, response};
+use crate::service::convert::{
+    numbered_request, page_read, page_result, point_read, point_result, transaction, write_body,
+    write_request, write_result,
 };
-use super::ready::other_cluster;
-use super::request_times::add_times;
-use super::transactions::{Transactions, check_sender, is_node, is_step};
-use super::write_groups::{WriteGroup, WriteGroups};
-use crate::metrics as names;
+use crate::service::request_times::add_times;
+use crate::service::transactions::{Transactions, check_sender};
+use crate::service::write_groups::{WriteGroup, WriteGroups};
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, FuturesUnordered};
-use futures::{FutureExt, StreamExt};
-use isotherm_gateway::grpc::ResponseSender;
-use isotherm_gateway::{Authorized, BUSY_PAUSE};
-use isotherm_proto::WireError;
-use isotherm_proto::internal::{
-    RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
-};
+use isotherm_gateway::Authorized;
+use isotherm_proto::internal::{RangeRequest, RangeResponse, range_request, range_response};
 use isotherm_rangestore::{
-    HeldRequests, Op, PointRead, Progress, RangeError, Stage, StageTimer, Store, WriteOutcome,
+    HeldRequests, Op, PointRead, Progress, RangeError, Stage, StageTimer, WriteOutcome,
     WriteRequest,
 };
-use isotherm_transport::{ByteBudget, BytesHeld, Coalescer, Principal};
+use isotherm_transport::Principal;
 use isotherm_txn::Transaction;
-use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
-use isotherm_types::{ClusterId, RangeId};
-use prost::Message;
+use isotherm_types::RangeId;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::Status;
 
 /// Most operations of one stream in progress; more are refused as busy.
 const OPERATIONS_MAX: usize = 8192;
-/// Approximate memory of an operation, in addition to its request.
-const OPERATION_BYTES: usize = 512;
-/// Approximate additional memory of each write of a numbered batch.
-const NUMBER_BYTES: usize = 128;
-/// Responses up to this size are covered by `OPERATION_BYTES`.
-const RESPONSE_BYTES_FREE: usize = 512;
-/// Most responses in one message.
-const RESPONSES_MAX: usize = 512;
-/// Most scan pages that one stream reads at the same time: each may have the maximum size.
-const SCANS_MAX: usize = 32;
 /// Upper bound of the timeout in a request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(120);
-
-type Operation = BoxFuture<'static, Completed>;
-
-/// Responses to some of the requests of an operation.
-struct Completed {
-    responses: Vec<RangeResponse>,
-    /// The memory budget that they take.
-    held: Option<BytesHeld>,
-    /// The operations for the remaining requests. Started once these responses were sent.
-    rest: Vec<Operation>,
-}
-
-/// State shared by the operations of one message.
-#[derive(Clone)]
-struct Context {
-    store: Arc<Store>,
-    /// The budget of this stream.
-    memory: ByteBudget,
-    /// The memory of the message, released with its last operation.
-    message: Arc<BytesHeld>,
-}
-
-impl Context {
-    /// Takes memory for one response; returns the error `refused` instead if the budget is exhausted.
-    fn account(
-        &self,
-        id: u64,
-        body: Result<range_response::Body, RangeError>,
-        refused: RangeError,
-    ) -> Completed {
-        self.account_all(vec![response(id, body)], &refused)
-    }
-
-    fn account_all(&self, responses: Vec<RangeResponse>, refused: &RangeError) -> Completed {
-        let (bytes, free) = (bytes_of(&responses), responses.len() * RESPONSE_BYTES_FREE);
-        if bytes <= free {
-            return Completed { responses, held: None, rest: Vec::new() };
-        }
-        let held = self.memory.try_take(bytes);
-        if held.is_some() {
-            return Completed { responses, held, rest: Vec::new() };
-        }
-        metrics::counter!(names::ANSWERS_REFUSED).increment(responses.len() as u64);
-        let refuse = |r: RangeResponse| response(r.id, Err(refused.clone()));
-        let responses = responses.into_iter().map(refuse).collect();
-        Completed { responses, held: None, rest: Vec::new() }
-    }
-}
-
-/// The operations of one stream in progress.
-struct Running {
-    operations: FuturesUnordered<Operation>,
-    /// Requests without a response yet.
-    unanswered: usize,
-    scans: Arc<Semaphore>,
-}
-
-impl Running {
-    /// Adds other completed operations to `first`, up to the limits of one message. Returns all responses, their memory
-    /// budget, and the operations to start once they were sent.
-    async fn collect(
-        &mut self,
-        first: Completed,
-        coalescer: &mut Coalescer,
-    ) -> (Vec<RangeResponse>, Option<BytesHeld>, Vec<Operation>) {
-        let mut bytes = bytes_of(&first.responses);
-        let (mut responses, mut rest) = (first.responses, first.rest);
-        let mut held = first.held;
-        let mut before_pause = None;
-        while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
-            let Some(Some(more)) = self.operations.next().now_or_never() else {
-                // Entries of several ranges are often committed by one message.
-                let may_pause = before_pause.is_none() && !self.operations.is_empty();
-                if !may_pause || !coalescer.pause().await {
-                    break;
-                }
-                before_pause = Some(responses.len());
-                continue;
-            };
-            bytes += bytes_of(&more.responses);
-            responses.extend(more.responses);
-            rest.extend(more.rest);
-            match (&mut held, more.held) {
-                (Some(held), Some(more)) => held.absorb(more),
-                (held, more) => *held = held.take().or(more),
-            }
-        }
-        if let Some(count) = before_pause {
-            coalescer.note(responses.len() > count);
-        }
-        self.unanswered -= responses.len();
-        (responses, held, rest)
-    }
-}
-
-pub(super) fn response(id: u64, body: Result<range_response::Body, RangeError>) -> RangeResponse {
-    let body = match body {
-        Ok(body) => body,
-        Err(error) => {
-            if let RangeError::Internal(why) = &error {
-                tracing::error!(error = why, "operation failed");
-            }
-            range_response::Body::Error(wire_error(error).into())
-        }
-    };
-    let response = RangeResponse { id, body: Some(body), times: None };
-    let bytes = response.encoded_len();
-    if bytes > RANGE_RESPONSE_BYTES_MAX {
-        // A message above the gRPC limit would break the stream with all of its operations.
-        let why =
-            format!("the response has {bytes} bytes: the limit is {RANGE_RESPONSE_BYTES_MAX}");
-        return self::response(id, Err(RangeError::Internal(why)));
-    }
-    response
-}
-
-fn busy() -> RangeError {
-    RangeError::Busy { retry_after: BUSY_PAUSE }
-}
 
 fn held_reads(count: usize, bytes: usize) -> HeldRequests {
     HeldRequests { count, bytes, are_writes: false }
@@ -208,130 +57,19 @@ struct PointReads {
 /// The point reads of one message, by range and version.
 type Reads = HashMap<(RangeId, u64), PointReads>;
 
-/// Serves one stream until the client closes it.
-pub async fn serve(
-    store: Arc<Store>,
-    transactions: Arc<Transactions>,
-    memory: ByteBudget,
-    sender: Principal,
-    cluster: ClusterId,
-    mut inbound: BoxStream<'static, Result<RangeRequests, Status>>,
-    outbound: ResponseSender<RangeResponses>,
-) {
-    let mut running = Running {
-        operations: FuturesUnordered::new(),
-        unanswered: 0,
-        scans: Arc::new(Semaphore::new(SCANS_MAX)),
-    };
-    let (mut is_open, mut coalescer) = (true, Coalescer::default());
-    while is_open || !running.operations.is_empty() {
-        tokio::select! {
-            message = inbound.next(), if is_open => match message.transpose() {
-                Ok(Some(message)) => {
-                    let refused = match message.cluster_id {
-                        other if other != 0 && other != cluster.get() => {
-                            refuse_all(message, &other_cluster(cluster, ClusterId(other)))
-                        }
-                        _ => start(&store, &transactions, &memory, &sender, message, &mut running),
-                    };
-                    if refused.is_empty() {
-                        continue;
-                    }
-                    let held = memory.take(bytes_of(&refused));
-                    if !send(&outbound, refused, Some(held)).await {
-                        return;
-                    }
-                }
-                // The client sends no more requests; the remaining responses are still sent.
-                Ok(None) => is_open = false,
-                // The client disconnected: the operations in progress are dropped.
-                Err(_) => return,
-            },
-            Some(first) = running.operations.next(), if !running.operations.is_empty() => {
-                let (mut responses, held, rest) = running.collect(first, &mut coalescer).await;
-                for response in &mut responses {
-                    if let Some(range_response::Body::Error(error)) = &mut response.body {
-                        sender.clip_error(error);
-                    }
-                }
-                if !responses.is_empty() && !send(&outbound, responses, held).await {
-                    return;
-                }
-                running.operations.extend(rest);
-            }
-        }
-    }
-}
-
-fn bytes_of(responses: &[RangeResponse]) -> usize {
-    responses.iter().map(Message::encoded_len).sum()
-}
-
-/// Sends responses, in several messages if one would be too large. Returns whether the client is connected.
-async fn send(
-    outbound: &ResponseSender<RangeResponses>,
-    responses: Vec<RangeResponse>,
-    mut held: Option<BytesHeld>,
-) -> bool {
-    let (mut message, mut bytes) = (Vec::with_capacity(responses.len()), 0);
-    for response in responses {
-        let size = response.encoded_len();
-        if bytes + size > RANGE_RESPONSES_BYTES_MAX && !message.is_empty() {
-            let full = RangeResponses { responses: std::mem::take(&mut message) };
-            let part = held.as_mut().map(|held| held.split(bytes));
-            if !outbound.send_held(full, bytes, part).await {
-                return false;
-            }
-            bytes = 0;
-        }
-        bytes += size;
-        message.push(response);
-    }
-    outbound.send_held(RangeResponses { responses: message }, bytes, held).await
-}
-
-/// Refuses all requests of a message.
-fn refuse_all(message: RangeRequests, error: &WireError) -> Vec<RangeResponse> {
-    let refuse = |request: RangeRequest| {
-        let body = Some(range_response::Body::Error(error.clone().into()));
-        RangeResponse { id: request.id, body, times: None }
-    };
-    message.requests.into_iter().map(refuse).collect()
-}
-
-/// Starts the operations of a message; returns the responses to requests that are refused at once.
-fn start(
-    store: &Arc<Store>,
+/// Adds the operations of `requests` to `running`; returns the responses to those that are refused at once.
+pub(super) fn start_all(
+    context: &Context,
     transactions: &Arc<Transactions>,
-    memory: &ByteBudget,
     sender: &Principal,
-    message: RangeRequests,
+    requests: Vec<RangeRequest>,
+    are_steps: bool,
     running: &mut Running,
 ) -> Vec<RangeResponse> {
-    if !message.requests.iter().all(is_bulk) {
-        store.note_foreground();
-    }
-    let numbered = message.requests.iter().map(|request| match &request.body {
-        Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len(),
-        _ => 0,
-    });
-    let bytes = message.encoded_len()
-        + message.requests.len() * OPERATION_BYTES
-        + numbered.sum::<usize>() * NUMBER_BYTES;
-    let are_steps = message.requests.iter().all(is_step) && is_node(sender);
-    let budget = if are_steps { &transactions.step_memory } else { memory };
-    let Some(held) = budget.try_take(bytes) else {
-        metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory")
-            .increment(message.requests.len() as u64);
-        let refused = message.requests.into_iter().map(|request| response(request.id, Err(busy())));
-        return refused.collect();
-    };
-    let (store, memory) = (store.clone(), memory.clone());
-    let context = Context { store, memory, message: Arc::new(held) };
     let mut refused = Vec::new();
     let mut reads: Reads = HashMap::new();
     let mut writes = WriteGroups::default();
-    for request in message.requests {
+    for request in requests {
         let id = request.id;
         // Otherwise steps that wait for keys could keep out those that free them.
         if running.unanswered >= OPERATIONS_MAX && !are_steps {
@@ -346,7 +84,7 @@ fn start(
             Authorized::new(request, sender).map_err(|e| RangeError::Condition(e.to_string()));
         let scans = &running.scans;
         match request
-            .and_then(|r| operation(&context, transactions, r, &mut reads, &mut writes, scans))
+            .and_then(|r| operation(context, transactions, r, &mut reads, &mut writes, scans))
         {
             Ok(operation) => {
                 running.unanswered += 1;
@@ -406,10 +144,6 @@ fn read_points(
         Completed { rest, ..accounted }
     }
     .boxed()
-}
-
-fn is_bulk(request: &RangeRequest) -> bool {
-    matches!(&request.body, Some(range_request::Body::Write(batch)) if batch.bulk)
 }
 
 /// The operation of a bulk write. In its own task, because those of other streams wait behind it.

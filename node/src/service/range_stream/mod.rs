@@ -1,0 +1,295 @@
+//! The request stream of one client.
+//!
+//! Each inbound message carries all requests that were waiting, each outbound message all responses that
+//! are ready: a unary call would cost several times the CPU of an operation. One task per stream runs
+//! all of its operations; point reads of one range that came in one message share one leadership check
+//! (read index), and small writes one place in the queue of their range.
+//! Responses are produced only as fast as the client reads them: large sets of reads are
+//! answered in parts, each after the previous one was sent.
+//!
+//! Memory is bounded in bytes over all streams of the node (`RequestMemory`): a message counts
+//! until the last of its operations is done, a response from its creation until it is sent. A message that
+//! does not fit into the budget is refused as `Busy`, and so is a read whose response does not fit. A write
+//! whose response does not fit is already applied: it is reported as `Indeterminate`, and its retry gets
+//! the result that the range has recorded.
+
+mod dispatch;
+
+use super::convert::wire_error;
+use super::ready::other_cluster;
+use super::transactions::{Transactions, is_node, is_step};
+use crate::metrics as names;
+use futures::future::BoxFuture;
+use futures::stream::{BoxStream, FuturesUnordered};
+use futures::{FutureExt, StreamExt};
+use isotherm_gateway::BUSY_PAUSE;
+use isotherm_gateway::grpc::ResponseSender;
+use isotherm_proto::WireError;
+use isotherm_proto::internal::{
+    RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
+};
+use isotherm_rangestore::{RangeError, Store};
+use isotherm_transport::{ByteBudget, BytesHeld, Coalescer, Principal};
+use isotherm_types::ClusterId;
+use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
+use prost::Message;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+/// Approximate memory of an operation, in addition to its request.
+const OPERATION_BYTES: usize = 512;
+/// Approximate additional memory of each write of a numbered batch.
+const NUMBER_BYTES: usize = 128;
+/// Responses up to this size are covered by `OPERATION_BYTES`.
+const RESPONSE_BYTES_FREE: usize = 512;
+/// Most responses in one message.
+const RESPONSES_MAX: usize = 512;
+/// Most scan pages that one stream reads at the same time: each may have the maximum size.
+const SCANS_MAX: usize = 32;
+
+type Operation = BoxFuture<'static, Completed>;
+
+/// Responses to some of the requests of an operation.
+struct Completed {
+    responses: Vec<RangeResponse>,
+    /// The memory budget that they take.
+    held: Option<BytesHeld>,
+    /// The operations for the remaining requests. Started once these responses were sent.
+    rest: Vec<Operation>,
+}
+
+/// State shared by the operations of one message.
+#[derive(Clone)]
+struct Context {
+    store: Arc<Store>,
+    /// The budget of this stream.
+    memory: ByteBudget,
+    /// The memory of the message, released with its last operation.
+    message: Arc<BytesHeld>,
+}
+
+impl Context {
+    /// Takes memory for one response; returns the error `refused` instead if the budget is exhausted.
+    fn account(
+        &self,
+        id: u64,
+        body: Result<range_response::Body, RangeError>,
+        refused: RangeError,
+    ) -> Completed {
+        self.account_all(vec![response(id, body)], &refused)
+    }
+
+    fn account_all(&self, responses: Vec<RangeResponse>, refused: &RangeError) -> Completed {
+        let (bytes, free) = (bytes_of(&responses), responses.len() * RESPONSE_BYTES_FREE);
+        if bytes <= free {
+            return Completed { responses, held: None, rest: Vec::new() };
+        }
+        let held = self.memory.try_take(bytes);
+        if held.is_some() {
+            return Completed { responses, held, rest: Vec::new() };
+        }
+        metrics::counter!(names::ANSWERS_REFUSED).increment(responses.len() as u64);
+        let refuse = |r: RangeResponse| response(r.id, Err(refused.clone()));
+        let responses = responses.into_iter().map(refuse).collect();
+        Completed { responses, held: None, rest: Vec::new() }
+    }
+}
+
+/// The operations of one stream in progress.
+struct Running {
+    operations: FuturesUnordered<Operation>,
+    /// Requests without a response yet.
+    unanswered: usize,
+    scans: Arc<Semaphore>,
+}
+
+impl Running {
+    /// Adds other completed operations to `first`, up to the limits of one message. Returns all responses, their memory
+    /// budget, and the operations to start once they were sent.
+    async fn collect(
+        &mut self,
+        first: Completed,
+        coalescer: &mut Coalescer,
+    ) -> (Vec<RangeResponse>, Option<BytesHeld>, Vec<Operation>) {
+        let mut bytes = bytes_of(&first.responses);
+        let (mut responses, mut rest) = (first.responses, first.rest);
+        let mut held = first.held;
+        let mut before_pause = None;
+        while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
+            let Some(Some(more)) = self.operations.next().now_or_never() else {
+                // Entries of several ranges are often committed by one message.
+                let may_pause = before_pause.is_none() && !self.operations.is_empty();
+                if !may_pause || !coalescer.pause().await {
+                    break;
+                }
+                before_pause = Some(responses.len());
+                continue;
+            };
+            bytes += bytes_of(&more.responses);
+            responses.extend(more.responses);
+            rest.extend(more.rest);
+            match (&mut held, more.held) {
+                (Some(held), Some(more)) => held.absorb(more),
+                (held, more) => *held = held.take().or(more),
+            }
+        }
+        if let Some(count) = before_pause {
+            coalescer.note(responses.len() > count);
+        }
+        self.unanswered -= responses.len();
+        (responses, held, rest)
+    }
+}
+
+pub(super) fn response(id: u64, body: Result<range_response::Body, RangeError>) -> RangeResponse {
+    let body = match body {
+        Ok(body) => body,
+        Err(error) => {
+            if let RangeError::Internal(why) = &error {
+                tracing::error!(error = why, "operation failed");
+            }
+            range_response::Body::Error(wire_error(error).into())
+        }
+    };
+    let response = RangeResponse { id, body: Some(body), times: None };
+    let bytes = response.encoded_len();
+    if bytes > RANGE_RESPONSE_BYTES_MAX {
+        // A message above the gRPC limit would break the stream with all of its operations.
+        let why =
+            format!("the response has {bytes} bytes: the limit is {RANGE_RESPONSE_BYTES_MAX}");
+        return self::response(id, Err(RangeError::Internal(why)));
+    }
+    response
+}
+
+fn busy() -> RangeError {
+    RangeError::Busy { retry_after: BUSY_PAUSE }
+}
+
+/// Serves one stream until the client closes it.
+pub async fn serve(
+    store: Arc<Store>,
+    transactions: Arc<Transactions>,
+    memory: ByteBudget,
+    sender: Principal,
+    cluster: ClusterId,
+    mut inbound: BoxStream<'static, Result<RangeRequests, Status>>,
+    outbound: ResponseSender<RangeResponses>,
+) {
+    let mut running = Running {
+        operations: FuturesUnordered::new(),
+        unanswered: 0,
+        scans: Arc::new(Semaphore::new(SCANS_MAX)),
+    };
+    let (mut is_open, mut coalescer) = (true, Coalescer::default());
+    while is_open || !running.operations.is_empty() {
+        tokio::select! {
+            message = inbound.next(), if is_open => match message.transpose() {
+                Ok(Some(message)) => {
+                    let refused = match message.cluster_id {
+                        other if other != 0 && other != cluster.get() => {
+                            refuse_all(message, &other_cluster(cluster, ClusterId(other)))
+                        }
+                        _ => start(&store, &transactions, &memory, &sender, message, &mut running),
+                    };
+                    if refused.is_empty() {
+                        continue;
+                    }
+                    let held = memory.take(bytes_of(&refused));
+                    if !send(&outbound, refused, Some(held)).await {
+                        return;
+                    }
+                }
+                // The client sends no more requests; the remaining responses are still sent.
+                Ok(None) => is_open = false,
+                // The client disconnected: the operations in progress are dropped.
+                Err(_) => return,
+            },
+            Some(first) = running.operations.next(), if !running.operations.is_empty() => {
+                let (mut responses, held, rest) = running.collect(first, &mut coalescer).await;
+                for response in &mut responses {
+                    if let Some(range_response::Body::Error(error)) = &mut response.body {
+                        sender.clip_error(error);
+                    }
+                }
+                if !responses.is_empty() && !send(&outbound, responses, held).await {
+                    return;
+                }
+                running.operations.extend(rest);
+            }
+        }
+    }
+}
+
+fn bytes_of(responses: &[RangeResponse]) -> usize {
+    responses.iter().map(Message::encoded_len).sum()
+}
+
+/// Sends responses, in several messages if one would be too large. Returns whether the client is connected.
+async fn send(
+    outbound: &ResponseSender<RangeResponses>,
+    responses: Vec<RangeResponse>,
+    mut held: Option<BytesHeld>,
+) -> bool {
+    let (mut message, mut bytes) = (Vec::with_capacity(responses.len()), 0);
+    for response in responses {
+        let size = response.encoded_len();
+        if bytes + size > RANGE_RESPONSES_BYTES_MAX && !message.is_empty() {
+            let full = RangeResponses { responses: std::mem::take(&mut message) };
+            let part = held.as_mut().map(|held| held.split(bytes));
+            if !outbound.send_held(full, bytes, part).await {
+                return false;
+            }
+            bytes = 0;
+        }
+        bytes += size;
+        message.push(response);
+    }
+    outbound.send_held(RangeResponses { responses: message }, bytes, held).await
+}
+
+/// Refuses all requests of a message.
+fn refuse_all(message: RangeRequests, error: &WireError) -> Vec<RangeResponse> {
+    let refuse = |request: RangeRequest| {
+        let body = Some(range_response::Body::Error(error.clone().into()));
+        RangeResponse { id: request.id, body, times: None }
+    };
+    message.requests.into_iter().map(refuse).collect()
+}
+
+/// Starts the operations of a message; returns the responses to requests that are refused at once.
+fn start(
+    store: &Arc<Store>,
+    transactions: &Arc<Transactions>,
+    memory: &ByteBudget,
+    sender: &Principal,
+    message: RangeRequests,
+    running: &mut Running,
+) -> Vec<RangeResponse> {
+    if !message.requests.iter().all(is_bulk) {
+        store.note_foreground();
+    }
+    let numbered = message.requests.iter().map(|request| match &request.body {
+        Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len(),
+        _ => 0,
+    });
+    let bytes = message.encoded_len()
+        + message.requests.len() * OPERATION_BYTES
+        + numbered.sum::<usize>() * NUMBER_BYTES;
+    let are_steps = message.requests.iter().all(is_step) && is_node(sender);
+    let budget = if are_steps { &transactions.step_memory } else { memory };
+    let Some(held) = budget.try_take(bytes) else {
+        metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory")
+            .increment(message.requests.len() as u64);
+        let refused = message.requests.into_iter().map(|request| response(request.id, Err(busy())));
+        return refused.collect();
+    };
+    let (store, memory) = (store.clone(), memory.clone());
+    let context = Context { store, memory, message: Arc::new(held) };
+    dispatch::start_all(&context, transactions, sender, message.requests, are_steps, running)
+}
+
+fn is_bulk(request: &RangeRequest) -> bool {
+    matches!(&request.body, Some(range_request::Body::Write(batch)) if batch.bulk)
+}
