@@ -53,8 +53,8 @@ isotherm_codec::records! {
     CreationRecord = VERSION + DESCRIPTOR, "`RangeDescriptor`";
     Tombstone = VERSION + U64 + 1, "numbers";
     Ping = VERSION + U64, "a number";
-    SleepOrders = VERSION + list_bytes(SLEEP_ORDERS_MAX, 5 * U64), "1,000 groups of one node (`store/hibernate.rs`)";
-    Refused = VERSION + list_bytes(SLEEP_ORDERS_MAX, U64), "1,000 groups of one node (`store/hibernate.rs`)";
+    SleepOrders = VERSION + list_bytes(SLEEP_ORDERS_MAX, 5 * U64), "1,000 groups of one node (`store/hibernation/mod.rs`)";
+    Refused = VERSION + list_bytes(SLEEP_ORDERS_MAX, U64), "1,000 groups of one node (`store/hibernation/mod.rs`)";
 }
 
 /// Name, largest size and its reason, of records that are not encoded by the codec.
@@ -76,7 +76,7 @@ pub const LAYOUTS: &[(&str, usize, &str)] = &[
     ),
     ("chunk of the meta service's snapshot", SNAPSHOT_CHUNK_BYTES, "`group/snapshot.rs`"),
     ("record of the probe of a disk", 0, "nothing (`disk_probe.rs`)"),
-    ("record that a replica lost a part of its log", 1, "a mark (`replica/damage.rs`)"),
+    ("record that a replica lost a part of its log", 1, "a mark (`replica/damage/mod.rs`)"),
 ];
 
 /// An entry: its header and the largest body.

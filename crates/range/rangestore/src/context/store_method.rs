@@ -21,7 +21,7 @@ pub enum StoreMethod {
     /// Creates a missing replica that the descriptor contains. Its node may never get the log entry that
     /// added it, because that entry was purged.
     Create = 103,
-    /// Orders followers to stop their clocks (`store/hibernate.rs`).
+    /// Orders followers to stop their clocks (`store/hibernation/mod.rs`).
     Sleep = 104,
     /// Orders a leader to wake up and to send heartbeats to its followers; fails if the replica does not
     /// lead.

@@ -5,7 +5,6 @@ use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::Garbage;
 use isotherm_types::{RangeId, Timestamp};
 use parking_lot::MutexGuard;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How long background work waits for the lock of a replica's state.
@@ -31,11 +30,6 @@ impl Replica {
     pub(crate) fn written_garbage(&self) -> Option<(Garbage, Timestamp)> {
         let last_ts = self.state_in_turn()?.applied.last_ts;
         Some((self.rows.garbage(), last_ts))
-    }
-
-    /// Whether a snapshot has replaced the rows since the last call. No counter has the garbage of that.
-    pub(crate) fn take_replaced_rows(&self) -> bool {
-        self.has_replaced_rows.swap(false, Ordering::AcqRel)
     }
 
     /// Begins a survey of the sizes of values, if they are unknown and the range is still at `version`. Blocking.

@@ -18,8 +18,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(100);
-/// A sweep that frees so many times what it takes may use the last reserve.
-const GAIN_MIN: u64 = 8;
 
 /// Refusing such a step would keep keys locked.
 fn ends_transaction(request: &WriteRequest) -> bool {
@@ -57,16 +55,6 @@ impl Replica {
             new.len() <= self.ctx.tuning.entries_in_flight + 1 && new.last().is_some_and(is_blank);
         new.iter().all(is_blank)
             || (self.has_margin() && (is_inherited || new.iter().all(only_cleans_up)))
-    }
-
-    /// Whether a snapshot is being staged or installed.
-    pub(crate) fn is_receiving_snapshot(&self) -> bool {
-        self.receiving.try_write().is_err()
-    }
-
-    /// The room of the followers that this replica needs for a quorum.
-    pub(crate) fn quorum_room(&self) -> DiskRoom {
-        self.ctx.peer_rooms.of_quorum(&self.descriptor.load())
     }
 
     /// Reserves an upper bound for `requests`, which succeeds while the disk is far from full.
@@ -113,48 +101,6 @@ impl Replica {
             }
             _ => Err(RangeError::DiskFull),
         }
-    }
-
-    /// Reserves the space for a sweep. One that writes history needs ample space, because it can wait until it writes none.
-    pub(super) async fn admit_sweep(
-        self: &Arc<Self>,
-        sweep: &TxnStep,
-        writes_history: bool,
-    ) -> Option<Reservation<'_>> {
-        let (disk, quorum) = (&self.ctx.disk, self.quorum_room());
-        let is_short = quorum.max(self.ctx.disk_room()) != DiskRoom::Enough;
-        if writes_history && is_short {
-            return None;
-        }
-        let request = WriteRequest::step(sweep.clone());
-        if let Some(reserved) = self.reserve_bound([&request].into_iter(), Purpose::Proposal) {
-            return Some(reserved);
-        }
-        // The sweeper asks ten times a second, so the rows are read only if the answer can depend on them.
-        let (lowest, known_bytes) = match writes_history {
-            true => (Floor::Ample, self.postponed_sweep.load(Ordering::Relaxed)),
-            false => (Floor::Margin, 0),
-        };
-        if disk.above(lowest) <= known_bytes {
-            return None;
-        }
-        let cost = self.cost(vec![Footprint::of(&request)], Timestamp::MAX).await;
-        let gains_little = !writes_history && cost.replaced < GAIN_MIN * cost.bytes;
-        let floor = if gains_little { Floor::Removal } else { lowest };
-        let reserved = disk.reserve(cost.bytes, floor, Purpose::Proposal).ok();
-        let is_postponed = writes_history && reserved.is_none();
-        self.postponed_sweep.store(if is_postponed { cost.bytes } else { 0 }, Ordering::Relaxed);
-        reserved
-    }
-
-    /// Whether a snapshot is accepted although the disk is nearly full.
-    pub(crate) fn expects_smaller_snapshot(&self) -> bool {
-        self.expects_smaller_snapshot.load(Ordering::Relaxed)
-    }
-
-    /// Sets [`Self::expects_smaller_snapshot`].
-    pub(crate) fn set_expects_smaller_snapshot(&self, expects: bool) {
-        self.expects_smaller_snapshot.store(expects, Ordering::Relaxed);
     }
 
     /// Waits until the instance of `generation` can apply `work`. Fails if that instance ends.

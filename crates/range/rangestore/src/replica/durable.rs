@@ -71,7 +71,7 @@ impl Replica {
 
     /// Whether a follower was sent a snapshot, and had not caught up at the last purge.
     pub(crate) fn has_catch_ups(&self) -> bool {
-        !self.catch_ups.is_empty()
+        !self.catch_ups().is_empty()
     }
 
     /// Purges the log up to the durable index, except for `keep_bytes` that are kept for slow followers, or up to
@@ -84,7 +84,7 @@ impl Replica {
             self.descriptor().replica(follower)?;
             Some(instance.matched_index(follower).unwrap_or(0))
         };
-        let unneeded = self.catch_ups.purgeable(purgeable(keep_bytes), matched);
+        let unneeded = self.catch_ups().purgeable(purgeable(keep_bytes), matched);
         let upto = unneeded.max(purgeable(catch_up_bytes));
         if upto < instance.log.first_index().max(1) {
             return;

@@ -40,7 +40,7 @@ impl Replica {
     /// Ends all tasks of the replica. After this, nothing of it is submitted to the log.
     pub(crate) async fn end(&self) {
         self.stop.cancel();
-        drop(self.receiving.write().await);
+        self.wait_for_snapshots().await;
         self.ended.cancelled().await;
         let refusal = Refusal { replica: self, instance: self.instance.swap(None) };
         // Before the refusal, because consensus logs an ERROR if the log refuses what it writes.

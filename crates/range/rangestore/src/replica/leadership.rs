@@ -1,4 +1,4 @@
-//! Leadership of a replica: who may campaign, and when a leader serves no requests.
+//! Leadership of a replica: who leads, and who may campaign.
 
 use super::{Instance, Replica, WakeReason};
 use crate::context::StoreMethod;
@@ -6,36 +6,6 @@ use isotherm_raft::network::CampaignOrder;
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_types::{ReplicaDescriptor, ReplicaId, fault};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-
-/// Marks a running transfer, during which the leader neither reads nor proposes. On drop the leader serves
-/// again, unless openraft has already begun the transfer: then it stops itself until the next election.
-pub struct TransferGuard(Arc<Replica>);
-
-impl Drop for TransferGuard {
-    fn drop(&mut self) {
-        self.0.transferring.store(false, Ordering::Release);
-    }
-}
-
-/// Stops a leader from serving requests while its disk is stalled. On drop it serves again, unless the guard
-/// was committed.
-pub struct YieldGuard(Option<Arc<Replica>>);
-
-impl YieldGuard {
-    /// Another replica was asked to lead: this one serves nothing before [`Replica::serve_again`].
-    pub fn commit(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for YieldGuard {
-    fn drop(&mut self) {
-        if let Some(replica) = &self.0 {
-            replica.serve_again();
-        }
-    }
-}
 
 impl Replica {
     /// The current consensus instance; `None` while the replica starts, or after it has ended.
@@ -57,35 +27,6 @@ impl Replica {
     /// not vote.
     pub(crate) fn may_lead_now(&self) -> bool {
         self.may_lead() && self.instance().is_some_and(|instance| !instance.withholds_votes())
-    }
-
-    /// Whether this leader serves no requests, because another replica is about to lead.
-    pub(crate) fn is_transferring(&self) -> bool {
-        self.transferring.load(Ordering::Acquire) || self.has_yielded()
-    }
-
-    /// Stops serving for a transfer of the leadership. `None` if a transfer is already running.
-    pub(crate) fn begin_transfer(self: &Arc<Self>) -> Option<TransferGuard> {
-        let was_running = self.transferring.swap(true, Ordering::AcqRel);
-        self.break_lease();
-        (!was_running).then(|| TransferGuard(self.clone()))
-    }
-
-    /// Stops serving because the disk does not respond.
-    pub(crate) fn yield_leadership(self: &Arc<Self>) -> YieldGuard {
-        self.yielded.store(true, Ordering::Release);
-        self.break_lease();
-        YieldGuard(Some(self.clone()))
-    }
-
-    /// Whether another replica was asked to lead because the disk does not respond.
-    pub(crate) fn has_yielded(&self) -> bool {
-        self.yielded.load(Ordering::Acquire)
-    }
-
-    /// Called when the disk responds again.
-    pub(crate) fn serve_again(&self) {
-        self.yielded.store(false, Ordering::Release);
     }
 
     /// On the leader: the `eligible` replica that can take over the leadership soonest: the most up-to-date one of

@@ -16,16 +16,6 @@ pub struct FrozenRange {
 }
 
 impl Replica {
-    /// Whether the range is frozen for a merge: it takes no writes and serves no reads.
-    pub(crate) fn is_frozen(&self) -> bool {
-        self.frozen.load().is_some()
-    }
-
-    /// The freeze of the range, if it is frozen for a merge.
-    pub(crate) fn frozen(&self) -> Option<Frozen> {
-        self.frozen.load().as_deref().copied()
-    }
-
     /// The frozen range, if it is frozen to be absorbed by `into` at `into_epoch`.
     pub(crate) fn frozen_for(&self, into: RangeId, into_epoch: RangeEpoch) -> Option<FrozenRange> {
         let state = self.state.lock();

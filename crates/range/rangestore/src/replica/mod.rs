@@ -1,7 +1,7 @@
 //! One replica: its consensus instance, its applied state, and what runs on it.
 //!
 //! A replica knows the services that all replicas of the node share (`crate::context`) and, for changes that
-//! concern other replicas, the store as a [`Host`].
+//! concern other replicas, the store as a [`Host`]. Each folder keeps its state in one type with private fields.
 //!
 //! | file | what |
 //! |---|---|
@@ -13,52 +13,47 @@
 //! | `write_cost.rs`, `disk_space.rs` | the disk space that writes take; reserving it |
 //! | `proposer/` | the task that assigns timestamps to writes and proposes them |
 //! | `pending.rs` | writes that are not applied yet, for reads |
-//! | `read.rs`, `read_index.rs`, `split_gate.rs` | reads, and what they wait for |
+//! | `read.rs`, `split_gate.rs` | reads, and what they wait for |
 //! | `read_points.rs` | point reads that meet an intent or a deadline |
-//! | `intent_waits.rs`, `watchers.rs`, `transactions.rs` | waits for transactions; what a range reports about them |
-//! | `vote_quorum.rs` | confirms a sleeping leader without waking it |
+//! | `lease/` | confirms the leadership for reads; stops serving before a transfer |
+//! | `intents/` | waits for transactions; what a range reports about them |
 //! | `rows.rs` | the rows, of which the last changes wait in memory |
-//! | `read_slice.rs`, `index.rs` | reads for the executor of queries; the indexes that shorten them |
-//! | `index_work.rs`, `index_check.rs` | building and repairing indexes; comparing them with the rows |
-//! | `sweep.rs`, `deadline_scan.rs` | deletes expired rows; finds the next deadlines |
+//! | `read_slice.rs`, `indexes/` | reads for the executor of queries; the indexes that shorten them |
+//! | `expiry/` | deletes expired rows; finds the next deadlines |
 //! | `request_span.rs` | spans of requests, at level DEBUG |
 //! | `membership_change.rs`, `merge.rs` | changes of the members; merges with a neighbour |
-//! | `hibernation.rs`, `sleep.rs`, `wake.rs` | stops the Raft clock of idle replicas |
+//! | `hibernation/` | stops the Raft clock of idle replicas |
 //! | `tail.rs` | the entries that are not applied, for a recovery |
 //! | `tail_attempts.rs` | the transactions that a recovery may leave incomplete |
 //! | `snapshot/` | sending, receiving and installing the whole state |
-//! | `damage.rs`, `lossy.rs`, `tombstone.rs` | replicas that cannot be read, lost entries, or were removed |
+//! | `damage/`, `tombstone.rs` | replicas that cannot be read, lost entries, or were removed |
 
 mod apply;
 mod background;
 mod catch_up;
 mod damage;
-mod deadline_scan;
 mod disk_space;
 mod durable;
 mod end;
+mod expiry;
 mod hibernation;
 mod host;
-mod index;
-mod index_check;
-mod index_work;
-mod intent_waits;
+mod indexes;
+mod intents;
 mod leadership;
-mod lossy;
+mod lease;
 mod membership_change;
 mod merge;
 mod pending;
 mod proposer;
 mod publish;
 mod read;
-mod read_index;
 mod read_points;
 mod read_slice;
 mod request_span;
 mod requests;
 mod rows;
 mod serve;
-mod sleep;
 mod snapshot;
 mod split_gate;
 mod start;
@@ -67,28 +62,24 @@ mod status;
 #[cfg(test)]
 mod suite_tests;
 mod supervise;
-mod sweep;
 mod tail;
 mod tail_attempts;
 #[cfg(test)]
 mod test_access;
 mod tombstone;
-mod transactions;
-mod vote_quorum;
-mod wake;
-mod watchers;
 mod write_cost;
 
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use hibernation::{Hibernation, Phase, WakeReason};
 pub use host::{AppliedSplit, Host};
-pub use index_work::{IndexWork, WorkEnd};
+pub use indexes::{IndexWork, WorkEnd};
+pub use intents::{RangeWaits, Unfinished};
 pub use membership_change::{CurrentMembers, MembershipChange};
 pub use merge::FrozenRange;
 pub use pending::{BatchNumber, Pending};
 #[cfg(test)]
 pub use proposer::check_entry;
-pub use proposer::{Proposal, ProposalQueue, Proposer, check_origins};
+pub use proposer::{ProposalQueue, Proposer, check_origins};
 pub use read::{Page, PageRead, PointRead};
 pub use snapshot::{
     ABSORBED_REPLICAS_MAX, DedupRecord, InstallMarker, Preamble, STAGED_FILES_MAX, SnapshotSource,
@@ -101,29 +92,29 @@ pub use status::{ReplicaStatus, StatusVersion};
 #[cfg(test)]
 pub use test_access::elect;
 pub use tombstone::{DestroyPhase, Tombstone, clear_away, delete_log, has_tombstone};
-pub use transactions::{RangeWaits, Unfinished};
 
 use crate::context::{RangeError, StoreContext};
 use crate::load::LoadCounters;
-use arc_swap::{ArcSwap, ArcSwapOption};
-use catch_up::CatchUps;
-use intent_waits::IntentWaits;
-use isotherm_index::RangeIndexes;
-use isotherm_raft::types::CommittedLeaderId;
-use isotherm_rangestate::locks::Locks;
-use isotherm_rangestate::state::{Deadlines, Frozen, ReplicaState, ValueSizes};
+use arc_swap::ArcSwapOption;
+use damage::Damage;
+use expiry::Expiry;
+use indexes::Indexes;
+use intents::Intents;
+use isotherm_rangestate::state::{ReplicaState, ValueSizes};
 use isotherm_storage::{Checksum, ReplicaKey};
-use isotherm_types::{ClusterVersion, RangeDescriptor, RangeId, ReplicaId, Timestamp};
+use isotherm_types::{RangeId, ReplicaId};
+use lease::Lease;
 use parking_lot::Mutex;
-use proposer::{InflightEntries, Parking};
-use read_index::ReadIndex;
+use proposer::Proposals;
+use publish::Published;
 use rows::Rows;
+use snapshot::Snapshots;
 use split_gate::SplitGate;
-use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
-use tokio::sync::{RwLock, mpsc, watch};
+use std::time::Duration;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// The consensus instance of a replica.
@@ -145,25 +136,11 @@ pub struct Replica {
     state: Mutex<ReplicaState>,
     /// The rows, which everything reads through this.
     rows: Rows,
-    /// The indexes of `state`. Locked after `state`, and only for moments, because reads wait for it.
-    indexes: Arc<Mutex<RangeIndexes>>,
     /// Those of `state`, readable without its lock.
     value_sizes: Arc<ValueSizes>,
-    /// Those of `state`, readable without its lock.
-    deadlines: Arc<Deadlines>,
-    /// Held during a sweep, so that concurrent reads do not sweep the same rows.
-    sweeping: tokio::sync::Mutex<()>,
-    /// The last leadership under which a proposal of this replica was applied, and so all entries that it inherited.
-    applied_leadership: Mutex<Option<CommittedLeaderId>>,
     /// Increased before a new consensus instance is built; the work of older ones is refused.
     generation: Arc<AtomicU64>,
     instance: ArcSwapOption<Instance>,
-    /// The applied descriptor, for routing. Replaced only after the change is in the data.
-    descriptor: ArcSwap<RangeDescriptor>,
-    /// Version of the rules that change the applied state.
-    version: AtomicU16,
-    /// Set while the range is frozen for a merge. Updated before the descriptor of the same change.
-    frozen: ArcSwapOption<Frozen>,
     /// Set once another range has absorbed this one on this node: nothing may touch its rows any more. Set
     /// and read under the lock of `state`.
     retired: AtomicBool,
@@ -171,50 +148,25 @@ pub struct Replica {
     applied: watch::Sender<u64>,
     /// Index that the last flush made durable. The log is purged up to it at most.
     durable: AtomicU64,
-    catch_ups: Arc<CatchUps>,
-    /// Bytes that the last sweep would have taken, if it was postponed for lack of disk space.
-    postponed_sweep: AtomicU64,
     /// Set when the start of an instance has failed, because the disk has no space for its replay.
     is_replay_postponed: AtomicBool,
-    /// Whether the leader has granted a snapshot that frees disk space here.
-    expects_smaller_snapshot: AtomicBool,
-    /// Set when a snapshot has turned all earlier rows into garbage, until the collector knows.
-    has_replaced_rows: AtomicBool,
     /// Number of remembered results of writes, as of the last applied entries.
     remembered: AtomicUsize,
     pending: Pending,
-    /// The intents and records of `state`, readable without its lock.
-    locks: Arc<Locks>,
-    waits: IntentWaits,
-    parking: Mutex<Parking>,
-    /// The newest known timestamp and when it was first seen, for the age of transactions.
-    newest_seen: Mutex<(Timestamp, Instant)>,
     load: LoadCounters,
-    read_index: ReadIndex,
+    published: Published,
+    proposals: Proposals,
+    lease: Lease,
     hibernation: Hibernation,
-    /// Set before leadership is transferred. From then on the leader neither reads under its lease nor
-    /// proposes.
-    transferring: AtomicBool,
-    /// Number of events after which a read needs a round of the read index, even with a lease.
-    lease_breaks: AtomicU64,
-    /// Set while the disk is stalled and another replica was asked to lead: it may do so already.
-    yielded: AtomicBool,
+    intents: Intents,
+    expiry: Expiry,
+    indexes: Indexes,
+    snapshots: Snapshots,
+    damage: Damage,
     gate: SplitGate,
     /// Set while this leader changes the members, so that there is one change at a time.
     changing: AtomicBool,
-    /// Followers that lost entries which they had acknowledged to this leader, or that cannot be read.
-    lossy: Mutex<BTreeSet<ReplicaId>>,
-    /// The replica lost entries that it had acknowledged, and may have forgotten votes as well. It grants
-    /// none until its leader finds that the range has no quorum without it.
-    is_voting_disabled: AtomicBool,
-    /// A block of the replica's rows or log cannot be read (`damage.rs`).
-    damaged: AtomicBool,
-    proposals: mpsc::Sender<Proposal>,
-    in_flight: Arc<InflightEntries>,
     checksums: Mutex<VecDeque<(u64, Checksum)>>,
-    /// Locked for reading while a snapshot is received. The end of the replica waits for it, so that a
-    /// snapshot reserves nothing after the replica has released everything.
-    receiving: RwLock<()>,
     stop: CancellationToken,
     /// Cancelled when the supervision of the replica has ended: no further instance will be built.
     ended: CancellationToken,
@@ -228,7 +180,7 @@ impl Replica {
         id: ReplicaId,
         state: ReplicaState,
     ) -> (Arc<Self>, ProposalQueue) {
-        let (proposals, queue) = mpsc::channel(ctx.tuning.queue_writes_max);
+        let (proposals, queue) = Proposals::new(ctx.tuning.queue_writes_max);
         let applied = watch::Sender::new(state.applied.index());
         let replica = Arc::new(Self {
             range: state.descriptor.id,
@@ -239,44 +191,27 @@ impl Replica {
             host,
             generation: Arc::new(AtomicU64::new(state.generation)),
             instance: ArcSwapOption::empty(),
-            descriptor: ArcSwap::from(state.descriptor.clone()),
-            frozen: ArcSwapOption::from_pointee(state.applied.frozen),
-            version: AtomicU16::new(state.applied.apply_version.0),
             retired: AtomicBool::new(false),
             durable: AtomicU64::new(state.applied.index()),
-            catch_ups: Arc::default(),
-            postponed_sweep: AtomicU64::new(0),
             is_replay_postponed: AtomicBool::new(false),
-            expects_smaller_snapshot: AtomicBool::new(false),
-            has_replaced_rows: AtomicBool::new(false),
             remembered: AtomicUsize::new(state.sessions.count()),
-            indexes: state.indexes.clone(),
+            published: Published::new(&state),
+            proposals,
+            lease: Lease::default(),
+            intents: Intents::new(state.locks.clone()),
+            expiry: Expiry::new(state.deadlines.clone()),
+            indexes: Indexes::new(state.indexes.clone()),
+            snapshots: Snapshots::default(),
+            damage: Damage::default(),
             value_sizes: state.value_sizes.clone(),
-            deadlines: state.deadlines.clone(),
-            sweeping: tokio::sync::Mutex::new(()),
-            locks: state.locks.clone(),
-            waits: IntentWaits::default(),
-            parking: Mutex::default(),
-            newest_seen: Mutex::new((Timestamp::ZERO, Instant::now())),
-            applied_leadership: Mutex::new(None),
             state: Mutex::new(state),
             applied,
             pending: Pending::default(),
             load: LoadCounters::default(),
-            read_index: ReadIndex::default(),
             hibernation: Hibernation::default(),
-            transferring: AtomicBool::new(false),
-            lease_breaks: AtomicU64::new(0),
-            yielded: AtomicBool::new(false),
             gate: SplitGate::default(),
             changing: AtomicBool::new(false),
-            lossy: Mutex::default(),
-            is_voting_disabled: AtomicBool::new(false),
-            receiving: RwLock::new(()),
-            damaged: AtomicBool::new(false),
             ended: CancellationToken::new(),
-            proposals,
-            in_flight: Arc::default(),
             checksums: Mutex::new(VecDeque::new()),
         });
         (replica, queue)
@@ -285,16 +220,6 @@ impl Replica {
     /// Key of the replica in the log engine.
     pub fn key(&self) -> ReplicaKey {
         ReplicaKey { range: self.range, replica: self.id }
-    }
-
-    /// The applied descriptor.
-    pub fn descriptor(&self) -> Arc<RangeDescriptor> {
-        self.descriptor.load_full()
-    }
-
-    /// Version of the rules that change the applied state.
-    pub fn version(&self) -> ClusterVersion {
-        ClusterVersion(self.version.load(Ordering::Acquire))
     }
 
     /// Whether another range has absorbed this one on this node.
@@ -325,25 +250,6 @@ impl Replica {
     /// Whether no batch of writes is on its way.
     pub(crate) fn has_no_pending_writes(&self) -> bool {
         self.pending.is_empty()
-    }
-
-    /// Publishes the applied descriptor if its epoch has changed; returns whether it has. Called under the
-    /// lock of `state`.
-    fn publish_if_changed(&self, state: &ReplicaState) -> bool {
-        self.version.store(state.applied.apply_version.0, Ordering::Release);
-        let descriptor = &state.descriptor;
-        if self.descriptor.load().epoch == descriptor.epoch {
-            return false;
-        }
-        self.publish(state);
-        true
-    }
-
-    /// Publishes the applied descriptor even if its epoch is unchanged.
-    fn publish(&self, state: &ReplicaState) {
-        self.version.store(state.applied.apply_version.0, Ordering::Release);
-        self.frozen.store(state.applied.frozen.map(Arc::new));
-        self.descriptor.store(state.descriptor.clone());
     }
 
     /// Replaces the state by the one loaded from disk, or by an empty one.

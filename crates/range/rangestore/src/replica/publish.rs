@@ -3,12 +3,80 @@
 use super::Replica;
 use super::host::AppliedSplit;
 use super::tombstone::has_tombstone;
-use crate::context::{StoreContext, StoreEvent};
-use isotherm_rangestate::state::ReplicaState;
+use crate::context::{DiskRoom, StoreContext, StoreEvent};
+use arc_swap::{ArcSwap, ArcSwapOption};
+use isotherm_rangestate::state::{Frozen, ReplicaState};
 use isotherm_storage::{DataBatch, ReplicaKey, StorageError};
-use isotherm_types::RangeDescriptor;
+use isotherm_types::{ClusterVersion, RangeDescriptor};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+/// What requests read of the applied state without its lock.
+pub struct Published {
+    /// The applied descriptor, for routing. Replaced only after the change is in the data.
+    descriptor: ArcSwap<RangeDescriptor>,
+    /// Version of the rules that change the applied state.
+    version: AtomicU16,
+    /// Set while the range is frozen for a merge. Updated before the descriptor of the same change.
+    frozen: ArcSwapOption<Frozen>,
+}
+
+impl Published {
+    pub fn new(state: &ReplicaState) -> Self {
+        Self {
+            descriptor: ArcSwap::from(state.descriptor.clone()),
+            version: AtomicU16::new(state.applied.apply_version.0),
+            frozen: ArcSwapOption::from_pointee(state.applied.frozen),
+        }
+    }
+}
+
+impl Replica {
+    /// The applied descriptor.
+    pub fn descriptor(&self) -> Arc<RangeDescriptor> {
+        self.published.descriptor.load_full()
+    }
+
+    /// Version of the rules that change the applied state.
+    pub fn version(&self) -> ClusterVersion {
+        ClusterVersion(self.published.version.load(Ordering::Acquire))
+    }
+
+    /// Whether the range is frozen for a merge: it takes no writes and serves no reads.
+    pub(crate) fn is_frozen(&self) -> bool {
+        self.published.frozen.load().is_some()
+    }
+
+    /// The freeze of the range, if it is frozen for a merge.
+    pub(crate) fn frozen(&self) -> Option<Frozen> {
+        self.published.frozen.load().as_deref().copied()
+    }
+
+    /// The room of the followers that this replica needs for a quorum.
+    pub(crate) fn quorum_room(&self) -> DiskRoom {
+        self.ctx.peer_rooms.of_quorum(&self.published.descriptor.load())
+    }
+
+    /// Publishes the applied descriptor if its epoch has changed; returns whether it has. Called under the
+    /// lock of `state`.
+    fn publish_if_changed(&self, state: &ReplicaState) -> bool {
+        self.published.version.store(state.applied.apply_version.0, Ordering::Release);
+        let descriptor = &state.descriptor;
+        if self.published.descriptor.load().epoch == descriptor.epoch {
+            return false;
+        }
+        self.publish(state);
+        true
+    }
+
+    /// Publishes the applied descriptor even if its epoch is unchanged.
+    pub(super) fn publish(&self, state: &ReplicaState) {
+        self.published.version.store(state.applied.apply_version.0, Ordering::Release);
+        self.published.frozen.store(state.applied.frozen.map(Arc::new));
+        self.published.descriptor.store(state.descriptor.clone());
+    }
+}
 
 /// Publishes the descriptor after a change of members, a freeze, a thaw or a fence. This needs no flush: a
 /// crash returns to an older epoch of the same range, and the log replays the change.

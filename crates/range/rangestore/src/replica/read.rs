@@ -6,7 +6,7 @@
 //! when the snapshot was taken (then the snapshot is current), or the check sees it. Reads at a timestamp
 //! check the safe point before and after (`context/safe_point.rs`).
 
-use super::intent_waits::WAIT_MAX;
+use super::intents::WAIT_MAX;
 use super::{BatchNumber, Replica};
 use crate::context::RangeError;
 use crate::load::ScannedRows;
@@ -259,7 +259,7 @@ impl Replica {
             // Only after the leadership is confirmed: a new leader may not have applied the intents before.
             let look = || {
                 let written = if self.reads_meet_intents() {
-                    self.locks.first_writer_until(span, at)
+                    self.locks().first_writer_until(span, at)
                 } else {
                     None
                 };

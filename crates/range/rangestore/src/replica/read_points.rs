@@ -5,7 +5,7 @@
 //! may have committed before, and for none that begins later.
 
 use super::Replica;
-use super::intent_waits::end_of_wait;
+use super::intents::end_of_wait;
 use super::read::{FirstLook, PointRead};
 use crate::context::{Progress, RangeError, Wait};
 use futures::FutureExt;

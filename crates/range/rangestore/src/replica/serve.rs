@@ -1,11 +1,10 @@
 //! Serves the requests of other replicas of the range.
 
-use super::{Instance, Replica, snapshot};
+use super::{Instance, Replica};
 use bytes::Bytes;
-use futures::stream::BoxStream;
 use isotherm_raft::network::Method;
 use isotherm_raft::types::Entry;
-use isotherm_raft::{FrameHeader, FrameSink, FrameSource, SendError};
+use isotherm_raft::{FrameHeader, FrameSink, FrameSource};
 use isotherm_types::NodeId;
 use std::sync::Arc;
 
@@ -57,19 +56,5 @@ impl Replica {
         let follower = Arc::clone(self);
         let has_disk_space = move |entries: &[Entry]| follower.has_space_for(entries);
         instance.serve_stream(source, sink, has_disk_space, appended).await;
-    }
-
-    /// Receives a snapshot. `Ok` guarantees that it is installed.
-    pub(crate) async fn serve_snapshot(
-        self: &Arc<Self>,
-        instance: &Instance,
-        chunks: BoxStream<'static, Result<Bytes, SendError>>,
-    ) -> Result<Bytes, String> {
-        let _receiving = self.receiving.read().await;
-        if self.is_ending() {
-            return Err("the replica has ended".into());
-        }
-        let received = self.until_end(snapshot::receive(self, instance, chunks)).await;
-        received.unwrap_or_else(|| Err("the replica has ended".into()))
     }
 }

@@ -116,7 +116,7 @@ impl RangeStateMachine {
             .map(|op| op.write.work_bytes_max())
             .sum();
         // A step with one key can execute the whole queue of that key.
-        let may_run_queues = self.replica.locks.has_large_queues()
+        let may_run_queues = self.replica.locks().has_large_queues()
             && work.iter().flat_map(|step| step.work.writes()).any(|w| w.as_step().is_some());
         let ops = if may_run_queues { ops.max(LARGE_OPS) } else { ops };
         let ctx = &self.replica.ctx;

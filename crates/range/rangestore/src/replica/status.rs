@@ -74,7 +74,7 @@ impl Replica {
             is_leader: hibernation.is_leading(),
             changes: hibernation.changes(),
             nodes: if hibernation.is_leading() { self.ctx.liveness.changes() } else { 0 },
-            lossy: self.lossy.lock().len(),
+            lossy: self.lossy_count(),
         })
     }
 

@@ -81,14 +81,14 @@ impl Replica {
         // Before the table, so that an entry that is applied meanwhile is seen twice rather than never.
         let (descriptor, applied) = self.applied_now();
         let mut attempts = Attempts { after, limit, found: BTreeMap::new() };
-        for record in self.locks.records(|record| record.commit.is_some(), usize::MAX) {
+        for record in self.locks().records(|record| record.commit.is_some(), usize::MAX) {
             if let Some(copy) = attempts.note(record.attempt, &record.home, record.decided_at) {
                 copy.others = record.others;
                 copy.commit_ts = record.decided_at.get();
                 copy.has_record = true;
             }
         }
-        for found in self.locks.undecided(Timestamp::MAX, usize::MAX) {
+        for found in self.locks().undecided(Timestamp::MAX, usize::MAX) {
             if let Some(copy) =
                 attempts.note(found.attempt.id, &found.attempt.home, found.prepared_at)
             {

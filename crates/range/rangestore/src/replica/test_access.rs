@@ -4,7 +4,7 @@ use super::apply::apply_plain;
 use super::{Instance, Replica};
 use isotherm_rangestate::command::RangeReply;
 use isotherm_rangestate::state::{ReplicaState, Step, Work};
-use isotherm_types::{Key, ReplicaId, RowChange, ValueKind};
+use isotherm_types::{Key, RowChange, ValueKind};
 use parking_lot::MutexGuard;
 use std::io;
 use std::sync::Arc;
@@ -31,14 +31,7 @@ impl Replica {
         let (key, row) = (Key::from_static(key.as_bytes()), Some(Key::from_static(b"1")));
         let ts = self.state.lock().applied.last_ts;
         let (old_kind, new_kind) = (ValueKind::String, ValueKind::String);
-        self.indexes.lock().apply(vec![RowChange {
-            key,
-            ts,
-            old: None,
-            new: row,
-            old_kind,
-            new_kind,
-        }]);
+        self.indexes().apply(vec![RowChange { key, ts, old: None, new: row, old_kind, new_kind }]);
     }
 
     /// Applies another entry without content, as the newest consensus instance would.
@@ -49,11 +42,6 @@ impl Replica {
         };
         log_id.index += 1;
         apply_plain(self, generation, vec![Step { log_id, work: Work::Blank, is_awaited: true }])
-    }
-
-    /// Counts `follower` as lossy, without having it removed.
-    pub fn count_as_lossy(&self, follower: ReplicaId) {
-        self.lossy.lock().insert(follower);
     }
 }
 

@@ -46,16 +46,10 @@ impl Footprint {
             keys.extend(request.keys().map(|key| (key.clone(), false)));
         }
         for op in operations(request).filter(|op| !op.is_read_only()) {
-            *keys.entry(op.key().clone()).or_default() |= keeps_old_value(op);
+            *keys.entry(op.key().clone()).or_default() |= op.bounds().copies_value;
         }
         Self { own_bytes: own_bytes(request), keys, replaced_max: replaced_max(request) }
     }
-}
-
-fn keeps_old_value(op: &Op) -> bool {
-    let Op::Value(value) = op else { return matches!(op, Op::SetExpiry(_)) };
-    op.rewritten_bytes_max() > 0
-        || matches!(*value.op, ValueOp::GetExpire(_) | ValueOp::Expire { .. } | ValueOp::Persist)
 }
 
 fn operations(request: &WriteRequest) -> impl Iterator<Item = &Op> {

@@ -9,7 +9,7 @@
 //! | `destroy.rs`, `stop.rs` | how they end |
 //! | `force.rs` | how a recovery replaces those without a quorum |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
-//! | `transactions.rs` | unfinished transactions, for their recovery and for operators |
+//! | `intents.rs` | unfinished transactions, for their recovery and for operators |
 //! | `admission/` | makes bulk writes yield to other clients |
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
 //! | `hold.rs`, `leader_search.rs` | requests that wait for an election |
@@ -22,10 +22,9 @@
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
 //! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `scrub.rs`, `stall.rs` | data and disk |
-//! | `indexer.rs`, `index_memory.rs`, `index_verifier.rs` | build indexes, limit their memory, compare them with the rows |
+//! | `indexes/` | builds indexes, limits their memory, compares them with the rows |
 //! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
-//! | `hibernate.rs`, `sleep_orders.rs` | puts idle groups to sleep |
-//! | `liveness_watch.rs` | wakes groups when a node fails or returns |
+//! | `hibernation/` | puts idle groups to sleep, and wakes them when a node fails or returns |
 
 mod admin;
 mod admission;
@@ -41,14 +40,12 @@ mod find_replicas;
 mod flush;
 mod force;
 mod forget;
-mod hibernate;
+mod hibernation;
 mod hold;
 mod host;
-mod index_memory;
-mod index_verifier;
-mod indexer;
+mod indexes;
+mod intents;
 mod leader_search;
-mod liveness_watch;
 mod load_meter;
 mod open;
 mod purge;
@@ -60,7 +57,6 @@ mod rpc;
 mod scrub;
 mod seed;
 mod settings;
-mod sleep_orders;
 mod snapshot_slots;
 mod stall;
 mod start;
@@ -68,7 +64,6 @@ mod status;
 mod stop;
 #[cfg(test)]
 mod tests;
-mod transactions;
 mod wait_until;
 mod write;
 
@@ -76,21 +71,20 @@ pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
 pub use distrust::distrust_all;
 pub use force::ForcedRange;
+pub(crate) use hibernation::{Refused, SleepOrders};
 pub use hold::HeldRequests;
 pub use load_meter::{LoadMeter, RangeLoadRates};
-pub(crate) use sleep_orders::{Refused, SleepOrders};
 pub use status::StoreSnapshot;
 
 use crate::context::{RangeError, StoreContext, StoreEvent};
 use crate::replica::{AppliedSplit, Replica};
 use admission::Admission;
 use campaign::Campaigner;
-use hibernate::Hibernator;
-use indexer::Definitions;
+use hibernation::{Hibernator, LivenessWatch};
+use indexes::Definitions;
 use isotherm_raft::disk_probe::DiskProbe;
 use isotherm_types::RangeId;
 use isotherm_types::limits::ERROR_DESCRIPTORS_MAX;
-use liveness_watch::LivenessWatch;
 use replica_table::ReplicaTable;
 use snapshot_slots::SnapshotSlots;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! Damage of a block is noticed only when the block is read. All rows of every replica are therefore read
 //! once in [`StoreTuning::scrub_interval`], with the checksums of their blocks, at a limited rate. Damaged
-//! replicas are removed and rebuilt (`replica/damage.rs`). The time of the last complete scrub is synced in the
+//! replicas are removed and rebuilt (`replica/damage/mod.rs`). The time of the last complete scrub is synced in the
 //! log engine, so that a node that restarts often is scrubbed, too.
 //!
 //! [`StoreTuning::scrub_interval`]: crate::context::StoreTuning

@@ -3,10 +3,9 @@
 use crate::context::RangeError;
 use isotherm_codec::Record;
 use isotherm_rangestate::command::{Envelope, WriteRequest};
-use isotherm_rangestate::ops::Op;
+use isotherm_rangestate::ops::{Op, Weight};
 use isotherm_rangestate::state::ORIGINS_MAX;
 use isotherm_rangestate::txn::TxnStep;
-use isotherm_values::ValueOp;
 
 /// Weight of an operation that may meet a value of any size. All values that an entry meets are in memory together
 /// while it is applied: 64 of 1 MiB take as much as 512 small ones.
@@ -18,16 +17,10 @@ const RECORDS_PER_WEIGHT: usize = 8;
 /// What `request` takes of the operations that an entry may have.
 pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
     let light = if has_small_values { 1 } else { UNKNOWN_VALUE_WEIGHT };
-    let of = |op: &Op| match op {
-        Op::Put(_)
-        | Op::Incr(_)
-        | Op::PutExpiring(_)
-        | Op::IncrExpiring(_)
-        | Op::Add(_)
-        | Op::Check(_) => light,
-        Op::Value(value) if is_light(&value.op) => light,
-        _ => UNKNOWN_VALUE_WEIGHT,
-    };
+    let of = |op: &Op| match op.weight() {
+Weight::Light => light,
+Weight::Heavy => UNKNOWN_VALUE_WEIGHT,
+};
     let Some(step) = request.as_step() else {
         return request.ops.iter().map(|op| of(&op.write)).sum();
     };
@@ -39,15 +32,6 @@ pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
         _ => step.ops().iter().map(|op| of(&op.op)).sum(),
     };
     weight.max(1)
-}
-
-/// Whether `op` needs only the memory of a small value, if it meets one.
-fn is_light(op: &ValueOp) -> bool {
-    match op {
-        ValueOp::Append(_) | ValueOp::SetRange { .. } => false,
-        ValueOp::IncrFloat(_) | ValueOp::HashIncrFloat { .. } => true,
-        _ => !op.may_return_value(),
-    }
 }
 
 /// Largest encoded size of a record, in bytes (`sizes.rs`).

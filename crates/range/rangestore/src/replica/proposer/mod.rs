@@ -29,19 +29,20 @@ mod queued;
 mod waiting;
 mod writes;
 
-pub use in_flight::InflightEntries;
 pub use limits::{check_entry, check_origins};
-pub use parking::Parking;
 pub use proposal::{Proposal, ProposalQueue};
 
 use super::{BatchNumber, Instance, Replica};
 use crate::context::RangeError;
 use crate::stage_timer::{StageTimer, time_commit};
 use completions::Completions;
+use in_flight::InflightEntries;
 use isotherm_raft::consensus::{ProposeError, ProposedEntry};
 use isotherm_raft::types::{Command, CommittedLeaderId};
 use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply, WriteRequest};
 use isotherm_types::{ClusterVersion, Fault, Timestamp};
+use parking::Parking;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -64,6 +65,28 @@ struct ProposalContext {
 /// Result of a proposed entry: its index and the reply to it. An error is certain (the entry has no effect),
 /// unless it is [`RangeError::Indeterminate`].
 type Applied = Result<(u64, RangeReply), RangeError>;
+
+/// What the proposer of a replica shares with the requests to it.
+pub struct Proposals {
+    sender: tokio::sync::mpsc::Sender<Proposal>,
+    in_flight: Arc<InflightEntries>,
+    parking: Mutex<Parking>,
+    /// The last leadership under which a proposal of this replica was applied, and so all entries that it inherited.
+    applied_leadership: Mutex<Option<CommittedLeaderId>>,
+}
+
+impl Proposals {
+    pub fn new(capacity: usize) -> (Self, ProposalQueue) {
+        let (sender, queue) = tokio::sync::mpsc::channel(capacity);
+        let (in_flight, parking, applied_leadership) = Default::default();
+        (Self { sender, in_flight, parking, applied_leadership }, queue)
+    }
+
+    /// Number of writes that a transaction blocks.
+    pub fn parked(&self) -> usize {
+        self.parking.lock().count()
+    }
+}
 
 /// The proposer of one replica.
 pub struct Proposer {
@@ -133,7 +156,8 @@ impl Proposer {
             // Buffered writes still count as queued.
             let buffered = usize::from(!matches!(self.buffered, None | Some(Proposal::Write(_))));
             let queued = || replica.queued_writes();
-            let may_begin = replica.in_flight.may_begin(buffered, queued, full, entries_max);
+            let may_begin =
+                replica.proposals.in_flight.may_begin(buffered, queued, full, entries_max);
             if tokio::time::timeout(LEADERSHIP_CHECK_INTERVAL, may_begin).await.is_ok() {
                 break;
             }
@@ -235,7 +259,7 @@ impl Proposer {
             }
             let applied = entry.applied().await;
             if applied.is_ok() {
-                *replica.applied_leadership.lock() = Some(context.leadership);
+                *replica.proposals.applied_leadership.lock() = Some(context.leadership);
             }
             if matches!(applied, Err(ProposeError::Indeterminate)) {
                 // Before the end of `pending`: reads that waited must not miss the entry if it is committed.

@@ -12,7 +12,7 @@ use crate::context::{Progress, RangeError, Wait};
 use crate::metrics as names;
 use futures::FutureExt;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
-use isotherm_rangestate::ops::Op;
+use isotherm_rangestate::ops::ConflictClass;
 use isotherm_rangestate::txn::{Age, Attempt, AttemptId, Conflict, StepReply, TxnStep};
 use isotherm_types::{Key, Timestamp, fault};
 use std::collections::{BTreeMap, HashMap};
@@ -267,10 +267,10 @@ impl Parked {
     fn would_block_others(&self) -> bool {
         let Some(TxnStep::Prepare { ops, .. }) = self.request.as_step() else { return false };
         let mut ops = ops.iter().filter(|op| Some(op.op.key()) == self.blocked_on.as_ref());
-        ops.any(|op| match &op.op {
-            Op::Add(_) | Op::Incr(_) | Op::Get(_) => false,
-            Op::Value(value) => !value.op.is_read_only(),
-            _ => true,
+        ops.any(|op| match op.op.conflict_class() {
+ConflictClass::Read | ConflictClass::Add(_) => false,
+ConflictClass::Increment(_) => op.op.expiry().is_some(),
+ConflictClass::Check | ConflictClass::Write => true,
         })
     }
 }

@@ -111,7 +111,7 @@ impl Replica {
         timer: Option<Arc<StageTimer>>,
     ) -> Result<oneshot::Receiver<Result<WriteResults, RangeError>>, RangeError> {
         let count = requests.len();
-        let queued = self.in_flight.queue(count, self.ctx.tuning.queue_writes_max);
+        let queued = self.proposals.in_flight.queue(count, self.ctx.tuning.queue_writes_max);
         let queued = queued.ok_or_else(|| self.refuse_as_busy(count))?;
         let (response, outcome) = oneshot::channel();
         let group = WriteGroup {
@@ -123,9 +123,9 @@ impl Replica {
             ticket: None,
             _queued: queued,
         };
-        match self.proposals.try_send(Proposal::Write(group)) {
+        match self.proposals.sender.try_send(Proposal::Write(group)) {
             Ok(()) => {
-                self.in_flight.note_queued(self.queued_writes());
+                self.proposals.in_flight.note_queued(self.queued_writes());
                 Ok(outcome)
             }
             Err(TrySendError::Full(_)) => Err(self.refuse_as_busy(count)),
@@ -151,8 +151,8 @@ impl Replica {
 
     /// Queues a parked write again.
     pub(super) fn queue_retry(&self, Retry { request, sent, response }: Retry) {
-        let queued = self.in_flight.queue(1, usize::MAX);
-        let (Some(queued), Ok(place)) = (queued, self.proposals.try_reserve()) else {
+        let queued = self.proposals.in_flight.queue(1, usize::MAX);
+        let (Some(queued), Ok(place)) = (queued, self.proposals.sender.try_reserve()) else {
             let _ = response.send(Err(self.refuse_as_busy(1)));
             return;
         };
@@ -161,7 +161,7 @@ impl Replica {
         let group =
             WriteGroup { version, requests, deadline, response, timer, ticket, _queued: queued };
         place.send(Proposal::Write(group));
-        self.in_flight.note_queued(self.queued_writes());
+        self.proposals.in_flight.note_queued(self.queued_writes());
     }
 
     /// Counts `writes` that found the queue full, and returns their error.
@@ -196,14 +196,15 @@ impl Replica {
         proposal: impl FnOnce(Response<T>) -> Proposal,
     ) -> Result<T, RangeError> {
         let (response, done) = oneshot::channel();
-        let sent = self.proposals.send(proposal(response)).await;
+        let sent = self.proposals.sender.send(proposal(response)).await;
         sent.map_err(|_| RangeError::NotLeader { leader: None })?;
-        self.in_flight.note_queued(self.queued_writes());
+        self.proposals.in_flight.note_queued(self.queued_writes());
         done.await.map_err(|_| RangeError::Indeterminate)?
     }
 
     /// Number of queued writes, or of proposals if those are more.
     pub(crate) fn queued_writes(&self) -> usize {
-        self.in_flight.queued().max(self.proposals.max_capacity() - self.proposals.capacity())
+        let sender = &self.proposals.sender;
+        self.proposals.in_flight.queued().max(sender.max_capacity() - sender.capacity())
     }
 }

@@ -4,7 +4,7 @@ use super::proposal::Sent;
 use crate::context::{Progress, RangeError};
 use crate::metrics as names;
 use crate::replica::Replica;
-use crate::replica::intent_waits::end_of_wait;
+use crate::replica::intents::end_of_wait;
 use futures::FutureExt;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
 use isotherm_rangestate::locks::{Collected, Ticket};
@@ -24,7 +24,7 @@ pub fn complete(
         return Progress::Done(Ok(outcome));
     }
     let ticket = Ticket::of(&request);
-    let collected = replica.locks.collect(&ticket, &mut outcome);
+    let collected = replica.locks().collect(&ticket, &mut outcome);
     if matches!(request.as_step(), Some(TxnStep::Commit { others, .. }) if !others.is_empty()) {
         // Its Resolves follow this reply, and the transaction ahead in the queue may be waiting for them.
         if let Some(results) = step_results(&mut outcome) {
@@ -44,7 +44,7 @@ pub fn complete(
                 break;
             }
         }
-        let collected = replica.locks.collect(&ticket, &mut outcome);
+        let collected = replica.locks().collect(&ticket, &mut outcome);
         result_of(collected, outcome)
     };
     Progress::Waiting(result.boxed())

@@ -8,7 +8,7 @@ use super::queued;
 use super::{Applied, Proposal, Proposer};
 use crate::context::{Progress, RangeError};
 use crate::replica::Replica;
-use crate::replica::intent_waits::end_of_wait;
+use crate::replica::intents::end_of_wait;
 use crate::stage_timer::{Stage, StageTimer};
 use isotherm_rangestate::command::{
     Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
@@ -65,7 +65,7 @@ impl Proposer {
             return;
         }
         timers.iter().for_each(|timer| timer.end(Stage::Queue));
-        let in_flight = self.replica.in_flight.begin(writes.len());
+        let in_flight = self.replica.proposals.in_flight.begin(writes.len());
         let (mut keys, written) = keys_of(&writes);
         self.replica.load.note_proposed(keys.iter().copied());
         keys.truncate(written);
@@ -86,7 +86,7 @@ impl Proposer {
             let applied = applied.await;
             drop(in_flight);
             send_results(&replica, applied, writes, waiters);
-            replica.waits.note_applied();
+            replica.intents.note_applied();
         };
         // The receiver outlives the proposer.
         let _ = completions.send(Box::pin(finish.instrument(self.replica.request_span("entry"))));
@@ -141,7 +141,7 @@ impl Proposer {
 
     /// Whether the next entry is known to meet only small values. Entries of an earlier leader may write large ones.
     fn has_small_values(&self) -> bool {
-        let applied = *self.replica.applied_leadership.lock();
+        let applied = *self.replica.proposals.applied_leadership.lock();
         applied.is_some()
             && applied == self.replica.leadership()
             && self.replica.value_sizes.are_small()
@@ -177,7 +177,7 @@ impl Proposer {
 
     /// Whether `request` has to stay behind a parked write.
     fn is_held(&self, request: &WriteRequest) -> bool {
-        request.as_step().is_some_and(|step| self.replica.parking.lock().holds(step))
+        request.as_step().is_some_and(|step| self.replica.proposals.parking.lock().holds(step))
     }
 
     /// Refuses a request for reasons that do not concern the rest of its group.
@@ -249,8 +249,9 @@ fn park(
     sent: Sent,
     conflict: Option<Conflict>,
 ) -> Progress<WriteOutcome> {
-    let parked = replica.parking.lock().park(request, sent, conflict, end_of_wait(sent.deadline));
-    replica.waits.activate();
+    let parked =
+        replica.proposals.parking.lock().park(request, sent, conflict, end_of_wait(sent.deadline));
+    replica.intents.activate();
     parked
 }
 

@@ -84,7 +84,7 @@ pub fn install(
     let index = state.applied.index();
     withdraw_absorbed(replica, &descriptor, &marker)?;
     replica.publish(&state);
-    replica.has_replaced_rows.store(true, Ordering::Release);
+    replica.snapshots.has_replaced_rows.store(true, Ordering::Release);
     replica.durable.fetch_max(index, Ordering::AcqRel);
     drop(state);
     replica.applied.send_replace(index);

@@ -21,10 +21,11 @@ mod send;
 
 pub use chunk::Preamble;
 pub use install::{finish_install, install, is_install_error, roll_forward};
-pub use receive::{ABSORBED_REPLICAS_MAX, STAGED_FILES_MAX, receive};
+pub use receive::{ABSORBED_REPLICAS_MAX, STAGED_FILES_MAX};
 pub use send::SnapshotSource;
 
 use super::Replica;
+use super::catch_up::CatchUps;
 use super::durable::durable_state;
 use crate::context::StoreContext;
 use isotherm_raft::consensus::SnapshotBuilder;
@@ -36,9 +37,54 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tokio::sync::RwLock;
 
 static NEXT_DIR: AtomicU64 = AtomicU64::new(0);
+
+/// What one replica keeps about the snapshots that it sends and receives.
+#[derive(Default)]
+pub struct Snapshots {
+    catch_ups: Arc<CatchUps>,
+    /// Locked for reading while a snapshot is received. The end of the replica waits for it, so that a
+    /// snapshot reserves nothing after the replica has released everything.
+    receiving: RwLock<()>,
+    /// Whether the leader has granted a snapshot that frees disk space here.
+    expects_smaller_snapshot: AtomicBool,
+    /// Set when a snapshot has turned all earlier rows into garbage, until the collector knows.
+    has_replaced_rows: AtomicBool,
+}
+
+impl Replica {
+    pub(super) fn catch_ups(&self) -> &CatchUps {
+        &self.snapshots.catch_ups
+    }
+
+    /// Waits until no snapshot is being received.
+    pub(super) async fn wait_for_snapshots(&self) {
+        drop(self.snapshots.receiving.write().await);
+    }
+
+    /// Whether a snapshot is being staged or installed.
+    pub(crate) fn is_receiving_snapshot(&self) -> bool {
+        self.snapshots.receiving.try_write().is_err()
+    }
+
+    /// Whether a snapshot is accepted although the disk is nearly full.
+    pub(crate) fn expects_smaller_snapshot(&self) -> bool {
+        self.snapshots.expects_smaller_snapshot.load(Ordering::Relaxed)
+    }
+
+    /// Sets [`Self::expects_smaller_snapshot`].
+    pub(crate) fn set_expects_smaller_snapshot(&self, expects: bool) {
+        self.snapshots.expects_smaller_snapshot.store(expects, Ordering::Relaxed);
+    }
+
+    /// Whether a snapshot has replaced the rows since the last call. No counter has the garbage of that.
+    pub(crate) fn take_replaced_rows(&self) -> bool {
+        self.snapshots.has_replaced_rows.swap(false, Ordering::AcqRel)
+    }
+}
 
 /// Snapshot data that consensus passes from the state machine to the network and back.
 pub enum SnapshotData {

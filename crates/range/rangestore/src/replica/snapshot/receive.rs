@@ -25,9 +25,25 @@ pub const ABSORBED_REPLICAS_MAX: usize = 1024;
 
 const SPACE_PAUSE: Duration = Duration::from_millis(100);
 
+impl Replica {
+    /// Receives a snapshot. `Ok` guarantees that it is installed.
+    pub(crate) async fn serve_snapshot(
+        self: &Arc<Self>,
+        instance: &Instance,
+        chunks: BoxStream<'static, Result<Bytes, SendError>>,
+    ) -> Result<Bytes, String> {
+        let _receiving = self.snapshots.receiving.read().await;
+        if self.is_ending() {
+            return Err("the replica has ended".into());
+        }
+        let received = self.until_end(receive(self, instance, chunks)).await;
+        received.unwrap_or_else(|| Err("the replica has ended".into()))
+    }
+}
+
 /// Receives a snapshot for `replica`: reserves its span, stages it on disk and installs it. `Ok` guarantees
 /// that it is installed.
-pub async fn receive(
+async fn receive(
     replica: &Arc<Replica>,
     instance: &Instance,
     mut chunks: BoxStream<'static, Result<Bytes, SendError>>,

@@ -47,7 +47,7 @@ impl SnapshotSource {
         Self {
             ctx: replica.ctx.clone(),
             host: replica.host.clone(),
-            catch_ups: replica.catch_ups.clone(),
+            catch_ups: replica.snapshots.catch_ups.clone(),
         }
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use isotherm_aggregate::{Query, QueryText};
 use isotherm_index::{IndexDefinition, IndexState};
 use isotherm_query::Part;
-use isotherm_rangestate::ops::{Op, PutExpiring};
+use isotherm_rangestate::ops::{Op, Put};
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::LocalKey;
 use isotherm_types::{
@@ -42,7 +42,7 @@ async fn fill(cluster: &Cluster, prefix: &str, rows: u64, value: &[u8], hours: u
     let (value, expiry) = (Bytes::copy_from_slice(value), Expiry::AfterMs(hours * HOUR_MS));
     let op = |n: u64| {
         let key = format!("{prefix}{n:04}").into();
-        Op::PutExpiring(PutExpiring { key, value: value.clone(), expiry })
+        Op::Put(Put { key, value: value.clone(), expiry: Some(expiry) })
     };
     let ops: Vec<Op> = (0..rows).map(op).collect();
     let ts = cluster.write_as(cluster.write_id(), ops).await.ts;

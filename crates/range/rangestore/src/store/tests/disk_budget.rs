@@ -3,7 +3,7 @@
 use crate::context::{DiskRoom, RangeError, StoreTuning};
 use crate::testing::{Cluster, attempt, prepare, put};
 use isotherm_rangestate::command::WriteRequest;
-use isotherm_rangestate::ops::{Op, PutExpiring};
+use isotherm_rangestate::ops::{Op, Put};
 use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Expiry, KeyRange, RangeId, Timestamp};
@@ -141,8 +141,8 @@ async fn new_leader_serves_reads_although_all_disks_are_full() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_expired_below_the_safe_point_are_swept_although_all_disks_are_full() {
     let (cluster, hour_ms) = (start().await, 3_600_000);
-    let row = PutExpiring { key: "a".into(), value: "1".into(), expiry: Expiry::AfterMs(hour_ms) };
-    cluster.write_as(cluster.write_id(), vec![Op::PutExpiring(row)]).await;
+    let row = Put { key: "a".into(), value: "1".into(), expiry: Some(Expiry::AfterMs(hour_ms)) };
+    cluster.write_as(cluster.write_id(), vec![Op::Put(row)]).await;
     cluster.assert_replicas_agree("a").await;
     let reports = [1, 2, 3].map(|node| report_shortage(&cluster, node, DiskRoom::None));
     let leader = || cluster.store(1).replica(R).unwrap();

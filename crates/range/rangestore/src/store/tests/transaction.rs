@@ -6,7 +6,7 @@ use crate::testing::{Cluster, attempt, prepare, put, step_reply};
 use futures::FutureExt;
 use futures::future::join_all;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
-use isotherm_rangestate::ops::{Add, Get, Op, PutExpiring, Value};
+use isotherm_rangestate::ops::{Add, Get, Op, Put, Value};
 use isotherm_rangestate::txn::{Outcome, Position, StepReply, TxnOp, TxnStep};
 use isotherm_storage::Row;
 use isotherm_types::request::Write;
@@ -38,11 +38,7 @@ fn debit(amount: i64) -> Op {
 }
 
 fn expiring(value: &'static str, ms: u64) -> Op {
-    Op::PutExpiring(PutExpiring {
-        key: "k".into(),
-        value: value.into(),
-        expiry: Expiry::AfterMs(ms),
-    })
+    Op::Put(Put { key: "k".into(), value: value.into(), expiry: Some(Expiry::AfterMs(ms)) })
 }
 
 fn plain(cluster: &Cluster, op: impl Into<Op>) -> WriteRequest {

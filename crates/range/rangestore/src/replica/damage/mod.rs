@@ -12,18 +12,35 @@
 //! Some errors affect the whole node, for example a failed compaction. The store reports them, and the
 //! process ends.
 
+mod lossy;
+
 use super::Replica;
 use crate::context::{RangeError, StoreContext};
 use crate::metrics as names;
 use isotherm_storage::{ReplicaKey, StateKind, StorageError};
+use isotherm_types::ReplicaId;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Value of [`StateKind::Lost`] for a replica that lost acknowledged log entries …
 pub const LOG_LOSS: u8 = 1;
 /// … and for a damaged one.
 pub const DAMAGED: u8 = 2;
+
+/// What a replica knows about its own losses, and about those of its followers.
+#[derive(Default)]
+pub struct Damage {
+    /// A block of the replica's rows or log cannot be read.
+    damaged: AtomicBool,
+    /// The replica lost entries that it had acknowledged, and may have forgotten votes as well. It grants
+    /// none until its leader finds that the range has no quorum without it.
+    is_voting_disabled: AtomicBool,
+    /// Followers that lost entries which they had acknowledged to this leader, or that cannot be read.
+    lossy: Mutex<BTreeSet<ReplicaId>>,
+}
 
 /// Records that a replica lost acknowledged log entries, or may have lost some.
 pub async fn note_lossy(ctx: &StoreContext, key: ReplicaKey) -> io::Result<()> {
@@ -39,12 +56,12 @@ impl Replica {
     /// Whether a block of the replica cannot be read. Such a replica does not lead; it is removed and
     /// rebuilt.
     pub(crate) fn is_damaged(&self) -> bool {
-        self.damaged.load(Ordering::Acquire)
+        self.damage.damaged.load(Ordering::Acquire)
     }
 
     /// Marks the replica as damaged, so that it does not campaign any more. Returns whether that is new.
     pub(super) fn set_damaged(&self) -> bool {
-        let is_new = !self.damaged.swap(true, Ordering::AcqRel);
+        let is_new = !self.damage.damaged.swap(true, Ordering::AcqRel);
         if let Some(instance) = self.instance() {
             instance.set_elections(false);
         }

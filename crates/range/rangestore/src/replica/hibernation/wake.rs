@@ -5,9 +5,9 @@
 //! follower wakes the leader first; the leader's heartbeats then wake the follower with a fresh lease. The
 //! follower wakes itself if the leader does not respond or no longer leads.
 
-use super::{Phase, Replica, WakeReason};
 use crate::context::StoreMethod;
 use crate::metrics as names;
+use crate::replica::{Phase, Replica, WakeReason};
 use bytes::Bytes;
 use isotherm_raft::network::Method;
 use isotherm_types::{Fault, NodeId, ReplicaId};
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 impl Replica {
     /// Called when a new consensus instance starts: awake, or, as one of very many, as a sleeping follower
     /// that wakes in its turn.
-    pub(super) fn begin(&self, ticks: bool) {
+    pub(in crate::replica) fn begin(&self, ticks: bool) {
         let mut phase = self.hibernation.phase.lock();
         let phase_at_start = if ticks { Phase::Awake } else { Phase::UNLED };
         self.hibernation.set(&mut phase, phase_at_start);
@@ -64,7 +64,7 @@ impl Replica {
 
     /// Called when the replica has accepted a message from its leader, so that the lease is fresh. A former
     /// leader that still sleeps is woken by its successor in this way.
-    pub(super) fn appended(&self) {
+    pub(in crate::replica) fn appended(&self) {
         if self.hibernation.is_asleep() {
             self.hibernation.used_ms.store(self.ctx.clock.now_ms(), Ordering::SeqCst);
             self.wake(WakeReason::Append);
@@ -137,7 +137,7 @@ impl Replica {
 
     /// Sends a request to the leader of this sleeping follower to wake up. If it does not respond or no
     /// longer leads, this replica wakes itself.
-    pub(super) fn request_leader_wake(self: &Arc<Self>) {
+    pub(in crate::replica) fn request_leader_wake(self: &Arc<Self>) {
         let Phase::Following { leader, node } = self.hibernation.phase() else { return };
         if self.ctx.faults.is_on(Fault::WakeFollowersFirst) {
             return self.wake(WakeReason::Leaderless);

@@ -1,8 +1,8 @@
 //! Compares answers of indexes with the rows.
 
-use super::Replica;
 use crate::context::RangeError;
 use crate::metrics as names;
+use crate::replica::Replica;
 use fastrand::Rng;
 use isotherm_aggregate::{Fold, Partial, Query};
 use isotherm_index::Sample;
@@ -20,7 +20,7 @@ impl Replica {
         let replica = self.clone();
         let take = move || {
             let state = replica.state.lock();
-            let sample = replica.indexes.lock().sample(state.applied.last_ts, &mut rng)?;
+            let sample = replica.indexes().sample(state.applied.last_ts, &mut rng)?;
             let (rows, is_newest) =
                 (replica.rows.snapshot().ok()?.with_expired(), sample.at == state.applied.last_ts);
             // Otherwise its rows may be deleted already, or belong to another range.
@@ -60,7 +60,7 @@ impl Replica {
                 replica_id = %self.id,
                 "an index differs from the rows: it is rebuilt, and earlier totals may have been wrong; report this"
             );
-            let mut indexes = self.indexes.lock();
+            let mut indexes = self.indexes();
             indexes.status().iter().for_each(|index| indexes.rebuild(&index.definition));
         }
         Ok(is_equal)
@@ -96,7 +96,7 @@ impl Replica {
     }
 
     /// Reports that the number of rows was wrong, and has them counted again.
-    pub(super) fn report_wrong_count(&self, known: Option<u64>, counted: u64) {
+    pub(in crate::replica) fn report_wrong_count(&self, known: Option<u64>, counted: u64) {
         metrics::counter!(names::INDEX_MISMATCHES).increment(1);
         tracing::error!(
             range_id = %self.range,

@@ -5,12 +5,17 @@
 //! milliseconds. After each slice the indexer pauses twice as long as the slice took, so that it uses a third of one
 //! thread at most. Until an index is built, its rows are scanned.
 
-use super::index_memory::IndexMemory;
+mod memory;
+mod verifier;
+
+pub use verifier::verify_indexes;
+
 use super::replica_table::ReplicaTable;
 use crate::context::{RangeError, StoreContext};
 use crate::replica::{IndexWork, Replica, WorkEnd};
 use isotherm_index::IndexDefinition;
 use isotherm_types::RangeId;
+use memory::IndexMemory;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -1,7 +1,12 @@
-//! Reads from the indexes of a replica.
+//! The indexes of a replica, and reads from them. `store/indexes` decides when they are built and checked.
 //!
 //! Every replica has them, so that a new leader has them at once. They are not a part of the replicated state: each
 //! replica computes them from its own rows.
+
+mod check;
+mod work;
+
+pub use work::{IndexWork, WorkEnd};
 
 use super::Replica;
 use crate::context::RangeError;
@@ -9,18 +14,27 @@ use isotherm_aggregate::{Partial, Query};
 use isotherm_index::{Answer, IndexStatus, NoAnswer, RangeIndexes, Sample};
 use isotherm_query::{Indexed, Part, ScanReason};
 use isotherm_types::Timestamp;
-use parking_lot::MutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
+
+/// The indexes of the applied state. Locked after that state, and only for moments, because reads wait for them.
+pub struct Indexes(Arc<Mutex<RangeIndexes>>);
+
+impl Indexes {
+    pub fn new(indexes: Arc<Mutex<RangeIndexes>>) -> Self {
+        Self(indexes)
+    }
+}
 
 impl Replica {
     /// The indexes. Applies and reads wait while they are locked.
     pub(crate) fn indexes(&self) -> MutexGuard<'_, RangeIndexes> {
-        self.indexes.lock()
+        self.indexes.0.lock()
     }
 
     /// What the indexes of the replica have and need.
     pub fn index_status(&self) -> Vec<IndexStatus> {
-        self.indexes.lock().status()
+        self.indexes().status()
     }
 
     /// Reads the number of all rows of the range.
@@ -52,7 +66,7 @@ impl Replica {
         at: Timestamp,
         query: &Query,
     ) -> Result<Result<Indexed, ScanReason>, RangeError> {
-        let requested = self.indexes.lock().request(&part.span, at, query);
+        let requested = self.indexes().request(&part.span, at, query);
         if let Err(why) = requested {
             let is_count = query.counts_all_rows() && self.descriptor().span == part.span;
             return if is_count {
@@ -67,7 +81,7 @@ impl Replica {
             |owned| owned.covers(&part.span),
             || {
                 let rows = self.ctx.tuning.verify_indexes.then(|| self.rows.snapshot());
-                (self.indexes.lock().read(&part.span, at, query), rows)
+                (self.indexes().read(&part.span, at, query), rows)
             },
         );
         let (answer, rows) = match read.await? {

@@ -11,9 +11,13 @@
 //!
 //! Followers on an unreachable node are left out. When the node returns, the leaders of its groups wake up.
 
-use super::liveness_watch::WAKES_AT_ONCE;
+mod liveness_watch;
+mod sleep_orders;
+
+pub use liveness_watch::LivenessWatch;
+pub use sleep_orders::{Refused, SleepOrders};
+
 use super::replica_table::ReplicaTable;
-use super::sleep_orders::{Refused, SleepOrder, SleepOrders};
 use crate::context::{PayloadForm, StoreContext, StoreMethod, decode_payload};
 use crate::metrics as names;
 use crate::replica::{Replica, WakeReason};
@@ -22,6 +26,8 @@ use futures::StreamExt;
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_types::limits::SLEEP_ORDERS_MAX;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
+use liveness_watch::WAKES_AT_ONCE;
+use sleep_orders::SleepOrder;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -3,8 +3,8 @@
 //! A leader keeps the set of such followers until they are removed from the range. A replica that is itself
 //! one of them may have forgotten votes as well: it takes no part in elections.
 
-use super::Replica;
 use crate::metrics as names;
+use crate::replica::Replica;
 use isotherm_types::{ReplicaDescriptor, ReplicaId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +25,7 @@ impl Replica {
     }
 
     fn mark_lossy(self: &Arc<Self>, follower: ReplicaId, why: &str) {
-        if !self.lossy.lock().insert(follower) {
+        if !self.damage.lossy.lock().insert(follower) {
             return;
         }
         metrics::counter!(names::REPLICAS_LOST).increment(1);
@@ -43,25 +43,30 @@ impl Replica {
 
     /// Whether `follower` lost entries that it had acknowledged to this leader, or cannot be read.
     pub(crate) fn is_lossy(&self, follower: ReplicaId) -> bool {
-        self.lossy.lock().contains(&follower)
+        self.damage.lossy.lock().contains(&follower)
     }
 
     /// Whether any follower is lossy.
     pub(crate) fn has_lossy(&self) -> bool {
-        !self.lossy.lock().is_empty()
+        !self.damage.lossy.lock().is_empty()
+    }
+
+    /// Number of lossy followers.
+    pub(in crate::replica) fn lossy_count(&self) -> usize {
+        self.damage.lossy.lock().len()
     }
 
     /// The lossy members of the range. Forgets those that are not members any more.
     pub(crate) fn lossy_members(&self) -> Vec<ReplicaDescriptor> {
         let descriptor = self.descriptor();
-        let mut lossy = self.lossy.lock();
+        let mut lossy = self.damage.lossy.lock();
         lossy.retain(|id| descriptor.replica(*id).is_some());
         lossy.iter().filter_map(|id| descriptor.replica(*id)).copied().collect()
     }
 
     /// Called when `follower` was removed from the range, or must keep its vote.
     pub(crate) fn forget_lossy(&self, follower: ReplicaId) {
-        self.lossy.lock().remove(&follower);
+        self.damage.lossy.lock().remove(&follower);
     }
 
     /// Whether the intact voters other than `lossy` are a quorum of every set that votes.
@@ -70,7 +75,7 @@ impl Replica {
             let state = self.state.lock();
             state.applied.membership.membership().get_joint_config().clone()
         };
-        let others = self.lossy.lock();
+        let others = self.damage.lossy.lock();
         let is_intact = |id: &&u64| **id != lossy.get() && !others.contains(&ReplicaId(**id));
         sets.iter().all(|set| {
             !set.contains(&lossy.get()) || set.iter().filter(is_intact).count() > set.len() / 2
@@ -79,12 +84,12 @@ impl Replica {
 
     /// Whether the replica takes no part in elections, because it lost a part of its log.
     pub(crate) fn is_voting_disabled(&self) -> bool {
-        self.is_voting_disabled.load(Ordering::Acquire)
+        self.damage.is_voting_disabled.load(Ordering::Acquire)
     }
 
     /// Excludes the replica from elections.
     pub(crate) fn set_voting_disabled(&self) {
-        self.is_voting_disabled.store(true, Ordering::Release);
+        self.damage.is_voting_disabled.store(true, Ordering::Release);
         if let Some(instance) = self.instance() {
             instance.set_elections(false);
         }
@@ -92,11 +97,17 @@ impl Replica {
 
     /// Lets the replica take part in elections again.
     pub(crate) fn set_voting_enabled(&self) {
-        self.is_voting_disabled.store(false, Ordering::Release);
+        self.damage.is_voting_disabled.store(false, Ordering::Release);
         // While votes are withheld after a start, the task that ends this period enables elections.
         let instance = self.instance().filter(|i| !i.withholds_votes());
         if let Some(instance) = instance.filter(|_| self.may_lead()) {
             instance.set_elections(true);
         }
+    }
+
+    /// Counts `follower` as lossy, without having it removed.
+    #[cfg(test)]
+    pub fn count_as_lossy(&self, follower: ReplicaId) {
+        self.damage.lossy.lock().insert(follower);
     }
 }

@@ -1,6 +1,6 @@
 //! What a range reports about its transactions: to their recovery, and to operators.
 
-use super::Replica;
+use crate::replica::Replica;
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::txn::{Attempt, AttemptId, Position, TxnStep};
@@ -63,16 +63,16 @@ fn reported<T>(mut overdue: Vec<T>, since: impl Fn(&T) -> Timestamp) -> Vec<T> {
 impl Replica {
     /// Whether the range has intents or records.
     pub(crate) fn has_transactions(&self) -> bool {
-        !self.locks.is_empty()
+        !self.locks().is_empty()
     }
 
     /// Approximate memory of its intents and records.
     pub(crate) fn lock_memory(&self) -> LockMemory {
-        self.locks.memory()
+        self.locks().memory()
     }
 
     /// Whether `request` would add intents to a range that has used up its share of the node's memory for them.
-    pub(super) fn lacks_memory_for(&self, request: &WriteRequest) -> bool {
+    pub(in crate::replica) fn lacks_memory_for(&self, request: &WriteRequest) -> bool {
         if !self.has_transactions() {
             return false;
         }
@@ -82,7 +82,7 @@ impl Replica {
             Some(TxnStep::Prepare { .. }) if used.open_bytes > share.open_bytes => true,
             Some(TxnStep::Prepare { .. } | TxnStep::Commit { .. }) | None => {
                 used.queued_bytes > share.queued_bytes
-                    && request.keys().any(|key| self.locks.access(key).is_some())
+                    && request.keys().any(|key| self.locks().access(key).is_some())
             }
             Some(_) => false,
         }
@@ -92,7 +92,7 @@ impl Replica {
     fn estimated_now(&self) -> Timestamp {
         let applied = self.state.try_lock().map_or(Timestamp::ZERO, |state| state.applied.last_ts);
         let newest = applied.max(self.ctx.oracle.newest());
-        let mut seen = self.newest_seen.lock();
+        let mut seen = self.intents.newest_seen.lock();
         if newest > seen.0 {
             *seen = (newest, Instant::now());
         }
@@ -106,18 +106,18 @@ impl Replica {
         if self.leadership().is_none() {
             return;
         }
-        let undecided = self.locks.undecided(now.minus_ms(UNDECIDED_MS), usize::MAX);
+        let undecided = self.locks().undecided(now.minus_ms(UNDECIDED_MS), usize::MAX);
         let undecided = reported(undecided, |found| found.prepared_at);
         all.undecided.extend(undecided.into_iter().map(|found| (found.attempt, found.keys)));
         // Separate limits, so that records that wait for a lost range do not hide the aborted ones.
         let old = now.minus_ms(COMMITTED_MS);
-        let committed = self.locks.records(
+        let committed = self.locks().records(
             |r| r.commit.is_some() && r.decided_at <= old && r.keep_until <= now,
             usize::MAX,
         );
         let committed = reported(committed, |record| record.decided_at);
         let aborted =
-            self.locks.records(|r| r.commit.is_none() && r.keep_until <= now, REPORTED_MAX);
+            self.locks().records(|r| r.commit.is_none() && r.keep_until <= now, REPORTED_MAX);
         for record in committed.into_iter().chain(aborted) {
             match record.commit {
                 Some(at) => all.committed.push((record.home, record.attempt, at, record.others)),
@@ -128,11 +128,11 @@ impl Replica {
 
     /// What waits in the range.
     pub(crate) fn transaction_waits(&self) -> RangeWaits {
-        let (summary, now) = (self.locks.summary(), self.estimated_now());
+        let (summary, now) = (self.locks().summary(), self.estimated_now());
         let (since, key, home) = summary.oldest.unwrap_or((now, Key::new(), Key::new()));
-        let parked = self.parking.lock().count();
-        let queued = self.waits.results.lock().count();
-        let reads = self.waits.reads.lock().count();
+        let parked = self.proposals.parked();
+        let queued = self.intents.results.lock().count();
+        let reads = self.intents.reads.lock().count();
         RangeWaits {
             range: self.range,
             intents: summary.intents,

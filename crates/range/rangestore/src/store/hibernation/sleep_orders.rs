@@ -1,4 +1,4 @@
-//! The message that puts the followers of idle groups to sleep (`hibernate.rs`).
+//! The message that puts the followers of idle groups to sleep.
 
 use crate::context::Payload;
 use isotherm_proto::{ConvertError, internal as pb};

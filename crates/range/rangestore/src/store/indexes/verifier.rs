@@ -3,9 +3,9 @@
 //! Every second it reads up to 10,000 rows. Replica, index, span and timestamp are chosen at random. An index that
 //! differs is rebuilt.
 
-use super::indexer::Definitions;
-use super::replica_table::ReplicaTable;
+use super::Definitions;
 use crate::context::StoreContext;
+use crate::store::replica_table::ReplicaTable;
 use isotherm_types::Fault;
 use std::sync::Arc;
 use std::time::Duration;

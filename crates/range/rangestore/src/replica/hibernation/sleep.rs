@@ -1,7 +1,7 @@
 //! How an idle replica goes to sleep: a leader before its followers, then they, then the leader for good.
 
-use super::read_index::Ensured;
-use super::{Phase, Replica, WakeReason};
+use crate::replica::lease::Ensured;
+use crate::replica::{Phase, Replica, WakeReason};
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_types::{NodeId, ReplicaId};
 use std::sync::atomic::Ordering;
@@ -22,8 +22,8 @@ impl Replica {
         let used = self.hibernation.used_ms.load(Ordering::SeqCst);
         self.ctx.clock.now_ms().saturating_sub(used) >= idle.as_millis() as u64
             && self.pending.is_empty()
-            && self.locks.is_empty()
-            && !self.read_index.is_running()
+            && self.locks().is_empty()
+            && !self.lease.is_round_running()
             && !self.is_transferring()
             && !self.changing.load(Ordering::Acquire)
     }
@@ -77,7 +77,7 @@ impl Replica {
         if *phase != Phase::Awake {
             return false;
         }
-        let lease_breaks = self.lease_breaks.load(Ordering::Acquire);
+        let lease_breaks = self.lease.breaks();
         hibernation.set(&mut phase, Phase::Drowsy);
         // Checked only after the phase has changed: this check sees earlier uses, and later ones see the
         // phase.
@@ -87,7 +87,7 @@ impl Replica {
         };
         // The whole log is applied, so that reads need only a quorum that has not voted for a later leader.
         let generation = instance.generation;
-        self.read_index.set_ensured(Ensured { leadership, generation, lease_breaks });
+        self.lease.set_ensured(Ensured { leadership, generation, lease_breaks });
         hibernation.lapsed.store(true, Ordering::Release);
         instance.set_clock(false);
         true

@@ -1,7 +1,7 @@
 //! Hibernation: the Raft clock of a replica is stopped while its group is idle.
 //!
 //! An idle group costs nothing: its leader asks the followers to stop their clocks and stops its own
-//! (`store/hibernate.rs`). A sleeping replica still responds to all requests. Only what depends on ticks is
+//! (`store/hibernation`). A sleeping replica still responds to all requests. Only what depends on ticks is
 //! off: elections and heartbeats. Whether the leader of a sleeping group is alive is derived from the
 //! liveness of its node (`context/liveness.rs`).
 //!
@@ -20,16 +20,20 @@
 //! * a request first records the use and then reads the phase, and the path to sleep first changes the phase
 //!   and then checks for uses. So at least one of them sees the other;
 //! * a replica starts awake, and so does each new consensus instance of it. (When very many start at once,
-//!   they start as sleeping followers without a known leader and wake in turn: `store/liveness_watch.rs`.)
+//!   they start as sleeping followers without a known leader and wake in turn: `store/hibernation/liveness_watch.rs`.)
+
+mod sleep;
+mod wake;
 
 use isotherm_types::{NodeId, ReplicaId};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 /// Phase of a replica's hibernation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Phase {
     /// The clock ticks.
+    #[default]
     Awake,
     /// The replica leads, its clock is stopped, and the followers are being asked to sleep.
     Drowsy,
@@ -44,6 +48,7 @@ pub enum Phase {
     },
 }
 
+/// Zero, so that the default number is that of the default phase.
 const AWAKE: u8 = 0;
 const DROWSY: u8 = 1;
 const LEADING: u8 = 2;
@@ -104,44 +109,29 @@ impl WakeReason {
 }
 
 /// Hibernation state of one replica.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Hibernation {
     /// Locked while the phase and the clock change together.
-    pub(super) phase: Mutex<Phase>,
+    phase: Mutex<Phase>,
     /// Number of `phase`, to be read without the lock.
     number: AtomicU8,
     /// Last use of the replica, in milliseconds of the store's clock.
-    pub(super) used_ms: AtomicU64,
+    used_ms: AtomicU64,
     /// The replica does not try to sleep before this time.
-    pub(super) not_before_ms: AtomicU64,
+    not_before_ms: AtomicU64,
     /// Time of the last wake-up.
-    pub(super) woke_ms: AtomicU64,
+    woke_ms: AtomicU64,
     /// Set from the moment that a leader's clock stops until a quorum has confirmed the leader again.
-    pub(super) lapsed: AtomicBool,
+    lapsed: AtomicBool,
     /// Last time that this follower asked its leader to wake.
-    pub(super) wake_requested_ms: AtomicU64,
+    wake_requested_ms: AtomicU64,
     /// Number of phase changes.
     changes: AtomicU64,
 }
 
-impl Default for Hibernation {
-    fn default() -> Self {
-        Self {
-            phase: Mutex::new(Phase::Awake),
-            number: AWAKE.into(),
-            used_ms: 0.into(),
-            not_before_ms: 0.into(),
-            woke_ms: 0.into(),
-            lapsed: false.into(),
-            wake_requested_ms: 0.into(),
-            changes: 0.into(),
-        }
-    }
-}
-
 impl Hibernation {
     /// Changes the locked phase.
-    pub(super) fn set(&self, phase: &mut Phase, to: Phase) {
+    fn set(&self, phase: &mut Phase, to: Phase) {
         *phase = to;
         self.number.store(to.number(), Ordering::SeqCst);
         self.changes.fetch_add(1, Ordering::Relaxed);
@@ -162,12 +152,12 @@ impl Hibernation {
     }
 
     /// Whether the replica is a leader whose followers are being asked to sleep.
-    pub(super) fn is_drowsy(&self) -> bool {
+    fn is_drowsy(&self) -> bool {
         self.number() == DROWSY
     }
 
     /// Whether the replica is a leader whose clock is stopped.
-    pub(super) fn is_stopped_leader(&self) -> bool {
+    fn is_stopped_leader(&self) -> bool {
         matches!(self.number(), DROWSY | LEADING)
     }
 

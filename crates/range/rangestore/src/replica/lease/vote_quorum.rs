@@ -7,8 +7,8 @@
 //! Sleeping followers keep their clocks stopped and their logs unchanged. One request per node confirms all ranges that are
 //! read at the same moment (`context/vote_checks.rs`), so that an aggregate over thousands of idle ranges is cheap.
 
-use super::Replica;
 use crate::context::VoteCheck;
+use crate::replica::Replica;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use isotherm_raft::types::CommittedLeaderId;
@@ -38,7 +38,7 @@ impl Replica {
     /// The leadership of this replica, if it sleeps and a quorum confirms it. Everything that was committed when this was
     /// called is applied here. `None`: the range has to wake, or another replica leads.
     pub(crate) async fn leadership_while_asleep(self: &Arc<Self>) -> Option<CommittedLeaderId> {
-        let ensured = self.read_index.ensured()?;
+        let ensured = self.lease.ensured()?;
         let leadership = ensured.leadership;
         let leads = || {
             let instance = self.instance()?;

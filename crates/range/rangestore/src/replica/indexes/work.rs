@@ -1,7 +1,7 @@
 //! Work that reads the rows of a replica in the background: builds and repairs of indexes, and counts.
 
-use super::Replica;
 use crate::metrics as names;
+use crate::replica::Replica;
 use isotherm_index::{IndexBuilder, IndexDefinition, Repair};
 use isotherm_storage::DataSnapshot;
 use isotherm_types::{Fault, KeyRange, Timestamp, ValueKind};
@@ -84,7 +84,7 @@ impl Replica {
         self.rows.write().ok()?;
         let at = state.applied.last_ts;
         let range_rows = self.rows.count_at(at);
-        let mut indexes = self.indexes.lock();
+        let mut indexes = self.indexes();
         let (span, rows) = match (indexes.next_build(range_rows), indexes.next_repair()) {
             (Some(build), _) => {
                 let (number, span) = (build.number, build.span.clone());
@@ -108,7 +108,7 @@ impl Replica {
         match rows {
             _ if self.stop.is_cancelled() => false,
             WorkRows::Build(number, builder) => {
-                self.indexes.lock().note_progress(*number, builder.rows())
+                self.indexes().note_progress(*number, builder.rows())
             }
             WorkRows::Repair(..) => true,
             WorkRows::Count(_) => self.rows.is_counting(),
@@ -128,11 +128,11 @@ impl Replica {
                 metrics::counter!(names::INDEX_BUILDS).increment(1);
                 let mut built = is_complete.then(|| builder.finish());
                 while let Some(built) = &mut built
-                    && let Some(waiting) = { self.indexes.lock().take_waiting(number) }
+                    && let Some(waiting) = { self.indexes().take_waiting(number) }
                 {
                     waiting.apply_to(built);
                 }
-                match self.indexes.lock().finish_build(number, built) {
+                match self.indexes().finish_build(number, built) {
                     false => WorkEnd::Costly,
                     true if is_complete => WorkEnd::Done,
                     true => WorkEnd::Refused,
@@ -140,7 +140,7 @@ impl Replica {
             }
             WorkRows::Repair(repair, aggregate) => {
                 metrics::counter!(names::INDEX_REPAIRS).increment(1);
-                let is_repaired = self.indexes.lock().finish_repair(&repair, aggregate, at);
+                let is_repaired = self.indexes().finish_repair(&repair, aggregate, at);
                 if is_repaired && !repair.is_large() { WorkEnd::Done } else { WorkEnd::Costly }
             }
             WorkRows::Count(rows) => {

@@ -6,12 +6,12 @@
 //! * a transfer of the leadership begins, because leases do not prevent that election;
 //! * the outcome of a write is unknown: it may be committed without being applied here.
 
-use super::{Instance, Replica};
+use super::Lease;
 use crate::context::RangeError;
+use crate::replica::{Instance, Replica};
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_task::guarded;
 use isotherm_types::Fault;
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -20,11 +20,6 @@ use tokio::sync::oneshot;
 /// Reads that wait for the next round.
 #[derive(Default)]
 pub struct ReadIndex {
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-struct State {
     running: bool,
     waiting: Vec<oneshot::Sender<ReadIndexResult>>,
     /// The leadership that the last successful round ensured.
@@ -38,27 +33,32 @@ pub struct Ensured {
     pub leadership: CommittedLeaderId,
     /// Generation of the consensus instance.
     pub generation: u64,
-    /// Value of `lease_breaks` before the round.
+    /// Value of [`Lease::breaks`] before the round.
     pub lease_breaks: u64,
 }
 
 /// The leadership that was ensured. Everything that was committed when the round began is applied here.
 pub type ReadIndexResult = Result<CommittedLeaderId, RangeError>;
 
-impl ReadIndex {
+impl Lease {
+    /// Number of calls of [`Replica::break_lease`].
+    pub fn breaks(&self) -> u64 {
+        self.breaks.load(Ordering::Acquire)
+    }
+
     /// Whether a round is running.
-    pub fn is_running(&self) -> bool {
-        self.state.lock().running
+    pub fn is_round_running(&self) -> bool {
+        self.read_index.lock().running
     }
 
     /// The leadership that was ensured last.
     pub(super) fn ensured(&self) -> Option<Ensured> {
-        self.state.lock().ensured
+        self.read_index.lock().ensured
     }
 
     /// Notes a leadership under which everything that was committed before it is applied here.
-    pub(super) fn set_ensured(&self, ensured: Ensured) {
-        self.state.lock().ensured = Some(ensured);
+    pub fn set_ensured(&self, ensured: Ensured) {
+        self.read_index.lock().ensured = Some(ensured);
     }
 }
 
@@ -71,7 +71,7 @@ impl Replica {
         }
         let (response, confirmed) = oneshot::channel();
         let start = {
-            let mut state = self.read_index.state.lock();
+            let mut state = self.lease.read_index.lock();
             state.waiting.push(response);
             !std::mem::replace(&mut state.running, true)
         };
@@ -85,7 +85,7 @@ impl Replica {
 
     /// The leadership that this replica holds by a lease, if that is sufficient for reads.
     pub(crate) fn leased_leadership(&self) -> Option<CommittedLeaderId> {
-        let ensured = self.read_index.state.lock().ensured?;
+        let ensured = self.lease.read_index.lock().ensured?;
         let instance = self.instance()?;
         let is_leased = instance.generation == ensured.generation
             && self.hibernation.is_awake()
@@ -104,13 +104,8 @@ impl Replica {
     pub(super) fn is_valid(&self, ensured: &Ensured) -> bool {
         !self.is_transferring()
             && self.ctx.clock.pause_gate.is_open()
-            && self.lease_breaks.load(Ordering::Acquire) == ensured.lease_breaks
+            && self.lease.breaks() == ensured.lease_breaks
             && self.generation.load(Ordering::Acquire) == ensured.generation
-    }
-
-    /// Has the next read begin a round, even if this replica has a lease.
-    pub(crate) fn break_lease(&self) {
-        self.lease_breaks.fetch_add(1, Ordering::AcqRel);
     }
 
     /// How old the last response of a quorum may be for a read; zero: each read needs a round.
@@ -125,7 +120,7 @@ impl Replica {
     async fn run_read_index(self: Arc<Self>) {
         loop {
             let waiting = {
-                let mut state = self.read_index.state.lock();
+                let mut state = self.lease.read_index.lock();
                 if state.waiting.is_empty() {
                     state.running = false;
                     return;
@@ -145,7 +140,7 @@ impl Replica {
             return Err(RangeError::NotLeader { leader: None });
         };
         // Read before the check, so that a transfer that begins during the round is noticed.
-        let lease_breaks = self.lease_breaks.load(Ordering::Acquire);
+        let lease_breaks = self.lease.breaks();
         if self.is_transferring() {
             return Err(self.not_leader(&instance));
         }
@@ -180,7 +175,7 @@ impl Replica {
         }
         self.hibernation.clear_lapsed();
         let generation = instance.generation;
-        self.read_index.set_ensured(Ensured { leadership, generation, lease_breaks });
+        self.lease.set_ensured(Ensured { leadership, generation, lease_breaks });
         Ok(leadership)
     }
 

@@ -1,7 +1,7 @@
 //! Reads the deadlines of the rows, to refill those in memory.
 
-use super::Replica;
 use crate::context::RangeError;
+use crate::replica::Replica;
 use isotherm_codec as codec;
 use isotherm_storage::{DataBatch, LocalKey, StateKind, StorageError};
 use isotherm_types::{Key, KeyRange};
@@ -20,7 +20,7 @@ impl Replica {
     pub(crate) async fn begin_refill(self: &Arc<Self>) -> Result<KeyRange, RangeError> {
         self.refill_step(|replica| {
             let state = replica.state.lock();
-            replica.deadlines.begin_refill();
+            replica.deadlines().begin_refill();
             Ok(state.descriptor.span.clone())
         })
         .await
@@ -36,7 +36,7 @@ impl Replica {
         }
         let begun = self.refill_step(|replica| {
             let _state = replica.state.lock();
-            Ok((replica.deadlines.begin_slice(), replica.rows.snapshot()?))
+            Ok((replica.deadlines().begin_slice(), replica.rows.snapshot()?))
         });
         let (Some(horizon), snapshot) = begun.await? else { return Ok(None) };
         let read = self.ctx.scans.run(move |budget| {
@@ -57,7 +57,7 @@ impl Replica {
         let (found, rest) = read.await?.map_err(|error| self.read_failed(error))?;
         // Not on the scan thread: with its low priority it must hold no lock that apply needs.
         self.refill_step(move |replica| {
-            found.chunks(ADDED_AT_ONCE).for_each(|some| replica.deadlines.add_found(some));
+            found.chunks(ADDED_AT_ONCE).for_each(|some| replica.deadlines().add_found(some));
             Ok(rest)
         })
         .await
@@ -75,7 +75,7 @@ impl Replica {
             let is_current = ctx.log.state(replica.key(), StateKind::InstallMarker)?.is_none()
                 && ctx.data.local(&LocalKey::Applied(replica.range))?
                     == Some(codec::encode(&state.applied));
-            if !is_current || !replica.deadlines.finish_refill() {
+            if !is_current || !replica.deadlines().finish_refill() {
                 return Ok(false);
             }
             let mut batch = DataBatch::new();

@@ -1,15 +1,15 @@
 //! Pings the other nodes (`context/liveness.rs`), elects new leaders for the sleeping groups of a silent one,
-//! and wakes the groups of one that returns (`replica/wake.rs`).
+//! and wakes the groups of one that returns (`replica/hibernation/wake.rs`).
 //!
 //! When a node fails, thousands of groups may lose their leader at once. In each group the range id selects
 //! one follower that campaigns at once, and the number of concurrent campaigns is limited. The other
 //! followers wake when they are asked for a vote, or after one more election timeout.
 
-use super::replica_table::ReplicaTable;
 use crate::context::{
     LivenessChange, PayloadForm, Ping, StoreContext, StoreMethod, decode_payload,
 };
 use crate::replica::{Replica, WakeReason};
+use crate::store::replica_table::ReplicaTable;
 use bytes::Bytes;
 use futures::StreamExt;
 use isotherm_types::{Fault, NodeId};

@@ -3,16 +3,18 @@
 //! A scan leaves out expired rows by itself. Indexes and the number of rows include them until they are swept.
 //! While disk space is short, a row is swept only after the safe point has passed its deadline: then it needs no history.
 
-use super::Replica;
-use super::read::WhenAsleep;
-use crate::context::RangeError;
+use crate::context::{DiskRoom, Floor, Purpose, RangeError, Reservation};
 use crate::metrics as names;
+use crate::replica::Replica;
+use crate::replica::read::WhenAsleep;
+use crate::replica::write_cost::Footprint;
 use isotherm_query::{Part, ScanReason};
-use isotherm_rangestate::state::Deadlines;
+use isotherm_rangestate::command::WriteRequest;
 use isotherm_rangestate::txn::{STEP_KEYS_MAX, TxnStep};
 use isotherm_types::{Fault, Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Most keys of one sweep …
@@ -25,22 +27,19 @@ const EXAMINED_MAX: usize = 20_000;
 const SWEEPS_PER_READ: usize = 4;
 /// Time limit of a sweep, of the wait for an earlier one, and of all sweeps of a read.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// A sweep that frees so many times what it takes may use the last reserve.
+const GAIN_MIN: u64 = 8;
 
 const NOT_SWEPT: ScanReason = "expired rows are being deleted";
 
 impl Replica {
-    /// The earliest deadlines of the rows.
-    pub(crate) fn deadlines(&self) -> &Deadlines {
-        &self.deadlines
-    }
-
     /// The number of rows of `span` that have expired at `at` and are not swept. `None`: unknown, or too many to wait for.
     fn unswept(&self, span: &KeyRange, at: Timestamp) -> Option<usize> {
-        if at < self.deadlines.earliest() {
+        if at < self.deadlines().earliest() {
             return Some(0);
         }
         let (mut examined, mut rows) = (0, 0);
-        let is_complete = self.deadlines.visit_due(at, |_, key| {
+        let is_complete = self.deadlines().visit_due(at, |_, key| {
             examined += 1;
             rows += usize::from(span.contains(key));
             break_if(examined > EXAMINED_MAX || rows > KEYS_MAX * SWEEPS_PER_READ)
@@ -50,9 +49,9 @@ impl Replica {
 
     /// The keys of `span` for the next sweep.
     fn due_keys(&self, span: &KeyRange, now: Timestamp) -> Vec<Key> {
-        let wanted = if self.locks.has_intents() { EXAMINED_MAX } else { KEYS_MAX };
+        let wanted = if self.locks().has_intents() { EXAMINED_MAX } else { KEYS_MAX };
         let (mut due, mut examined) = (Vec::new(), 0);
-        self.deadlines.visit_due(now, |deadline, key| {
+        self.deadlines().visit_due(now, |deadline, key| {
             examined += 1;
             if span.contains(key) {
                 due.push((deadline, key.clone()));
@@ -65,7 +64,7 @@ impl Replica {
                 break;
             }
             // Apply would skip a key that waits for a transaction, and the keys behind it would never get their turn.
-            if !self.locks.has_intent_before(&key, deadline)
+            if !self.locks().has_intent_before(&key, deadline)
                 || self.ctx.faults.is_on(Fault::SweepIgnoresIntents)
             {
                 bytes += key.len();
@@ -83,7 +82,7 @@ impl Replica {
         span: &KeyRange,
         at: Timestamp,
     ) -> Result<bool, RangeError> {
-        let turn = tokio::time::timeout(TIMEOUT, self.sweeping.lock()).await;
+        let turn = tokio::time::timeout(TIMEOUT, self.expiry.sweeping.lock()).await;
         let _turn = turn.map_err(|_| RangeError::Busy { retry_after: TIMEOUT })?;
         if self.unswept(span, at) == Some(0) {
             return Ok(false);
@@ -110,7 +109,7 @@ impl Replica {
 
     /// Calls `take` when indexes and the number of rows have every change of `part` up to `at`: pending writes,
     /// transactions and expiry. `covers` checks the span of the range.
-    pub(super) async fn read_swept<T>(
+    pub(in crate::replica) async fn read_swept<T>(
         self: &Arc<Self>,
         part: &Part,
         at: Timestamp,
@@ -138,6 +137,39 @@ impl Replica {
             let swept = tokio::time::timeout_at(until, sweep).await;
             sweeps_left = if matches!(swept, Ok(Ok(true))) { sweeps_left - 1 } else { 0 };
         }
+    }
+
+    /// Reserves the space for a sweep. One that writes history needs ample space, because it can wait until it writes none.
+    async fn admit_sweep(
+        self: &Arc<Self>,
+        sweep: &TxnStep,
+        writes_history: bool,
+    ) -> Option<Reservation<'_>> {
+        let (disk, quorum) = (&self.ctx.disk, self.quorum_room());
+        let is_short = quorum.max(self.ctx.disk_room()) != DiskRoom::Enough;
+        if writes_history && is_short {
+            return None;
+        }
+        let request = WriteRequest::step(sweep.clone());
+        if let Some(reserved) = self.reserve_bound([&request].into_iter(), Purpose::Proposal) {
+            return Some(reserved);
+        }
+        // The sweeper asks ten times a second, so the rows are read only if the answer can depend on them.
+        let (lowest, known_bytes) = match writes_history {
+            true => (Floor::Ample, self.expiry.postponed_sweep.load(Ordering::Relaxed)),
+            false => (Floor::Margin, 0),
+        };
+        if disk.above(lowest) <= known_bytes {
+            return None;
+        }
+        let cost = self.cost(vec![Footprint::of(&request)], Timestamp::MAX).await;
+        let gains_little = !writes_history && cost.replaced < GAIN_MIN * cost.bytes;
+        let floor = if gains_little { Floor::Removal } else { lowest };
+        let reserved = disk.reserve(cost.bytes, floor, Purpose::Proposal).ok();
+        let is_postponed = writes_history && reserved.is_none();
+        let postponed = if is_postponed { cost.bytes } else { 0 };
+        self.expiry.postponed_sweep.store(postponed, Ordering::Relaxed);
+        reserved
     }
 }
 

@@ -1,0 +1,32 @@
+//! Rows with deadlines. `store/expiry` decides when a replica sweeps them and when it scans for them.
+
+mod deadline_scan;
+mod sweep;
+
+use super::Replica;
+use isotherm_rangestate::state::Deadlines;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+/// Expiry state of one replica.
+pub struct Expiry {
+    /// Those of the applied state, readable without its lock.
+    deadlines: Arc<Deadlines>,
+    /// Held during a sweep, so that concurrent reads do not sweep the same rows.
+    sweeping: tokio::sync::Mutex<()>,
+    /// Bytes that the last sweep would have taken, if it was postponed for lack of disk space.
+    postponed_sweep: AtomicU64,
+}
+
+impl Expiry {
+    pub fn new(deadlines: Arc<Deadlines>) -> Self {
+        Self { deadlines, sweeping: tokio::sync::Mutex::new(()), postponed_sweep: 0.into() }
+    }
+}
+
+impl Replica {
+    /// The earliest deadlines of the rows.
+    pub(crate) fn deadlines(&self) -> &Deadlines {
+        &self.expiry.deadlines
+    }
+}

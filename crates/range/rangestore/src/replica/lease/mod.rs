@@ -1,0 +1,90 @@
+//! When a leader may serve requests: how its leadership is confirmed, and what suspends its lease.
+
+mod read_index;
+mod vote_quorum;
+
+pub use read_index::Ensured;
+
+use super::Replica;
+use parking_lot::Mutex;
+use read_index::ReadIndex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// Lease state of one replica.
+#[derive(Default)]
+pub struct Lease {
+    read_index: Mutex<ReadIndex>,
+    /// Set before leadership is transferred. From then on the leader neither reads under its lease nor
+    /// proposes.
+    transferring: AtomicBool,
+    /// Number of events after which a read needs a round of the read index, even with a lease.
+    breaks: AtomicU64,
+    /// Set while the disk is stalled and another replica was asked to lead: it may do so already.
+    yielded: AtomicBool,
+}
+
+/// Marks a running transfer, during which the leader neither reads nor proposes. On drop the leader serves
+/// again, unless openraft has already begun the transfer: then it stops itself until the next election.
+pub struct TransferGuard(Arc<Replica>);
+
+impl Drop for TransferGuard {
+    fn drop(&mut self) {
+        self.0.lease.transferring.store(false, Ordering::Release);
+    }
+}
+
+/// Stops a leader from serving requests while its disk is stalled. On drop it serves again, unless the guard
+/// was committed.
+pub struct YieldGuard(Option<Arc<Replica>>);
+
+impl YieldGuard {
+    /// Another replica was asked to lead: this one serves nothing before [`Replica::serve_again`].
+    pub fn commit(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for YieldGuard {
+    fn drop(&mut self) {
+        if let Some(replica) = &self.0 {
+            replica.serve_again();
+        }
+    }
+}
+
+impl Replica {
+    /// Whether this leader serves no requests, because another replica is about to lead.
+    pub(crate) fn is_transferring(&self) -> bool {
+        self.lease.transferring.load(Ordering::Acquire) || self.has_yielded()
+    }
+
+    /// Stops serving for a transfer of the leadership. `None` if a transfer is already running.
+    pub(crate) fn begin_transfer(self: &Arc<Self>) -> Option<TransferGuard> {
+        let was_running = self.lease.transferring.swap(true, Ordering::AcqRel);
+        self.break_lease();
+        (!was_running).then(|| TransferGuard(self.clone()))
+    }
+
+    /// Stops serving because the disk does not respond.
+    pub(crate) fn yield_leadership(self: &Arc<Self>) -> YieldGuard {
+        self.lease.yielded.store(true, Ordering::Release);
+        self.break_lease();
+        YieldGuard(Some(self.clone()))
+    }
+
+    /// Whether another replica was asked to lead because the disk does not respond.
+    pub(crate) fn has_yielded(&self) -> bool {
+        self.lease.yielded.load(Ordering::Acquire)
+    }
+
+    /// Called when the disk responds again.
+    pub(crate) fn serve_again(&self) {
+        self.lease.yielded.store(false, Ordering::Release);
+    }
+
+    /// Has the next read begin a round, even if this replica has a lease.
+    pub(crate) fn break_lease(&self) {
+        self.lease.breaks.fetch_add(1, Ordering::AcqRel);
+    }
+}
