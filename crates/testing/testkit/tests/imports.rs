@@ -12,7 +12,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Runs the tasks of every process.
     ("isotherm-task", &[]),
     // Accepts the connections of every server.
-    ("isotherm-net", &[]),
+    ("isotherm-net", &["types"]),
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
     // messages follow from them.
     ("isotherm-aggregate", &["types", "values"]),
