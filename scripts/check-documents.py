@@ -14,7 +14,7 @@ from pathlib import Path
 
 BOOK = Path("docs/book")
 SUMMARY = BOOK / "SUMMARY.md"
-CATALOGUE = "crates/base/telemetry/src/catalogue.rs"
+CATALOGUE = "crates/base/types/src/metrics.rs"
 SOURCE = re.compile(r"[\w./-]+\.(md|proto|rs|sh|toml)")
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)+/?")
 

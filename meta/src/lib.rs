@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `load_history` | the load of all keys over time; pure data |
 //! | `state` | the replicated state and the commands that change it |
-//! | `settings` | cluster settings: names, defaults, validation, values in use |
+//! | `settings` | cluster settings: validation of changes, values in use |
 //! | `member` | one member of the group: the agreed state, the leader, proposals |
 //! | `oracle` | the timestamp oracle: windows, physical clock, quorum rounds |
 //! | `clock_watch` | the wall clocks of all members |
@@ -43,7 +43,6 @@ pub mod inspect;
 mod load_history;
 mod member;
 mod membership;
-mod metrics;
 mod node_logs;
 mod nodes;
 mod operations;
@@ -58,7 +57,6 @@ mod replica_progress;
 mod request_error;
 mod scheduling;
 mod service;
-mod setting_value;
 mod settings;
 mod state;
 mod steps;
@@ -66,6 +64,8 @@ mod steps;
 mod tests;
 mod upgrade;
 mod warnings;
+
+use isotherm_types::metrics;
 
 pub use config::{BootstrapConfig, MetaConfig};
 pub use error::MetaError;

@@ -1,205 +1,25 @@
-//! The settings of a cluster: names, defaults, valid values, and the values in use.
+//! The settings of a cluster: the checks of a change, and the values in use. `isotherm_types::settings` declares them.
 //!
 //! The replicated state stores only settings that were changed. If a later release changes a default, it
 //! therefore applies to all clusters that have not changed the setting.
 
-use crate::oracle::{DOWNTIME_DEFAULT, DOWNTIME_MAX};
 use crate::request_error::{Reason, RequestError};
-use crate::setting_value::{
-    DURATION_MAX, boolean, duration, duration_or_off, hibernation, millis, number, size, time,
-};
-use crate::state::{Founding, REPLICA_COUNT};
-use isotherm_copier::LAST_BACKUP;
+use crate::state::Founding;
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Policy, Token, User};
+use isotherm_types::HistoryProtection;
 use isotherm_types::limits::{
-    CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, ORDINARY_SETTINGS_MAX, PROTECTIONS_MAX, TOKENS_MAX,
-    USERS_MAX,
+    CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, PROTECTIONS_MAX, TOKENS_MAX, USERS_MAX,
 };
-use isotherm_types::{
-    Expiry, HibernateAfter, HistoryProtection, ReadConfirm, RedisSettings, ScriptAccess,
+use isotherm_types::settings::{
+    BACKUP_LAST, DEFINITIONS, DURATION_MAX, Definition, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE,
+    HISTORY_RETENTION, REPLICA_COUNT,
 };
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-const HISTORY_RETENTION: &str = "history.retention";
-const RETENTION_DEFAULT: Duration = Duration::from_secs(600);
-
 /// Maximum bytes of a name or a value: the response to every heartbeat contains all settings.
 const TEXT_MAX: usize = isotherm_types::limits::SETTING_BYTES_MAX;
-
-/// One setting of the cluster.
-pub struct Definition {
-    pub name: &'static str,
-    pub default: &'static str,
-    /// The meaning and the allowed values, for `config show` and the reference in the book.
-    pub help: &'static str,
-    /// Parses a value, and stores it if the meta service uses the setting itself. The error says what is wrong
-    /// with the value.
-    apply: fn(&mut Settings, &str) -> Result<(), String>,
-}
-
-const DEFINITIONS: &[Definition] = &[
-    Definition {
-        name: Policy::AUDITED,
-        default: "",
-        help: "Every request for keys with these prefixes is recorded in the audit log: prefixes separated by commas, \
-               with %2C for a comma and %FF for the byte 255. Needs certificates.",
-        apply: |_, _| Ok(()),
-    },
-    Definition {
-        name: LAST_BACKUP,
-        default: "",
-        help: "Time of the rows in the newest complete backup of all keys, for the alert about its age. Backups set it; \
-               empty it if the cluster is not backed up any more. An RFC 3339 time in UTC.",
-        apply: |s, value| {
-            let time = (!value.is_empty()).then(|| humantime::parse_rfc3339(value));
-            time.transpose().map(|time| s.last_backup = time).map_err(|e| e.to_string())
-        },
-    },
-    Definition {
-        name: "balance.tolerance",
-        default: "0.1",
-        help: "How far the load of a node may be from the mean before something moves, as a share \
-               of the mean; from 0.02 to 1.",
-        apply: |s, value| number(value, 0.02..=1.0).map(|v| s.scheduler.tolerance = v),
-    },
-    Definition {
-        name: Policy::REVOKED,
-        default: "",
-        help: "Clients and administrators with these names in their certificates are refused: names \
-               separated by commas.",
-        apply: |_, _| Ok(()),
-    },
-    Definition {
-        name: Expiry::CONFIRMED_TIME_SETTING,
-        default: "",
-        help: "Confirms a clock that is further ahead than `expiry.downtime_max`: timestamps jump to it if it is within \
-               an hour of this time, and rows expire accordingly. An RFC 3339 time in UTC.",
-        apply: |_, value| time(value).map(drop),
-    },
-    Definition {
-        name: DOWNTIME_MAX,
-        default: DOWNTIME_DEFAULT,
-        help: "If `expiry.in_use` is true and the meta service starts with a clock that is further ahead of its last \
-               timestamp, it waits until the clock is corrected or confirmed; from 1s to 30d, or `off`.",
-        apply: |_, value| duration_or_off(value).map(drop),
-    },
-    Definition {
-        name: Expiry::IN_USE_SETTING,
-        default: "false",
-        help: "Whether rows may have deadlines. Nodes set it to `true` before they write the first one, and it stays so.",
-        apply: |_, value| boolean(value).map(drop),
-    },
-    Definition {
-        name: HISTORY_RETENTION,
-        default: "10m",
-        help: "How long overwritten and deleted values can still be read at their time, such as \
-               `10m` or `1h 30m`; from 1s to 30d. Reads that take longer hold them themselves.",
-        apply: |s, value| {
-            // If the value cannot be parsed, history is kept as long as possible.
-            s.retention = DURATION_MAX;
-            duration(value).map(|v| s.retention = v)
-        },
-    },
-    Definition {
-        name: "merge.after",
-        default: "5m",
-        help: "How long two neighbours must have been cold before they become one; from 1s to 30d.",
-        apply: |s, value| millis(value).map(|v| s.scheduler.merge_after_ms = v),
-    },
-    Definition {
-        name: "merge.cold_cores",
-        default: "0.01",
-        help: "A range that costs its leader less than this many cores is cold; from 0 to 1. With 0 \
-               nothing is merged.",
-        apply: |s, value| number(value, 0.0..=1.0).map(|v| s.scheduler.cold_cores = v),
-    },
-    Definition {
-        name: "merge.size",
-        default: "64MiB",
-        help: "Cold neighbours that would be larger than this together stay two; at least 1MiB.",
-        apply: |s, value| size(value).map(|v| s.scheduler.merge_bytes = v),
-    },
-    Definition {
-        name: "replica.dead_after",
-        default: "5m",
-        help: "A node that was silent this long is given up: its replicas are rebuilt on other nodes; \
-               from 1s to 30d.",
-        apply: |s, value| millis(value).map(|v| s.scheduler.dead_after_ms = v),
-    },
-    Definition {
-        name: "scheduler.enabled",
-        default: "true",
-        help: "Whether ranges split, merge and move by themselves: `true` or `false`. Moves that were \
-               ordered by hand are carried out in any case.",
-        apply: |s, value| boolean(value).map(|v| s.scheduler.enabled = v),
-    },
-    Definition {
-        name: "split.hot_cores",
-        default: "0.25",
-        help: "A range that costs its leader more than this many cores is hot (more than that share \
-               of what the node may use, if that is less than one core); from 0.001 to 64. By default \
-               a hot range is split only for a predicted gain. Once this is set, being hot is enough, \
-               and warm ranges do not merge; an empty value restores the default.",
-        apply: |s, value| {
-            if !value.is_empty() {
-                s.scheduler.hot_cores = number(value, 0.001..=64.0)?;
-                s.scheduler.splits_by_threshold = true;
-            }
-            Ok(())
-        },
-    },
-    Definition {
-        name: "split.size",
-        default: "256MiB",
-        help: "A range that is larger on disk is cut in two; at least 1MiB.",
-        apply: |s, value| size(value).map(|v| s.scheduler.split_bytes = v),
-    },
-    Definition {
-        name: HibernateAfter::NAME,
-        default: "5s",
-        help: "Ranges without requests for this long sleep and cost nothing. The next request wakes its \
-               range and waits for one more round of a quorum; from 50ms to 1h, or `off`.",
-        apply: |_, value| hibernation(value),
-    },
-    Definition {
-        name: ReadConfirm::NAME,
-        default: "lease",
-        help: "How a leader confirms that it leads before a read: `lease` trusts that monotonic \
-               clocks drift by less than 20 % and are not stopped with the machine, `quorum` asks a \
-               quorum each time: for virtual machines that their host pauses.",
-        apply: |_, value| value.parse::<ReadConfirm>().map(drop),
-    },
-    Definition {
-        name: RedisSettings::PREFIXES,
-        default: "",
-        help: "Prefixes of the rows of Redis databases, such as `0=cache/,1=quota/`, with %2C for a comma. Any other \
-               database N has `redis/N/`, and no prefix may begin with another. A change moves no rows, and \
-               `FLUSHDB` deletes all rows with the prefix.",
-        apply: |_, value| RedisSettings::parse(value, ScriptAccess::Off).map(drop),
-    },
-    Definition {
-        name: RedisSettings::SCRIPTS,
-        default: "false",
-        help: "Which Redis clients may run Lua scripts inside of the nodes: `true` for all, `false` for none, or \
-               `full-rights` for those that may write all data. A new cluster sets it to `full-rights`.",
-        apply: |_, value| value.parse::<ScriptAccess>().map(drop),
-    },
-    Definition {
-        name: REPLICA_COUNT,
-        default: "3",
-        help: "Replicas of each range, at most one per node: 1, 3 or 5. The scheduler adds or removes \
-               replicas, and `isotherm status` shows the progress. Until it is set, the number is that \
-               of `--replicas` when the cluster was created.",
-        apply: |_, value| match value {
-            "1" | "3" | "5" => Ok(()),
-            _ => Err("use 1, 3 or 5, which survive the failure of 0, 1 or 2 nodes".to_owned()),
-        },
-    },
-];
-
-const _: () = assert!(DEFINITIONS.len() <= ORDINARY_SETTINGS_MAX);
 
 /// What to do about a limit that the catalog does not have.
 const FINALIZE: &str = "finish the upgrade with `isotherm upgrade finalize`";
@@ -286,8 +106,7 @@ pub fn check(name: &str, value: &str) -> Result<(), RequestError> {
         let known = known.join(", ");
         return Err(invalid(format!("there is no setting {name:?}; there are: {known}")));
     };
-    let checked = (definition.apply)(&mut Settings::unchanged(None), value);
-    checked.map_err(|why| invalid(format!("setting {name}: {why}")))
+    (definition.check)(value).map_err(|why| invalid(format!("setting {name}: {why}")))
 }
 
 /// The settings in use, parsed from the replicated state.
@@ -309,24 +128,12 @@ impl Settings {
     /// but this one does not is replaced by the default; for such a retention, history is kept as long as
     /// possible.
     pub fn parse(changed: &BTreeMap<String, String>, founding: Option<&Founding>) -> Self {
-        let mut settings = Self::unchanged(founding);
-        for definition in DEFINITIONS {
-            if let Some(value) = changed.get(definition.name) {
-                // After an error the setting keeps its default.
-                let _ = (definition.apply)(&mut settings, value);
-            }
-        }
-        Self { changed: changed.clone(), ..settings }
-    }
-
-    /// All settings at their defaults.
-    fn unchanged(founding: Option<&Founding>) -> Self {
         let ranges_min = founding.map_or(1, |founding| founding.ranges.max(1));
         Self {
-            retention: RETENTION_DEFAULT,
-            scheduler: isotherm_scheduler::Settings { ranges_min, ..Default::default() },
-            last_backup: None,
-            changed: BTreeMap::new(),
+            retention: HISTORY_RETENTION.try_get(changed).unwrap_or(DURATION_MAX),
+            scheduler: isotherm_scheduler::Settings::new(changed, ranges_min),
+            last_backup: BACKUP_LAST.get(changed),
+            changed: changed.clone(),
             founding: founding.copied(),
         }
     }
@@ -364,9 +171,10 @@ impl Settings {
         if expected.is_some_and(|expected| expected != current) {
             return refused(format!("{name} was changed at the same time: try again"));
         }
-        if name == Expiry::IN_USE_SETTING && current == "true" && value != current {
+        if name == EXPIRY_IN_USE.name && current == "true" && value != current {
             return refused(format!(
-                "rows may have deadlines: to trust every clock, run `isotherm config set {DOWNTIME_MAX} off`"
+                "rows may have deadlines: to trust every clock, run `isotherm config set {} off`",
+                EXPIRY_DOWNTIME_MAX.name
             ));
         }
         let Some((kind, own)) = kind_of(name) else { return Ok(()) };
@@ -410,7 +218,7 @@ impl Settings {
     pub fn iter(&self) -> impl Iterator<Item = (&'static Definition, String)> {
         let replicas = self.founding.map_or(0, |founding| founding.replicas);
         DEFINITIONS.iter().map(move |d| match self.changed.get(d.name) {
-            None if d.name == REPLICA_COUNT => (d, replicas.to_string()),
+            None if d.name == REPLICA_COUNT.name => (d, replicas.to_string()),
             Some(value) => (d, value.clone()),
             None => (d, d.default.to_owned()),
         })
@@ -426,6 +234,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
+    const RETENTION_DEFAULT: Duration = Duration::from_secs(600);
     const FOUNDING: Founding = Founding { nodes: 3, ranges: 4, replicas: 3 };
 
     #[test]
@@ -438,19 +247,21 @@ mod tests {
     #[test]
     fn invalid_values_are_refused() {
         let long = "1s ".repeat(1_000_000);
-        assert!(check(HISTORY_RETENTION, &long).unwrap_err().message.len() < 200);
+        assert!(check(HISTORY_RETENTION.name, &long).unwrap_err().message.len() < 200);
         assert!(check(&long, "1s").unwrap_err().message.len() < 200);
         assert!(check("read.confirm", "quorum").is_ok());
         assert!(check("read.confirm", "hope").is_err());
         for count in ["", "0", "2", "4", "7", "-1", "three"] {
-            assert!(check(REPLICA_COUNT, count).is_err(), "{count}");
+            assert!(check(REPLICA_COUNT.name, count).is_err(), "{count}");
         }
     }
 
     #[test]
     fn number_of_replicas_changes_only_after_the_upgrade() {
-        let set =
-            crate::state::Command::SetSetting { name: REPLICA_COUNT.into(), value: "5".into() };
+        let set = crate::state::Command::SetSetting {
+            name: REPLICA_COUNT.name.into(),
+            value: "5".into(),
+        };
         assert!(set.since() > isotherm_types::ClusterVersion::PROTECTED_HISTORY);
     }
 
@@ -543,8 +354,8 @@ mod tests {
     fn length_of_a_setting_is_limited() {
         let refused = |name: String, value: String| check(&name, &value).unwrap_err().message;
         let retention = |bytes: usize| format!("{}90s", " ".repeat(bytes - 3));
-        assert!(check(HISTORY_RETENTION, &retention(TEXT_MAX)).is_ok());
-        let long = refused(HISTORY_RETENTION.to_owned(), retention(TEXT_MAX + 1));
+        assert!(check(HISTORY_RETENTION.name, &retention(TEXT_MAX)).is_ok());
+        let long = refused(HISTORY_RETENTION.name.to_owned(), retention(TEXT_MAX + 1));
         assert!(long.contains("at most 256 bytes"), "{long}");
         assert!(refused("n".repeat(TEXT_MAX), "1s".to_owned()).contains("there is no setting"));
         assert!(refused("n".repeat(TEXT_MAX + 1), "1s".to_owned()).contains("at most 256 bytes"));
@@ -593,16 +404,16 @@ mod tests {
 
     #[test]
     fn values_are_listed_as_written_and_unreadable_ones_are_replaced_in_use() {
-        let changed = [(HISTORY_RETENTION, "90 s"), ("split.size", "1 PiB")];
+        let changed = [(HISTORY_RETENTION.name, "90 s"), ("split.size", "1 PiB")];
         let changed = changed.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let settings = Settings::parse(&changed, Some(&FOUNDING));
         assert_eq!(settings.retention, Duration::from_secs(90));
         assert_eq!(settings.scheduler.split_bytes, 256 << 20);
         let value = |name| settings.iter().find(|(d, _)| d.name == name).map(|(_, value)| value);
-        assert_eq!(value(HISTORY_RETENTION).unwrap(), "90 s");
+        assert_eq!(value(HISTORY_RETENTION.name).unwrap(), "90 s");
         assert_eq!(value("split.size").unwrap(), "1 PiB");
-        assert_eq!(value(REPLICA_COUNT).unwrap(), "3");
-        let unreadable = [(HISTORY_RETENTION.to_owned(), "for ever".to_owned())].into();
+        assert_eq!(value(REPLICA_COUNT.name).unwrap(), "3");
+        let unreadable = [(HISTORY_RETENTION.name.to_owned(), "for ever".to_owned())].into();
         assert_eq!(Settings::parse(&unreadable, None).retention, DURATION_MAX);
     }
 }

@@ -49,7 +49,7 @@ fn family(kind: &Kind) -> [String; 4] {
 
 #[test]
 fn reference_page_is_up_to_date() {
-    let mut page = Page::new("Settings", "meta/src/settings.rs");
+    let mut page = Page::new("Settings", "crates/base/types/src/settings/mod.rs");
     page.add(INTRODUCTION);
     let mut rows = Vec::new();
     for setting in DEFINITIONS {

@@ -4,12 +4,12 @@ use futures::future::BoxFuture;
 use isotherm_proto::internal::SetSettingRequest;
 use isotherm_proto::internal::error::Code;
 use isotherm_transport::MetaLink;
-use isotherm_types::Expiry;
+use isotherm_types::settings::EXPIRY_IN_USE;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Mutex;
 
-/// Whether the meta service has stored [`Expiry::IN_USE_SETTING`].
+/// Whether the meta service has stored [`EXPIRY_IN_USE`].
 pub struct ExpiryNotice {
     meta: Arc<MetaLink>,
     is_stored: AtomicBool,
@@ -41,7 +41,7 @@ impl ExpiryNotice {
         if self.is_stored.load(Ordering::Acquire) {
             return Ok(());
         }
-        let (name, value) = (Expiry::IN_USE_SETTING.to_owned(), "true".to_owned());
+        let (name, value) = (EXPIRY_IN_USE.name.to_owned(), "true".to_owned());
         let mut leader = self.meta.leader().await.map_err(|e| e.to_string())?;
         let response = leader.set_setting(SetSettingRequest { name, value, expected: None }).await;
         let response = response.map_err(|status| {

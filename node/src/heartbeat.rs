@@ -22,9 +22,9 @@ use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
 use isotherm_transport::{Incarnations, MetaLink, Peers};
 use isotherm_types::limits::{DAMAGED_RANGES_MAX, WAITING_RANGES_MAX};
+use isotherm_types::settings::{RANGE_HIBERNATE_AFTER, READ_CONFIRM, ReadConfirm};
 use isotherm_types::{
-    ClusterId, ClusterVersion, HibernateAfter, Incarnation, NodeId, RangeDescriptor, RangeId,
-    ReadConfirm, Timestamp,
+    ClusterId, ClusterVersion, Incarnation, NodeId, RangeDescriptor, RangeId, Timestamp,
 };
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -248,10 +248,8 @@ impl Heartbeat {
 
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.
     fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
-        let confirm = settings.get(ReadConfirm::NAME).and_then(|value| value.parse().ok());
-        self.store.set_read_quorum(confirm == Some(ReadConfirm::Quorum));
-        let idle = settings.get(HibernateAfter::NAME).and_then(|value| value.parse().ok());
-        if let Some(HibernateAfter(idle)) = idle {
+        self.store.set_read_quorum(READ_CONFIRM.get(settings) == ReadConfirm::Quorum);
+        if let Some(idle) = RANGE_HIBERNATE_AFTER.given(settings) {
             self.store.set_hibernate_after(idle);
         }
         // In the order of their names, so that the same definitions are recognized.

@@ -3,16 +3,12 @@
 //! Timestamps never go back, so rows that expire by a wrong clock are lost. A member cannot tell a wrong clock from a long
 //! downtime; the operator can.
 
-use crate::setting_value::{duration_or_off, time};
 use crate::state::MetaState;
-use isotherm_types::{Expiry, NodeId};
+use isotherm_types::NodeId;
+use isotherm_types::settings::{EXPIRY_CONFIRMED_TIME, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE};
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The setting with the largest lead of the wall clock that needs no confirmation.
-pub const DOWNTIME_MAX: &str = "expiry.downtime_max";
-/// Longer than a night, and shorter than the error of a wrong date.
-pub const DOWNTIME_DEFAULT: &str = "20h";
 /// A confirmation holds for a wall clock this close to it, so it does not cover a later error.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(3600);
 /// The end of the year 9999, after which RFC 3339 has no times.
@@ -47,15 +43,12 @@ impl ClockGuard {
 
     /// The guard of a cluster with these changed settings.
     pub(super) fn new(settings: &BTreeMap<String, String>, known_lead: Duration) -> Self {
-        let get = |name: &str| settings.get(name).map_or("", String::as_str);
-        if get(Expiry::IN_USE_SETTING) != "true" {
+        if !EXPIRY_IN_USE.get(settings) {
             return Self::default();
         }
-        let lead_max =
-            duration_or_off(get(DOWNTIME_MAX)).or_else(|_| duration_or_off(DOWNTIME_DEFAULT));
-        let confirmed = time(get(Expiry::CONFIRMED_TIME_SETTING)).ok().flatten();
+        let confirmed = EXPIRY_CONFIRMED_TIME.get(settings);
         Self {
-            lead_max: lead_max.ok().flatten(),
+            lead_max: EXPIRY_DOWNTIME_MAX.get(settings),
             confirmed: confirmed.and_then(|time| time.duration_since(UNIX_EPOCH).ok()),
             known_lead,
         }
@@ -89,7 +82,7 @@ impl ClockGuard {
 
 /// Refuses a confirmation that would have no effect on this wall clock.
 pub fn check_confirmation(value: &str, wall_us: u64) -> Result<(), String> {
-    let Some(confirmed) = time(value)? else { return Ok(()) };
+    let Some(confirmed) = EXPIRY_CONFIRMED_TIME.parse(value)? else { return Ok(()) };
     let wall = Duration::from_secs((wall_us / 1_000_000).min(SHOWN_SECS_MAX));
     if confirmed.duration_since(UNIX_EPOCH).unwrap_or_default().abs_diff(wall) <= CONFIRMED_WITHIN {
         return Ok(());

@@ -39,9 +39,7 @@ mod refusal;
 mod rounds;
 mod shared;
 
-pub use clock_guard::{
-    ClockGuard, DOWNTIME_DEFAULT, DOWNTIME_MAX, WAITS_FOR_CLOCK, check_confirmation,
-};
+pub use clock_guard::{ClockGuard, WAITS_FOR_CLOCK, check_confirmation};
 pub use handle::{COUNT_MAX, Oracle};
 pub use physical_clock::wall_us;
 pub use refusal::Refusal;

@@ -6,7 +6,8 @@ use crate::registry::{NodeState, Registry};
 use crate::request_error::RequestError;
 use crate::state::{Command, Founding, Reply, SEED_NUMBER};
 use crate::upgrade::Upgrader;
-use isotherm_types::{ClusterId, KeyRange, NodeId, RedisSettings, ScriptAccess};
+use isotherm_types::settings::REDIS_SCRIPTS;
+use isotherm_types::{ClusterId, KeyRange, NodeId, ScriptAccess};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -142,10 +143,10 @@ impl Founder {
     /// Stores the setting, because another default would also change the clusters that exist.
     async fn allow_scripts(&self, term: u64) -> Result<(), RequestError> {
         let _in_turn = self.meta.lock_settings().await;
-        let is_set = self.meta.state().settings().contains_key(RedisSettings::SCRIPTS);
+        let is_set = self.meta.state().settings().contains_key(REDIS_SCRIPTS.name);
         if !is_set {
             let (name, value) =
-                (RedisSettings::SCRIPTS.into(), ScriptAccess::FullRights.as_str().into());
+                (REDIS_SCRIPTS.name.into(), ScriptAccess::FullRights.as_str().into());
             self.meta.propose(Command::SetSetting { name, value }, Some(term)).await?;
         }
         Ok(())

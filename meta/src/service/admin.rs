@@ -11,7 +11,8 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_transport::Principal;
 use isotherm_types::limits::{CATALOG_VALUE_BYTES_MAX, SETTING_BYTES_MAX};
-use isotherm_types::{ClusterId, Expiry, HistoryProtection, NodeId};
+use isotherm_types::settings::EXPIRY_CONFIRMED_TIME;
+use isotherm_types::{ClusterId, HistoryProtection, NodeId};
 use std::collections::BTreeSet;
 
 /// The grants of a user, or the revoked names, that a new value adds or removes.
@@ -88,7 +89,7 @@ impl Service {
         self.parts.meta.leading()?;
         let pb::SetSettingRequest { name, value, expected } = request;
         settings::check(&name, &value)?;
-        if name == Expiry::CONFIRMED_TIME_SETTING {
+        if name == EXPIRY_CONFIRMED_TIME.name {
             check_confirmation(&value, wall_us())
                 .map_err(|why| WireError::new(pb::error::Code::Invalid, why))?;
         }

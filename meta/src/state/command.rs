@@ -7,11 +7,11 @@ use super::merges::MergeCommand;
 use super::moves::MoveCommand;
 use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 use super::recovery::RecoveryCommand;
-use super::replica_count::REPLICA_COUNT;
 use isotherm_codec as codec;
+use isotherm_types::settings::{EXPIRY_IN_USE, REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
 use isotherm_types::{
-    ClusterId, ClusterVersion, Expiry, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
-    RangeDescriptor, RangeId, RedisSettings, ScriptAccess, Timestamp,
+    ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
+    RangeDescriptor, RangeId, ScriptAccess, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -128,18 +128,18 @@ impl Command {
             Self::SetSetting { name, .. } if name.starts_with(HistoryProtection::SETTING) => {
                 ClusterVersion::PROTECTED_HISTORY
             }
-            Self::SetSetting { name, .. } if name == REPLICA_COUNT => ClusterVersion::REPLICA_COUNT,
-            Self::SetSetting { name, .. } if name == Expiry::IN_USE_SETTING => {
-                ClusterVersion::EXPIRY
+            Self::SetSetting { name, .. } if name == REPLICA_COUNT.name => {
+                ClusterVersion::REPLICA_COUNT
             }
+            Self::SetSetting { name, .. } if name == EXPIRY_IN_USE.name => ClusterVersion::EXPIRY,
             // A new cluster stores it also if it has to start at an old version. Older nodes then refuse scripts.
             Self::SetSetting { name, value }
-                if name == RedisSettings::SCRIPTS && value == ScriptAccess::FullRights.as_str() =>
+                if name == REDIS_SCRIPTS.name && value == ScriptAccess::FullRights.as_str() =>
             {
                 ClusterVersion::FIRST
             }
             Self::SetSetting { name, .. }
-                if name == RedisSettings::PREFIXES || name == RedisSettings::SCRIPTS =>
+                if name == REDIS_PREFIXES.name || name == REDIS_SCRIPTS.name =>
             {
                 ClusterVersion::VALUE_OPS
             }

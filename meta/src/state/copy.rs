@@ -121,10 +121,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::state::catalog_tests::migrated;
-    use crate::state::{
-        Kind, NodeIntent, NodeRecord, PossibleLoss, REPLICA_COUNT, RecoveryCommand,
-    };
+    use crate::state::{Kind, NodeIntent, NodeRecord, PossibleLoss, RecoveryCommand};
     use isotherm_types::limits::{ADDRESS_BYTES_MAX, LABELS_BYTES_MAX, NODES_MAX};
+    use isotherm_types::settings::REPLICA_COUNT;
     use isotherm_types::{Incarnation, KeyRange, NodeId, RangeId};
 
     #[test]
@@ -207,7 +206,7 @@ mod tests {
             loss: loss.clone(),
             now_ms: 0,
         };
-        let count = Command::SetSetting { name: REPLICA_COUNT.into(), value: "5".into() };
+        let count = Command::SetSetting { name: REPLICA_COUNT.name.into(), value: "5".into() };
         for command in [count, Command::Recovery(begin)] {
             let before = state.revision();
             state.apply_command(1, command);

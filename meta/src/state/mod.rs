@@ -46,7 +46,6 @@ pub use moves::{Move, MoveCommand};
 pub use nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 pub use operation::{OperationState, Progress, Tracked, Undo};
 pub use recovery::{PossibleLoss, RecoveryCommand};
-pub use replica_count::REPLICA_COUNT;
 pub use reply::Reply;
 pub use revision::Revision;
 pub use window::{LeaderId, Window};

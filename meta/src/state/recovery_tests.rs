@@ -1,13 +1,14 @@
 //! What recoveries change in the agreed state.
 
 use super::catalog_tests::migrated;
-use super::{Command, MergeCommand, REPLICA_COUNT, RecoveryCommand, Reply};
+use super::{Command, MergeCommand, RecoveryCommand, Reply};
+use isotherm_types::settings::REPLICA_COUNT;
 use isotherm_types::{HighWater, NodeId, RangeId};
 
 #[test]
 fn older_copy_removes_no_replica_until_the_number_is_set_again() {
     let mut state = migrated();
-    let set = || Command::SetSetting { name: REPLICA_COUNT.into(), value: "1".into() };
+    let set = || Command::SetSetting { name: REPLICA_COUNT.name.into(), value: "1".into() };
     state.apply_command(1, set());
     state.apply_command(1, Command::SkipTo(HighWater::default()));
     assert_eq!((state.replica_count(), state.replicas_max()), (1, None));

@@ -7,6 +7,7 @@ use isotherm_gateway::{Gateway, RequestMemory};
 use isotherm_redis::RedisServer;
 use isotherm_storage::Identity;
 use isotherm_transport::Peers;
+use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS};
 use isotherm_types::{ClusterVersion, RedisSettings};
 use parking_lot::RwLock;
 use std::collections::HashMap;
@@ -45,12 +46,8 @@ impl FrontEnd {
     /// Applies the response to a heartbeat. Prefixes that this version cannot parse are ignored.
     pub fn learn(&self, settings: &HashMap<String, String>, version: ClusterVersion) {
         // A meta service that lacks these settings is of a cluster version that allows no commands on data.
-        let prefixes = settings.get(RedisSettings::PREFIXES).map_or("", String::as_str);
-        let scripts = settings
-            .get(RedisSettings::SCRIPTS)
-            .and_then(|value| value.parse().ok())
-            .unwrap_or_default();
-        let Ok(settings) = RedisSettings::parse(prefixes, scripts) else { return };
+        let Ok(prefixes) = REDIS_PREFIXES.try_get(settings) else { return };
+        let settings = RedisSettings { prefixes, scripts: REDIS_SCRIPTS.get(settings) };
         let learned = Learned { settings: Arc::new(settings), version };
         match self.learned.get() {
             Some(known) => *known.write() = learned,

@@ -20,7 +20,6 @@ mod fuzz_tests;
 mod grant;
 mod lifetime;
 mod listener;
-mod metrics;
 mod network;
 mod peer;
 mod plain_text;
@@ -29,6 +28,8 @@ mod protocol;
 mod right;
 mod security;
 mod users;
+
+use isotherm_types::metrics;
 
 pub use audit::AuditKind;
 pub use caller::{Caller, Unidentified};

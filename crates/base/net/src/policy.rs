@@ -5,6 +5,7 @@
 
 use crate::{Peer, Role, Token, TokenDigest, User};
 use arc_swap::ArcSwapOption;
+use isotherm_types::settings::{AUDIT_PREFIXES, CERTIFICATE_REVOKED};
 use percent_encoding::percent_decode_str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,9 +29,9 @@ pub struct Policy {
 
 impl Policy {
     /// The setting with the names in certificates that are refused, separated by commas.
-    pub const REVOKED: &str = "certificate.revoked";
+    pub const REVOKED: &str = CERTIFICATE_REVOKED.name;
     /// The setting with the percent-encoded prefixes of audited keys, separated by commas.
-    pub const AUDITED: &str = "audit.prefixes";
+    pub const AUDITED: &str = AUDIT_PREFIXES.name;
 
     /// Whether the setting `name` is a part of the policy.
     pub fn has_setting(name: &str) -> bool {

@@ -10,6 +10,7 @@ use axum::middleware::from_fn;
 use axum::routing::get;
 use futures::future::BoxFuture;
 use isotherm_net::Listener;
+use isotherm_types::metrics as names;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -57,8 +58,7 @@ fn render(metrics: &MetricsHandle) -> String {
     // Renewed certificates have another expiry.
     if let Some(until) = isotherm_net::valid_until() {
         let since_1970 = until.duration_since(UNIX_EPOCH).unwrap_or_default();
-        metrics::gauge!("isotherm_certificate_expiry_timestamp_seconds")
-            .set(since_1970.as_secs_f64());
+        metrics::gauge!(names::CERTIFICATE_EXPIRY_SECONDS).set(since_1970.as_secs_f64());
     }
     metrics.render()
 }
@@ -79,7 +79,7 @@ pub async fn serve_http(
         }
     }));
     let info = build_info();
-    metrics::gauge!("isotherm_build_info", "version" => info.version).set(1.0);
+    metrics::gauge!(names::BUILD_INFO, "version" => info.version).set(1.0);
     let shared = Arc::new(Shared { health, metrics, stop_checks: Semaphore::new(STOP_CHECKS_MAX) });
     let routes = Router::new()
         .route(

@@ -2,7 +2,6 @@
 
 mod audit_log;
 mod build_info;
-mod catalogue;
 mod control_groups;
 mod cpu;
 mod cpu_pools;

@@ -1,6 +1,7 @@
 //! Metrics in the text format of Prometheus.
 
 use crate::process;
+use isotherm_types::metrics::{Kind, Metric};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use std::sync::OnceLock;
 
@@ -27,7 +28,7 @@ impl MetricsHandle {
             let handle = recorder.handle();
             // Fails if another recorder is installed already. Then this handle shows no metrics.
             if metrics::set_global_recorder(recorder).is_ok() {
-                crate::catalogue::describe();
+                isotherm_types::metrics::all().for_each(describe);
             }
             handle
         });
@@ -43,5 +44,14 @@ impl MetricsHandle {
     /// Compacts the histograms, which otherwise grow until the next scrape.
     pub(crate) fn upkeep(&self) {
         self.0.run_upkeep();
+    }
+}
+
+/// Registers a help text with the recorder.
+fn describe((kind, name, help): Metric) {
+    match kind {
+        Kind::Counter => metrics::describe_counter!(name, help),
+        Kind::Gauge => metrics::describe_gauge!(name, help),
+        Kind::Histogram => metrics::describe_histogram!(name, help),
     }
 }

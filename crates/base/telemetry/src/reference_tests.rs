@@ -1,8 +1,8 @@
 //! Generates the reference of the metrics in the book.
 
-use crate::catalogue::GROUPS;
 use crate::process;
 use isotherm_compat::{Page, code, prose};
+use isotherm_types::metrics::GROUPS;
 
 const COLUMNS: [&str; 3] = ["metric", "type", "meaning"];
 
@@ -23,7 +23,10 @@ fn row(kind: &str, name: &str, help: &str) -> [String; 3] {
 
 #[test]
 fn reference_page_is_up_to_date() {
-    let mut page = Page::new("Metrics", "catalogue.rs and process.rs in crates/base/telemetry/src");
+    let mut page = Page::new(
+        "Metrics",
+        "crates/base/types/src/metrics.rs and crates/base/telemetry/src/process.rs",
+    );
     page.add(INTRODUCTION);
     page.add("## Memory, CPU time and files");
     page.table(COLUMNS, process::usage().map(|(kind, name, help, _)| row(kind, name, help)));

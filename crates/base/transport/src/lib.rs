@@ -35,7 +35,6 @@ mod incarnations;
 mod lane_tests;
 mod link;
 mod meta_link;
-mod metrics;
 mod options;
 mod peers;
 mod principal;
@@ -46,6 +45,8 @@ mod server;
 mod session;
 #[cfg(test)]
 mod tests;
+
+use isotherm_types::metrics;
 
 pub use accept::{FrameHandler, raft_server};
 pub use budget::{ByteBudget, BytesHeld, Waiter};

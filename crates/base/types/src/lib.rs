@@ -1,5 +1,5 @@
-//! The basic types of Isotherm: ids, epochs, key ranges, descriptors, timestamps, requests, loads and
-//! limits.
+//! The basic types of Isotherm: ids, epochs, key ranges, descriptors, timestamps, requests, loads,
+//! limits, settings and the names of metrics.
 //!
 //! Plain data with its invariants: no I/O, no async runtime and no wire format. All other crates use this
 //! one, and it depends on none of them.
@@ -16,12 +16,13 @@ mod ids;
 mod key_range;
 pub mod limits;
 pub mod load;
-mod node_settings;
+pub mod metrics;
 mod range_map;
 mod redis_settings;
 pub mod request;
 mod row_change;
 mod session;
+pub mod settings;
 pub mod sizes;
 mod timestamp;
 mod timing;
@@ -38,7 +39,6 @@ pub use history_protection::HistoryProtection;
 pub use http_port::{HTTP_PORT_OFFSET, default_http_address};
 pub use ids::{ClusterId, Incarnation, NodeId, RangeId, ReplicaId};
 pub use key_range::{Key, KeyRange, KeyRangeError};
-pub use node_settings::{HibernateAfter, ReadConfirm};
 pub use range_map::{RangeMap, RangeMapError};
 pub use redis_settings::{RedisSettings, ScriptAccess};
 pub use row_change::RowChange;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use std::str::FromStr;
 
-const DATABASES: usize = 16;
+pub const DATABASES: usize = 16;
 
 /// Who may run Lua scripts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -59,11 +59,6 @@ impl Default for RedisSettings {
 }
 
 impl RedisSettings {
-    /// Name of the setting with the prefixes that differ from their default.
-    pub const PREFIXES: &'static str = "redis.prefixes";
-    /// Name of the setting that allows scripts.
-    pub const SCRIPTS: &'static str = "redis.scripts";
-
     /// Parses `prefixes`, such as `0=cache/,1=quota/`. The error says what is wrong.
     pub fn parse(prefixes: &str, scripts: ScriptAccess) -> Result<Self, String> {
         let mut settings = Self { scripts, ..Self::default() };

@@ -1,5 +1,8 @@
 //! Limits of the scheduler: what is hot, cold, large, dead or uneven.
 
+use isotherm_types::settings;
+use std::collections::BTreeMap;
+
 /// Limits that the rules apply; they come from the cluster settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
@@ -55,21 +58,22 @@ impl Settings {
     pub(crate) fn allows_merges(&self) -> bool {
         self.cold_cores > 0.0
     }
-}
 
-impl Default for Settings {
-    fn default() -> Self {
+    /// The limits of a cluster with these `changed` settings, which started with `ranges_min` ranges.
+    pub fn new(changed: &BTreeMap<String, String>, ranges_min: usize) -> Self {
+        let threshold = settings::SPLIT_HOT_CORES.given(changed).flatten();
+        let hot_cores = threshold.or(settings::SPLIT_HOT_CORES.default_value());
         Self {
-            enabled: true,
-            hot_cores: 0.25,
-            splits_by_threshold: false,
-            split_bytes: 256 << 20,
-            cold_cores: 0.01,
-            merge_after_ms: 5 * 60 * 1000,
-            merge_bytes: 64 << 20,
-            ranges_min: 1,
-            dead_after_ms: 5 * 60 * 1000,
-            tolerance: 0.1,
+            enabled: settings::SCHEDULER_ENABLED.get(changed),
+            hot_cores: hot_cores.expect("the default is not empty"),
+            splits_by_threshold: threshold.is_some(),
+            split_bytes: settings::SPLIT_SIZE.get(changed),
+            cold_cores: settings::MERGE_COLD_CORES.get(changed),
+            merge_after_ms: settings::MERGE_AFTER_MS.get(changed),
+            merge_bytes: settings::MERGE_SIZE.get(changed),
+            ranges_min,
+            dead_after_ms: settings::REPLICA_DEAD_AFTER_MS.get(changed),
+            tolerance: settings::BALANCE_TOLERANCE.get(changed),
             moves_per_node: 2,
             cooldown_ms: 3000,
             hot_after_ms: 2000,
@@ -81,5 +85,11 @@ impl Default for Settings {
             return_after_ms: 60_000,
             disk_full: 0.95,
         }
+    }
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self::new(&BTreeMap::new(), 1)
     }
 }

@@ -5,20 +5,19 @@ use isotherm_backup::{Manifest, Piece};
 use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_task::blocking;
-use isotherm_types::{Expiry, HistoryProtection, KeyRange};
+use isotherm_types::settings::{BACKUP_LAST, EXPIRY_CONFIRMED_TIME, EXPIRY_IN_USE};
+use isotherm_types::{HistoryProtection, KeyRange};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The setting with the time of the rows in the newest backup of all keys (RFC 3339).
-pub const LAST_BACKUP: &str = "backup.last";
 /// Prefixes of the settings that are for one cluster only, and so are no part of a backup.
 const OF_CLUSTER: [&str; 5] = [
     isotherm_net::Token::SETTING,
     HistoryProtection::SETTING,
-    LAST_BACKUP,
-    Expiry::IN_USE_SETTING,
-    Expiry::CONFIRMED_TIME_SETTING,
+    BACKUP_LAST.name,
+    EXPIRY_IN_USE.name,
+    EXPIRY_CONFIRMED_TIME.name,
 ];
 
 impl BegunBackup {
@@ -89,11 +88,11 @@ pub async fn settings_to_copy(client: &Client) -> Result<BTreeMap<String, String
     Ok(settings.into_iter().map(|setting| (setting.name, setting.value)).collect())
 }
 
-/// Raises [`LAST_BACKUP`] to `time`. Such times sort as texts.
+/// Raises [`BACKUP_LAST`] to `time`. Such times sort as texts.
 async fn note_last_backup(client: &Client, time: &str) -> Result<()> {
     let settings = client.admin().settings_without_users().await?;
-    if settings.iter().any(|setting| setting.name == LAST_BACKUP && *setting.value < *time) {
-        client.admin().set_setting(LAST_BACKUP, time).await?;
+    if settings.iter().any(|setting| setting.name == BACKUP_LAST.name && *setting.value < *time) {
+        client.admin().set_setting(BACKUP_LAST.name, time).await?;
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ pub mod restore;
 mod resume;
 
 pub use begun::BegunBackup;
-pub use completion::{LAST_BACKUP, settings_to_copy};
+pub use completion::settings_to_copy;
 pub use copier::Copier;
 pub use digest::digest;
 pub use error::{CopyError, Result};

@@ -24,7 +24,6 @@ mod executor;
 mod executor_tests;
 mod gather;
 mod limits;
-mod metrics;
 mod query;
 mod reader;
 mod result_sink;
@@ -32,6 +31,8 @@ mod results;
 mod row_source;
 mod slice;
 mod slice_budget;
+
+use isotherm_types::metrics;
 
 pub use error::QueryError;
 pub use executor::Executor;

@@ -12,7 +12,6 @@
 //! | `clock`, `watch`, `runtime` | the clock that openraft reads, its watch channels and its tasks |
 //! | `disk_probe` | detection of a disk that hangs while those of other processes respond |
 //! | `sizes` | the maximum encoded size of every record of this crate |
-//! | `metrics` | names of the metrics |
 
 mod clock;
 pub mod consensus;
@@ -23,13 +22,14 @@ mod fuzz_tests;
 pub mod group;
 pub mod inspect;
 pub mod log_store;
-mod metrics;
 pub mod network;
 mod runtime;
 mod sender;
 pub mod sizes;
 pub mod types;
 mod watch;
+
+use isotherm_types::metrics;
 
 pub use consensus::Instance;
 pub use group::{

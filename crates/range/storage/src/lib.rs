@@ -19,8 +19,9 @@ mod files;
 pub mod inspect;
 pub mod key;
 mod log;
-mod metrics;
 pub mod sizes;
+
+use isotherm_types::metrics;
 
 pub use data::{
     COMPACTION_BYTES_MAX, Checksum, CompactionSizer, DataBatch, DataEngine, DataOptions,

@@ -1,6 +1,3 @@
-//! Names of the metrics of this crate. `crates/base/telemetry/src/catalogue.rs` has their descriptions.
+//! Names of the metrics.
 
-pub const TRANSACTIONS: &str = "isotherm_transactions_total";
-pub const TRANSACTION_SECONDS: &str = "isotherm_transaction_seconds";
-pub const RETRIES: &str = "isotherm_transaction_retries_total";
-pub const RECOVERIES: &str = "isotherm_transaction_recoveries_total";
+pub(crate) use isotherm_types::metrics::*;

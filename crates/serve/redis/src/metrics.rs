@@ -1,8 +1,3 @@
-//! Names of the metrics of this crate. `crates/base/telemetry/src/catalogue.rs` has their descriptions.
+//! Names of the metrics.
 
-pub const COMMANDS: &str = "isotherm_redis_commands_total";
-pub const CONNECTIONS: &str = "isotherm_redis_connections";
-pub const DISCONNECTS: &str = "isotherm_redis_disconnects_total";
-pub const SCRIPTS: &str = "isotherm_redis_scripts_total";
-pub const SCRIPTS_FAILED: &str = "isotherm_redis_scripts_failed_total";
-pub const SCRIPTS_PENDING: &str = "isotherm_redis_scripts_pending";
+pub(crate) use isotherm_types::metrics::*;

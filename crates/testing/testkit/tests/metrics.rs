@@ -3,14 +3,15 @@
 //! `prometheus`), it checks them as well.
 
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, http};
+use isotherm_types::metrics::{self as catalogue, Metric};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Has the type and the help text of every metric.
-const CATALOGUE: &str = "crates/base/telemetry/src/catalogue.rs";
+/// Declares every metric.
+const CATALOGUE: &str = "crates/base/types/src/metrics.rs";
 const ALERTS: &str = "deploy/prometheus/alerts.yaml";
 
 /// One metric as it was scraped.
@@ -243,66 +244,62 @@ async fn metrics_of_every_process_pass_promtool_check() {
     }
 }
 
-/// The sources that name metrics, each with the names in it. The catalogue is left out.
-fn recorded() -> BTreeMap<PathBuf, Vec<String>> {
+/// The sources that may record metrics, each with its text. The catalogue is left out.
+fn sources() -> BTreeMap<PathBuf, String> {
     let root = root();
     let mut folders = ["crates", "node/src", "meta/src"].map(|folder| root.join(folder)).to_vec();
-    let mut recorded = BTreeMap::new();
+    let mut sources = BTreeMap::new();
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path: PathBuf = entry.unwrap().path();
             if path.is_dir() {
-                if !path.ends_with("tests") && !path.ends_with("testkit") {
+                if !path.ends_with("tests") && !path.ends_with("testing") {
                     folders.push(path);
                 }
             } else if path.extension().is_some_and(|e| e == "rs") && !path.ends_with(CATALOGUE) {
-                let names = names(&std::fs::read_to_string(&path).unwrap());
-                if !names.is_empty() {
-                    recorded.insert(path, names);
-                }
+                let text = std::fs::read_to_string(&path).unwrap();
+                sources.insert(path, text);
             }
         }
     }
-    recorded
+    sources
+}
+
+/// The metrics of the catalogue, by the constants that have their names.
+pub fn declared() -> BTreeMap<String, Metric> {
+    let text = read(CATALOGUE);
+    let with_constant = |metric: Metric| {
+        let (before, _) = text.split_once(&format!(" = \"{}\"", metric.1)).unwrap();
+        (before.rsplit(' ').next().unwrap().to_owned(), metric)
+    };
+    catalogue::all().map(with_constant).collect()
 }
 
 /// Checks the source code, because some metrics are recorded only rarely.
 #[test]
 fn every_recorded_metric_is_described() {
-    let text = std::fs::read_to_string(root().join(CATALOGUE)).unwrap();
-    let described = names(&text);
-    let recorded = recorded();
-    let all: BTreeSet<_> = recorded.values().flatten().collect();
-    assert!(all.len() > 50, "{recorded:?}");
-    for (path, names) in &recorded {
-        for name in names {
-            assert!(described.contains(name), "{name} of {path:?} is not described");
+    let sources = sources();
+    let lines = sources.values().flat_map(|text| text.lines());
+    let text: String = lines.filter(|line| line.contains("names::")).collect();
+    let has = |code: String| [',', ')'].iter().any(|end| text.contains(&format!("{code}{end}")));
+    for (constant, (kind, name, _)) in declared() {
+        let kind = format!("{kind:?}").to_lowercase();
+        assert_eq!(name_problems(name, &kind), [""; 0], "{name}");
+        assert!(has(format!("names::{constant}")), "{name} is described and not recorded");
+        for other in ["counter", "gauge", "histogram"].into_iter().filter(|other| *other != kind) {
+            assert!(!has(format!("{other}!(names::{constant}")), "{name} is no {other}");
         }
-    }
-    for name in &described {
-        assert!(all.contains(name), "{name} is described and not recorded");
-        assert_eq!(text.matches(&format!("\"{name}\"")).count(), 1, "{name} is described twice");
-        let line = text.lines().position(|line| line.contains(&format!("\"{name}\""))).unwrap();
-        let entry: String = text.lines().skip(line.saturating_sub(1)).take(2).collect();
-        let kind = ["Counter", "Gauge", "Histogram"].iter().rfind(|kind| {
-            let before = entry.split(&format!("\"{name}\"")).next().unwrap();
-            let last = ["Counter", "Gauge", "Histogram"].iter().max_by_key(|k| before.rfind(*k));
-            last == Some(kind)
-        });
-        assert_eq!(name_problems(name, &kind.unwrap().to_lowercase()), [""; 0], "{name}");
     }
 }
 
 #[test]
-fn a_crate_writes_the_names_of_its_metrics_once_and_in_one_file() {
-    let mut files = BTreeMap::<PathBuf, PathBuf>::new();
-    for (path, names) in recorded() {
-        let different: BTreeSet<_> = names.iter().collect();
-        assert_eq!(different.len(), names.len(), "{path:?} writes a name twice: use a constant");
-        let package = path.ancestors().find(|folder| folder.join("Cargo.toml").exists()).unwrap();
-        if let Some(other) = files.insert(package.to_owned(), path.clone()) {
-            panic!("{path:?} and {other:?} write names of metrics: use constants in `metrics.rs`");
-        }
+fn names_of_metrics_are_written_once_and_in_one_file() {
+    let mut seen = BTreeSet::new();
+    for (_, name, _) in catalogue::all() {
+        assert!(seen.insert(name), "{name} is declared twice");
+    }
+    for (path, text) in sources() {
+        assert_eq!(names(&text), [""; 0], "{path:?}: use the constants of {CATALOGUE}");
     }
 }
 

@@ -14,7 +14,8 @@ use isotherm_client::aggregate::Digest;
 use isotherm_client::values::ValueOp;
 use isotherm_client::{Action, Client, ErrorKind, ScanOptions, Write};
 use isotherm_task::blocking;
-use isotherm_types::{ClusterVersion, Key, KeyRange, RedisSettings, Timestamp, ValueKind, limits};
+use isotherm_types::settings::REDIS_PREFIXES;
+use isotherm_types::{ClusterVersion, Key, KeyRange, Timestamp, ValueKind, limits};
 use tokio_util::sync::CancellationToken;
 
 /// Trial writes that are in flight at once. The response to each can contain a value.
@@ -116,8 +117,7 @@ impl RestorePlan {
             manifest.range_bounds().iter().map(|key| target.key(key)).collect();
         bounds
             .retain(|key| is_key(key) && options.span.contains(key) && key != options.span.start());
-        let sets_prefixes =
-            options.settings && manifest.settings.contains_key(RedisSettings::PREFIXES);
+        let sets_prefixes = options.settings && manifest.settings.contains_key(REDIS_PREFIXES.name);
         let redis_prefixes = match sets_prefixes || options.into.is_some() {
             true => None,
             false => settings::other_redis_prefixes(client, manifest, &target.span).await?,

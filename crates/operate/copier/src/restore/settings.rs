@@ -5,13 +5,11 @@ use super::event::Warning;
 use isotherm_backup::Manifest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
+use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
 use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, ScriptAccess, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Settings = BTreeMap<String, String>;
-
-/// Not restored: the backup of a laptop would leave a production cluster with one copy of all its data.
-const REPLICA_COUNT: &str = "replica.count";
 
 /// Fails if this client may not change settings, or if the users, revocations or audited prefixes do not fit into the
 /// cluster.
@@ -42,9 +40,9 @@ pub async fn write(
             continue;
         }
         // Every new cluster stores this value, so it is no choice that should replace the one of this cluster.
-        let is_initial =
-            name == RedisSettings::SCRIPTS && value == ScriptAccess::FullRights.as_str();
-        if name == REPLICA_COUNT || is_initial {
+        let is_initial = name == REDIS_SCRIPTS.name && value == ScriptAccess::FullRights.as_str();
+        // With its replica count, the backup of a laptop would leave a production cluster with one copy of all its data.
+        if name == REPLICA_COUNT.name || is_initial {
             let why = format!(
                 "the cluster keeps its own; to change it, run `isotherm config set {name} {value}`"
             );
@@ -83,9 +81,9 @@ pub async fn other_redis_prefixes(
         Err(error) if error.kind == ErrorKind::Condition => Vec::new(),
         settings => settings?,
     };
-    let current = settings.iter().find(|setting| setting.name == RedisSettings::PREFIXES);
+    let current = settings.iter().find(|setting| setting.name == REDIS_PREFIXES.name);
     let current = current.map_or("", |setting| &setting.value);
-    let saved = manifest.settings.get(RedisSettings::PREFIXES).map_or("", String::as_str);
+    let saved = manifest.settings.get(REDIS_PREFIXES.name).map_or("", String::as_str);
     let [old, new] = [saved, current]
         .map(|text| RedisSettings::parse(text, ScriptAccess::Off).unwrap_or_default().prefixes);
     let is_restored = |prefix: &[u8]| KeyRange::prefix(prefix).intersect(span).is_some();

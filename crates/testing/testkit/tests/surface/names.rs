@@ -60,18 +60,14 @@ fn arguments(tokens: &[String]) -> &[String] {
 /// `every_recorded_metric_is_described` ties the catalogue to what is recorded.
 #[test]
 fn metrics_and_their_labels_are_only_added() {
-    let mut lines = Lines::new();
-    for entry in tokens(&["crates/base/telemetry/src/catalogue.rs"]).windows(3) {
-        if let ("Counter" | "Gauge" | "Histogram", Some(name)) =
-            (entry[0].as_str(), string(&entry[2]))
-        {
-            lines.insert(format!("{name}: {}", entry[0]));
-        }
-    }
-    let all = tokens(&["crates", "meta", "node"]);
-    for (at, call) in all.windows(4).enumerate() {
-        if let ("counter" | "gauge" | "histogram", "!", Some(name)) =
-            (call[0].as_str(), call[1].as_str(), string(&call[3]))
+    let declared = crate::metrics::declared();
+    let mut lines: Lines =
+        declared.values().map(|(kind, name, _)| format!("{name}: {kind:?}")).collect();
+    // The snapshot has the labels of this crate only.
+    let all = tokens(&["crates/base/telemetry/src"]);
+    for (at, call) in all.windows(7).enumerate() {
+        if let ("counter" | "gauge" | "histogram", "!(names::", Some((_, name, _))) =
+            (call[0].as_str(), call[1..6].concat().as_str(), declared.get(&call[6]))
         {
             let labels = arguments(&all[at + 3..]).windows(2).filter(|pair| pair[1] == "=");
             let labels = labels.filter_map(|pair| string(&pair[0]));

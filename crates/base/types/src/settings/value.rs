@@ -1,7 +1,7 @@
 //! Values of settings as operators write them. The errors say what is wrong with a value.
 
-use isotherm_types::HibernateAfter;
 use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
 /// Scans rely on this minimum of the retention until they have protected their timestamp.
@@ -12,17 +12,48 @@ const HIBERNATE_MIN: Duration = Duration::from_millis(50);
 const HIBERNATE_MAX: Duration = Duration::from_secs(60 * 60);
 const SIZE_MIN: u64 = 1 << 20;
 
+/// How a leader ensures its leadership before a read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadConfirm {
+    /// By its lease, and by a quorum if the lease has expired.
+    Lease,
+    /// By a quorum, each time.
+    Quorum,
+}
+
+impl FromStr for ReadConfirm {
+    type Err = String;
+
+    fn from_str(value: &str) -> Result<Self, String> {
+        match value {
+            "lease" => Ok(Self::Lease),
+            "quorum" => Ok(Self::Quorum),
+            _ => Err(format!("{value:?} is none of lease, quorum")),
+        }
+    }
+}
+
+pub fn text(value: &str) -> Result<String, String> {
+    Ok(value.to_owned())
+}
+
+pub fn replicas(value: &str) -> Result<usize, String> {
+    let count = [1, 3, 5].into_iter().find(|count: &usize| count.to_string() == value);
+    count.ok_or_else(|| "use 1, 3 or 5, which survive the failure of 0, 1 or 2 nodes".to_owned())
+}
+
 pub fn boolean(value: &str) -> Result<bool, String> {
     value.parse().map_err(|_| format!("{value:?} is none of true, false"))
 }
 
 /// A duration from 50 ms to one hour, or `off`.
-pub fn hibernation(value: &str) -> Result<(), String> {
-    let HibernateAfter(idle) = value.parse()?;
-    if idle.is_none_or(|idle| (HIBERNATE_MIN..=HIBERNATE_MAX).contains(&idle)) {
-        return Ok(());
+pub fn hibernation(value: &str) -> Result<Option<Duration>, String> {
+    match humantime::parse_duration(value) {
+        Ok(idle) if (HIBERNATE_MIN..=HIBERNATE_MAX).contains(&idle) => Ok(Some(idle)),
+        Ok(_) => Err(format!("{value:?} is not between 50ms and 1h")),
+        Err(_) if value == "off" => Ok(None),
+        Err(e) => Err(format!("{value:?} is neither `off` nor a duration such as 5s: {e}")),
     }
-    Err(format!("{value:?} is not between 50ms and 1h"))
 }
 
 /// From one second to [`DURATION_MAX`].
@@ -55,11 +86,13 @@ pub fn duration_or_off(value: &str) -> Result<Option<Duration>, String> {
 }
 
 /// An RFC 3339 time in UTC, or nothing.
+pub fn rfc3339(value: &str) -> Result<Option<SystemTime>, humantime::TimestampError> {
+    (!value.is_empty()).then(|| humantime::parse_rfc3339(value)).transpose()
+}
+
+/// The same, with an example in the error.
 pub fn time(value: &str) -> Result<Option<SystemTime>, String> {
-    let parsed = (!value.is_empty()).then(|| humantime::parse_rfc3339(value));
-    parsed
-        .transpose()
-        .map_err(|e| format!("{value:?} is not a time such as 2027-01-31T12:00:00Z: {e}"))
+    rfc3339(value).map_err(|e| format!("{value:?} is not a time such as 2027-01-31T12:00:00Z: {e}"))
 }
 
 /// In bytes, at least 1 MiB.
