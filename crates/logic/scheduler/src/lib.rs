@@ -17,7 +17,6 @@ mod round;
 mod rules;
 mod scheduler;
 mod settings;
-pub mod simulator;
 mod trials;
 mod view;
 
@@ -27,5 +26,7 @@ pub use scheduler::Scheduler;
 pub use settings::Settings;
 pub use view::{ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView};
 
+#[cfg(test)]
+mod simulator;
 #[cfg(test)]
 mod tests;

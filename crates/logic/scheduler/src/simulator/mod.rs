@@ -12,7 +12,7 @@
 //! * with a [`ClosedLoop`], entries and followers cost CPU, and nodes share a machine;
 //! * nodes fail, restart and join.
 //!
-//! [`Demand`] describes the load, [`Simulation`] runs, and [`Metrics`] counts what the scheduler did.
+//! [`Demand`] describes the load, [`Simulation`] runs, and [`metrics::Metrics`] counts what the scheduler did.
 
 mod closed_loop;
 mod demand;
@@ -23,6 +23,5 @@ mod simulation;
 mod world;
 
 pub use demand::{ClosedLoop, Demand, Spot};
-pub use metrics::Metrics;
 pub use simulation::Simulation;
-pub use world::{Setup, key};
+pub use world::Setup;
