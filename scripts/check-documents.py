@@ -21,7 +21,9 @@ PATH = re.compile(r"[\w.-]+(/[\w.-]+)+/?")
 
 def tracked():
     listed = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
-    return subprocess.run(listed, capture_output=True, text=True, check=True).stdout.splitlines()
+    files = subprocess.run(listed, capture_output=True, text=True, check=True).stdout.splitlines()
+    # Git lists a deleted file until the deletion is staged.
+    return [file for file in files if Path(file).exists()]
 
 
 def anchor(heading):
