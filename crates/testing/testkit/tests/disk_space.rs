@@ -124,8 +124,9 @@ async fn deletes_and_overwrites_of_more_than_the_free_space_do_not_fill_the_disk
     // Its concurrent batches scatter the tombstones, so their compaction may fit only after the history has gone.
     let deleted = node.operator.run("delete --all --yes --timeout 60s");
     assert!(deleted.code == 0 || deleted.err.contains("after history.retention"), "{deleted:?}");
-    eprintln!("OUTCOME {flushed} {left} {deleted:?}");
-    node.operator.ok("scan --keys-only");
+    let scanned = node.operator.run("scan --keys-only");
+    assert_eq!(scanned.code, 0, "{scanned:?}");
+    assert!(deleted.code != 0 || !scanned.out.contains("b/0"), "{scanned:?}");
     node.assert_never_ran_out();
 }
 

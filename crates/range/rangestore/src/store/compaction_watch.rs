@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(200);
-const STEP_PAUSE: Duration = Duration::from_millis(5);
+const STEP_PAUSE: Duration = Duration::from_millis(20);
 /// After this time a step runs in any case: the read that it waits for may itself wait for a compaction.
 const STEP_WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -35,7 +35,7 @@ fn wait_for_replaced_files(ctx: &StoreContext, ended: &CancellationToken) {
     let _ = note_compaction(ctx);
     let begun = Instant::now();
     while !ctx.disk.fits_compaction()
-        && ctx.data.has_replaced_files()
+        && ctx.data.purge_replaced_files()
         && !ended.is_cancelled()
         && begun.elapsed() < STEP_WAIT_MAX
     {

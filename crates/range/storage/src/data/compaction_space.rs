@@ -7,7 +7,7 @@
 use super::DataEngine;
 use super::collector::Family;
 use super::database::{HISTORY, LIVE};
-use super::engine::{ROW_OVERHEAD_BYTES, STEP_FILES};
+use super::engine::{COMPACTION_BYTES_MAX, ROW_OVERHEAD_BYTES, STEP_FILES};
 use crate::Result;
 use crate::key::bounds;
 use isotherm_types::KeyRange;
@@ -102,6 +102,8 @@ pub struct SizedCompaction {
     family: Family,
     keys: Interval,
     bytes: u64,
+    /// Whether the disk has no space for every compaction.
+    is_tight: bool,
 }
 
 impl SizedCompaction {
@@ -131,8 +133,9 @@ impl CompactionSizer {
         let (family, keys) = (self.family, Interval::of(span));
         let files = self.engine.table_files(family.column())?;
         let bytes = self.engine.step_bytes(family.column(), &files, &keys)?;
+        let is_tight = bytes_max < COMPACTION_BYTES_MAX;
         if bytes <= bytes_max {
-            return Ok((vec![SizedCompaction { family, keys, bytes }], true));
+            return Ok((vec![SizedCompaction { family, keys, bytes, is_tight }], true));
         }
         // A hidden row is dropped only together with what hides it, so the second bound holds only for whole runs.
         let (mut fitting, mut is_complete) = (Vec::new(), true);
@@ -151,7 +154,7 @@ impl CompactionSizer {
             if bytes > bytes_max {
                 (self.too_large, is_complete) = (Some(keys), false);
             } else if has_garbage || files.len() > 1 || surviving < read / 2 {
-                fitting.push(SizedCompaction { family, keys, bytes });
+                fitting.push(SizedCompaction { family, keys, bytes, is_tight });
             }
         }
         Ok((fitting, is_complete))
@@ -202,8 +205,10 @@ impl DataEngine {
 
     /// Runs a compaction. Blocks for a long time.
     pub fn collect(&self, compaction: SizedCompaction) {
-        let SizedCompaction { family, keys, .. } = compaction;
-        self.compact(family.column(), keys.first..keys.last);
+        let SizedCompaction { family, keys, is_tight, .. } = compaction;
+        // A step that is queued behind an automatic compaction keeps the files that this one replaces.
+        self.compact(family.column(), keys.first..keys.last, is_tight);
+        self.purge_replaced_files();
     }
 
     /// The most space that one of RocksDB's own compactions of rows can need now. Lists all files.

@@ -224,11 +224,11 @@ impl DataEngine {
         self.unflushed.note(batch.user_rows());
         let bytes = batch.size_bytes() as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
         let mut written = self.db.write_opt(batch.into_rocksdb(&self.db), &options);
+        self.written.fetch_add(bytes, Ordering::SeqCst);
         if bytes > UNCOUNTED_BYTES_MAX {
             // RocksDB stops counting the size of a memtable when it is full, until the next write replaces it.
             written = written.and_then(|()| self.db.write_opt(WriteBatch::default(), &options));
         }
-        self.written.fetch_add(bytes, Ordering::SeqCst);
         written.map_err(|source| StorageError::EngineStopped { source })
     }
 
@@ -398,20 +398,19 @@ impl DataEngine {
 
     /// Compacts the older versions in a span down to the last level. Blocks for a long time.
     pub fn collect_history(&self, span: &KeyRange) {
-        self.compact(HISTORY, bounds(span));
+        self.compact(HISTORY, bounds(span), false);
     }
 
     /// Compacts the newest versions in a span, which drops tombstones and hidden values. Blocks for a long time.
     pub fn collect_tombstones(&self, span: &KeyRange) {
-        self.compact(LIVE, bounds(span));
+        self.compact(LIVE, bounds(span), false);
     }
 
-    /// Compacts the files that overlap `keys`, whose end RocksDB includes.
-    pub(super) fn compact(&self, family: &str, keys: std::ops::Range<Vec<u8>>) {
+    /// Compacts the files that overlap `keys`, whose end RocksDB includes. `alone`: automatic compactions wait.
+    pub(super) fn compact(&self, family: &str, keys: std::ops::Range<Vec<u8>>, alone: bool) {
         let std::ops::Range { start, end } = keys;
         let mut options = CompactOptions::default();
-        // Automatic compactions may run at the same time.
-        options.set_exclusive_manual_compaction(false);
+        options.set_exclusive_manual_compaction(alone);
         self.db.compact_range_cf_opt(self.cf(family), Some(start), Some(end), &options);
     }
 

@@ -1,6 +1,6 @@
 //! Lets the owner of the engine delay a step of a compaction.
 //!
-//! A step frees the files that it replaces only when no iterator reads them any more. RocksDB begins the next step without
+//! A step frees the files that it replaces only when nothing reads them any more. RocksDB begins the next step without
 //! waiting for that, so beside a long read the steps would add up until the disk is full.
 
 use super::DataEngine;
@@ -40,12 +40,19 @@ impl DataEngine {
         StepHook(self.step_hook.clone())
     }
 
-    /// Whether files that compactions have replaced still take disk space.
-    pub fn has_replaced_files(&self) -> bool {
+    /// Deletes the files that compactions have replaced. Returns whether some are still in use.
+    pub fn purge_replaced_files(&self) -> bool {
+        let unused = || self.db.property_int_value("rocksdb.obsolete-sst-files-size");
+        let has_unused = || unused().is_ok_and(|bytes| bytes > Some(0));
+        // If a get was the last user of a file, RocksDB leaves it until the next flush or compaction ends, or until
+        // deletions are enabled. Neither call can fail.
+        if has_unused() {
+            let _ = self.db.disable_file_deletions();
+            let _ = self.db.enable_file_deletions();
+        }
         let size = |name, property| self.db.property_int_value_cf(self.cf(name), property).ok();
         let is_read = |name| size(name, TOTAL_SST_FILES_SIZE) > size(name, LIVE_SST_FILES_SIZE);
-        let unused = || self.db.property_int_value("rocksdb.obsolete-sst-files-size");
-        is_read(LIVE) || is_read(HISTORY) || unused().is_ok_and(|bytes| bytes > Some(0))
+        is_read(LIVE) || is_read(HISTORY) || has_unused()
     }
 }
 
@@ -68,7 +75,7 @@ mod tests {
         engine.flush().unwrap();
         let ((sender, seen), observed) = (mpsc::channel(), engine.clone());
         let hook =
-            engine.before_each_step(move || sender.send(observed.has_replaced_files()).unwrap());
+            engine.before_each_step(move || sender.send(observed.purge_replaced_files()).unwrap());
         let first_step = || {
             engine.collect_tombstones(&KeyRange::all());
             seen.try_iter().collect::<Vec<bool>>().first().copied()
