@@ -8,6 +8,9 @@ use isotherm_types::limits::TTL_MS_MAX;
 use isotherm_types::request::Write;
 use isotherm_types::{Expiry, Key, Timestamp};
 use isotherm_values::ValueOp;
+use isotherm_values::ops::{
+    Add, Cas, CasRemove, Check, Expected, Get, Incr, Op, Put, SetExpiry, Value,
+};
 use std::time::Duration;
 
 /// One operation on one key, for [`crate::Client::transact`] and [`crate::Client::execute`]. Every [`Write`] converts
@@ -26,33 +29,14 @@ use std::time::Duration;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Action {
-    pub(super) kind: Kind,
-    pub(super) expiry: Option<Expiry>,
+    pub(super) op: Op,
     /// Why a modifier did not fit.
     misuse: Option<&'static str>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Kind {
-    Write(Write),
-    /// Replaces the deadline by the `expiry` of the action, or removes it.
-    SetExpiry(Key),
-    Get(Key),
-    CheckAbsent(Key),
-    CheckWrittenAt(Key, Timestamp),
-    CheckValue(Key, Bytes),
-    Value(Key, Box<ValueOp>),
-    Add {
-        key: Key,
-        by: i64,
-        min: Option<i64>,
-        max: Option<i64>,
-    },
-}
-
 impl From<Write> for Action {
     fn from(write: Write) -> Self {
-        Self::new(Kind::Write(write))
+        Self::new(write.into())
     }
 }
 
@@ -62,8 +46,8 @@ fn after(ttl: Duration) -> Expiry {
 }
 
 impl Action {
-    fn new(kind: Kind) -> Self {
-        Self { kind, expiry: None, misuse: None }
+    fn new(op: Op) -> Self {
+        Self { op, misuse: None }
     }
 
     /// Sets `key` to `value`, and removes its deadline.
@@ -83,55 +67,55 @@ impl Action {
 
     /// Reads `key`, as the earlier actions of the transaction have left it.
     pub fn get(key: impl Into<Key>) -> Self {
-        Self::new(Kind::Get(key.into()))
+        Self::new(Op::Get(Get { key: key.into() }))
     }
 
     /// A guard: `key` does not exist.
     pub fn check_absent(key: impl Into<Key>) -> Self {
-        Self::new(Kind::CheckAbsent(key.into()))
+        Self::new(Op::Check(Check { key: key.into(), expected: Expected::Absent }))
     }
 
     /// A guard: `key` exists, and was last written at `ts`.
     pub fn check_written_at(key: impl Into<Key>, ts: Timestamp) -> Self {
-        Self::new(Kind::CheckWrittenAt(key.into(), ts))
+        Self::new(Op::Check(Check { key: key.into(), expected: Expected::WrittenAt(ts) }))
     }
 
     /// A guard: `key` has `value`.
     pub fn check_value(key: impl Into<Key>, value: impl Into<Bytes>) -> Self {
-        Self::new(Kind::CheckValue(key.into(), value.into()))
+        Self::new(Op::Check(Check { key: key.into(), expected: Expected::Value(value.into()) }))
     }
 
     /// Adds `by` to the decimal integer under `key`; an absent key counts as 0. A guard: the sum fits into 64 bits, and
     /// respects [`Action::min`] and [`Action::max`]. Adds to one key run concurrently unless it is near a bound.
     pub fn add(key: impl Into<Key>, by: i64) -> Self {
-        Self::new(Kind::Add { key: key.into(), by, min: None, max: None })
+        Self::new(Op::Add(Add { key: key.into(), by, min: None, max: None, expiry: None }))
     }
 
     /// Lets `key` expire after `ttl`, if it exists.
     pub fn expire(key: impl Into<Key>, ttl: Duration) -> Self {
-        Self { expiry: Some(after(ttl)), ..Self::persist(key) }
+        Self::new(Op::SetExpiry(SetExpiry { key: key.into(), expiry: Some(after(ttl)) }))
     }
 
     /// Lets `key` expire at `at`, if it exists. A deadline in the past removes it.
     pub fn expire_at(key: impl Into<Key>, at: Timestamp) -> Self {
-        Self { expiry: Some(Expiry::At(at)), ..Self::persist(key) }
+        Self::new(Op::SetExpiry(SetExpiry { key: key.into(), expiry: Some(Expiry::At(at)) }))
     }
 
     /// Removes the deadline of `key`.
     pub fn persist(key: impl Into<Key>) -> Self {
-        Self::new(Kind::SetExpiry(key.into()))
+        Self::new(Op::SetExpiry(SetExpiry { key: key.into(), expiry: None }))
     }
 
     /// An operation of the Redis front end, and no part of the stable API. One that only reads needs a transaction.
     #[doc(hidden)]
     pub fn value_op(key: impl Into<Key>, op: ValueOp) -> Self {
-        Self::new(Kind::Value(key.into(), Box::new(op)))
+        Self::new(Op::Value(Value { key: key.into(), op: Box::new(op) }))
     }
 
     /// The smallest sum that an [`Action::add`] allows.
     pub fn min(mut self, bound: i64) -> Self {
-        match &mut self.kind {
-            Kind::Add { min, .. } => *min = Some(bound),
+        match &mut self.op {
+            Op::Add(add) => add.min = Some(bound),
             _ => self.misuse = Some("only an add can have a minimum"),
         }
         self
@@ -139,8 +123,8 @@ impl Action {
 
     /// The largest sum that an [`Action::add`] allows.
     pub fn max(mut self, bound: i64) -> Self {
-        match &mut self.kind {
-            Kind::Add { max, .. } => *max = Some(bound),
+        match &mut self.op {
+            Op::Add(add) => add.max = Some(bound),
             _ => self.misuse = Some("only an add can have a maximum"),
         }
         self
@@ -157,10 +141,12 @@ impl Action {
         self.expiring(Expiry::At(at))
     }
 
-    fn expiring(mut self, expiry: Expiry) -> Self {
-        match self.kind {
-            Kind::Write(Write::Put { .. } | Write::Cas { .. } | Write::Incr { .. })
-            | Kind::Add { .. } => self.expiry = Some(expiry),
+    fn expiring(mut self, new: Expiry) -> Self {
+        match &mut self.op {
+            Op::Put(Put { expiry, .. })
+            | Op::Cas(Cas { expiry, .. })
+            | Op::Incr(Incr { expiry, .. })
+            | Op::Add(Add { expiry, .. }) => *expiry = Some(new),
             _ => {
                 let why = "only a put, a compare-and-set, an increment or an add can have a TTL";
                 self.misuse = Some(why);
@@ -171,53 +157,38 @@ impl Action {
 
     /// The key of the action.
     pub fn key(&self) -> &Key {
-        match &self.kind {
-            Kind::Write(write) => write.key(),
-            Kind::SetExpiry(key)
-            | Kind::Get(key)
-            | Kind::CheckAbsent(key)
-            | Kind::CheckWrittenAt(key, _)
-            | Kind::CheckValue(key, _)
-            | Kind::Value(key, _)
-            | Kind::Add { key, .. } => key,
-        }
+        self.op.key()
     }
 
     /// Whether it is a get or a check.
     pub fn is_read_only(&self) -> bool {
-        match &self.kind {
-            Kind::Value(_, op) => op.is_read_only(),
-            kind => !matches!(kind, Kind::Write(_) | Kind::SetExpiry(_) | Kind::Add { .. }),
-        }
+        self.op.is_read_only()
     }
 
     /// Bytes of key and values together, by which batches and transactions are limited.
     pub fn size_bytes(&self) -> usize {
-        match &self.kind {
-            Kind::Write(write) => write.size_bytes(),
-            Kind::SetExpiry(key) | Kind::Get(key) | Kind::CheckAbsent(key) => key.len(),
-            Kind::CheckWrittenAt(key, _) | Kind::Add { key, .. } => key.len() + 8,
-            Kind::CheckValue(key, value) => key.len() + value.len(),
-            Kind::Value(key, op) => key.len() + op.argument_bytes(),
-        }
+        self.op.size_bytes()
     }
 
     /// Checks sizes, modifiers and the TTL without sending anything. Every call that sends an action does this first.
     pub fn validate(&self) -> Result<(), ClientError> {
         let invalid = |why: &str| Err(ClientError::new(ErrorKind::Invalid, why));
         check_key(self.key())?;
-        match &self.kind {
-            Kind::Write(Write::Put { value, .. } | Write::Cas { value, .. })
-            | Kind::CheckValue(_, value) => SizeLimit::ValueBytes.check(value.len())?,
-            Kind::Add { min: Some(min), max: Some(max), .. } if min > max => {
+        match &self.op {
+            Op::Put(Put { value, .. })
+            | Op::Cas(Cas { value, .. })
+            | Op::Check(Check { expected: Expected::Value(value), .. }) => {
+                SizeLimit::ValueBytes.check(value.len())?
+            }
+            Op::Add(Add { min: Some(min), max: Some(max), .. }) if min > max => {
                 return invalid(&format!("the minimum {min} is above the maximum {max}"));
             }
-            Kind::Value(_, op) => {
-                op.validate().map_err(|why| ClientError::new(ErrorKind::Invalid, why))?
+            Op::Value(value) => {
+                value.op.validate().map_err(|why| ClientError::new(ErrorKind::Invalid, why))?
             }
             _ => {}
         }
-        match self.expiry {
+        match self.op.expiry() {
             Some(Expiry::AfterMs(0)) => invalid("the TTL is 0: give at least 1 ms"),
             Some(Expiry::AfterMs(ms)) if ms > TTL_MS_MAX => {
                 invalid("the TTL is too long: the limit is 100 years")
@@ -229,31 +200,37 @@ impl Action {
     /// A write without a deadline keeps its old form, which nodes of every version accept.
     pub(super) fn wire_op(&self) -> pb::WriteOp {
         use pb::write_op::Kind as Wire;
-        let expiry = self.expiry.map(pb::Expiry::from);
-        let kind = match &self.kind {
-            Kind::Write(Write::Put { value, .. }) if expiry.is_some() => {
-                Wire::PutExpiring(pb::PutExpiring { value: value.clone(), expiry })
+        let expiry = self.op.expiry().map(pb::Expiry::from);
+        let kind = match &self.op {
+            Op::Put(Put { value, expiry: None, .. }) => Wire::Put(value.clone()),
+            Op::Put(put) => Wire::PutExpiring(pb::PutExpiring { value: put.value.clone(), expiry }),
+            Op::Delete(_) => Wire::Delete(pb::Unit {}),
+            Op::Cas(Cas { expected, value, expiry: None, .. }) => {
+                Wire::Cas(pb::Cas { expected: expected.clone(), value: value.clone() })
             }
-            Kind::Write(Write::Cas { expected, value, .. }) if expiry.is_some() => {
-                let (expected, value) = (expected.clone(), value.clone());
+            Op::Cas(cas) => {
+                let (expected, value) = (cas.expected.clone(), cas.value.clone());
                 Wire::CasExpiring(Box::new(pb::CasExpiring { expected, value, expiry }))
             }
-            Kind::Write(Write::Incr { by, .. }) if expiry.is_some() => {
-                Wire::IncrExpiring(pb::IncrExpiring { by: *by, expiry })
+            Op::Incr(Incr { by, expiry: None, .. }) => Wire::Incr(*by),
+            Op::Incr(incr) => Wire::IncrExpiring(pb::IncrExpiring { by: incr.by, expiry }),
+            Op::CasRemove(CasRemove { expected, .. }) => {
+                Wire::CasRemove(pb::CasRemove { expected: expected.clone() })
             }
-            Kind::Write(write) => return write.into(),
-            Kind::SetExpiry(_) => expiry.map_or(Wire::Persist(pb::Unit {}), Wire::Expire),
-            Kind::Get(_) => Wire::Get(pb::Unit {}),
-            Kind::CheckAbsent(_) => Wire::CheckAbsent(pb::Unit {}),
-            Kind::CheckWrittenAt(_, ts) => Wire::CheckWrittenAt(ts.get()),
-            Kind::CheckValue(_, value) => Wire::CheckValue(value.clone()),
-            Kind::Value(_, op) => {
+            Op::RemoveVersion(remove) => Wire::RemoveVersion(remove.ts.get()),
+            Op::SetExpiry(_) => expiry.map_or(Wire::Persist(pb::Unit {}), Wire::Expire),
+            Op::Get(_) => Wire::Get(pb::Unit {}),
+            Op::Check(check) => match &check.expected {
+                Expected::Absent => Wire::CheckAbsent(pb::Unit {}),
+                Expected::WrittenAt(ts) => Wire::CheckWrittenAt(ts.get()),
+                Expected::Value(value) => Wire::CheckValue(value.clone()),
+            },
+            Op::Value(Value { op, .. }) => {
                 let encoded = Bytes::from(isotherm_codec::encode(&**op));
                 if op.is_read_only() { Wire::ValueRead(encoded) } else { Wire::ValueWrite(encoded) }
             }
-            Kind::Add { by, min, max, .. } => {
-                Wire::Add(pb::Add { by: *by, min: *min, max: *max, expiry })
-            }
+            Op::Add(add) => Wire::Add(pb::Add { by: add.by, min: add.min, max: add.max, expiry }),
+            Op::Txn(_) => unreachable!("no constructor makes a step"),
         };
         pb::WriteOp { key: self.key().clone(), kind: Some(kind) }
     }

@@ -8,7 +8,6 @@ mod coordinator;
 mod expiry;
 mod identity;
 mod operation;
-mod own_writes;
 mod partials;
 mod protected_timestamp;
 mod read;

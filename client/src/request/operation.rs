@@ -1,6 +1,6 @@
 //! What sending needs to know about a [`Write`] or an [`Action`], so that both share retries and batches.
 
-use super::action::{Action, Kind};
+use super::action::Action;
 use super::read::unexpected_response;
 use super::types::{ActionResult, CasOutcome, Deleted, Incremented, WriteResult};
 use crate::limits::{check_batch, check_key};
@@ -64,7 +64,7 @@ impl Operation for Action {
     }
 
     fn check(&self) -> Result<(), ClientError> {
-        if self.is_read_only() || matches!(self.kind, Kind::Add { .. }) {
+        if self.op.needs_transaction() {
             let message = "a get, a check or an add needs a transaction: use `transact`";
             return Err(ClientError::new(ErrorKind::Invalid, message));
         }

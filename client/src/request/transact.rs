@@ -1,7 +1,7 @@
 //! Transactions in one request. It goes to the leader of the first key, which coordinates the other ranges; retries are
 //! those of a write.
 
-use super::action::{Action, Kind};
+use super::action::Action;
 use super::operation::results;
 use super::read::unexpected_response;
 use super::types::{ActionResult, RequestId};
@@ -171,12 +171,10 @@ fn check(actions: &[Action]) -> Result<(), ClientError> {
         return Err(ClientError::new(ErrorKind::Invalid, message));
     }
     actions.iter().try_for_each(Action::validate)?;
-    let overwrites =
-        |action: &Action| matches!(&action.kind, Kind::Value(_, op) if op.overwrites());
     let bytes = actions.iter().map(Action::size_bytes).sum();
     // These limits are not in `SizeLimit`, which programs may match without a wildcard arm.
     TransactionSize::new(actions.iter().map(Action::key), bytes)
-        .check(actions.iter().all(overwrites))
+        .check(actions.iter().all(|action| action.op.is_allowed_in_bulk()))
         .map_err(|why| ClientError::new(ErrorKind::TooLarge, why))
 }
 

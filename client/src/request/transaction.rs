@@ -2,15 +2,15 @@
 //! that they read. The cluster holds nothing for them before that.
 
 use super::action::Action;
-use super::own_writes;
 use super::transact::TransactOutcome;
-use super::types::ActionResult;
+use super::types::{ActionResult, Entry};
 use crate::client::Client;
 use crate::retry::{Attempts, Budget, Next};
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_types::{Key, Timestamp};
+use isotherm_values::ops::{Op, Row};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -152,12 +152,19 @@ impl Run {
         let own = self.buffer.lock().actions_on(&key);
         let at = self.timestamp().await?;
         let mut row = None;
-        if !own.iter().any(own_writes::overwrites) {
-            row = self.client.get_entry(key.clone(), Some(at)).await?;
+        // After one of these, the value does not depend on the row, so the commit need not check it.
+        if !own.iter().any(|action| matches!(action.op, Op::Put(_) | Op::Delete(_))) {
+            let entry = self.client.get_entry(key.clone(), Some(at)).await?;
+            row = entry.map(|Entry { value, kind, ts, expires_at }| Row {
+                value,
+                kind,
+                ts,
+                expires_at,
+            });
             self.buffer.lock().note_read(key, row.as_ref().map(|row| row.ts));
         }
         for action in &own {
-            row = own_writes::apply(row, action, at);
+            action.op.apply_to_copy(&mut row, at);
         }
         Ok(row.map(|row| row.value))
     }

@@ -27,12 +27,10 @@ fn damaged_message_is_refused_or_converted_to_the_same_value_again() {
             let again = internal::Descriptor::decode(&again[..]).expect("just encoded");
             assert_eq!(RangeDescriptor::try_from(again), Ok(descriptor));
         }
-        let write = internal::WriteOp::decode(input).ok().map(Write::try_from);
-        let public = v1::BatchWrite::decode(input).ok().map(Write::try_from);
-        for write in [write, public].into_iter().flatten().flatten() {
-            let again = internal::WriteOp::from(&write).encode_to_vec();
-            let again = internal::WriteOp::decode(&again[..]).expect("just encoded");
-            assert_eq!(Write::try_from(again), Ok(write));
+        if let Some(Ok(write)) = v1::BatchWrite::decode(input).ok().map(Write::try_from) {
+            let sent = internal::WriteOp::from(&write);
+            assert_eq!(sent.key, write.key());
+            assert_eq!(internal::WriteOp::decode(&sent.encode_to_vec()[..]), Ok(sent));
         }
     });
 }

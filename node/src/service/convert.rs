@@ -158,27 +158,27 @@ fn checked_write(op: pb::WriteOp) -> Result<Op, RangeError> {
     let unsupported = || invalid("this version does not support the kind of an operation");
     let check = |key, expected| Op::Check(ops::Check { key, expected });
     Ok(match kind.ok_or_else(unsupported)? {
-        Kind::Put(value) => Op::Put(ops::Put { key, value: checked_value(value)? }),
+        Kind::Put(value) => Op::Put(ops::Put { key, value: checked_value(value)?, expiry: None }),
         Kind::Delete(_) => Op::Delete(ops::Delete { key }),
         Kind::Cas(pb::Cas { expected, value }) => {
-            Op::Cas(ops::Cas { key, expected, value: checked_value(value)? })
+            Op::Cas(ops::Cas { key, expected, value: checked_value(value)?, expiry: None })
         }
-        Kind::Incr(by) => Op::Incr(ops::Incr { key, by }),
+        Kind::Incr(by) => Op::Incr(ops::Incr { key, by, expiry: None }),
         Kind::CasRemove(pb::CasRemove { expected }) => {
             Op::CasRemove(ops::CasRemove { key, expected })
         }
         Kind::RemoveVersion(ts) => Op::RemoveVersion(ops::RemoveVersion { key, ts: Timestamp(ts) }),
         Kind::PutExpiring(pb::PutExpiring { value, expiry }) => {
             let (value, expiry) = (checked_value(value)?, checked_expiry(expiry)?);
-            Op::PutExpiring(ops::PutExpiring { key, value, expiry })
+            Op::Put(ops::Put { key, value, expiry: Some(expiry) })
         }
         Kind::CasExpiring(cas) => {
             let pb::CasExpiring { expected, value, expiry } = *cas;
             let (value, expiry) = (checked_value(value)?, checked_expiry(expiry)?);
-            Op::CasExpiring(ops::CasExpiring { key, expected, value, expiry })
+            Op::Cas(ops::Cas { key, expected, value, expiry: Some(expiry) })
         }
         Kind::IncrExpiring(pb::IncrExpiring { by, expiry }) => {
-            Op::IncrExpiring(ops::IncrExpiring { key, by, expiry: checked_expiry(expiry)? })
+            Op::Incr(ops::Incr { key, by, expiry: Some(checked_expiry(expiry)?) })
         }
         Kind::Expire(expiry) => {
             Op::SetExpiry(ops::SetExpiry { key, expiry: Some(checked_expiry(Some(expiry))?) })

@@ -4,6 +4,7 @@ use super::convert::{numbered_request, page_read, point_read, transaction, write
 use isotherm_client::values::ValueOp;
 use isotherm_fuzz::fuzz;
 use isotherm_proto::internal as pb;
+use isotherm_rangestate::ops::{Cas, Incr, Put};
 use isotherm_rangestore::{Op, WriteRequest};
 use isotherm_types::request::Write;
 use isotherm_types::{KeyRange, Timestamp, limits};
@@ -41,12 +42,22 @@ fn check_request(request: &WriteRequest, batch: &pb::WriteBatch) {
     assert!((1..=limits::BATCH_OPS_MAX).contains(&request.ops.len()));
     for (op, sent) in request.ops.iter().zip(&batch.ops) {
         assert!((1..=limits::KEY_BYTES_MAX).contains(&op.write.key().len()));
-        match Write::try_from(sent.clone()) {
-            Ok(write) => assert_eq!(Op::from(write), op.write),
-            Err(_) => assert!(
-                op.write.expiry().is_some() || matches!(op.write, Op::SetExpiry(_) | Op::Value(_))
-            ),
-        }
+        assert_eq!(*op.key(), sent.key);
+        let write = match op.write.clone() {
+            Op::Put(Put { key, value, expiry: None }) => Write::Put { key, value },
+            Op::Delete(op) => Write::delete(op.key),
+            Op::Cas(Cas { key, expected, value, expiry: None }) => {
+                Write::Cas { key, expected, value }
+            }
+            Op::Incr(Incr { key, by, expiry: None }) => Write::Incr { key, by },
+            Op::CasRemove(op) => Write::CasRemove { key: op.key, expected: op.expected },
+            Op::RemoveVersion(op) => Write::RemoveVersion { key: op.key, ts: op.ts },
+            other => {
+                assert!(!other.needs_transaction(), "{other:?}");
+                continue;
+            }
+        };
+        assert_eq!(pb::WriteOp::from(&write), *sent);
     }
 }
 
@@ -102,4 +113,26 @@ fn damaged_read_is_refused_or_keeps_the_limits() {
             assert_eq!((Some(pb::KeyRange::from(&read.span)), sent.txn), (sent.span, 0));
         }
     });
+}
+
+#[test]
+fn writes_survive_the_round_trip_between_processes() {
+    let (key, ts) = (bytes::Bytes::from("k"), Timestamp(7));
+    let expected = Some(bytes::Bytes::from("old"));
+    let received = |op| {
+        let request = write_request(pb::WriteBatch { ops: vec![op], ..batch() });
+        request.ok().map(|mut request| request.ops.remove(0).write)
+    };
+    for write in [
+        Write::put("k", "v"),
+        Write::delete("k"),
+        Write::Cas { key: key.clone(), expected: None, value: "v".into() },
+        Write::incr("k", -3),
+        Write::CasRemove { key: key.clone(), expected },
+        Write::RemoveVersion { key, ts },
+    ] {
+        assert_eq!(received(pb::WriteOp::from(&write)), Some(write.into()));
+    }
+    let unknown = pb::WriteOp { key: "k".into(), kind: None };
+    assert_eq!(received(unknown), None);
 }

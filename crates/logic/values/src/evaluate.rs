@@ -96,7 +96,7 @@ fn time_to_deadline(row: Option<&Stored>, from: Timestamp) -> ValueResult {
 }
 
 fn delete(row: Option<&Stored>) -> Change {
-    if row.is_some() { Change::Delete } else { Change::None }
+    Change::delete_if(row.is_some())
 }
 
 fn replace(row: Option<&Stored>, new: Stored, now: Timestamp) -> Result<Change, ValueError> {

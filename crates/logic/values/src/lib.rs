@@ -1,12 +1,13 @@
-//! Operations on strings, counters and hashes, with the semantics of Redis 7.0.
+//! Every operation on a row: the native ones, and those with the semantics of Redis 7.0.
 //!
-//! [`ValueOp::evaluate`] takes a row, and returns its [`Change`] and a [`ValueResult`]. Replicas call it when they
-//! apply the log, so **what an operation does never changes**: other behaviour needs a new variant and a cluster
-//! version. No IO, no clock, no hardware floats.
+//! [`ops::Op::evaluate`] takes a row, and returns its [`Change`] and a result. Replicas call it when they apply the log,
+//! so **what an operation does never changes**: other behaviour needs a new variant and a cluster version. Interactive
+//! transactions and scripts run the same code to read their own writes. No IO, no clock, no hardware floats.
 //!
 //! | module | what |
 //! |---|---|
-//! | `stored`, `op`, `result` | rows, operations and their results |
+//! | [`ops`] | all operations, one file each, and their stored forms; one of them contains a [`ValueOp`] |
+//! | `stored`, `op`, `result` | rows, the operations of Redis commands, and their results |
 //! | `evaluate` | what each operation does, with `string_ops` and `hash_ops` |
 //! | [`hash`] | the encoding of hashes |
 //! | `integer`, `float` | numbers as text |
@@ -24,6 +25,7 @@ mod hash_ops;
 mod integer;
 mod limits;
 mod op;
+pub mod ops;
 mod result;
 pub mod sizes;
 mod stored;

@@ -21,10 +21,24 @@ pub struct Stored {
 pub enum Change {
     /// Nothing is written, so a `WATCH` of the row holds.
     None,
-    /// A new version is written, even if its content is the same. Its deadline has not passed.
+    /// A new version is written, even if its content is the same. If its deadline has passed, the row is deleted
+    /// instead; a [`crate::ValueOp`] never returns such a version.
     Set(Stored),
     /// The row exists, and is deleted.
     Delete,
+}
+
+impl Change {
+    /// Sets a string.
+    #[inline]
+    pub(crate) fn string(value: Bytes, expires_at: Option<Timestamp>) -> Self {
+        Self::Set(Stored { value, kind: ValueKind::String, expires_at })
+    }
+
+    /// Deletes the row if `deletes`.
+    pub(crate) fn delete_if(deletes: bool) -> Self {
+        if deletes { Self::Delete } else { Self::None }
+    }
 }
 
 /// A refused operation changes nothing.

@@ -24,35 +24,6 @@ impl From<&Write> for internal::WriteOp {
     }
 }
 
-/// Fails for a kind of write that this version does not know, or that [`Write`] cannot express.
-impl TryFrom<internal::WriteOp> for Write {
-    type Error = ConvertError;
-    fn try_from(op: internal::WriteOp) -> Result<Self, ConvertError> {
-        use internal::write_op::Kind;
-        let key = op.key;
-        Ok(match op.kind.ok_or(ConvertError::Missing("kind"))? {
-            Kind::Put(value) => Self::Put { key, value },
-            Kind::Delete(internal::Unit {}) => Self::Delete { key },
-            Kind::Cas(internal::Cas { expected, value }) => Self::Cas { key, expected, value },
-            Kind::Incr(by) => Self::Incr { key, by },
-            Kind::CasRemove(internal::CasRemove { expected }) => Self::CasRemove { key, expected },
-            Kind::RemoveVersion(ts) => Self::RemoveVersion { key, ts: Timestamp(ts) },
-            Kind::PutExpiring(_)
-            | Kind::CasExpiring(_)
-            | Kind::IncrExpiring(_)
-            | Kind::Expire(_)
-            | Kind::Persist(_)
-            | Kind::ValueWrite(_)
-            | Kind::ValueRead(_)
-            | Kind::Get(_)
-            | Kind::CheckAbsent(_)
-            | Kind::CheckWrittenAt(_)
-            | Kind::CheckValue(_)
-            | Kind::Add(_) => return Err(ConvertError::Missing("kind")),
-        })
-    }
-}
-
 impl From<Expiry> for internal::Expiry {
     fn from(expiry: Expiry) -> Self {
         use internal::expiry::Kind;
@@ -109,28 +80,5 @@ impl TryFrom<v1::BatchWrite> for Write {
                 Self::Incr { key, by: amount }
             }
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn writes_survive_the_round_trip_between_processes() {
-        let (key, ts) = (bytes::Bytes::from("k"), Timestamp(7));
-        let expected = Some(bytes::Bytes::from("old"));
-        for write in [
-            Write::put("k", "v"),
-            Write::delete("k"),
-            Write::Cas { key: key.clone(), expected: None, value: "v".into() },
-            Write::incr("k", -3),
-            Write::CasRemove { key: key.clone(), expected },
-            Write::RemoveVersion { key, ts },
-        ] {
-            assert_eq!(Write::try_from(internal::WriteOp::from(&write)), Ok(write));
-        }
-        let unknown = internal::WriteOp { key: "k".into(), kind: None };
-        assert_eq!(Write::try_from(unknown), Err(ConvertError::Missing("kind")));
     }
 }

@@ -7,7 +7,7 @@
 //! | `locks` | the intents and records of transactions, and what may join the queue of a key |
 //! | `txn` | exports the steps of transactions, which are operations |
 //! | `command` | the log entries of a range and their results |
-//! | `ops` | the operations on rows, one file each |
+//! | `ops` | exports the operations on rows from `isotherm_values` |
 //!
 //! Imports run one way, from the top of this table to the bottom.
 //!
@@ -18,9 +18,10 @@ pub mod command;
 #[cfg(test)]
 mod fuzz_tests;
 pub mod locks;
-pub mod ops;
 pub mod sizes;
 pub mod state;
 #[cfg(test)]
 mod tests;
 pub mod txn;
+
+pub use isotherm_values::ops;

@@ -5,7 +5,7 @@ use super::*;
 use crate::command::{
     Body, OpResult, Split, SplitChild, WriteEntry, WriteOp, WriteOutcome, WriteRequest,
 };
-use crate::ops::{CasExpiring, Op};
+use crate::ops::{Cas, Op};
 use isotherm_codec::{self as codec, Record};
 use isotherm_types::{
     ClusterVersion, Expiry, RangeEpoch, RangeId, ReplicaId, SessionId, Timestamp, WriteId,
@@ -57,7 +57,7 @@ fn largest_writes_and_splits_fit_into_an_entry() {
     let key = bytes::Bytes::from(vec![1; 255]);
     let expected = Some(bytes::Bytes::from(vec![2; size - 255 - 1]));
     let (value, expiry) = (bytes::Bytes::from(vec![3; 1]), Expiry::At(Timestamp(MAX)));
-    let write = Op::CasExpiring(CasExpiring { key, expected, value, expiry });
+    let write = Op::Cas(Cas { key, expected, value, expiry: Some(expiry) });
     let op = WriteOp { number: Some(u32::MAX), write };
     let many = request(vec![op; BATCH_OPS_MAX]);
     assert_eq!(many.size_bytes(), REQUEST_BYTES_MAX);

@@ -53,7 +53,7 @@ impl WriteRequest {
     #[inline]
     pub fn is_well_formed(&self) -> bool {
         let is_plain =
-            |op: &WriteOp| !op.write.is_read_only() && !matches!(op.write, Op::Add(_) | Op::Txn(_));
+            |op: &WriteOp| !op.write.needs_transaction() && !matches!(op.write, Op::Txn(_));
         let is_valid = |step: &TxnStep| step.is_within_limits() && !step.has_undecidable_guard();
         self.as_step().map_or_else(|| self.ops.iter().all(is_plain), is_valid)
     }

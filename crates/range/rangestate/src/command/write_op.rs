@@ -1,10 +1,7 @@
-//! One write of a request, and its form in the log.
+//! One write of a request.
 
-use crate::ops::step::TxnStep;
-use crate::ops::{
-    Add, Cas, CasExpiring, CasRemove, Check, Delete, Get, Incr, IncrExpiring, Op, Put, PutExpiring,
-    RemoveVersion, SetExpiry, Value,
-};
+use crate::ops::Op;
+use crate::ops::stored_form::{Decoded, Logged};
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Key};
 use serde::{Deserialize, Serialize, Serializer};
@@ -12,7 +9,7 @@ use serde::{Deserialize, Serialize, Serializer};
 /// One write of a request. Its conditions are evaluated when the entry is applied, with the same result on
 /// every replica.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(from = "StoredOp<Numbered>")]
+#[serde(from = "Decoded")]
 pub struct WriteOp {
     /// Position in the caller's batch, if the result is remembered separately from the rest of the request,
     /// because the caller gave the batch its own identity. Then all operations of the request have a number,
@@ -57,114 +54,15 @@ impl WriteOp {
     }
 }
 
-/// A [`WriteOp`] as the log stores it.
-///
-/// It is a type of its own because the log contains the numbers of the variants and the order of their
-/// fields: these never change, and new variants are added at the end. [`Op`] cannot have this form, because
-/// the log counts `Numbered` as one of the variants, and callers do not number their writes themselves.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-enum StoredOp<N> {
-    Put(Put),
-    Delete(Delete),
-    Cas(Cas),
-    Incr(Incr),
-    CasRemove(CasRemove),
-    RemoveVersion(RemoveVersion),
-    Numbered(N),
-    PutExpiring(PutExpiring),
-    CasExpiring(CasExpiring),
-    IncrExpiring(IncrExpiring),
-    SetExpiry(SetExpiry),
-    Get(Get),
-    Check(Check),
-    Add(Add),
-    Txn(Box<TxnStep>),
-    Value(Value),
-}
-
-/// The content of [`StoredOp::Numbered`]. It cannot contain another one: a damaged entry could otherwise nest
-/// them until the stack overflows.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct Numbered {
-    number: u32,
-    op: StoredOp<Never>,
-}
-
-/// Has no values.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-enum Never {}
-
-impl<N> From<Op> for StoredOp<N> {
-    fn from(write: Op) -> Self {
-        match write {
-            Op::Put(op) => Self::Put(op),
-            Op::Delete(op) => Self::Delete(op),
-            Op::Cas(op) => Self::Cas(op),
-            Op::Incr(op) => Self::Incr(op),
-            Op::CasRemove(op) => Self::CasRemove(op),
-            Op::RemoveVersion(op) => Self::RemoveVersion(op),
-            Op::PutExpiring(op) => Self::PutExpiring(op),
-            Op::CasExpiring(op) => Self::CasExpiring(op),
-            Op::IncrExpiring(op) => Self::IncrExpiring(op),
-            Op::SetExpiry(op) => Self::SetExpiry(op),
-            Op::Get(op) => Self::Get(op),
-            Op::Check(op) => Self::Check(op),
-            Op::Add(op) => Self::Add(op),
-            Op::Txn(op) => Self::Txn(op),
-            Op::Value(op) => Self::Value(op),
-        }
-    }
-}
-
-impl<N> StoredOp<N> {
-    /// The write, or the content of `Numbered`.
-    fn into_write(self) -> Result<Op, N> {
-        Ok(match self {
-            Self::Put(op) => Op::Put(op),
-            Self::Delete(op) => Op::Delete(op),
-            Self::Cas(op) => Op::Cas(op),
-            Self::Incr(op) => Op::Incr(op),
-            Self::CasRemove(op) => Op::CasRemove(op),
-            Self::RemoveVersion(op) => Op::RemoveVersion(op),
-            Self::PutExpiring(op) => Op::PutExpiring(op),
-            Self::CasExpiring(op) => Op::CasExpiring(op),
-            Self::IncrExpiring(op) => Op::IncrExpiring(op),
-            Self::SetExpiry(op) => Op::SetExpiry(op),
-            Self::Get(op) => Op::Get(op),
-            Self::Check(op) => Op::Check(op),
-            Self::Add(op) => Op::Add(op),
-            Self::Txn(op) => Op::Txn(op),
-            Self::Value(op) => Op::Value(op),
-            Self::Numbered(numbered) => return Err(numbered),
-        })
-    }
-}
-
 impl Serialize for WriteOp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // The same bytes as `StoredOp::Put`, without a clone of the most frequent operation.
-        if let Self { number: None, write: Op::Put(put) } = self {
-            return serializer.serialize_newtype_variant("StoredOp", 0, "Put", put);
-        }
-        StoredOp::<Numbered>::from(self.clone()).serialize(serializer)
+        Logged(self.number, &self.write).serialize(serializer)
     }
 }
 
-impl From<WriteOp> for StoredOp<Numbered> {
-    fn from(WriteOp { number, write }: WriteOp) -> Self {
-        match number {
-            None => write.into(),
-            Some(number) => Self::Numbered(Numbered { number, op: write.into() }),
-        }
-    }
-}
-
-impl From<StoredOp<Numbered>> for WriteOp {
-    fn from(op: StoredOp<Numbered>) -> Self {
-        op.into_write().map(Self::from).unwrap_or_else(|Numbered { number, op }| {
-            let write = op.into_write().unwrap_or_else(|never| match never {});
-            Self { number: Some(number), write }
-        })
+impl From<Decoded> for WriteOp {
+    fn from(Decoded(number, write): Decoded) -> Self {
+        Self { number, write }
     }
 }
 
@@ -173,6 +71,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::command::{Body, Envelope, WriteEntry, WriteRequest};
+    use crate::ops::Value;
     use bytes::Bytes;
     use isotherm_types::{SessionId, Timestamp, WriteId};
 
@@ -195,6 +94,17 @@ mod tests {
         // Before it are the version of the codec, five numbers, the kind of the entry, the number of requests,
         // five numbers, and the number of operations.
         bytes[14..].to_vec()
+    }
+
+    /// Otherwise a range could refuse a batch that the client has cut to the limit.
+    #[test]
+    fn clients_and_ranges_agree_on_the_size_and_version_of_each_write() {
+        for write in crate::fuzz_tests::writes() {
+            let op = Op::from(write.clone());
+            assert_eq!(op.size_bytes(), write.size_bytes(), "{op:?}");
+            assert_eq!(op.since(), write.since(), "{op:?}");
+            assert_eq!(op.may_return_value(), write.may_return_value(), "{op:?}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! What operations do to one key, as far as conflicts depend on it.
 
-use crate::ops::{Add, Incr, IncrExpiring, Op};
+use crate::ops::{ConflictClass, Op};
 
 /// Counts the operations on one key by kind. Gets do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -19,11 +19,9 @@ pub struct Access {
 
 /// What an add or an increment adds; 0 for other operations.
 pub(super) fn amount(op: &Op) -> i128 {
-    match op {
-        Op::Add(Add { by, .. })
-        | Op::Incr(Incr { by, .. })
-        | Op::IncrExpiring(IncrExpiring { by, .. }) => i128::from(*by),
-        _ => 0,
+    match op.conflict_class() {
+        ConflictClass::Add(by) | ConflictClass::Increment(by) => i128::from(by),
+        ConflictClass::Read | ConflictClass::Check | ConflictClass::Write => 0,
     }
 }
 
@@ -37,13 +35,12 @@ impl Access {
 
     /// Counts `op` this many `times` more: 1 or -1.
     pub fn count(&mut self, op: &Op, times: i32) {
-        match op {
-            Op::Get(_) => {}
-            Op::Value(_) if op.is_read_only() => {}
-            Op::Check(_) => self.checks += times,
-            Op::Add(_) => self.adds += times,
-            Op::Incr(_) | Op::IncrExpiring(_) => self.increments += times,
-            _ => self.other_writes += times,
+        match op.conflict_class() {
+            ConflictClass::Read => {}
+            ConflictClass::Check => self.checks += times,
+            ConflictClass::Add(_) => self.adds += times,
+            ConflictClass::Increment(_) => self.increments += times,
+            ConflictClass::Write => self.other_writes += times,
         }
         self.expiring += times * i32::from(op.expiry().is_some());
         self.down += amount(op).min(0) * i128::from(times);

@@ -6,9 +6,8 @@
 
 use super::access::{Access, amount};
 use super::queue::Queue;
-use crate::ops::{Op, TrialRow, counter_value};
+use crate::ops::{Op, Row, counter_value};
 use crate::txn::{GuardFailure, TxnOp};
-use isotherm_storage::{Row, StorageError};
 use isotherm_types::{Expiry, Timestamp};
 
 /// The decision about the operations of one request on one key.
@@ -27,7 +26,7 @@ pub(crate) fn admit(
     ops: &[TxnOp],
     ts: Timestamp,
     incr_ignores_bounds: bool,
-) -> Result<Verdict, StorageError> {
+) -> Verdict {
     let access = Access::of(ops.iter().map(|op| &op.op));
     let expired_at = row.as_ref().and_then(|row| row.expires_at).filter(|at| *at <= ts);
     let row = row.filter(|_| expired_at.is_none());
@@ -35,10 +34,10 @@ pub(crate) fn admit(
         return try_guards(row, ops, ts);
     };
     if !access.only_counts() || !queue.access.only_counts() {
-        return Ok(Verdict::Blocked);
+        return Verdict::Blocked;
     }
     if incr_ignores_bounds && !access.has_guards() {
-        return Ok(Verdict::Admitted(None));
+        return Verdict::Admitted(None);
     }
     // The escrow test needs one starting value for all guards. Intents below a passed deadline start from the old
     // value and later ones from 0, and a new deadline would do the same to the guards behind it. A deadline that is
@@ -46,26 +45,25 @@ pub(crate) fn admit(
     let has_deadline = row.as_ref().is_some_and(|row| row.expires_at.is_some());
     let sets_deadline = !has_deadline && access.expiring + queue.access.expiring > 0;
     if sets_deadline || expired_at.is_some_and(|at| queue.starts_before(at)) {
-        return Ok(Verdict::Blocked);
+        return Verdict::Blocked;
     }
-    Ok(escrow(queue, row.as_ref(), ops, &access))
+    escrow(queue, row.as_ref(), ops, &access)
 }
 
 /// Tests the guards among `ops` against a row that no other request changes before them.
-fn try_guards(row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Result<Verdict, StorageError> {
+fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
     let Some(last) = ops.iter().rposition(|op| op.op.is_guard()) else {
-        return Ok(Verdict::Admitted(None));
+        return Verdict::Admitted(None);
     };
     let mut before = row.as_ref().and_then(|row| row.expires_at);
-    let mut trial = TrialRow(row);
     for (at, TxnOp { number, op }) in ops.iter().enumerate() {
         let failure = match op {
-            Op::Check(check) => check.failure(trial.0.as_ref()),
-            Op::Add(add) => add.failure(trial.0.as_ref()),
+            Op::Check(check) => check.failure(row.as_ref()),
+            Op::Add(add) => add.failure(row.as_ref()),
             _ => None,
         };
         if let Some(reason) = failure {
-            return Ok(Verdict::Failed(GuardFailure { number: *number, reason }));
+            return Verdict::Failed(GuardFailure { number: *number, reason });
         }
         if at == last {
             break;
@@ -76,9 +74,9 @@ fn try_guards(row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Result<Verdict,
         {
             before = before.into_iter().chain([expiry.deadline(ts)]).min();
         }
-        op.clone().evaluate(&mut trial, ts, 0)?;
+        op.apply_to_copy(&mut row, ts);
     }
-    Ok(Verdict::Admitted(before))
+    Verdict::Admitted(before)
 }
 
 /// Admits `ops` if the lowest and the highest value that the counter can reach respect the bounds of every add.

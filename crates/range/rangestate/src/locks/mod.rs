@@ -27,7 +27,7 @@ pub use access::Access;
 pub(crate) use admission::{Verdict, admit};
 pub use awaited::{Collected, Ticket};
 pub(crate) use awaited::{RESPONSE_BYTES_MAX, ResultId};
-pub use shared::{ChangedKeys, LockSummary, Locks, Undecided};
+pub use shared::{LockSummary, Locks, Undecided};
 pub use stored::{Intent, LockEntry, TxnRecord};
 pub use table::LockMemory;
 pub(crate) use table::Table;

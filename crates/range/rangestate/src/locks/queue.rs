@@ -22,8 +22,6 @@ pub(crate) struct Queue {
     /// How many adds have each bound.
     minimums: BTreeMap<i64, i32>,
     maximums: BTreeMap<i64, i32>,
-    /// No intent was admitted later.
-    pub(super) newest: Timestamp,
 }
 
 impl Queue {
@@ -75,7 +73,6 @@ impl Queue {
         if intent.attempt.is_some() {
             self.places.insert(intent.owner, place);
         }
-        self.newest = self.newest.max(intent.admitted.ts);
         self.add_to_totals(&intent, 1);
         self.worst_case += intent.worst_case();
         self.intents.insert(place, intent);

@@ -9,7 +9,7 @@ use crate::txn::{Attempt, Conflict};
 use isotherm_storage::{DataSnapshot, StorageError};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -27,15 +27,6 @@ pub struct Locks {
     has_awaited: AtomicBool,
     progress: AtomicU64,
     memory: Mutex<LockMemory>,
-}
-
-/// The keys where an intent was decided or has left its queue.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ChangedKeys {
-    /// Only these.
-    These(BTreeSet<Key>),
-    /// Too many to list, or the table was replaced.
-    All,
 }
 
 /// An attempt with undecided intents in a range.
@@ -111,16 +102,10 @@ impl Locks {
         *self.memory.lock()
     }
 
-    /// A number that rises whenever [`Self::take_changed`] has something new. It takes no lock.
+    /// A number that rises whenever an intent is decided or leaves its queue. It takes no lock.
     #[inline]
     pub fn progress(&self) -> u64 {
         self.progress.load(SeqCst)
-    }
-
-    /// Where waiting requests may be able to continue, since the last call.
-    pub fn take_changed(&self) -> ChangedKeys {
-        let changed = self.table.lock().changed.replace(BTreeSet::new());
-        changed.map_or(ChangedKeys::All, ChangedKeys::These)
     }
 
     /// Whether a read of `key` at `at` must wait: a writing intent is positioned at or below it.
@@ -136,22 +121,6 @@ impl Locks {
         }
         let table = self.table.lock();
         table.queues_in(span).find(|(_, queue)| queue.writes_until(at)).map(|(key, _)| key.clone())
-    }
-
-    /// The first look of a read of the newest value: if `key` has writing intents, a timestamp by which all of them
-    /// were admitted. The read waits while [`Self::has_writer_admitted_by`] holds for it.
-    pub fn writers_admitted_by(&self, key: &[u8]) -> Option<Timestamp> {
-        if !self.has_intents() {
-            return None;
-        }
-        self.table.lock().queue(key).filter(|queue| queue.access.writes()).map(|queue| queue.newest)
-    }
-
-    /// Whether `key` has a writing intent that was admitted at or below `ts`.
-    pub fn has_writer_admitted_by(&self, key: &[u8], ts: Timestamp) -> bool {
-        self.table.lock().queue(key).is_some_and(|queue| {
-            queue.intents().any(|intent| intent.admitted.ts <= ts && intent.writes())
-        })
     }
 
     /// Whether `key` has any intent positioned below `ts`. Sweep skips a key if that holds for its deadline.

@@ -6,16 +6,13 @@ use super::room::Room;
 use super::stored::{Intent, TxnRecord};
 use crate::txn::{AttemptId, Conflict};
 use isotherm_types::{Key, KeyRange, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A record is admitted while the range is below this, so that no valid one is too large for ever.
 const RECORD_BYTES_MAX: u64 = 32 << 20;
 
 /// Intents of this size can rewrite 8 MiB of rows. It only decides where apply runs.
 const LARGE_INTENT_BYTES: u64 = 1 << 20;
-
-/// Most changed keys that are listed.
-const CHANGED_MAX: usize = 256;
 
 /// Approximate memory of a table. A node limits the parts separately, because blocked keys can fill the second one.
 #[derive(Debug, Clone, Copy, Default)]
@@ -42,9 +39,7 @@ pub(crate) struct Table {
     memory: LockMemory,
     record_bytes: u64,
     pub awaited: Awaited,
-    /// Keys where an intent was decided or removed; `None`: any key.
-    pub(super) changed: Option<BTreeSet<Key>>,
-    /// Whether there was such a change since the table was locked.
+    /// Whether an intent was decided or removed since the table was locked.
     pub(super) has_progressed: bool,
 }
 
@@ -127,12 +122,6 @@ impl Table {
         }
         *self.memory.part_of(&intent) -= intent.memory_bytes();
         self.has_progressed = true;
-        match &mut self.changed {
-            Some(keys) if keys.len() < CHANGED_MAX => {
-                keys.insert(key.clone());
-            }
-            _ => self.changed = None,
-        }
         Some(intent)
     }
 
@@ -164,8 +153,8 @@ impl Table {
             .take_while(move |(key, _)| span.is_before_end(key))
     }
 
-    /// Becomes `other`, and returns what it was. Awaited results are lost, and every key counts as changed.
+    /// Becomes `other`, and returns what it was. Awaited results are lost, and waiting requests look again.
     pub fn replace(&mut self, other: Self) -> Self {
-        std::mem::replace(self, Self { changed: None, has_progressed: true, ..other })
+        std::mem::replace(self, Self { has_progressed: true, ..other })
     }
 }

@@ -6,10 +6,11 @@
 //! request touches. The outcome depends only on the state of the range and on the request, so every replica
 //! refuses the same requests. In force since [`ClusterVersion::BOUNDED_WRITES`].
 
+use super::evaluate::met;
 use crate::command::{OpResult, TooLarge, WriteOutcome};
-use crate::ops::{Op, TrialRow};
+use crate::ops::{Op, Row};
 use bytes::Bytes;
-use isotherm_storage::{Overlay, Row, StorageError};
+use isotherm_storage::{Overlay, StorageError};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use isotherm_types::{ClusterVersion, Timestamp};
 use isotherm_values::{Stored, ValueResult, scan_work};
@@ -89,23 +90,14 @@ pub fn check(
     Ok(if work > work_max { Err(TooLarge::Work) } else { Ok(()) })
 }
 
-/// The work of an operation other than [`Op::Value`] on a value of so many `bytes`. An increment scans it to find that it
-/// is no number, and an index parses it again after each change of its deadline.
+/// The work of an operation other than [`Op::Value`] on a value of so many `bytes`.
 fn plain_work(op: &Op, bytes: usize) -> usize {
-    match op {
-        Op::Incr(_) | Op::IncrExpiring(_) | Op::Add(_) | Op::SetExpiry(_) => scan_work(bytes),
-        _ => 0,
-    }
+    if op.bounds().scans_value { scan_work(bytes) } else { 0 }
 }
 
 fn work_on(op: &Op, row: Option<&Row>) -> usize {
     let Op::Value(value) = op else { return plain_work(op, row.map_or(0, |row| row.value.len())) };
-    let row = row.map(|row| Stored {
-        value: row.value.clone(),
-        kind: row.kind,
-        expires_at: row.expires_at,
-    });
-    value.op.work(row.as_ref())
+    value.op.work(row.cloned().map(Stored::from).as_ref())
 }
 
 /// Checks what a request with an [`Op::Value`] returns, rewrites and computes. Estimates would refuse long pipelines on
@@ -133,22 +125,22 @@ fn check_value_ops(
         return Ok(Ok(()));
     }
     (returned, rewritten, work) = (0, 0, 0);
-    let mut copies: HashMap<&[u8], TrialRow> = HashMap::new();
+    let mut copies: HashMap<&[u8], Option<Row>> = HashMap::new();
     for op in request {
         let op: &Op = op.as_ref();
         let key = &op.key()[..];
         let mut copy = match copies.remove(key) {
             Some(copy) => copy,
             None => {
-                TrialRow(overlay.get(key)?.filter(|row| row.expires_at.is_none_or(|at| ts < at)))
+                overlay.get(key)?.map(met).filter(|row| row.expires_at.is_none_or(|at| ts < at))
             }
         };
-        work += work_on(op, copy.0.as_ref());
+        work += work_on(op, copy.as_ref());
         if work > work_max {
             return Ok(Err(TooLarge::Work));
         }
-        returned += op.clone().evaluate(&mut copy, ts, 0)?.value_bytes() as u64;
-        if let Some(row) = &mut copy.0 {
+        returned += op.apply_to_copy(&mut copy, ts).value_bytes() as u64;
+        if let Some(row) = &mut copy {
             // The removal of a version must see the real timestamp.
             row.ts = row.ts.min(ts);
             rewritten += row.value.len().min(op.rewritten_bytes_max()) as u64;

@@ -2,6 +2,7 @@
 
 use super::bounds;
 use super::entry::Entry;
+use super::evaluate::{evaluate, met};
 use crate::command::{OpResult, WriteReply};
 use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Verdict, admit};
 use crate::txn::{Attempt, AttemptId, GuardFailure, Position, TxnOp};
@@ -57,7 +58,7 @@ impl Entry<'_> {
             }
             let row = self.overlay.get(key)?;
             let met_bytes = row.as_ref().map_or(0, |row| row.value.len() as u64);
-            match admit(queue, row, ops, at.ts, ignores_bounds)? {
+            match admit(queue, row.map(met), ops, at.ts, ignores_bounds) {
                 Verdict::Admitted(before) => {
                     all.before = all.before.into_iter().chain(before).min();
                     let intent = Intent {
@@ -156,7 +157,7 @@ impl Entry<'_> {
     ) -> Result<(), StorageError> {
         let Position { ts, index } = intent.position();
         for TxnOp { number, op } in intent.ops {
-            let result = op.evaluate(&mut *self.overlay, ts, index)?;
+            let result = evaluate(op, self.overlay, ts, index)?;
             if intent.keeps_results {
                 self.keep_result(ResultId { owner: intent.owner, number }, key, &result);
             }

@@ -147,10 +147,10 @@ impl<'d> Model<'d> {
             false => u.arbitrary::<Option<u8>>()?.map(Self::value),
         };
         Ok(match kind {
-            0 => Op::Put(Put { key, value: Self::value(value) }),
+            0 => Op::Put(Put { key, value: Self::value(value), expiry: None }),
             1 => Op::Delete(Delete { key }),
-            2 => Op::Incr(Incr { key, by: u.arbitrary()? }),
-            3 => Op::Cas(Cas { key, expected, value: Self::value(value) }),
+            2 => Op::Incr(Incr { key, by: u.arbitrary()?, expiry: None }),
+            3 => Op::Cas(Cas { key, expected, value: Self::value(value), expiry: None }),
             4 => Op::CasRemove(CasRemove { key, expected }),
             _ => {
                 let ts = current.map_or(Timestamp(u64::from(value)), |(_, ts)| *ts);

@@ -1,7 +1,7 @@
 //! Ordinary writes that meet the queue of a key. They join it as decided, one intent per operation.
 
 use super::entry::Entry;
-use super::evaluate::evaluate_all;
+use super::evaluate::{evaluate, evaluate_all, met};
 use crate::command::{OpResult, WriteOp, WriteReply};
 use crate::locks::{Intent, ResultId, Usage, Verdict, admit};
 use crate::ops::Op;
@@ -58,7 +58,7 @@ impl Entry<'_> {
             let met_bytes = row.as_ref().map_or(0, |row| (row.value.len() * ops.len()) as u64);
             let worst_case = Usage::worst_case(&ops, met_bytes, &[]);
             let fits = queue.is_none_or(|queue| claim.join(queue, worst_case));
-            let verdict = admit(queue, row, &ops, self.ts, ignores_bounds)?;
+            let verdict = admit(queue, row.map(met), &ops, self.ts, ignores_bounds);
             if !fits || !matches!(verdict, Verdict::Admitted(_)) {
                 blocked.push(key);
             }
@@ -76,7 +76,7 @@ impl Entry<'_> {
         let mut results = Vec::with_capacity(ops.len());
         for (index, WriteOp { number, write: op }) in (first..).zip(ops) {
             if !self.table.has_intent_before(op.key(), self.ts) {
-                results.push(op.evaluate(&mut *self.overlay, self.ts, index)?);
+                results.push(evaluate(op, self.overlay, self.ts, index)?);
                 continue;
             }
             let at = Position { ts: self.ts, index };

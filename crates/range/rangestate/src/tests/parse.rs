@@ -2,8 +2,8 @@
 
 use crate::command::{WriteOp, WriteRequest};
 use crate::ops::{
-    Add, Cas, CasExpiring, CasRemove, Check, Delete, Expected, Get, Incr, IncrExpiring, Op, Put,
-    PutExpiring, RemoveVersion, SetExpiry, Value,
+    Add, Cas, CasRemove, Check, Delete, Expected, Get, Incr, Op, Put, RemoveVersion, SetExpiry,
+    Value,
 };
 use crate::txn::{Age, Attempt, AttemptId, GuardFailure, GuardReason, Position, TxnOp, TxnStep};
 use bytes::Bytes;
@@ -61,15 +61,9 @@ pub fn op(words: &[&str]) -> Op {
         }
         _ => match (plain_op(&words), expiry) {
             (op, None) => op,
-            (Op::Put(Put { value, .. }), Some(expiry)) => {
-                Op::PutExpiring(PutExpiring { key, value, expiry })
-            }
-            (Op::Cas(Cas { expected, value, .. }), Some(expiry)) => {
-                Op::CasExpiring(CasExpiring { key, expected, value, expiry })
-            }
-            (Op::Incr(Incr { by, .. }), Some(expiry)) => {
-                Op::IncrExpiring(IncrExpiring { key, by, expiry })
-            }
+            (Op::Put(op), _) => Op::Put(Put { expiry, ..op }),
+            (Op::Cas(op), _) => Op::Cas(Cas { expiry, ..op }),
+            (Op::Incr(op), _) => Op::Incr(Incr { expiry, ..op }),
             (op, Some(_)) => panic!("{op:?} takes no deadline"),
         },
     }
@@ -103,10 +97,12 @@ fn value_op(words: &[&str], expiry: Option<Expiry>) -> ValueOp {
 fn plain_op(words: &[&str]) -> Op {
     let key = bytes(words[1]);
     match *words {
-        ["put", _, value] => Op::Put(Put { key, value: bytes(value) }),
+        ["put", _, value] => Op::Put(Put { key, value: bytes(value), expiry: None }),
         ["delete", _] => Op::Delete(Delete { key }),
-        ["cas", _, old, new] => Op::Cas(Cas { key, expected: optional(old), value: bytes(new) }),
-        ["incr", _, by] => Op::Incr(Incr { key, by: number(by) }),
+        ["cas", _, old, new] => {
+            Op::Cas(Cas { key, expected: optional(old), value: bytes(new), expiry: None })
+        }
+        ["incr", _, by] => Op::Incr(Incr { key, by: number(by), expiry: None }),
         ["cas_remove", _, old] => Op::CasRemove(CasRemove { key, expected: optional(old) }),
         ["remove_version", _, ms] => {
             Op::RemoveVersion(RemoveVersion { key, ts: Timestamp::from_physical_ms(number(ms)) })

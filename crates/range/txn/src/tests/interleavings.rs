@@ -4,7 +4,7 @@
 use super::cluster::{Cluster, RETENTION_MS};
 use super::node::{Node, Response, clean_up, recover};
 use crate::Finished;
-use isotherm_rangestate::ops::{Add, Check, Expected, Op, OpResult, PutExpiring, SetExpiry};
+use isotherm_rangestate::ops::{Add, Check, Expected, Op, OpResult, Put, SetExpiry};
 use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::request::Write;
 use isotherm_types::{Expiry, Fault};
@@ -19,11 +19,7 @@ fn put(key: &'static str, value: &'static str) -> Op {
 }
 
 fn put_for_5_ms(key: &'static str, value: &'static str) -> Op {
-    Op::PutExpiring(PutExpiring {
-        key: key.into(),
-        value: value.into(),
-        expiry: Expiry::AfterMs(5),
-    })
+    Op::Put(Put { key: key.into(), value: value.into(), expiry: Some(Expiry::AfterMs(5)) })
 }
 
 fn incr(key: &'static str, by: i64) -> Op {

@@ -1,9 +1,6 @@
 //! What operations do to a simple map, one at a time. It uses no code of apply.
 
-use isotherm_rangestate::ops::{
-    Add, Cas, CasExpiring, CasRemove, Expected, Incr, IncrExpiring, Op, OpResult, Put, PutExpiring,
-    Refusal,
-};
+use isotherm_rangestate::ops::{Add, Cas, CasRemove, Expected, Incr, Op, OpResult, Put, Refusal};
 use isotherm_rangestate::txn::{GuardReason, Position};
 use isotherm_storage::Row;
 use isotherm_types::{Expiry, Key, Timestamp, ValueKind};
@@ -61,7 +58,7 @@ impl Model {
         let version =
             |value, expires_at| Row { value, kind: ValueKind::String, ts, index, expires_at };
         let result = match op {
-            Op::Put(Put { value, .. }) | Op::PutExpiring(PutExpiring { value, .. }) => {
+            Op::Put(Put { value, .. }) => {
                 row = Some(version(value.clone(), deadline));
                 OpResult::Put
             }
@@ -69,14 +66,12 @@ impl Model {
             Op::RemoveVersion(remove) => {
                 OpResult::Deleted { existed: row.take_if(|row| row.ts == remove.ts).is_some() }
             }
-            Op::Cas(Cas { expected, .. })
-            | Op::CasExpiring(CasExpiring { expected, .. })
-            | Op::CasRemove(CasRemove { expected, .. })
+            Op::Cas(Cas { expected, .. }) | Op::CasRemove(CasRemove { expected, .. })
                 if *expected != current =>
             {
                 OpResult::Cas { applied: false, current }
             }
-            Op::Cas(Cas { value, .. }) | Op::CasExpiring(CasExpiring { value, .. }) => {
+            Op::Cas(Cas { value, .. }) => {
                 row = Some(version(value.clone(), deadline));
                 OpResult::Cas { applied: true, current: None }
             }
@@ -84,9 +79,7 @@ impl Model {
                 row = None;
                 OpResult::Cas { applied: true, current: None }
             }
-            Op::Incr(Incr { by, .. })
-            | Op::IncrExpiring(IncrExpiring { by, .. })
-            | Op::Add(Add { by, .. }) => match sum(row.as_ref(), *by) {
+            Op::Incr(Incr { by, .. }) | Op::Add(Add { by, .. }) => match sum(row.as_ref(), *by) {
                 Ok(value) => {
                     row = Some(version(value.to_string().into(), old_deadline.or(deadline)));
                     OpResult::Incr { value }

@@ -10,8 +10,7 @@ use crate::{StepError, Transaction};
 use fastrand::Rng;
 use isotherm_rangestate::command::{WriteOp, WriteRequest};
 use isotherm_rangestate::ops::{
-    Add, Cas, CasExpiring, CasRemove, Check, Delete, Expected, Get, Incr, IncrExpiring, Op, Put,
-    PutExpiring, RemoveVersion, SetExpiry,
+    Add, Cas, CasRemove, Check, Delete, Expected, Get, Incr, Op, Put, RemoveVersion, SetExpiry,
 };
 use isotherm_rangestate::txn::TxnStep;
 use isotherm_storage::Row;
@@ -85,12 +84,12 @@ impl RandomRun {
             (false, false) => self.rng.u32(..15),
         };
         match kind {
-            0 => Op::Incr(Incr { key, by }),
-            1 => Op::IncrExpiring(IncrExpiring { key, by, expiry }),
-            2 => Op::Put(Put { key, value }),
-            3 => Op::PutExpiring(PutExpiring { key, value, expiry }),
-            4 => Op::Cas(Cas { key, expected, value }),
-            5 => Op::CasExpiring(CasExpiring { key, expected, value, expiry }),
+            0 => Op::Incr(Incr { key, by, expiry: None }),
+            1 => Op::Incr(Incr { key, by, expiry: Some(expiry) }),
+            2 => Op::Put(Put { key, value, expiry: None }),
+            3 => Op::Put(Put { key, value, expiry: Some(expiry) }),
+            4 => Op::Cas(Cas { key, expected, value, expiry: None }),
+            5 => Op::Cas(Cas { key, expected, value, expiry: Some(expiry) }),
             6 => Op::CasRemove(CasRemove { key, expected }),
             7 => Op::Delete(Delete { key }),
             8 => Op::RemoveVersion(RemoveVersion { key, ts }),

@@ -114,13 +114,10 @@ struct Slot {
 impl Slot {
     fn evaluate(&mut self, op: &Op) -> anyhow::Result<OpResult> {
         Ok(match op {
-            Op::Put(put) => self.put(put.value.clone(), None),
-            Op::PutExpiring(put) => self.put(put.value.clone(), Some(put.expiry)),
+            Op::Put(put) => self.put(put.value.clone(), put.expiry),
             Op::Delete(_) => OpResult::Deleted { existed: self.row.take().is_some() },
-            Op::Cas(cas) => self.cas(cas.expected.as_ref(), &cas.value, None),
-            Op::CasExpiring(cas) => self.cas(cas.expected.as_ref(), &cas.value, Some(cas.expiry)),
-            Op::Incr(incr) => self.increment(incr.by, None),
-            Op::IncrExpiring(incr) => self.increment(incr.by, Some(incr.expiry)),
+            Op::Cas(cas) => self.cas(cas.expected.as_ref(), &cas.value, cas.expiry),
+            Op::Incr(incr) => self.increment(incr.by, incr.expiry),
             Op::SetExpiry(set) => self.set_expiry(set.expiry),
             Op::Get(_) => OpResult::Got { value: self.value(), expires_at: self.deadline() },
             Op::Value(value) => OpResult::Value(Box::new(self.value_op(&value.op)?)),

@@ -1,10 +1,7 @@
 //! The steps of a transaction. The log stores the numbers of the variants, so new ones are added at the end.
 
 use super::attempt::{Attempt, AttemptId, GuardFailure, Position};
-use super::{
-    Add, Bounds, Cas, CasExpiring, CasRemove, Check, Delete, Dump, Get, Incr, IncrExpiring, Op,
-    Put, PutExpiring, RemoveVersion, SetExpiry, Value,
-};
+use super::{Bounds, Dump, Op};
 use isotherm_types::limits::{
     BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX,
     TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
@@ -18,11 +15,11 @@ pub const STEP_KEYS_MAX: usize = TRANSACTION_KEYS_MAX;
 
 /// One operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "(u32, InnerOp)", into = "(u32, InnerOp)")]
 pub struct TxnOp {
     /// Its position in the transaction.
     pub number: u32,
     /// The operation, which must not be a step.
+    #[serde(with = "super::stored_form::in_step")]
     pub op: Op,
 }
 
@@ -31,49 +28,6 @@ impl AsRef<Op> for TxnOp {
         &self.op
     }
 }
-
-macro_rules! inner_operations {
-    ($($name:ident),*) => {
-        /// An operation as a step stores it. It cannot be a step: a damaged entry could otherwise nest them until
-        /// the stack overflows.
-        #[derive(Serialize, Deserialize)]
-        enum InnerOp {
-            $($name($name),)*
-        }
-
-        impl From<TxnOp> for (u32, InnerOp) {
-            fn from(TxnOp { number, op }: TxnOp) -> Self {
-                match op {
-                    $(Op::$name(op) => (number, InnerOp::$name(op)),)*
-                    Op::Txn(_) => unreachable!("a step contains no step"),
-                }
-            }
-        }
-
-        impl From<(u32, InnerOp)> for TxnOp {
-            fn from((number, op): (u32, InnerOp)) -> Self {
-                match op { $(InnerOp::$name(op) => Self { number, op: Op::$name(op) },)* }
-            }
-        }
-    };
-}
-
-inner_operations!(
-    Put,
-    Delete,
-    Cas,
-    Incr,
-    CasRemove,
-    RemoveVersion,
-    PutExpiring,
-    CasExpiring,
-    IncrExpiring,
-    SetExpiry,
-    Get,
-    Check,
-    Add,
-    Value
-);
 
 /// What nodes ask of one range for transactions and expiry. Every step may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -234,7 +188,7 @@ impl TxnStep {
     }
 
     /// Whether the outcome of a guard could depend on the commit timestamp, which is unknown when it is tested.
-    pub(crate) fn has_undecidable_guard(&self) -> bool {
+    pub fn has_undecidable_guard(&self) -> bool {
         let mut uncertain = BTreeSet::<&Key>::new();
         for TxnOp { op, .. } in self.ops() {
             if matches!(op, Op::Value(value) if value.compares_deadlines()) {
@@ -254,12 +208,16 @@ impl TxnStep {
             written_bytes: 0,
             may_return_value: wanted > 0,
             frees_disk_space: true,
+            copies_value: false,
+            scans_value: false,
         };
         for TxnOp { op, .. } in self.ops() {
             let bounds = op.bounds();
             all.argument_bytes += bounds.argument_bytes;
             all.written_bytes = all.written_bytes.max(bounds.written_bytes);
             all.may_return_value |= bounds.may_return_value;
+            all.copies_value |= bounds.copies_value;
+            all.scans_value |= bounds.scans_value;
             all.frees_disk_space &= bounds.frees_disk_space;
         }
         all

@@ -1,14 +1,14 @@
 //! A guard that writes nothing.
 
 use super::attempt::GuardReason;
-use super::{Bounds, Dump, OpResult, Operation, Rows};
+use super::{Bounds, ConflictClass, Dump, OpResult, Operation, Row, Weight};
+use crate::Change;
 use bytes::Bytes;
-use isotherm_storage::{Row, StorageError};
-use isotherm_types::{ClusterVersion, Key, Timestamp};
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Cancels its transaction unless a key is as expected.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
     /// Key to check.
     pub key: Key,
@@ -29,7 +29,7 @@ pub enum Expected {
 
 impl Check {
     /// Why it fails on `row`, if it does.
-    pub(crate) fn failure(&self, row: Option<&Row>) -> Option<GuardReason> {
+    pub fn failure(&self, row: Option<&Row>) -> Option<GuardReason> {
         match (&self.expected, row) {
             (Expected::Absent, row) => row.map(|_| GuardReason::Exists),
             (_, None) => Some(GuardReason::Absent),
@@ -42,7 +42,23 @@ impl Check {
 }
 
 impl Operation for Check {
-    const SINCE: ClusterVersion = ClusterVersion::TRANSACTIONS;
+    const READS_ROW: bool = false;
+
+    fn since(&self) -> ClusterVersion {
+        ClusterVersion::TRANSACTIONS
+    }
+
+    fn conflict_class(&self) -> ConflictClass {
+        ConflictClass::Check
+    }
+
+    fn weight(&self) -> Weight {
+        Weight::Light
+    }
+
+    fn expiry(&self) -> Option<Expiry> {
+        None
+    }
 
     fn bounds(&self) -> Bounds {
         Bounds {
@@ -54,12 +70,14 @@ impl Operation for Check {
             written_bytes: 0,
             may_return_value: false,
             frees_disk_space: false,
+            copies_value: false,
+            scans_value: false,
         }
     }
 
-    fn evaluate(self, _: &mut impl Rows, _: Timestamp, _: u32) -> Result<OpResult, StorageError> {
+    fn evaluate(self, _: Option<Row>, _: Timestamp) -> (Change, OpResult) {
         // Admission has tested it, and has blocked all writers since.
-        Ok(OpResult::Checked)
+        (Change::None, OpResult::Checked)
     }
 
     fn dump(&self) -> Dump {

@@ -2,9 +2,9 @@
 //! `Earlier` and `Txn` stay behind them all: serde counts a skipped variant when it encodes, but not when it decodes.
 
 use super::attempt::{Conflict, GuardFailure, Outcome, Settlement};
+use crate::ValueResult;
 use bytes::Bytes;
 use isotherm_types::Timestamp;
-use isotherm_values::ValueResult;
 use serde::{Deserialize, Serialize};
 
 /// Result of one operation.
@@ -87,7 +87,7 @@ impl OpResult {
     }
 
     /// Subtracts the size of its value from `room`, or drops the value if it does not fit.
-    pub(crate) fn within(self, room: &mut usize) -> Self {
+    pub fn within(self, room: &mut usize) -> Self {
         match room.checked_sub(self.value_bytes()) {
             Some(left) => {
                 *room = left;

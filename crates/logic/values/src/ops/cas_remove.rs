@@ -1,14 +1,13 @@
 //! A removal that depends on the current value.
 
-use super::{Bounds, Dump, OpResult, Operation, Rows};
+use super::{Bounds, ConflictClass, Dump, OpResult, Operation, Row, Weight};
+use crate::Change;
 use bytes::Bytes;
-use isotherm_storage::StorageError;
 use isotherm_types::limits::KEY_BYTES_MAX;
-use isotherm_types::{ClusterVersion, Key, Timestamp};
-use serde::{Deserialize, Serialize};
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 
 /// Removes a key if its current value is `expected`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CasRemove {
     /// Key to remove.
     pub key: Key,
@@ -17,7 +16,23 @@ pub struct CasRemove {
 }
 
 impl Operation for CasRemove {
-    const SINCE: ClusterVersion = ClusterVersion::CONDITIONAL_REMOVALS;
+    const READS_ROW: bool = true;
+
+    fn since(&self) -> ClusterVersion {
+        ClusterVersion::CONDITIONAL_REMOVALS
+    }
+
+    fn conflict_class(&self) -> ConflictClass {
+        ConflictClass::Write
+    }
+
+    fn weight(&self) -> Weight {
+        Weight::Heavy
+    }
+
+    fn expiry(&self) -> Option<Expiry> {
+        None
+    }
 
     #[inline]
     fn bounds(&self) -> Bounds {
@@ -28,23 +43,17 @@ impl Operation for CasRemove {
             may_return_value: true,
             // The expected value takes space in the log, and the operation may remove nothing.
             frees_disk_space: expected_bytes <= KEY_BYTES_MAX,
+            copies_value: false,
+            scans_value: false,
         }
     }
 
-    fn evaluate(
-        self,
-        overlay: &mut impl Rows,
-        ts: Timestamp,
-        index: u32,
-    ) -> Result<OpResult, StorageError> {
-        let current = overlay.get(&self.key, ts)?.map(|row| row.value);
+    fn evaluate(self, row: Option<Row>, _: Timestamp) -> (Change, OpResult) {
+        let current = row.map(|row| row.value);
         if current != self.expected {
-            return Ok(OpResult::Cas { applied: false, current });
+            return (Change::None, OpResult::Cas { applied: false, current });
         }
-        if current.is_some() {
-            overlay.set(&self.key, None, ts, index)?;
-        }
-        Ok(OpResult::Cas { applied: true, current: None })
+        (Change::delete_if(current.is_some()), OpResult::Cas { applied: true, current: None })
     }
 
     fn dump(&self) -> Dump {

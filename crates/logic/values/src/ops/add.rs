@@ -1,14 +1,13 @@
 //! An increment that is a guard.
 
 use super::attempt::GuardReason;
-use super::incr::{counter_value, increment};
-use super::{Bounds, Dump, OpResult, Operation, Rows};
-use isotherm_storage::{Row, StorageError};
+use super::incr::{Incr, counter_value};
+use super::{Bounds, ConflictClass, Dump, OpResult, Operation, Row, Weight};
+use crate::Change;
 use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
-use serde::{Deserialize, Serialize};
 
 /// Adds to a decimal 64-bit integer, or cancels its transaction if there is no sum within the bounds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Add {
     /// Key to write.
     pub key: Key,
@@ -23,15 +22,19 @@ pub struct Add {
 }
 
 impl Add {
+    fn unguarded(&self) -> Incr {
+        Incr { key: Key::new(), by: self.by, expiry: self.expiry }
+    }
+
     /// Why it fails on `row`, if it does.
-    pub(crate) fn failure(&self, row: Option<&Row>) -> Option<GuardReason> {
+    pub fn failure(&self, row: Option<&Row>) -> Option<GuardReason> {
         let Some(current) = counter_value(row) else { return Some(GuardReason::NotANumber) };
         let Some(sum) = current.checked_add(self.by) else { return Some(GuardReason::Overflow) };
         self.broken_bound(sum.into(), sum.into())
     }
 
     /// The bound that every sum from `low` to `high` breaks, if there is one.
-    pub(crate) fn broken_bound(&self, low: i128, high: i128) -> Option<GuardReason> {
+    pub fn broken_bound(&self, low: i128, high: i128) -> Option<GuardReason> {
         if self.min.is_some_and(|min| high < i128::from(min)) {
             return Some(GuardReason::BelowMin);
         }
@@ -40,25 +43,31 @@ impl Add {
 }
 
 impl Operation for Add {
-    const SINCE: ClusterVersion = ClusterVersion::TRANSACTIONS;
+    const READS_ROW: bool = true;
 
-    fn bounds(&self) -> Bounds {
-        Bounds {
-            argument_bytes: 8,
-            written_bytes: 20,
-            may_return_value: false,
-            frees_disk_space: false,
-        }
+    fn since(&self) -> ClusterVersion {
+        ClusterVersion::TRANSACTIONS
     }
 
-    fn evaluate(
-        self,
-        overlay: &mut impl Rows,
-        ts: Timestamp,
-        index: u32,
-    ) -> Result<OpResult, StorageError> {
+    fn conflict_class(&self) -> ConflictClass {
+        ConflictClass::Add(self.by)
+    }
+
+    fn weight(&self) -> Weight {
+        Weight::Light
+    }
+
+    fn expiry(&self) -> Option<Expiry> {
+        self.expiry
+    }
+
+    fn bounds(&self) -> Bounds {
+        self.unguarded().bounds()
+    }
+
+    fn evaluate(self, row: Option<Row>, ts: Timestamp) -> (Change, OpResult) {
         // Admission ensures the bounds for every order of the queue.
-        increment(overlay, &self.key, self.by, self.expiry, ts, index)
+        self.unguarded().evaluate(row, ts)
     }
 
     fn dump(&self) -> Dump {

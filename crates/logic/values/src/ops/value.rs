@@ -1,14 +1,12 @@
-//! The operations of Redis commands. `isotherm_values` defines what they do.
+//! The operations of Redis commands. [`ValueOp`] defines what they do.
 
-use super::{Bounds, Dump, OpResult, Operation, Rows};
-use isotherm_storage::{Row, StorageError};
+use super::{Bounds, ConflictClass, Dump, OpResult, Operation, Row, Weight};
+use crate::{Change, Presence, Stored, ValueOp, ValueResult};
 use isotherm_types::limits::{HASH_BYTES_MAX, VALUE_BYTES_MAX};
-use isotherm_types::{ClusterVersion, Key, Timestamp};
-use isotherm_values::{Change, Presence, Stored, ValueOp, ValueResult};
-use serde::{Deserialize, Serialize};
+use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 
 /// Reads or changes a string or a hash. A refusal is a result, and cancels no transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value {
     /// Key to read or write.
     pub key: Key,
@@ -59,11 +57,34 @@ impl Value {
 }
 
 impl Operation for Value {
-    const SINCE: ClusterVersion = ClusterVersion::VALUE_OPS;
+    const READS_ROW: bool = true;
+
+    fn since(&self) -> ClusterVersion {
+        ClusterVersion::VALUE_OPS
+    }
+
+    fn conflict_class(&self) -> ConflictClass {
+        if self.op.is_read_only() { ConflictClass::Read } else { ConflictClass::Write }
+    }
+
+    fn weight(&self) -> Weight {
+        match &*self.op {
+            ValueOp::Append(_) | ValueOp::SetRange { .. } => Weight::Heavy,
+            ValueOp::IncrFloat(_) | ValueOp::HashIncrFloat { .. } => Weight::Light,
+            other if other.may_return_value() => Weight::Heavy,
+            _ => Weight::Light,
+        }
+    }
+
+    fn expiry(&self) -> Option<Expiry> {
+        self.op.expiry()
+    }
 
     fn bounds(&self) -> Bounds {
+        let only_expires =
+            matches!(*self.op, ValueOp::GetExpire(_) | ValueOp::Expire { .. } | ValueOp::Persist);
         let written_bytes = match &*self.op {
-            ValueOp::GetExpire(_) | ValueOp::Expire { .. } | ValueOp::Persist => 0,
+            _ if only_expires => 0,
             ValueOp::Append(part) => part.len(),
             ValueOp::SetRange { offset, value } => {
                 offset.saturating_add(value.len() as u64).min(VALUE_BYTES_MAX as u64) as usize
@@ -75,27 +96,14 @@ impl Operation for Value {
             written_bytes,
             may_return_value: self.op.may_return_value(),
             frees_disk_space: self.op.only_removes(),
+            copies_value: only_expires || self.rewritten_bytes_max() > 0,
+            scans_value: false,
         }
     }
 
-    fn evaluate(
-        self,
-        overlay: &mut impl Rows,
-        ts: Timestamp,
-        index: u32,
-    ) -> Result<OpResult, StorageError> {
-        let Self { key, op } = self;
-        let row = overlay.get(&key, ts)?;
-        let row = row.map(|Row { value, kind, expires_at, .. }| Stored { value, kind, expires_at });
-        let (change, result) = op.evaluate(row.as_ref(), ts);
-        match change {
-            Change::None => {}
-            Change::Set(new) => {
-                overlay.set_typed(&key, new.value, new.kind, new.expires_at, ts, index)?
-            }
-            Change::Delete => overlay.set(&key, None, ts, index)?,
-        }
-        Ok(OpResult::Value(Box::new(result)))
+    fn evaluate(self, row: Option<Row>, ts: Timestamp) -> (Change, OpResult) {
+        let (change, result) = self.op.evaluate(row.map(Stored::from).as_ref(), ts);
+        (change, OpResult::Value(Box::new(result)))
     }
 
     fn dump(&self) -> Dump {
