@@ -29,7 +29,9 @@ fn reference_page_is_up_to_date() {
         "Redis commands",
         "table.rs and differences.md in crates/serve/redis/src/command",
     );
-    page.add(include_str!("differences.md").trim_end());
+    let text = include_str!("differences.md");
+    let (introduction, differences) = text.split_at(text.find("## ").unwrap());
+    page.add(introduction.trim_end());
     // A command that needs a subcommand gets no row of its own.
     let specs: Vec<&Spec> =
         TABLE.all().filter(|spec| spec.subcommands.is_empty() || spec.arity == -1).collect();
@@ -37,5 +39,6 @@ fn reference_page_is_up_to_date() {
         page.add(&format!("## {}", title(group[0].group)));
         page.table(["command", "what it does", "refused in"], group.iter().copied().map(row));
     }
+    page.add(differences.trim_end());
     page.check("redis-commands");
 }
