@@ -21,7 +21,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.RangeResponses.responses",
         Cut(RANGE_RESPONSES_BYTES_MAX),
-        "node/src/service/range_stream.rs",
+        "node/src/service/range_stream/mod.rs",
     ),
     (
         "isotherm.internal.v1.CasRemove.expected",
@@ -143,7 +143,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.RangeResponse.step",
         Bytes(RANGE_RESPONSE_BYTES_MAX),
-        "node/src/service/range_stream.rs",
+        "node/src/service/range_stream/mod.rs",
     ),
     ("isotherm.internal.v1.CasResult.current", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     (
@@ -203,12 +203,12 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.SleepOrders.orders",
         Items(SLEEP_ORDERS_MAX),
-        "crates/range/rangestore/src/store/sleep_orders.rs",
+        "crates/range/rangestore/src/store/hibernation/sleep_orders.rs",
     ),
     (
         "isotherm.internal.v1.SleepRefusals.positions",
         Items(SLEEP_ORDERS_MAX),
-        "crates/range/rangestore/src/store/sleep_orders.rs",
+        "crates/range/rangestore/src/store/hibernation/sleep_orders.rs",
     ),
     (
         "isotherm.internal.v1.VoteChecks.checks",
@@ -251,7 +251,7 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     (
         "isotherm.internal.v1.WriteBatchResult",
         RANGE_RESPONSE_BYTES_MAX,
-        "refused beyond it: node/src/service/range_stream.rs; from cluster version 3 on at most 4 MiB of values: crates/range/rangestate/src/state/bounds.rs",
+        "refused beyond it: node/src/service/range_stream/mod.rs; from cluster version 3 on at most 4 MiB of values: crates/range/rangestate/src/state/bounds.rs",
     ),
     (
         "isotherm.internal.v1.CasExpiring",
@@ -261,7 +261,7 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     (
         "isotherm.internal.v1.TransactResult",
         RANGE_RESPONSE_BYTES_MAX,
-        "refused beyond it: node/src/service/range_stream.rs",
+        "refused beyond it: node/src/service/range_stream/mod.rs",
     ),
     (
         "isotherm.internal.v1.PageResult",

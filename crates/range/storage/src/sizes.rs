@@ -208,11 +208,11 @@ mod tests {
         assert_eq!(
             lists,
             [
+                "crates/logic/values/src/sizes.rs",
                 "crates/range/raft/src/sizes.rs",
                 "crates/range/rangestate/src/sizes.rs",
                 "crates/range/rangestore/src/sizes.rs",
                 "crates/serve/redis/src/script/message.rs",
-                "crates/logic/values/src/sizes.rs",
                 "meta/src/state/sizes.rs"
             ]
         );

@@ -2,7 +2,7 @@
 //!
 //! | user | limit | duration |
 //! |---|---|---|
-//! | a stream of a client that routes (`node/src/service/range_stream.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
+//! | a stream of a client that routes (`node/src/service/range_stream/mod.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
 //! | unary calls ([`CallMemory`]) | half of the budget, all together | from the first byte of the request until the response exists |
 //!
 //! Unary calls of the public API are executed through streams, on this node or on others. Their limit leaves
