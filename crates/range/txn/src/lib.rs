@@ -15,14 +15,12 @@
 //! | `failing` | the ranges whose last step has failed |
 //! | `transaction` | requests and their outcomes |
 //! | `ranges` | the trait through which steps reach ranges |
-//! | `metrics` | names of the metrics |
 //!
 //! Imports run one way, from the top of this table to the bottom.
 
 mod attempt;
 mod coordinator;
 mod failing;
-mod metrics;
 mod ranges;
 mod resolver;
 mod results;
@@ -32,6 +30,8 @@ mod steps;
 #[cfg(test)]
 mod tests;
 mod transaction;
+
+use isotherm_types::metrics;
 
 pub use coordinator::Coordinator;
 pub use ranges::{Ranges, Sent, StepError};

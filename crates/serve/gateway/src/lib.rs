@@ -13,12 +13,13 @@ mod error;
 mod execute;
 pub mod grpc;
 mod memory;
-mod metrics;
 pub mod request;
 mod responses;
 mod spans;
 mod streams;
 mod write_kind;
+
+use isotherm_types::metrics;
 
 pub use authorize::Authorized;
 pub use error::GatewayError;

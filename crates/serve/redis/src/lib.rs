@@ -16,12 +16,13 @@
 pub mod command;
 mod data;
 mod host;
-mod metrics;
 pub mod resp;
 mod script;
 mod server;
 mod session;
 mod span;
+
+use isotherm_types::metrics;
 
 pub use data::TIMEOUT;
 pub use host::{CallError, Host, Topic};

@@ -1,3 +1,0 @@
-//! Names of the metrics.
-
-pub(crate) use isotherm_types::metrics::*;
