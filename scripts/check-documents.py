@@ -15,6 +15,8 @@ from pathlib import Path
 BOOK = Path("docs/book")
 SUMMARY = BOOK / "SUMMARY.md"
 CATALOGUE = "crates/base/types/src/metrics.rs"
+# The second is a part of a generated page, where its names and links are checked.
+UNCHECKED = ("CHANGELOG.md", "crates/serve/redis/src/command/differences.md")
 SOURCE = re.compile(r"[\w./-]+\.(md|proto|rs|sh|toml)")
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)+/?")
 
@@ -45,7 +47,7 @@ class Tree:
         paths = {f"/{path}" for path in folders.union(files)}
         self.paths = paths.union(path.replace("/src/", "/") for path in paths)
         self.top = {file.split("/")[0] for file in files if "/" in file}
-        self.documents = [Path(file) for file in files if file.endswith(".md") and file != "CHANGELOG.md"]
+        self.documents = [Path(file) for file in files if file.endswith(".md") and file not in UNCHECKED]
         self.metrics = set(re.findall(r'"(isotherm_\w+)"', Path(CATALOGUE).read_text()))
         manifests = [Path(file).read_text() for file in files if file.endswith("Cargo.toml")]
         packages = re.findall(r'^name = "(.*)"$', "\n".join(manifests), re.MULTILINE)

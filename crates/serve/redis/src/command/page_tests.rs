@@ -30,7 +30,8 @@ fn reference_page_is_up_to_date() {
         "table.rs and differences.md in crates/serve/redis/src/command",
     );
     let text = include_str!("differences.md");
-    let (introduction, differences) = text.split_at(text.find("## ").unwrap());
+    let (introduction, differences) =
+        text.split_at(text.find("## ").expect("the page has this heading"));
     page.add(introduction.trim_end());
     // A command that needs a subcommand gets no row of its own.
     let specs: Vec<&Spec> =

@@ -18,9 +18,9 @@ const RECORDS_PER_WEIGHT: usize = 8;
 pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
     let light = if has_small_values { 1 } else { UNKNOWN_VALUE_WEIGHT };
     let of = |op: &Op| match op.weight() {
-Weight::Light => light,
-Weight::Heavy => UNKNOWN_VALUE_WEIGHT,
-};
+        Weight::Light => light,
+        Weight::Heavy => UNKNOWN_VALUE_WEIGHT,
+    };
     let Some(step) = request.as_step() else {
         return request.ops.iter().map(|op| of(&op.write)).sum();
     };

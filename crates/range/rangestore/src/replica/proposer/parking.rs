@@ -268,9 +268,9 @@ impl Parked {
         let Some(TxnStep::Prepare { ops, .. }) = self.request.as_step() else { return false };
         let mut ops = ops.iter().filter(|op| Some(op.op.key()) == self.blocked_on.as_ref());
         ops.any(|op| match op.op.conflict_class() {
-ConflictClass::Read | ConflictClass::Add(_) => false,
-ConflictClass::Increment(_) => op.op.expiry().is_some(),
-ConflictClass::Check | ConflictClass::Write => true,
+            ConflictClass::Read | ConflictClass::Add(_) => false,
+            ConflictClass::Increment(_) => op.op.expiry().is_some(),
+            ConflictClass::Check | ConflictClass::Write => true,
         })
     }
 }
