@@ -19,9 +19,9 @@
 
 use super::database::{HISTORY, LIVE};
 use super::row::{Kind, RawRow};
-use super::step_hook::HookSlot;
 use crate::metrics as names;
 use isotherm_types::Timestamp;
+use parking_lot::RwLock;
 use rocksdb::CompactionDecision as Decision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
@@ -64,6 +64,10 @@ impl Family {
     }
 }
 
+/// What each step of a compaction calls first. A step only borrows it, because it may own the engine, which cannot close on
+/// the thread of a compaction.
+pub(super) type HookSlot = Arc<RwLock<Option<Box<dyn Fn() + Send + Sync>>>>;
+
 /// Creates a [`Collector`] for every compaction.
 pub(super) struct Collectors {
     pub(super) family: Family,
@@ -76,7 +80,9 @@ impl CompactionFilterFactory for Collectors {
     type Filter = Collector;
 
     fn create(&mut self, _: CompactionFilterContext) -> Collector {
-        self.step_hook.call();
+        if let Some(hook) = &*self.step_hook.read() {
+            hook();
+        }
         let safe_point = Timestamp(self.safe_point.load(Ordering::SeqCst));
         Collector { family: self.family, safe_point, rows: 0, bytes: 0 }
     }

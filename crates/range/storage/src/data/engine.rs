@@ -1,11 +1,10 @@
 //! The data engine: opening, writing, flushing and compaction.
 
-use super::collector::{Collectors, Family};
+use super::collector::{Collectors, Family, HookSlot};
 use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
-use super::step_hook::HookSlot;
 use super::unflushed::Unflushed;
 use super::{DataBatch, DataSnapshot, Garbage, tables};
 use crate::key::{LocalKey, bounds};

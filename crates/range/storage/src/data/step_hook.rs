@@ -4,24 +4,9 @@
 //! waiting for that, so beside a long read the steps would add up until the disk is full.
 
 use super::DataEngine;
+use super::collector::HookSlot;
 use super::database::{HISTORY, LIVE};
-use parking_lot::RwLock;
 use rocksdb::properties::{LIVE_SST_FILES_SIZE, TOTAL_SST_FILES_SIZE};
-use std::sync::Arc;
-
-type Hook = Box<dyn Fn() + Send + Sync>;
-
-/// Where compactions find the hook. They borrow it, because it may own the engine, which cannot close on their thread.
-#[derive(Clone, Default)]
-pub(super) struct HookSlot(Arc<RwLock<Option<Hook>>>);
-
-impl HookSlot {
-    pub fn call(&self) {
-        if let Some(hook) = &*self.0.read() {
-            hook();
-        }
-    }
-}
 
 /// Removes the hook when it is dropped, after a running call has returned.
 pub struct StepHook(HookSlot);
@@ -29,14 +14,14 @@ pub struct StepHook(HookSlot);
 impl Drop for StepHook {
     fn drop(&mut self) {
         // Dropped outside the lock: closing the engine waits for its compactions.
-        let _hook = self.0.0.write().take();
+        let _hook = self.0.write().take();
     }
 }
 
 impl DataEngine {
     /// Calls `hook` on the thread of a compaction of rows before each step, which waits for it.
     pub fn before_each_step(&self, hook: impl Fn() + Send + Sync + 'static) -> StepHook {
-        *self.step_hook.0.write() = Some(Box::new(hook));
+        *self.step_hook.write() = Some(Box::new(hook));
         StepHook(self.step_hook.clone())
     }
 
