@@ -127,6 +127,9 @@ async fn deletes_and_overwrites_of_more_than_the_free_space_do_not_fill_the_disk
     let scanned = node.operator.run("scan --keys-only");
     assert_eq!(scanned.code, 0, "{scanned:?}");
     assert!(deleted.code != 0 || !scanned.out.contains("b/0"), "{scanned:?}");
+    // Only RocksDB reports a compaction that it has started by itself.
+    let log = std::fs::read_to_string(node.operator.data_dir(NODE).join("data/LOG")).unwrap();
+    assert_eq!(log.lines().find(|line| line.contains("No space left")), None);
     node.assert_never_ran_out();
 }
 

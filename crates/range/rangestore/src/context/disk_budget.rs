@@ -70,6 +70,8 @@ struct Account {
     reserved: [u64; 3],
     /// What a compaction may need that RocksDB has started.
     compacting: u64,
+    /// What writes may take until RocksDB's own compactions have to be reconsidered; `None`: they are paused.
+    headroom: Option<u64>,
     /// `available` before the running compactions.
     settled: u64,
     #[cfg(test)]
@@ -93,6 +95,8 @@ pub struct DiskBudget {
     /// 0: nothing is checked.
     reserve: u64,
     account: Mutex<Account>,
+    /// Held while compactions are paused or resumed.
+    adjusting: Mutex<()>,
     /// Replicas whose next entry does not fit.
     starved: AtomicUsize,
     /// Bytes of values that were removed on a tight disk since the last collection.
@@ -112,6 +116,7 @@ impl DiskBudget {
                 pretended: tuning.pretended_disk_bytes,
                 ..Account::default()
             }),
+            adjusting: Mutex::new(()),
             starved: AtomicUsize::new(0),
             uncollected: AtomicU64::new(0),
             collection_wanted: Notify::new(),
@@ -214,6 +219,25 @@ impl DiskBudget {
     /// Keeps `bytes` available for a compaction that RocksDB has started; 0: there is none.
     pub fn set_compacting(&self, bytes: u64) {
         self.account.lock().compacting = bytes;
+    }
+
+    /// Begins a decision about compactions, and returns what writes have reserved. Later ones find no headroom until it ends.
+    pub(super) fn begin_adjustment(&self) -> (MutexGuard<'_, ()>, u64) {
+        let alone = self.adjusting.lock();
+        let mut account = self.account.lock();
+        account.headroom = Some(0);
+        (alone, account.reserved[Purpose::Write as usize])
+    }
+
+    pub(super) fn set_headroom(&self, bytes: Option<u64>) {
+        self.account.lock().headroom = bytes;
+    }
+
+    /// Whether a reserved write of `bytes` is known to leave the space for a compaction that RocksDB may start.
+    pub fn take_headroom(&self, bytes: u64) -> bool {
+        let Some(left) = &mut self.account.lock().headroom else { return true };
+        *left = left.saturating_sub(bytes);
+        *left > 0
     }
 
     /// Whether another step of the running compaction leaves the margin.

@@ -25,6 +25,7 @@
 
 mod claims;
 mod clock;
+mod compactions;
 mod data_flushes;
 mod disk_budget;
 mod error;

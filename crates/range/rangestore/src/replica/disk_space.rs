@@ -103,6 +103,15 @@ impl Replica {
         }
     }
 
+    /// Pauses compactions if a reserved write of `bytes` takes their space. Returns false if one has started before that.
+    async fn clear_of_compactions(&self, bytes: u64) -> bool {
+        if self.ctx.disk.take_headroom(bytes) {
+            return true;
+        }
+        self.ctx.adjust_compactions().await;
+        self.ctx.disk.fits_compaction()
+    }
+
     /// Waits until the instance of `generation` can apply `work`. Fails if that instance ends.
     ///
     /// A replay fails instead of waiting, because the node collects no garbage until it has started (`start.rs`).
@@ -127,8 +136,10 @@ impl Replica {
             loop {
                 match disk.reserve(cost.bytes, Floor::Margin, Purpose::Write) {
                     Ok(mut reserved) => {
-                        reserved.garbage = cost.replaced;
-                        return Ok(Some(reserved));
+                        if self.clear_of_compactions(cost.bytes).await {
+                            reserved.garbage = cost.replaced;
+                            return Ok(Some(reserved));
+                        }
                     }
                     Err(_) if is_replay => {
                         self.is_replay_postponed.store(true, Ordering::Release);
