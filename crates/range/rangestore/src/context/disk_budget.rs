@@ -213,6 +213,10 @@ impl DiskBudget {
             });
         }
         account.reserved[purpose as usize] += bytes;
+        if (purpose, floor) == (Purpose::Write, Floor::Ample) {
+            // Such a write never waits for a decision, but the next one near the reserve must know of it.
+            account.headroom = account.headroom.map(|left| left.saturating_sub(bytes));
+        }
         Ok(Reservation { budget: self, bytes, purpose, garbage: 0 })
     }
 
@@ -242,7 +246,11 @@ impl DiskBudget {
 
     /// Whether another step of the running compaction leaves the margin.
     pub fn fits_compaction(&self) -> bool {
-        let account = self.measured();
+        let mut account = self.account.lock();
+        if account.for_compactions() == 0 {
+            return true;
+        }
+        self.measure(&mut account);
         let taken = account.for_compactions() + account.reserved[Purpose::Write as usize];
         taken + self.bytes_of(Floor::Margin) <= account.available
     }

@@ -105,10 +105,9 @@ impl Replica {
 
     /// Pauses compactions if a reserved write of `bytes` takes their space. Returns false if one has started before that.
     async fn clear_of_compactions(&self, bytes: u64) -> bool {
-        if self.ctx.disk.take_headroom(bytes) {
-            return true;
+        if !self.ctx.disk.take_headroom(bytes) {
+            self.ctx.adjust_compactions().await;
         }
-        self.ctx.adjust_compactions().await;
         self.ctx.disk.fits_compaction()
     }
 

@@ -109,12 +109,26 @@ fn size(data: &DataEngine, family: Family, span: &KeyRange) -> u64 {
     }
 }
 
+/// Near the reserve, waits for RocksDB's own compactions: the collector's reservation takes the place of theirs. Blocking.
+fn wait_for_automatic_compactions(ctx: &StoreContext) {
+    let begun = Instant::now();
+    while !isotherm_task::is_simulated()
+        && ctx.data.is_compacting()
+        && ctx.disk.above(Floor::Ample) == 0
+        && !ctx.stop.is_cancelled()
+        && begun.elapsed() < PAUSE_MAX
+    {
+        isotherm_task::pause_thread(Duration::from_millis(10));
+    }
+}
+
 /// Compacts `span` as far as the disk has space for that, and returns whether that was all. Blocking.
 fn compact(
     ctx: &StoreContext,
     sizer: &mut CompactionSizer,
     span: &KeyRange,
 ) -> Result<bool, StorageError> {
+    wait_for_automatic_compactions(ctx);
     let room = ctx.disk.above(Floor::Collection);
     if room == 0 {
         return Ok(false);
