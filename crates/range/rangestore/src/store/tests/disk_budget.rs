@@ -41,6 +41,20 @@ fn report_shortage(cluster: &Cluster, node: u64, room: DiskRoom) -> JoinHandle<(
     tokio::spawn(async move { store.admin().report_disk_shortages().await })
 }
 
+/// Whether node 1 accepts `request`. `Busy` is no answer yet: an earlier write or a collection still holds its reservation.
+async fn decision(cluster: &Cluster, request: WriteRequest) -> Result<(), RangeError> {
+    let (version, wait) = (cluster.locate(b"").epoch.version, Duration::from_secs(20));
+    let started = std::time::Instant::now();
+    loop {
+        match cluster.store(1).write(R, version, request.clone(), wait).await {
+            Err(RangeError::Busy { retry_after }) if started.elapsed() < wait => {
+                tokio::time::sleep(retry_after).await;
+            }
+            result => return result.map(drop),
+        }
+    }
+}
+
 fn applied(cluster: &Cluster, node: u64) -> u64 {
     cluster.store(node).replica(R).unwrap().applied_index()
 }
@@ -64,8 +78,8 @@ async fn follower_without_space_applies_a_delete_once_it_needs_no_history() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transaction_is_refused_by_the_values_that_it_replaces_but_can_always_end() {
     let cluster = start().await;
-    let (store, version) = (cluster.store(1), cluster.locate(b"").epoch.version);
-    let write = async |request| store.write(R, version, request, Duration::from_secs(20)).await;
+    let store = cluster.store(1);
+    let write = async |request| decision(&cluster, request).await;
     store.ctx.disk.pretend(RESERVE + RESERVE / 4);
     assert_eq!(write(prepare(1, put("large", "1"))).await, Err(RangeError::DiskFull));
     write(prepare(2, put("small", "1"))).await.unwrap();
@@ -83,7 +97,8 @@ async fn leader_accepts_only_deletes_while_its_quorum_is_short_of_space() {
     let cluster = start().await;
     let reports = [2, 3].map(|node| report_shortage(&cluster, node, DiskRoom::Little));
     let room = || cluster.store(1).replica(R).unwrap().quorum_room();
-    let write = async |op| cluster.write_to(1, cluster.write_id(), vec![op]).await;
+    let write =
+        async |op| decision(&cluster, WriteRequest::new(cluster.write_id(), vec![op])).await;
     cluster.wait_for("the leader knows", || room() == DiskRoom::Little).await;
     assert_eq!(write(put("a", "1")).await, Err(RangeError::DiskFull));
     write(Write::delete("large")).await.unwrap();
