@@ -346,6 +346,10 @@ test-redis: test-redis-clients ## Test: test real Redis clients, and compare rep
 test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## Test: test only the real Redis clients
 	@BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-redis.sh
 
+.PHONY: sql-tools
+sql-tools: ## Setup: install DuckDB and tpchgen-cli
+	@scripts/sql-tools.sh
+
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).
 negative-controls bring-back: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
