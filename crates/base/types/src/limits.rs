@@ -49,6 +49,24 @@ pub const QUERY_TEXT_BYTES_MAX: usize = 4 * 1024;
 pub const FILTER_BYTES_MAX: usize = 16 * 1024;
 /// Most functions of one query.
 pub const FUNCTIONS_MAX: usize = 64;
+/// Longest SQL statement, in bytes.
+pub const SQL_BYTES_MAX: usize = 16 * 1024;
+/// Most parameters of a statement.
+pub const SQL_PARAMETERS_MAX: usize = 1000;
+/// Largest size of all parameters of a statement, in bytes.
+pub const SQL_PARAMETERS_BYTES_MAX: usize = 64 * 1024;
+/// Most columns that a statement reads, and most that it returns.
+pub const SQL_COLUMNS_MAX: usize = 1024;
+/// Longest name of a column of a result, in bytes.
+pub const SQL_NAME_BYTES_MAX: usize = 256;
+/// Largest row of a result, in bytes.
+pub const SQL_ROW_BYTES_MAX: usize = 2 * 1024 * 1024 + 64 * 1024;
+/// A page of a result ends with the row that reaches this size, in bytes.
+pub const SQL_PAGE_BYTES: usize = 512 * 1024;
+/// Most warnings of a result.
+pub const SQL_WARNINGS_MAX: usize = 32;
+/// Largest encoded plan, in bytes.
+pub const PLAN_BYTES_MAX: usize = 1024 * 1024;
 /// Most ranges that a cluster is bootstrapped with.
 pub const BOOTSTRAP_RANGES_MAX: usize = 10_000;
 /// Longest bound of a span that is read, in bytes: bounds of partial spans can be a little longer than

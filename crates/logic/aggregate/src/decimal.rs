@@ -1,5 +1,6 @@
 //! Fixed-point decimals.
 
+use isotherm_plan::value::digits::format_digits;
 use std::fmt;
 
 /// Digits after the decimal point.
@@ -145,38 +146,6 @@ impl fmt::Display for Decimal {
         let digits = self.0.unsigned_abs().to_string();
         f.write_str(&format_digits(&digits, -i64::from(SCALE), self.0 < 0))
     }
-}
-
-/// Largest number of integer digits of a sum of [`Decimal`]s. Such a sum is written without an exponent.
-const WHOLE_MAX: i64 = 40;
-/// An exponent is written only if it saves more characters than this.
-const EXPONENT_SAVES: usize = 10;
-
-/// The shortest decimal text of `digits × 10^exponent`. It has an exponent only if there are digits below
-/// 10⁻¹⁸ or far above a sum of [`Decimal`]s, and if that is much shorter.
-pub(crate) fn format_digits(digits: &str, exponent: i64, negative: bool) -> String {
-    let digits = digits.trim_start_matches('0');
-    let kept = digits.trim_end_matches('0');
-    if kept.is_empty() {
-        return "0".to_owned();
-    }
-    let exponent = exponent + (digits.len() - kept.len()) as i64;
-    let top = exponent + kept.len() as i64;
-    let plain = match (exponent, top) {
-        (0.., _) => format!("{kept}{}", "0".repeat(exponent as usize)),
-        (_, 1..) => format!("{}.{}", &kept[..top as usize], &kept[top as usize..]),
-        _ => format!("0.{}{kept}", "0".repeat(top.unsigned_abs() as usize)),
-    };
-    let sign = if negative { "-" } else { "" };
-    if exponent < -i64::from(SCALE) || top > WHOLE_MAX {
-        let (first, rest) = kept.split_at(1);
-        let point = if rest.is_empty() { "" } else { "." };
-        let short = format!("{first}{point}{rest}e{}", top - 1);
-        if short.len() + EXPONENT_SAVES < plain.len() {
-            return format!("{sign}{short}");
-        }
-    }
-    format!("{sign}{plain}")
 }
 
 #[cfg(test)]

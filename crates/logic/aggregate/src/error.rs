@@ -1,5 +1,7 @@
 //! Errors of aggregates.
 
+use isotherm_plan::PlanError;
+
 /// Why an aggregate cannot be computed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AggregateError {
@@ -33,6 +35,14 @@ pub enum AggregateError {
 }
 
 impl AggregateError {
+    /// Programs match this type exhaustively, so the errors of plans take the nearest variant.
+    pub(crate) fn of_plan(error: PlanError) -> Self {
+        match error {
+            PlanError::Malformed(why) => Self::Partial(why),
+            other => Self::Query(other.to_string()),
+        }
+    }
+
     pub(crate) fn query(why: impl Into<String>) -> Self {
         Self::Query(why.into())
     }

@@ -17,7 +17,6 @@ use crate::row::Row;
 use crate::scalar::Scalar;
 use crate::{AggregateError, JsonPath, Result};
 use isotherm_types::limits::FILTER_BYTES_MAX;
-use std::cmp::Ordering;
 
 /// Deepest nesting of conditions: evaluation recurses.
 const DEPTH_MAX: usize = 64;
@@ -26,10 +25,10 @@ const COMPARISONS_MAX: usize = 512;
 
 /// A condition on a row.
 #[derive(Debug, Clone)]
-pub struct Filter(Node);
+pub struct Filter(pub(crate) Node);
 
 #[derive(Debug, Clone)]
-enum Node {
+pub(crate) enum Node {
     Or(Vec<Node>),
     And(Vec<Node>),
     Not(Box<Node>),
@@ -76,11 +75,6 @@ impl Filter {
         }
     }
 
-    /// Whether a row satisfies the condition.
-    pub(crate) fn accepts(&self, row: &Row<'_, '_>) -> bool {
-        self.0.holds(row)
-    }
-
     /// All comparisons, from left to right.
     pub(crate) fn comparisons(&self) -> Vec<Comparison<'_>> {
         self.0.comparisons(true)
@@ -95,27 +89,6 @@ impl Node {
             Self::Not(node) => node.comparisons(false),
             Self::Compare(left, operator, right) => {
                 vec![Comparison { sides: [left, right], operator, is_required }]
-            }
-        }
-    }
-
-    fn holds(&self, row: &Row<'_, '_>) -> bool {
-        match self {
-            Self::Or(any) => any.iter().any(|node| node.holds(row)),
-            Self::And(all) => all.iter().all(|node| node.holds(row)),
-            Self::Not(node) => !node.holds(row),
-            Self::Compare(left, operator, right) => {
-                let (Some(left), Some(right)) = (left.scalar(row), right.scalar(row)) else {
-                    return false;
-                };
-                left.compare(right).is_some_and(|order| match *operator {
-                    "=" => order == Ordering::Equal,
-                    "!=" => order != Ordering::Equal,
-                    "<" => order == Ordering::Less,
-                    "<=" => order != Ordering::Greater,
-                    ">" => order == Ordering::Greater,
-                    _ => order != Ordering::Less,
-                })
             }
         }
     }
@@ -281,7 +254,6 @@ mod tests {
 
     use super::*;
     use crate::{Query, QueryText};
-    use isotherm_types::ValueKind;
 
     fn parse(text: &str) -> Result<Filter> {
         Filter::parse(text, &mut JsonPaths::default(), &mut FieldNames::default())
@@ -295,8 +267,7 @@ mod tests {
             ..QueryText::default()
         });
         let query = query.unwrap();
-        let row = Row::new(&query.values, key.as_bytes(), value.as_bytes(), ValueKind::String);
-        query.filter.as_ref().unwrap().accepts(&row)
+        crate::tests::fold(&query, [(key, value)]).rows() == 1
     }
 
     #[test]

@@ -1,8 +1,12 @@
 //! Folding rows into a partial.
 
+use crate::lowered::{decimal_places, part_of};
+use crate::number::Number;
 use crate::numbers::Needs;
-use crate::row::Row;
-use crate::{Partial, Query, Result};
+use crate::{AggregateError, Decimal, Digest, Partial, Query, Result, distinct};
+use isotherm_plan::batch::{Batch, BatchBuilder, Column};
+use isotherm_plan::expr::{Evaluation, Input, Integers, Vector};
+use isotherm_plan::value::Value;
 use isotherm_types::{Timestamp, ValueKind};
 
 /// Rows after which the growth of the `distinct` sketch is measured.
@@ -12,18 +16,31 @@ const MEASURE_EVERY: u64 = 1024;
 pub struct Fold<'q> {
     query: &'q Query,
     needs: Needs,
-    partial: Partial,
+    pub(crate) partial: Partial,
     /// Position of the previous row's group, which neighbours often share.
     last: Option<usize>,
-    /// For digests.
+    /// The rows that are not evaluated yet, and their digests if the query has that function.
+    pending: BatchBuilder,
+    digests: Vec<Digest>,
     buffer: Vec<u8>,
 }
 
 impl<'q> Fold<'q> {
     /// Creates a fold without rows.
     pub fn new(query: &'q Query) -> Self {
-        let needs = Needs::of(query);
-        Self { query, needs, partial: Partial::new(), last: None, buffer: Vec::new() }
+        let (needs, pending) = (
+            Needs::of(query),
+            BatchBuilder::new(&query.lowered.fields, query.lowered.program.weight()),
+        );
+        Self {
+            query,
+            needs,
+            partial: Partial::new(),
+            last: None,
+            pending,
+            digests: Vec::new(),
+            buffer: Vec::new(),
+        }
     }
 
     /// Adds a row.
@@ -52,25 +69,100 @@ impl<'q> Fold<'q> {
         kind: ValueKind,
         expires_at: Option<Timestamp>,
     ) -> Result<()> {
-        let query = self.query;
-        let row = Row::new(&query.values, key, value, kind);
-        if let Some(filter) = &query.filter
-            && !filter.accepts(&row)
-        {
-            return Ok(());
-        }
-        let at = self.group(&row)?;
-        let group = &mut self.partial.groups[at];
-        group.rows += 1;
+        // A batch of one row, because `finish` cannot return an error.
+        self.push(key, value, kind, expires_at)?;
+        self.flush()
+    }
+
+    /// Adds a row to the next batch. It counts only after [`Self::flush`].
+    #[doc(hidden)]
+    #[inline]
+    pub fn push(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        expires_at: Option<Timestamp>,
+    ) -> Result<()> {
         if let Some(skipped) = self.needs.digest {
-            let key = key.get(skipped as usize..).unwrap_or_default();
-            group.digest.add_typed(key, value, kind, expires_at, &mut self.buffer);
+            let mut digest = Digest::default();
+            digest.add_typed(
+                key.get(skipped as usize..).unwrap_or_default(),
+                value,
+                kind,
+                expires_at,
+                &mut self.buffer,
+            );
+            self.digests.push(digest);
         }
-        if !self.needs.numbers && !self.needs.distinct {
+        if self.pending.push(key, value, kind).map_err(AggregateError::of_plan)? {
+            self.flush()
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Evaluates the pushed rows.
+    #[doc(hidden)]
+    pub fn flush(&mut self) -> Result<()> {
+        let batch = self.pending.take();
+        let added = self.add_batch(&batch);
+        self.digests.clear();
+        added
+    }
+
+    pub(crate) fn add_batch(&mut self, batch: &Batch) -> Result<()> {
+        let lowered = &self.query.lowered;
+        let (mut rows, _) =
+            Evaluation::filtered(&lowered.program, Input::Batch(batch), lowered.condition)
+                .map_err(AggregateError::of_plan)?;
+        let groups = match lowered.group {
+            _ if rows.rows() == 0 => return Ok(()),
+            Some(id) => {
+                self.groups(&*rows.vector(id).map_err(AggregateError::of_plan)?, rows.rows())?
+            }
+            None => vec![self.group(&Value::Null)?; rows.rows()],
+        };
+        if self.needs.digest.is_some() {
+            groups.iter().enumerate().for_each(|(at, group)| {
+                self.partial.groups[*group].digest.merge(self.digests[rows.row(at)])
+            });
+        }
+        let Some(column) = lowered.value.map(|at| &*batch.columns[at]) else {
+            groups.iter().for_each(|group| self.partial.groups[*group].rows += 1);
             return Ok(());
+        };
+        let mut each = groups.into_iter().enumerate();
+        if let Column::Integers(column) = column
+            && !self.needs.distinct
+            && let Some(places) = decimal_places(column, &self.query.values.source)
+        {
+            let (integers, unit) =
+                (Integers::of(column, rows.selection()), i128::from(10_i64.pow(18 - places)));
+            let number = |at| {
+                integers
+                    .get(at)
+                    .map(|units| Number::Decimal(Decimal(i128::from(units).wrapping_mul(unit))))
+            };
+            return each.try_for_each(|(at, group)| self.accumulate(group, number(at), None));
         }
-        let part = row.part();
-        let number = part.and_then(|part| query.number(part));
+        let mut buffer = Vec::new();
+        each.try_for_each(|(at, group)| {
+            let part = part_of(column.cell(rows.row(at), &mut buffer));
+            self.accumulate(group, part.and_then(|part| self.query.number(part)), part)
+        })
+    }
+
+    /// Adds a row to a group. Only `distinct` needs the `part` that the number was read from.
+    #[inline(always)]
+    fn accumulate(
+        &mut self,
+        group: usize,
+        number: Option<Number>,
+        part: Option<&[u8]>,
+    ) -> Result<()> {
+        let (query, group) = (self.query, &mut self.partial.groups[group]);
+        group.rows += 1;
         let mut grown = 0;
         if let Some(numbers) = &mut group.numbers {
             match number.as_ref().and_then(|number| numbers.add(number)) {
@@ -81,7 +173,7 @@ impl<'q> Fold<'q> {
         if let (Some(distinct), Some(part)) = (&mut group.distinct, part) {
             let is_due = group.rows.is_multiple_of(MEASURE_EVERY);
             let before = if is_due { distinct.size_bytes() } else { 0 };
-            distinct.add(number.as_ref(), &query.values.source, part, query.rules);
+            distinct::add(distinct, number.as_ref(), &query.values.source, part, query.rules);
             if is_due {
                 grown += distinct.size_bytes().saturating_sub(before);
             }
@@ -92,15 +184,27 @@ impl<'q> Fold<'q> {
         Ok(())
     }
 
+    fn groups(&mut self, names: &Vector, rows: usize) -> Result<Vec<usize>> {
+        let Vector::Coded(codes, names) = names else {
+            return (0..rows).map(|row| self.group(&names.get(row))).collect();
+        };
+        let mut known = vec![None; names.len()];
+        let of_code = |code: usize| match known[code] {
+            Some(group) => Ok(group),
+            None => self.group(&names[code]).inspect(|group| known[code] = Some(*group)),
+        };
+        codes.iter().map(|code| usize::from(*code)).map(of_code).collect()
+    }
+
     #[inline]
-    fn group(&mut self, row: &Row<'_, '_>) -> Result<usize> {
-        let name = self.query.group_of(row);
+    fn group(&mut self, name: &Value) -> Result<usize> {
+        let name = if let Value::Text(name) = name { Some(&name[..]) } else { None };
         if let Some(last) = self.last
-            && self.partial.groups[last].name.as_deref() == name.as_deref()
+            && self.partial.groups[last].name.as_deref() == name
         {
             return Ok(last);
         }
-        let at = self.partial.find(name.as_deref(), self.needs, self.query.groups_max)?;
+        let at = self.partial.find(name, self.needs, self.query.groups_max)?;
         self.last = Some(at);
         Ok(at)
     }

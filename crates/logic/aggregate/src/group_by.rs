@@ -65,7 +65,7 @@ impl GroupBy {
 }
 
 /// Whether the text is valid JSON without space around it.
-fn is_json(text: &[u8]) -> bool {
+pub(crate) fn is_json(text: &[u8]) -> bool {
     let may_begin =
         |b: &u8| matches!(b, b'"' | b'[' | b'{' | b'-' | b't' | b'f' | b'n') || b.is_ascii_digit();
     text.first().is_some_and(may_begin)

@@ -5,9 +5,7 @@
 
 use crate::error::excerpt;
 use crate::{AggregateError, Result};
-
-/// Most steps of a path: the search recurses.
-const STEPS_MAX: usize = 128;
+use isotherm_plan::batch::{self, Extractor};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
@@ -34,7 +32,7 @@ impl JsonPath {
         let mut rest = whole.unwrap_or(text);
         let mut steps = Vec::new();
         while !rest.is_empty() {
-            if steps.len() == STEPS_MAX {
+            if steps.len() == Extractor::STEPS_MAX {
                 return Err(bad("has more than 128 steps"));
             }
             if let Some(quoted) = rest.strip_prefix("[\"") {
@@ -63,6 +61,15 @@ impl JsonPath {
             }
         }
         Ok(Self(steps))
+    }
+
+    /// The same steps for the extractor.
+    pub(crate) fn exact_steps(&self) -> Vec<batch::Step> {
+        let exact = |step: &Step| match step {
+            Step::Name(name) => batch::Step::Exact(name.clone().into_bytes()),
+            Step::Index(index) => batch::Step::Index(*index),
+        };
+        self.0.iter().map(exact).collect()
     }
 
     pub(crate) fn steps(&self) -> &[Step] {

@@ -1,50 +1,22 @@
 //! All JSON paths of a query, found in one pass over a value.
-//!
-//! A value is validated once and walked once, however many paths there are: a condition with hundreds of
-//! paths costs as much per byte as one with a single path. The text at a path is returned unchanged, so that
-//! numbers keep all of their digits.
 
 use crate::JsonPath;
-use crate::json_path::Step;
-use serde::de::IgnoredAny;
-use std::collections::{BTreeMap, HashMap};
+use isotherm_plan::batch::{Extractor, Places, Records};
+use isotherm_types::ValueKind;
 
-/// A tree of JSON paths. Each path has a slot.
+/// JSON paths. Each has a slot.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JsonPaths {
-    root: Node,
+    extractor: Extractor,
     by_slot: Vec<JsonPath>,
-}
-
-/// A step that one or more paths have in common.
-#[derive(Debug, Clone, Default)]
-struct Node {
-    /// The slot of the path that ends here.
-    slot: Option<usize>,
-    /// Children by name and by index; values are positions in `children`.
-    names: HashMap<Vec<u8>, usize>,
-    indexes: BTreeMap<usize, usize>,
-    children: Vec<Node>,
 }
 
 impl JsonPaths {
     /// Adds a path and returns its slot. Equal paths share a slot.
     pub fn add(&mut self, path: &JsonPath) -> usize {
-        let mut node = &mut self.root;
-        for step in path.steps() {
-            let new = node.children.len();
-            let at = match step {
-                Step::Name(name) => *node.names.entry(name.clone().into_bytes()).or_insert(new),
-                Step::Index(index) => *node.indexes.entry(*index).or_insert(new),
-            };
-            if at == new {
-                node.children.push(Node::default());
-            }
-            node = &mut node.children[at];
-        }
-        *node.slot.get_or_insert_with(|| {
+        self.by_slot.iter().position(|known| known == path).unwrap_or_else(|| {
             self.by_slot.push(path.clone());
-            self.by_slot.len() - 1
+            self.extractor.add(&path.exact_steps(), Records::Json)
         })
     }
 
@@ -60,13 +32,19 @@ impl JsonPaths {
 
     /// Calls `put` with the slot and the text of each path that exists in `value`. Finds nothing in a value
     /// that is not JSON. If a name occurs twice in an object, the first one counts.
-    pub fn find<'v>(&self, value: &'v [u8], put: impl FnMut(usize, &'v str)) {
-        if serde_json::from_slice::<IgnoredAny>(value).is_err() {
-            return;
+    pub fn find<'v>(&self, value: &'v [u8], mut put: impl FnMut(usize, &'v str)) {
+        let mut places = Places::default();
+        self.extractor.find(value, ValueKind::String, &mut places);
+        for slot in 0..self.count() {
+            if let Some(Ok(text)) = self
+                .extractor
+                .cell(slot, value, ValueKind::String, &places)
+                .bytes()
+                .map(std::str::from_utf8)
+            {
+                put(slot, text);
+            }
         }
-        let mut walk = Walk { text: value, at: 0, put };
-        walk.skip_space();
-        walk.value(&self.root);
     }
 }
 
@@ -78,157 +56,6 @@ impl JsonPath {
         paths.add(self);
         paths.find(value, |_, text| found = Some(text));
         found
-    }
-}
-
-/// A walk over text that is known to be valid JSON: it finds the ends of values and validates nothing.
-/// Invalid text only makes it end early.
-struct Walk<'v, F> {
-    text: &'v [u8],
-    at: usize,
-    put: F,
-}
-
-impl<'v, F: FnMut(usize, &'v str)> Walk<'v, F> {
-    /// Walks over the value at the current position. The recursion is as deep as the paths have steps.
-    fn value(&mut self, node: &Node) {
-        let start = self.at;
-        match self.peek() {
-            Some(b'{') if !node.names.is_empty() => self.object(node),
-            Some(b'[') if !node.indexes.is_empty() => self.array(node),
-            _ => self.skip_value(),
-        }
-        if let Some(slot) = node.slot
-            && let Ok(text) = std::str::from_utf8(&self.text[start..self.at])
-        {
-            (self.put)(slot, text);
-        }
-    }
-
-    fn object(&mut self, node: &Node) {
-        let mut seen = vec![false; node.children.len()];
-        self.at += 1;
-        while self.at < self.text.len() {
-            self.skip_space();
-            match self.peek() {
-                Some(b'"') => {}
-                Some(b',') => {
-                    self.at += 1;
-                    continue;
-                }
-                _ => break,
-            }
-            let start = self.at;
-            self.skip_string();
-            let child = self.child(node, start).filter(|child| !seen[*child]);
-            self.skip_space();
-            self.at += 1; // The colon.
-            self.skip_space();
-            match child {
-                Some(child) => {
-                    seen[child] = true;
-                    self.value(&node.children[child]);
-                }
-                None => self.skip_value(),
-            }
-        }
-        self.at = self.text.len().min(self.at + 1);
-    }
-
-    /// The child whose name is the string from `start` to the current position.
-    fn child(&self, node: &Node, start: usize) -> Option<usize> {
-        let quoted = &self.text[start..self.at];
-        let name = quoted.get(1..quoted.len().saturating_sub(1))?;
-        if name.contains(&b'\\') {
-            let name: String = serde_json::from_slice(quoted).ok()?;
-            return node.names.get(name.as_bytes()).copied();
-        }
-        node.names.get(name).copied()
-    }
-
-    fn array(&mut self, node: &Node) {
-        self.at += 1;
-        let mut index = 0;
-        while self.at < self.text.len() {
-            self.skip_space();
-            match self.peek() {
-                Some(b']') | None => break,
-                Some(b',') => {
-                    self.at += 1;
-                    index += 1;
-                }
-                Some(_) => {
-                    let start = self.at;
-                    match node.indexes.get(&index) {
-                        Some(child) => self.value(&node.children[*child]),
-                        None => self.skip_value(),
-                    }
-                    if self.at == start {
-                        break;
-                    }
-                }
-            }
-        }
-        self.at = self.text.len().min(self.at + 1);
-    }
-
-    fn peek(&self) -> Option<u8> {
-        self.text.get(self.at).copied()
-    }
-
-    fn skip_space(&mut self) {
-        while matches!(self.peek(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
-            self.at += 1;
-        }
-    }
-
-    fn skip_string(&mut self) {
-        self.at += 1;
-        loop {
-            match self.peek() {
-                Some(b'\\') => self.at = self.text.len().min(self.at + 2),
-                Some(b'"') => {
-                    self.at += 1;
-                    return;
-                }
-                Some(_) => self.at += 1,
-                None => return,
-            }
-        }
-    }
-
-    fn skip_value(&mut self) {
-        match self.peek() {
-            Some(b'"') => self.skip_string(),
-            Some(b'{' | b'[') => self.skip_nested(),
-            _ => {
-                while !matches!(
-                    self.peek(),
-                    None | Some(b',' | b']' | b'}' | b' ' | b'\t' | b'\n' | b'\r')
-                ) {
-                    self.at += 1;
-                }
-            }
-        }
-    }
-
-    fn skip_nested(&mut self) {
-        let mut depth = 0_usize;
-        while let Some(byte) = self.peek() {
-            match byte {
-                b'"' => {
-                    self.skip_string();
-                    continue;
-                }
-                b'{' | b'[' => depth += 1,
-                b'}' | b']' => depth -= 1,
-                _ => {}
-            }
-            self.at += 1;
-            if depth == 0 {
-                return;
-            }
-        }
     }
 }
 

@@ -5,6 +5,9 @@
 //! [`AggregateResult`]. No result depends on how the span was divided or in which order the partials arrived:
 //! sums are exact until they are rounded once, and sketches are estimated only after their union.
 //!
+//! This is a front end of `isotherm_plan`, whose evaluator computes conditions and groups (`lowered.rs`). The accumulators are
+//! here, because released clients decode them.
+//!
 //! | value | numbers | sum |
 //! |---|---|---|
 //! | `text`, `i64`, `i64le`, `i64be`, `json:PATH`, `field:NAME` | [`Decimal`]: multiples of 10⁻¹⁸ in 128 bits; other decimals digit by digit, from 10⁻³⁴² to the largest double | exact: 192 bits, and decimal limbs for the others |
@@ -22,6 +25,7 @@ mod big_decimal;
 mod decimal;
 mod decimal_sum;
 mod digest;
+mod distinct;
 mod error;
 #[cfg(test)]
 mod exact_tests;
@@ -38,13 +42,18 @@ mod function;
 #[cfg(test)]
 mod fuzz_tests;
 mod group_by;
+mod index_match;
+#[doc(hidden)]
+pub mod job;
 mod json_path;
 mod json_paths;
 mod lexer;
-mod limits;
 mod live;
+mod lowered;
 mod number;
 mod numbers;
+#[cfg(test)]
+mod oracle_tests;
 mod partial;
 mod query;
 mod ratio;
@@ -53,8 +62,6 @@ mod row;
 mod rules;
 mod scalar;
 mod similar_names;
-mod sketch_fields;
-mod sketches;
 #[cfg(test)]
 mod tests;
 mod value;

@@ -3,11 +3,11 @@
 use crate::big_decimal::{BigDecimal, HIGHEST, LOWEST};
 use crate::decimal_sum::SquareSum;
 use crate::function::Function;
-use crate::limits::ROWS_MAX;
 use crate::number::Number;
-use crate::sketches::Quantiles;
 use crate::wide_sum::WideSum;
 use crate::{Decimal, DecimalSum, FloatSum, Query, Rules};
+use isotherm_plan::sink::COUNT_MAX;
+use isotherm_plan::sink::Quantiles;
 use num_bigint::BigInt;
 use serde::{Deserialize, Serialize};
 
@@ -153,7 +153,7 @@ impl Numbers {
                 wide: None,
             }
         };
-        let quantiles = needs.quantiles.then(|| Box::new(Quantiles::new(needs.rules)));
+        let quantiles = needs.quantiles.then(|| Box::new(Quantiles::new(needs.rules.reach())));
         Self { count: 0, kind, quantiles, rules: needs.rules }
     }
 
@@ -270,12 +270,12 @@ impl Numbers {
             Kind::Float { sum, squares, infinite, .. } => {
                 !sum.is_of_squares()
                     && squares.as_ref().is_none_or(FloatSum::is_of_squares)
-                    && infinite.iter().all(|count| *count <= ROWS_MAX)
+                    && infinite.iter().all(|count| *count <= COUNT_MAX)
             }
         };
         has_valid_sums
-            && self.count <= ROWS_MAX
-            && self.quantiles.as_ref().is_none_or(|quantiles| quantiles.is_valid(rules))
+            && self.count <= COUNT_MAX
+            && self.quantiles.as_ref().is_none_or(|quantiles| quantiles.is_valid(rules.reach()))
     }
 
     /// Whether this has exactly the data that a query needs.

@@ -1,14 +1,11 @@
 //! Partial results.
 
-use crate::limits::ROWS_MAX;
 use crate::numbers::{Needs, Numbers, Wide};
-use crate::sketches::Distinct;
 use crate::{AggregateError, Digest, Query, Result, Rules};
+use isotherm_plan::sink::{COUNT_MAX, Distinct, MEMORY_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
-/// Largest memory of the groups of one result, and largest size of an encoded partial, in bytes.
-const BYTES_MAX: usize = 64 << 20;
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
 /// Most groups of a small partial.
@@ -160,8 +157,8 @@ impl Partial {
     /// Adds `bytes` to the memory of the groups; an error if that is above the limit.
     pub(crate) fn grew(&mut self, bytes: usize) -> Result<()> {
         self.bytes += bytes;
-        if self.bytes > BYTES_MAX {
-            return Err(AggregateError::TooLarge { max: BYTES_MAX });
+        if self.bytes > MEMORY_MAX {
+            return Err(AggregateError::TooLarge { max: MEMORY_MAX });
         }
         Ok(())
     }
@@ -245,7 +242,7 @@ impl Partial {
         if u32::from(format) != wanted {
             return Err(bad(format!("unknown format {format}")));
         }
-        let config = bincode::config::standard().with_limit::<BYTES_MAX>();
+        let config = bincode::config::standard().with_limit::<MEMORY_MAX>();
         let (mut groups, mut read): (Vec<Group>, _) =
             bincode::serde::decode_from_slice(rest, config).map_err(|e| bad(e.to_string()))?;
         if query.rules >= Rules::Second {
@@ -280,7 +277,7 @@ impl Partial {
             if !fits {
                 return Err(bad("it belongs to another query".to_owned()));
             }
-            let is_valid = group.rows.max(group.skipped) <= ROWS_MAX
+            let is_valid = group.rows.max(group.skipped) <= COUNT_MAX
                 && group.numbers.as_ref().is_none_or(|n| n.is_valid(query.rules));
             if !is_valid {
                 return Err(bad("its fields contradict each other".to_owned()));

@@ -2,6 +2,7 @@
 
 use crate::field_names::FieldNames;
 use crate::json_paths::JsonPaths;
+use crate::lowered::Lowered;
 use crate::number::Number;
 use crate::row::Row;
 use crate::value_reader::ValueReader;
@@ -42,6 +43,7 @@ pub struct Query {
     pub(crate) group_slot: Option<usize>,
     /// Slot of the field that names the groups. Then there is no `group_by`.
     pub(crate) group_field: Option<usize>,
+    pub(crate) lowered: Lowered,
 }
 
 impl Query {
@@ -84,7 +86,7 @@ impl Query {
             Some(GroupBy::Json(path, _)) => Some(values.paths.add(path)),
             _ => None,
         };
-        Ok(Self {
+        let query = Self {
             functions,
             values,
             filter,
@@ -96,12 +98,28 @@ impl Query {
             rules: Rules::default(),
             group_slot,
             group_field,
-        })
+            lowered: Lowered::default(),
+        };
+        Ok(query.lower())
     }
 
     /// Returns the same query, computed by `rules`.
     pub fn under(self, rules: Rules) -> Self {
-        Self { rules, ..self }
+        if rules == self.rules { self } else { Self { rules, ..self }.lower() }
+    }
+
+    fn lower(mut self) -> Self {
+        let mut lowered = Lowered::default();
+        lowered.condition =
+            self.filter.as_ref().map(|filter| lowered.add_condition(&filter.0, &self.values));
+        lowered.group = match (&self.group_by, self.group_field) {
+            (Some(by), _) => Some(lowered.add_grouping(by, self.rules)),
+            (None, slot) => slot.map(|slot| lowered.add_hash_grouping(slot, &self.values)),
+        };
+        let reads_values = self.functions.any(|f| f.is_numeric() || f == crate::Function::Distinct);
+        lowered.value = reads_values.then(|| lowered.add_value(&self.values));
+        self.lowered = lowered;
+        self
     }
 
     /// The number that a part of a value represents.

@@ -1,12 +1,12 @@
 //! Final results of aggregates, as text.
 
 use crate::big_decimal::BigDecimal;
-use crate::decimal::format_digits;
 use crate::function::{Function, Functions};
 use crate::numbers::{Kind, Numbers};
 use crate::partial::Group;
 use crate::{Partial, Query, ratio};
-use num_bigint::{BigInt, Sign};
+use isotherm_plan::value::digits::{format, format_digits, quotient, stddev, variance};
+use num_bigint::BigInt;
 
 /// Result of an aggregate.
 #[derive(Debug, Clone, PartialEq)]
@@ -160,80 +160,13 @@ fn decimal(function: Function, numbers: &Numbers, n: &BigInt) -> Option<String> 
         Function::Max => return Some(shown(&bounds().1)),
         _ => numbers.decimal_sums().expect("these are decimals"),
     };
-    match function {
-        Function::Sum => Some(format(&sum, exponent)),
-        Function::Avg => {
-            let near = magnitude(&sum, n) + exponent;
-            Some(rounded(near, |place| scaled(&sum, n, exponent - place)))
-        }
-        _ if numbers.count == 1 => None,
-        _ => Some(decimal_stddev(n, &sum, squares?, exponent)),
-    }
-}
-
-/// The standard deviation of `n` decimals, whose sum and sum of squares have the units 10^exponent and
-/// 10^(2 × exponent).
-fn decimal_stddev(n: &BigInt, sum: &BigInt, squares: BigInt, exponent: i64) -> String {
-    let (numerator, denominator) = variance(n, sum, squares);
-    let near = magnitude(&numerator, &denominator).div_euclid(2) + exponent;
-    // The radicand is in units whose root is the unit of `place`. One more bit decides the rounding.
-    let numerator: BigInt = numerator << 2;
-    rounded(near, |place| {
-        let (above, below) = powers(2 * (exponent - place));
-        let radicand: BigInt = &numerator * above / (&denominator * below);
-        (radicand.sqrt() + 1_u8) >> 1
-    })
-}
-
-/// (n·Σx² − (Σx)²) / (n·(n − 1)), as numerator and denominator.
-fn variance(n: &BigInt, sum: &BigInt, squares: BigInt) -> (BigInt, BigInt) {
-    (n * squares - sum * sum, n * (n - 1))
-}
-
-/// Digits after the decimal point of a quotient or a root.
-const PLACES: i64 = 18;
-/// Significant digits of a quotient or a root, if `PLACES` gives fewer.
-const SIGNIFICANT: i64 = 18;
-
-/// Formats a quotient or a root. `at` returns the nearest multiple of 10^place; `near` is approximately the
-/// place of the first digit.
-fn rounded(near: i64, at: impl Fn(i64) -> BigInt) -> String {
-    let mut place = (near - SIGNIFICANT).min(-PLACES);
-    let mut digits = at(place);
-    let found = digits.magnitude().to_string().len() as i64;
-    let more = (found - SIGNIFICANT).min(-PLACES - place);
-    if more > 0 {
-        // Computed again instead of rounding the digits, so that nothing is rounded twice.
-        place += more;
-        digits = at(place);
-    }
-    format(&digits, place)
-}
-
-/// The place of the first digit of a quotient, or one or two lower.
-fn magnitude(numerator: &BigInt, denominator: &BigInt) -> i64 {
-    let bits = numerator.bits() as f64 - denominator.bits() as f64 - 1.0;
-    (bits * std::f64::consts::LOG10_2).floor() as i64
-}
-
-/// 10^exponent as numerator and denominator.
-fn powers(exponent: i64) -> (BigInt, BigInt) {
-    let power = BigInt::from(10).pow(exponent.unsigned_abs() as u32);
-    if exponent < 0 { (1.into(), power) } else { (power, 1.into()) }
-}
-
-/// `numerator / denominator × 10^exponent`, rounded to the nearest integer, halves away from zero (as
-/// PostgreSQL rounds decimals).
-fn scaled(numerator: &BigInt, denominator: &BigInt, exponent: i64) -> BigInt {
-    let (above, below) = powers(exponent);
-    let sign = if numerator.sign() == Sign::Minus { -1 } else { 1 };
-    let magnitude = BigInt::from(numerator.magnitude().clone()) * above;
-    let denominator = denominator * below;
-    ((magnitude * 2 + &denominator) / (denominator * 2_u8)) * sign
-}
-
-fn format(units: &BigInt, exponent: i64) -> String {
-    format_digits(&units.magnitude().to_string(), exponent, units.sign() == Sign::Minus)
+    let (units, exponent) = match function {
+        Function::Sum => (sum, exponent),
+        Function::Avg => quotient(&sum, n, exponent),
+        _ if numbers.count == 1 => return None,
+        _ => stddev(n, &sum, squares?, exponent),
+    };
+    Some(format(&units, exponent))
 }
 
 fn shown(value: &BigDecimal) -> String {

@@ -1,4 +1,4 @@
-//! A row, and a cache of its parts that a query has read.
+//! A single row, as an index or the check of fields reads it. Scans read batches instead.
 
 use crate::ValueSource;
 use crate::scalar::Scalar;

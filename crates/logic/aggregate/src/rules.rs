@@ -1,5 +1,7 @@
 //! Versions of the rules that partials are computed by.
 
+use isotherm_plan::sink::Reach;
+
 /// All partials of one result are computed by the same rules. The client names the newest that it supports,
 /// and a partial contains the number of its rules. A process that names none supports the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -17,6 +19,10 @@ impl Rules {
     /// process that names none.
     pub fn agreed(newest: u32) -> Self {
         if newest >= Self::Second.number() { Self::Second } else { Self::First }
+    }
+
+    pub(crate) fn reach(self) -> Reach {
+        if self < Self::Second { Reach::Narrow } else { Reach::AllDoubles }
     }
 
     /// The encoded number of the rules; the first byte of a partial.

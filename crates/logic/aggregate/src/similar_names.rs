@@ -8,10 +8,6 @@ use std::collections::BTreeSet;
 const NAMES_MAX: usize = 1000;
 /// Also limits the depth of the search.
 const NAME_BYTES_MAX: usize = 200;
-const SIMILAR_MAX: usize = 3;
-const LISTED_MAX: usize = 10;
-/// Jaro similarity from which a name is suggested.
-const SIMILARITY_MIN: f64 = 0.8;
 
 const JSON: &str = "json:";
 
@@ -41,12 +37,6 @@ pub(crate) fn spell_path(steps: &[Step]) -> String {
 pub(crate) fn spell_field(name: &[u8]) -> String {
     let name = String::from_utf8_lossy(name);
     if needs_brackets(&name) { format!("field:[\"{name}\"]") } else { format!("field:{name}") }
-}
-
-/// The letters and digits of a spelled name, in lower case and without its kind.
-fn folded(name: &str) -> String {
-    let chars = name.chars().skip_while(|c| *c != ':').filter(|c| c.is_alphanumeric());
-    chars.take(NAME_BYTES_MAX).flat_map(char::to_lowercase).collect()
 }
 
 /// The first names that were found in rows.
@@ -88,24 +78,9 @@ impl SimilarNames {
         if ["json:", "field:"].iter().any(|kind| typed.rfind(kind).is_some_and(|at| at > 0)) {
             return "only one field can be named there".to_owned();
         }
-        if self.0.is_empty() {
-            return "the values are neither JSON objects nor hashes".to_owned();
-        }
-        let (wanted, names) = (folded(typed), self.0.iter().map(String::as_str));
-        let similarity = |name: &str| {
-            let name = folded(name);
-            // The right name at another depth.
-            let least = if name.ends_with(&wanted) { SIMILARITY_MIN } else { 0.0 };
-            strsim::jaro(&name, &wanted).max(least)
-        };
-        let mut similar: Vec<_> = names.clone().map(|name| (similarity(name), name)).collect();
-        similar.retain(|(similarity, _)| *similarity >= SIMILARITY_MIN);
-        similar.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let best: Vec<_> = similar.iter().take(SIMILAR_MAX).map(|(_, name)| *name).collect();
-        if !best.is_empty() {
-            return format!("did you mean {}?", best.join(" or "));
-        }
-        let more = if self.0.len() > LISTED_MAX { ", …" } else { "" };
-        format!("the fields are {}{more}", Vec::from_iter(names.take(LISTED_MAX)).join(", "))
+        let names = Vec::from_iter(self.0.iter().map(String::as_str));
+        isotherm_plan::similar::advice(typed, &names, |name| {
+            name.split_once(':').map_or("", |(_, stem)| stem)
+        })
     }
 }

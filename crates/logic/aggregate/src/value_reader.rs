@@ -30,7 +30,9 @@ impl ValueReader {
 
     /// Whether both read the same number from every row.
     pub fn has_same_source(&self, other: &Self) -> bool {
-        self.source == other.source
+        // A path has several spellings.
+        std::mem::discriminant(&self.source) == std::mem::discriminant(&other.source)
+            && self.source.path() == other.source.path()
             && self.fields.name(self.source_field) == other.fields.name(other.source_field)
     }
 }

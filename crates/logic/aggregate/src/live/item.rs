@@ -2,7 +2,7 @@
 
 use crate::number::Number;
 use crate::row::Row;
-use crate::{Function, Query};
+use crate::{Function, GroupBy, Query};
 use isotherm_types::ValueKind;
 
 /// The group and the number of a row under a query without a condition.
@@ -72,7 +72,10 @@ impl Query {
         self.filter.is_none()
             && index.filter.is_none()
             && self.rules == index.rules
-            && self.group_by == index.group_by
+            && match (&self.group_by, &index.group_by) {
+                (Some(GroupBy::Json(a, _)), Some(GroupBy::Json(b, _))) => a == b,
+                (a, b) => a == b,
+            }
             && self.values.fields.name(self.group_field)
                 == index.values.fields.name(index.group_field)
             && (!needs_numbers || self.values.has_same_source(&index.values))

@@ -81,11 +81,13 @@ impl Replica {
                 let (mut fold, mut folded) = (Fold::new(&query), Ok(()));
                 let last = rows.visit(&span, at, true, |row| {
                     if let (Ok(()), Some(value)) = (&folded, row.value) {
-                        folded = fold.add_typed(row.key, value, row.kind, row.expires_at);
+                        folded = fold.push(row.key, value, row.kind, row.expires_at);
                     }
                     budget.spend(row.cost)
                 });
-                let merged = folded.and_then(|()| total.merge(fold.finish(), &query));
+                let merged = folded
+                    .and_then(|()| fold.flush())
+                    .and_then(|()| total.merge(fold.finish(), &query));
                 last.map(|last| (merged.map(|()| total), last.and_then(|last| span.after(&last))))
             });
             let merged;

@@ -1,13 +1,10 @@
 //! Sketches: approximate results that take little memory and do not depend on how the rows were divided.
 
-use crate::limits::ROWS_MAX;
-use crate::number::Number;
-use crate::sketch_fields::is_consistent;
-use crate::{Rules, ValueSource};
+use super::limits::COUNT_MAX;
+use super::sketch_fields::is_consistent;
 use datasketches::hll::{HllSketch, HllType, HllUnion};
 use serde::{Deserialize, Serialize};
 use sketches_ddsketch::{Config, DDSketch};
-use std::borrow::Cow;
 
 /// 2¹² registers of a byte: a standard error of 1.04 / √4096 = 1.6 %.
 const LG_REGISTERS: u8 = 12;
@@ -16,7 +13,7 @@ const LG_REGISTERS: u8 = 12;
 /// practically exact.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "Vec<u8>", into = "Vec<u8>")]
-pub(crate) struct Distinct(HllSketch);
+pub struct Distinct(HllSketch);
 
 impl Default for Distinct {
     fn default() -> Self {
@@ -25,36 +22,12 @@ impl Default for Distinct {
 }
 
 impl Distinct {
-    /// Adds a part of a value: a number by its value, everything else by its text.
-    pub fn add(
-        &mut self,
-        number: Option<&Number>,
-        source: &ValueSource,
-        part: &[u8],
-        rules: Rules,
-    ) {
-        if rules < Rules::Second {
-            return match number {
-                Some(Number::Decimal(decimal)) => self.0.update(&decimal.0.to_le_bytes()[..]),
-                Some(Number::Float(float)) => self.0.update(&(float + 0.0).to_le_bytes()[..]),
-                _ => self.0.update(&*padded(&source.text(part))),
-            };
-        }
-        // Each kind has its own tag.
-        match number {
-            Some(Number::Decimal(decimal)) => self.0.update((0_u8, decimal.0)),
-            Some(Number::Float(float)) => self.0.update((1_u8, (float + 0.0).to_bits())),
-            Some(Number::Big(big)) => {
-                self.0.update((2_u8, big.is_negative(), big.digits(), big.exponent()));
-            }
-            None if source.path().is_none() || part.starts_with(b"\"") => {
-                self.0.update((3_u8, &*source.text(part)));
-            }
-            // null, booleans, arrays and objects differ from strings with the same text.
-            None => self.0.update((4_u8, part)),
-        }
+    /// Adds a value.
+    pub fn add(&mut self, value: impl std::hash::Hash) {
+        self.0.update(value);
     }
 
+    /// Adds the values of another sketch.
     pub fn merge(&mut self, other: &Self) {
         let mut union = HllUnion::new(LG_REGISTERS).expect("a valid precision");
         union.update(&self.0);
@@ -71,6 +44,7 @@ impl Distinct {
         union.composite_estimate().round() as u64
     }
 
+    /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         self.0.estimated_size()
     }
@@ -94,15 +68,6 @@ impl TryFrom<Vec<u8>> for Distinct {
     }
 }
 
-/// Changes the length of texts with 8 or 16 bytes, which numbers have by the first rules.
-fn padded(text: &[u8]) -> Cow<'_, [u8]> {
-    if matches!(text.len(), 8 | 16) {
-        Cow::Owned([text, &[0]].concat())
-    } else {
-        Cow::Borrowed(text)
-    }
-}
-
 /// Relative error of a quantile.
 const ERROR: f64 = 0.01;
 /// Most buckets on each side of zero. Only those between the smallest and the largest number exist. With 1 %
@@ -110,33 +75,43 @@ const ERROR: f64 = 0.01;
 const BUCKETS: u32 = 576 * 128;
 /// Numbers up to this size count as zero.
 const SMALLEST: f64 = 5e-324;
-/// The same limits by the first rules: a factor of 10³⁵. Lower numbers fall into the lowest bucket.
+/// The same limits of [`Reach::Narrow`]. Lower numbers fall into the lowest bucket.
 const FIRST_BUCKETS: u32 = 4096;
 const FIRST_SMALLEST: f64 = 1e-300;
 
+/// The numbers for which quantiles are accurate.
+#[derive(Debug, Clone, Copy)]
+pub enum Reach {
+    /// Those within a factor of 10³⁵ of the largest.
+    Narrow,
+    /// All.
+    AllDoubles,
+}
+
 /// Approximate distribution of numbers.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Quantiles {
+pub struct Quantiles {
     sketch: DDSketch,
     below: u64,
     above: u64,
 }
 
 impl Quantiles {
-    pub fn new(rules: Rules) -> Self {
-        Self { sketch: DDSketch::new(Self::config(rules)), below: 0, above: 0 }
+    /// A sketch without numbers.
+    pub fn new(reach: Reach) -> Self {
+        Self { sketch: DDSketch::new(Self::config(reach)), below: 0, above: 0 }
     }
 
-    fn config(rules: Rules) -> Config {
-        match rules {
-            Rules::First => Config::new(ERROR, FIRST_BUCKETS, FIRST_SMALLEST),
-            Rules::Second => Config::new(ERROR, BUCKETS, SMALLEST),
+    fn config(reach: Reach) -> Config {
+        match reach {
+            Reach::Narrow => Config::new(ERROR, FIRST_BUCKETS, FIRST_SMALLEST),
+            Reach::AllDoubles => Config::new(ERROR, BUCKETS, SMALLEST),
         }
     }
 
-    /// Whether a decoded sketch can be merged with others under `rules`.
-    pub fn is_valid(&self, rules: Rules) -> bool {
-        self.below.max(self.above) <= ROWS_MAX && is_consistent(&self.sketch, Self::config(rules))
+    /// Whether a decoded sketch can be merged with others of this `reach`.
+    pub fn is_valid(&self, reach: Reach) -> bool {
+        self.below.max(self.above) <= COUNT_MAX && is_consistent(&self.sketch, Self::config(reach))
     }
 
     /// Adds a number; returns by how many bytes the sketch has grown.
@@ -153,6 +128,7 @@ impl Quantiles {
         (self.sketch.length() - before) * size_of::<u64>()
     }
 
+    /// Adds the numbers of another sketch.
     pub fn merge(&mut self, other: &Self) -> Result<(), String> {
         self.below += other.below;
         self.above += other.above;
@@ -182,6 +158,7 @@ impl Quantiles {
         Some(near.clamp(self.sketch.min()?, self.sketch.max()?))
     }
 
+    /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         size_of::<Self>() + self.sketch.length() * size_of::<u64>()
     }

@@ -1,7 +1,7 @@
 //! Checks a decoded DDSketch. The library trusts its fields, and panics if they contradict each other. They are private,
 //! so they are read from the encoding.
 
-use crate::limits::ROWS_MAX;
+use super::limits::COUNT_MAX;
 use serde::Deserialize;
 use sketches_ddsketch::{Config, DDSketch};
 
@@ -36,7 +36,7 @@ struct Side {
 pub(crate) fn is_consistent(sketch: &DDSketch, config: Config) -> bool {
     Fields::of(sketch).is_some_and(|fields| {
         fields.config == config
-            && fields.zeros <= ROWS_MAX
+            && fields.zeros <= COUNT_MAX
             && fields.sides.iter().all(|side| side.is_consistent(config))
             && (sketch.count() == 0 || fields.min <= fields.max)
     })
@@ -53,7 +53,7 @@ impl Fields {
 
 impl Side {
     fn is_consistent(&self, config: Config) -> bool {
-        if self.buckets_max != config.max_num_bins as usize || self.count > ROWS_MAX {
+        if self.buckets_max != config.max_num_bins as usize || self.count > COUNT_MAX {
             return false;
         }
         if self.count == 0 {

@@ -1,0 +1,140 @@
+//! Answers plans from indexes, which are defined by queries of this crate.
+//!
+//! An index reads less than SQL does: `json:price` ignores hashes, `"5"` and `Price`. It counts such rows as skipped, or puts them
+//! into the group `null`. So its answer is used only if it has neither, which proves that SQL reads the same in every row.
+
+use crate::group_by::is_json;
+use crate::numbers::Kind;
+use crate::partial::Group;
+use crate::{GROUPS_MAX, GroupBy, Partial, Query, QueryText};
+use isotherm_plan::batch::{Cell, Field, Step};
+use isotherm_plan::expr::{Expr, ExprId, Op};
+use isotherm_plan::sink::{Aggregate, Function, Summary};
+use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::{Plan, Sink};
+use isotherm_types::ValueKind;
+
+/// The queries whose result can give that of `plan`.
+pub(crate) fn queries(plan: &Plan) -> Vec<Query> {
+    let mut texts: Vec<QueryText> = [ValueKind::String, ValueKind::Hash]
+        .into_iter()
+        .filter_map(|kind| text(plan, kind))
+        .collect();
+    texts.dedup();
+    texts.iter().filter_map(|text| Query::parse(text).ok()).collect()
+}
+
+/// The query for a table whose rows are all of one kind.
+fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
+    let (Sink::Groups { keys, aggregates }, None) = (&plan.sink, plan.condition) else {
+        return None;
+    };
+    let (mut functions, mut value) = (std::collections::BTreeSet::from(["count"]), None);
+    for Aggregate { function, argument } in aggregates {
+        let (column, is_converted) = match &plan.program.0[*argument] {
+            Expr::Constant(constant) if *function == Function::Count && !constant.is_null() => {
+                continue;
+            }
+            Expr::Call(Op::ToNumber, inner) => (inner[0], true),
+            _ => (*argument, false),
+        };
+        let source = source(plan, column, kind)?;
+        // Outside of JSON, `007` is a number for an index, but text for SQL until it is converted.
+        let has_same_numbers = is_converted || source.starts_with("json:");
+        functions.insert(match function {
+            Function::Count | Function::Sum => "sum",
+            Function::Stddev => "stddev",
+            Function::Min if has_same_numbers => "min",
+            Function::Max if has_same_numbers => "max",
+            _ => return None,
+        });
+        if *value.get_or_insert_with(|| source.clone()) != source {
+            return None;
+        }
+    }
+    let group_by = match keys[..] {
+        [] => String::new(),
+        [key] => part_of_key(plan, key).or_else(|| source(plan, key, kind))?,
+        _ => return None,
+    };
+    let functions = Vec::from_iter(functions).join(",");
+    Some(QueryText {
+        functions,
+        value: value.unwrap_or_default(),
+        group_by,
+        groups_max: GROUPS_MAX,
+        ..QueryText::default()
+    })
+}
+
+/// How a query names a column.
+fn source(plan: &Plan, id: ExprId, kind: ValueKind) -> Option<String> {
+    let Expr::Column(column) = plan.program.0[id] else { return None };
+    let bracketed = |step: &Step| match step {
+        Step::Index(index) => Some(format!("[{index}]")),
+        named => std::str::from_utf8(named.name()?)
+            .ok()
+            .filter(|name| !name.contains('"'))
+            .map(|name| format!("[\"{name}\"]")),
+    };
+    match (&plan.fields[column], kind) {
+        (Field::Value, ValueKind::String) => Some("text".to_owned()),
+        (Field::Path(steps, _), ValueKind::String) => {
+            Some(format!("json:{}", steps.iter().map(bracketed).collect::<Option<String>>()?))
+        }
+        (Field::Path(steps, _), ValueKind::Hash)
+            if steps.len() == 1 && steps[0].name().is_some() =>
+        {
+            Some(format!("field:{}", bracketed(&steps[0])?))
+        }
+        _ => None,
+    }
+}
+
+/// The grouping for `split_part(_key, SEPARATOR, NUMBER)`.
+fn part_of_key(plan: &Plan, id: ExprId) -> Option<String> {
+    let Expr::Call(Op::SplitPart, arguments) = &plan.program.0[id] else { return None };
+    match [0, 1, 2].map(|at| &plan.program.0[arguments[at]]) {
+        [
+            Expr::Key { skipped: 0, .. },
+            Expr::Constant(Value::Text(separator)),
+            Expr::Constant(Value::Number(number)),
+        ] => Some(format!("split:{}:{number}", std::str::from_utf8(separator).ok()?)),
+        _ => None,
+    }
+}
+
+/// The partial of `plan`, from that of one of its [`queries`]. `None`: the rows have to be read.
+pub(crate) fn convert(
+    indexed: &Partial,
+    query: &Query,
+    plan: &Plan,
+) -> Option<isotherm_plan::Partial> {
+    let mut partial = isotherm_plan::Partial::default();
+    for group in &indexed.groups {
+        let key = match (&query.group_by, group.name.as_deref()) {
+            _ if !query.is_grouped() => None,
+            (Some(GroupBy::Split { .. }), name) => Some(Value::text(name.unwrap_or_default())),
+            (_, None) => return None,
+            (Some(_), Some(name)) if is_json(name) => Some(Cell::Json(name).value()),
+            (Some(_), Some(name)) => Some(Cell::Plain(name).spelling()),
+            (None, Some(name)) => Some(Cell::Plain(name).value()),
+        };
+        if group.skipped > 0 || key == Some(Value::Invalid) {
+            return None;
+        }
+        partial.add_summary(key.as_slice(), &summary(group)?, plan).ok()?;
+    }
+    Some(partial)
+}
+
+fn summary(group: &Group) -> Option<Summary> {
+    let Some(numbers) = &group.numbers else {
+        return Some(Summary { rows: group.rows, ..Summary::default() });
+    };
+    let Kind::Decimal { min, max, wide: None, .. } = numbers.kind else { return None };
+    let (sum, squares, exponent) = numbers.decimal_sums()?;
+    let [min, max] = [min, max].map(|units| Some(Exact::new(units, 18)));
+    let squares = squares.map(|squares| Exact::of_big(squares, 2 * exponent));
+    Some(Summary { rows: group.rows, sum: Some(Exact::of_big(sum, exponent)), squares, min, max })
+}

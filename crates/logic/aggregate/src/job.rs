@@ -1,0 +1,219 @@
+//! What the executor of a node and the coordinator run: a query of this crate, or a plan of SQL. Not a part of the public API.
+//!
+//! Both use one evaluator. They differ in how they are sent, and in their accumulators.
+
+use crate::{AggregateError, Fold, Partial, Query, Result, index_match};
+use isotherm_plan::batch::BatchBuilder;
+use isotherm_plan::{self as plan, Plan, Sink};
+use isotherm_types::{Timestamp, ValueKind};
+
+/// Partials of plans up to this size take less time to handle than to hand to another thread, …
+const SMALL_BYTES: usize = 8 << 10;
+/// … and those above this one are not merged on async threads.
+const INLINE_BYTES_MAX: usize = 128 << 10;
+
+/// What is computed of the rows of a span.
+pub enum Job {
+    /// A query of this crate.
+    Totals(Box<Query>),
+    /// A plan, and the queries by which indexes can answer it.
+    Select(Plan, Vec<Query>),
+}
+
+/// The result of a job over some rows.
+#[derive(Default)]
+pub enum JobPartial {
+    /// Of no rows, under any job.
+    #[default]
+    Empty,
+    /// Of [`Job::Totals`].
+    Totals(Partial),
+    /// Of [`Job::Select`].
+    Select(Box<plan::Partial>),
+}
+
+/// Folds rows under a job.
+pub enum JobFold<'j> {
+    /// Of [`Job::Totals`].
+    Totals(Box<Fold<'j>>),
+    /// Of [`Job::Select`].
+    Select(&'j Plan, Box<BatchBuilder>, Box<plan::Fold>),
+}
+
+fn lift<T>(result: plan::Result<T>) -> Result<T> {
+    result.map_err(AggregateError::of_plan)
+}
+
+fn of_another_job<T>() -> Result<T> {
+    Err(AggregateError::Partial("it belongs to another query".to_owned()))
+}
+
+impl Job {
+    /// The job of an encoded plan.
+    pub fn decode(plan: &[u8]) -> Result<Self> {
+        let plan = lift(Plan::decode(plan))?;
+        let queries = index_match::queries(&plan);
+        Ok(Self::Select(plan, queries))
+    }
+
+    /// An index that has the result of one of these queries may answer.
+    pub fn index_queries(&self) -> &[Query] {
+        match self {
+            Self::Totals(query) => std::slice::from_ref(query),
+            Self::Select(_, queries) => queries,
+        }
+    }
+
+    /// Converts the answer of an index to one of the [`Self::index_queries`]. `None`: the rows may give another result.
+    pub fn of_index(&self, query: usize, indexed: Partial) -> Option<JobPartial> {
+        match self {
+            Self::Totals(_) => Some(JobPartial::Totals(indexed)),
+            Self::Select(plan, queries) => index_match::convert(&indexed, &queries[query], plan)
+                .map(|partial| JobPartial::Select(partial.into())),
+        }
+    }
+
+    /// Whether it wants only the first rows of a span, so that reading later ones in parallel is wasted.
+    pub fn is_paged(&self) -> bool {
+        matches!(self, Self::Select(Plan { sink: Sink::Page { .. }, .. }, _))
+    }
+
+    /// A fold without rows.
+    pub fn fold(&self) -> JobFold<'_> {
+        match self {
+            Self::Totals(query) => JobFold::Totals(Fold::new(query).into()),
+            Self::Select(plan, _) => JobFold::Select(plan, plan.builder().into(), Box::default()),
+        }
+    }
+}
+
+impl JobFold<'_> {
+    /// Adds the next row. Returns whether further rows are of use.
+    #[inline]
+    pub fn push(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        expires_at: Option<Timestamp>,
+    ) -> Result<bool> {
+        match self {
+            Self::Totals(fold) => fold.push(key, value, kind, expires_at).map(|()| true),
+            Self::Select(plan, pending, fold) => {
+                if lift(pending.push(key, value, kind))? {
+                    lift(fold.add(plan, &pending.take()))?;
+                }
+                Ok(!fold.is_complete())
+            }
+        }
+    }
+
+    /// The partial of all added rows.
+    pub fn finish(self) -> Result<JobPartial> {
+        match self {
+            Self::Totals(mut fold) => fold.flush().map(|()| JobPartial::Totals(fold.finish())),
+            Self::Select(plan, mut pending, mut fold) => lift(fold.add(plan, &pending.take()))
+                .map(|()| JobPartial::Select(fold.finish().into())),
+        }
+    }
+}
+
+impl JobPartial {
+    /// The partial of a [`Job::Totals`].
+    pub fn into_totals(self) -> Partial {
+        if let Self::Totals(partial) = self { partial } else { Partial::new() }
+    }
+
+    /// The partial of a [`Job::Select`].
+    pub fn into_select(self) -> plan::Partial {
+        if let Self::Select(partial) = self { *partial } else { plan::Partial::default() }
+    }
+
+    /// Whether merging it changes nothing.
+    pub fn is_empty(&self) -> bool {
+        match self {
+            Self::Empty => true,
+            Self::Totals(partial) => partial.groups() == 0,
+            Self::Select(partial) => partial.is_empty(),
+        }
+    }
+
+    /// Whether it also stands for all rows with higher keys.
+    pub fn is_complete(&self) -> bool {
+        matches!(self, Self::Select(partial) if partial.is_complete())
+    }
+
+    /// See [`Partial::size_bytes`].
+    pub fn size_bytes(&self) -> usize {
+        match self {
+            Self::Empty => 0,
+            Self::Totals(partial) => partial.size_bytes(),
+            Self::Select(partial) => partial.size_bytes(),
+        }
+    }
+
+    /// See [`Partial::is_small`].
+    pub fn is_small(&self) -> bool {
+        if let Self::Totals(partial) = self {
+            partial.is_small()
+        } else {
+            self.size_bytes() <= SMALL_BYTES
+        }
+    }
+
+    /// See [`Partial::is_slow_to_merge`].
+    pub fn is_slow_to_merge(&self) -> bool {
+        if let Self::Totals(partial) = self {
+            partial.is_slow_to_merge()
+        } else {
+            self.size_bytes() > INLINE_BYTES_MAX
+        }
+    }
+
+    /// Adds the partial of other rows.
+    pub fn merge(&mut self, other: Self, job: &Job) -> Result<()> {
+        match (self, other, job) {
+            (_, Self::Empty, _) => {}
+            (own @ Self::Empty, other, _) => *own = other,
+            (Self::Totals(own), Self::Totals(other), Job::Totals(query)) => {
+                own.merge(other, query)?
+            }
+            (Self::Select(own), Self::Select(other), Job::Select(plan, _)) => {
+                lift(own.merge(*other, plan))?
+            }
+            _ => return of_another_job(),
+        }
+        Ok(())
+    }
+
+    /// See [`Partial::split`].
+    pub fn split(self, bytes_max: usize, job: &Job) -> Result<Vec<Self>> {
+        Ok(match job {
+            Job::Totals(_) => {
+                self.into_totals().split(bytes_max).into_iter().map(Self::Totals).collect()
+            }
+            Job::Select(plan, _) => lift(self.into_select().split(bytes_max, plan))?
+                .into_iter()
+                .map(|part| Self::Select(part.into()))
+                .collect(),
+        })
+    }
+
+    /// The form in which it is sent.
+    pub fn encode(self, job: &Job) -> Result<Vec<u8>> {
+        match job {
+            Job::Totals(query) => self.into_totals().encode(query),
+            Job::Select(..) => lift(self.into_select().encode()),
+        }
+    }
+
+    /// Decodes a partial, and checks that it belongs to `job`.
+    pub fn decode(bytes: &[u8], job: &Job) -> Result<Self> {
+        match job {
+            Job::Totals(query) => Partial::decode(bytes, query).map(Self::Totals),
+            Job::Select(plan, _) => {
+                lift(plan::Partial::decode(bytes, plan)).map(|partial| Self::Select(partial.into()))
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Batches, and how rows become one.
+
+use super::cell::{Cell, Cells};
+use super::column::Column;
+use super::extractor::{Extractor, Places};
+use super::field::Field;
+use super::json;
+use crate::error::{PlanError, Result};
+use isotherm_types::ValueKind;
+use std::sync::Arc;
+
+/// Most rows of a batch.
+pub const ROWS_MAX: usize = 4096;
+/// A batch is full at so many bytes, divided by its number of expressions.
+const BYTES: usize = 8 << 20;
+/// The same for its rows.
+const VALUES: usize = 1 << 17;
+/// Most bytes of the fields of one row. Only paths that overlap can reach it.
+const ROW_BYTES_MAX: usize = 160 << 20;
+
+/// Some rows, with a column for each [`Field`] of a query.
+#[derive(Debug, Clone)]
+pub struct Batch {
+    /// Number of rows.
+    pub rows: usize,
+    /// In the order of the fields.
+    pub columns: Vec<Arc<Column>>,
+    /// Rows that do not count, ascending and each once.
+    pub hidden: Vec<u16>,
+}
+
+impl Batch {
+    /// The rows that count.
+    pub fn visible(&self) -> impl Iterator<Item = u16> {
+        let mut hidden = self.hidden.iter().peekable();
+        (0..self.rows as u16).filter(move |row| hidden.next_if_eq(&row).is_none())
+    }
+}
+
+/// Where a builder takes a field from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Key,
+    Value,
+    StringValue,
+    Slot(usize),
+    Unlisted { has_value: bool },
+}
+
+/// Copies the fields of rows, until they make a batch.
+pub struct BatchBuilder {
+    /// `None` if no field is within a value.
+    extractor: Option<Extractor>,
+    places: Places,
+    columns: Vec<(Source, Cells)>,
+    hash_as_json: Vec<u8>,
+    rows: usize,
+    bytes: usize,
+    rows_max: usize,
+    bytes_max: usize,
+}
+
+impl BatchBuilder {
+    /// The more `expressions` are computed of a batch, the smaller it is. That bounds their memory and time.
+    pub fn new(fields: &[Field], expressions: usize) -> Self {
+        let mut extractor: Option<Extractor> = None;
+        let source = |(at, field): (usize, &Field)| match field {
+            Field::Key => Source::Key,
+            Field::Value => Source::Value,
+            Field::StringValue => Source::StringValue,
+            Field::Path(steps, records) => {
+                Source::Slot(extractor.get_or_insert_default().add(steps, *records))
+            }
+            Field::Unlisted => {
+                extractor.get_or_insert_default().note_unlisted();
+                Source::Unlisted { has_value: fields[..at].contains(&Field::Value) }
+            }
+        };
+        let columns = fields
+            .iter()
+            .enumerate()
+            .map(source)
+            .map(|source| (source, Cells::default()))
+            .collect();
+        let weight = expressions.max(8);
+        let (rows_max, bytes_max) = ((VALUES / weight).min(ROWS_MAX), BYTES / weight);
+        Self {
+            extractor,
+            places: Places::default(),
+            columns,
+            hash_as_json: Vec::new(),
+            rows: 0,
+            bytes: 0,
+            rows_max,
+            bytes_max,
+        }
+    }
+
+    /// Adds a row, and returns whether the batch is full. After an error the builder is of no use.
+    #[inline]
+    pub fn push(&mut self, key: &[u8], value: &[u8], kind: ValueKind) -> Result<bool> {
+        let is_record =
+            self.extractor.as_ref().is_some_and(|paths| paths.find(value, kind, &mut self.places));
+        for (source, cells) in &mut self.columns {
+            let cell = match (*source, &self.extractor) {
+                (Source::Slot(slot), Some(paths)) => paths.cell(slot, value, kind, &self.places),
+                (Source::Key, _) => Cell::Plain(key),
+                (Source::Value | Source::StringValue, _) if kind == ValueKind::String => {
+                    Cell::Plain(value)
+                }
+                (Source::Value, _) => {
+                    self.hash_as_json.clear();
+                    json::of_hash(value, &mut self.hash_as_json);
+                    Cell::Plain(&self.hash_as_json)
+                }
+                (Source::Unlisted { .. }, _) if is_record => {
+                    self.places.unlisted.as_deref().map_or(Cell::Missing, Cell::Plain)
+                }
+                (Source::Unlisted { has_value: false }, _) => Cell::Plain(b"_value"),
+                _ => Cell::Missing,
+            };
+            self.bytes += cell.bytes().map_or(0, <[u8]>::len);
+            if self.bytes > ROW_BYTES_MAX {
+                return Err(PlanError::Limit(
+                    "the columns of one row are too large together: read fewer of them",
+                ));
+            }
+            cells.push(cell);
+        }
+        self.rows += 1;
+        Ok(self.rows >= self.rows_max || self.bytes >= self.bytes_max)
+    }
+
+    /// Whether a name has matched in another case since the last batch.
+    pub fn has_other_case(&self) -> bool {
+        self.places.has_other_case
+    }
+
+    /// The rows since the last batch.
+    pub fn take(&mut self) -> Batch {
+        let column = |(source, cells): &mut (Source, Cells)| {
+            let column = if *source == Source::Key {
+                Column::Cells(cells.clone())
+            } else {
+                Column::of(cells)
+            };
+            cells.clear();
+            Arc::new(column)
+        };
+        (self.bytes, self.places.has_other_case) = (0, false);
+        Batch {
+            rows: std::mem::take(&mut self.rows),
+            columns: self.columns.iter_mut().map(column).collect(),
+            hidden: Vec::new(),
+        }
+    }
+}

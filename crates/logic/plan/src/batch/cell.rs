@@ -1,0 +1,125 @@
+//! Fields as they are stored, and the values that SQL reads in them.
+
+use super::json;
+use crate::value::{Exact, Value};
+use bytes::Bytes;
+use std::borrow::Cow;
+
+/// One field of one row, as it is spelled there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Cell<'a> {
+    /// The row lacks the field.
+    Missing,
+    /// Valid JSON.
+    Json(&'a [u8]),
+    /// A key, a whole value, or a field of a hash.
+    Plain(&'a [u8]),
+}
+
+/// The cells that are null. Empty text is among them, because that is how an empty cell of a table is imported.
+pub(super) const NULLS: [Cell<'static>; 4] =
+    [Cell::Missing, Cell::Json(b"null"), Cell::Json(b"\"\""), Cell::Plain(b"")];
+
+impl<'a> Cell<'a> {
+    /// The stored bytes.
+    #[inline]
+    pub fn bytes(self) -> Option<&'a [u8]> {
+        match self {
+            Self::Missing => None,
+            Self::Json(bytes) | Self::Plain(bytes) => Some(bytes),
+        }
+    }
+
+    /// The value, with the type that its spelling shows. Objects and arrays are text.
+    pub fn value(self) -> Value {
+        match self {
+            Self::Json(b"true") => Value::Bool(true),
+            Self::Json(b"false") => Value::Bool(false),
+            Self::Json(text) if json::number(text, 0).is_some() => {
+                Exact::parse(text).map_or(Value::Invalid, Value::Number)
+            }
+            // What is beyond the range of numbers here is rather an identifier, such as 12e4567.
+            Self::Plain(text) if json::number(text, 0) == Some(text.len()) => {
+                Exact::parse(text).map_or_else(|| self.spelling(), Value::Number)
+            }
+            _ => self.spelling(),
+        }
+    }
+
+    /// The value as text, in which a number keeps its zeros.
+    pub fn spelling(self) -> Value {
+        let text = match self {
+            _ if NULLS.contains(&self) => return Value::Null,
+            Self::Json(json) => json::unquoted(json),
+            _ => Cow::Borrowed(self.bytes().unwrap_or_default()),
+        };
+        Value::Text(Bytes::from(text.into_owned()))
+    }
+}
+
+/// A list of cells in one buffer.
+#[derive(Debug, Clone, Default)]
+pub struct Cells {
+    bytes: Vec<u8>,
+    /// The end of each cell in `bytes`, above two bits for its variant.
+    ends: Vec<u32>,
+}
+
+impl Cells {
+    /// Appends a cell. All of them together must stay below 1 GiB.
+    #[inline]
+    pub fn push(&mut self, cell: Cell<'_>) {
+        let variant = match cell {
+            Cell::Missing => 0,
+            Cell::Json(_) => 1,
+            Cell::Plain(_) => 2,
+        };
+        self.bytes.extend_from_slice(cell.bytes().unwrap_or_default());
+        self.ends.push(
+            u32::try_from(self.bytes.len() << 2).expect("a batch is limited in bytes") | variant,
+        );
+    }
+
+    /// The cell at a position.
+    #[inline]
+    pub fn get(&self, at: usize) -> Cell<'_> {
+        let (start, end) = (at.checked_sub(1).map_or(0, |before| self.ends[before]), self.ends[at]);
+        let bytes = &self.bytes[start as usize >> 2..end as usize >> 2];
+        match end & 3 {
+            0 => Cell::Missing,
+            1 => Cell::Json(bytes),
+            _ => Cell::Plain(bytes),
+        }
+    }
+
+    /// All cells, in order.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = Cell<'_>> {
+        (0..self.count()).map(|at| self.get(at))
+    }
+
+    /// Number of cells.
+    pub fn count(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// Removes all cells, and keeps the memory.
+    pub fn clear(&mut self) {
+        self.bytes.clear();
+        self.ends.clear();
+    }
+
+    /// Memory on the heap, in bytes.
+    pub fn heap_bytes(&self) -> usize {
+        self.bytes.capacity() + self.ends.capacity() * size_of::<u32>()
+    }
+}
+
+impl<'a> FromIterator<Cell<'a>> for Cells {
+    fn from_iter<I: IntoIterator<Item = Cell<'a>>>(cells: I) -> Self {
+        let mut all = Self::default();
+        cells.into_iter().for_each(|cell| all.push(cell));
+        all.bytes.shrink_to_fit();
+        all.ends.shrink_to_fit();
+        all
+    }
+}

@@ -1,0 +1,65 @@
+//! One field of many rows.
+
+use super::cell::{Cell, Cells};
+use super::integers::IntegerColumn;
+use indexmap::IndexSet;
+
+/// The cells of one field, in the form that is quickest to compute with. No form loses a spelling.
+#[derive(Debug, Clone)]
+pub enum Column {
+    /// Numbers or dates.
+    Integers(IntegerColumn),
+    /// Few different cells.
+    Dictionary {
+        /// The position of each row's cell in `entries`.
+        codes: Vec<u16>,
+        /// The different cells.
+        entries: Cells,
+    },
+    /// Anything else.
+    Cells(Cells),
+}
+
+impl Column {
+    /// Chooses the form for at most 65,536 cells.
+    pub fn of(cells: &Cells) -> Self {
+        let compact = IntegerColumn::of(cells).map(Self::Integers).or_else(|| dictionary(cells));
+        compact.unwrap_or_else(|| Self::Cells(cells.clone()))
+    }
+
+    /// The cell of a row. It may be written into `buffer`.
+    #[inline]
+    pub fn cell<'a>(&'a self, row: usize, buffer: &'a mut Vec<u8>) -> Cell<'a> {
+        match self {
+            Self::Integers(integers) => integers.cell(row, buffer),
+            Self::Dictionary { codes, entries } => entries.get(codes[row].into()),
+            Self::Cells(cells) => cells.get(row),
+        }
+    }
+
+    /// Memory in bytes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>()
+            + match self {
+                Self::Integers(integers) => integers.heap_bytes(),
+                Self::Dictionary { codes, entries } => {
+                    size_of_val(&codes[..]) + entries.heap_bytes()
+                }
+                Self::Cells(cells) => cells.heap_bytes(),
+            }
+    }
+}
+
+/// `None` if more than half of the cells are new, or none of the first ones is repeated.
+fn dictionary(cells: &Cells) -> Option<Column> {
+    const PROBED: usize = 256;
+    let mut entries: IndexSet<Cell<'_>, foldhash::fast::RandomState> = IndexSet::default();
+    let mut codes = Vec::with_capacity(cells.count());
+    for cell in cells.iter() {
+        codes.push(entries.insert_full(cell).0 as u16);
+        if entries.len() > cells.count() / 2 || (entries.len(), codes.len()) == (PROBED, PROBED) {
+            return None;
+        }
+    }
+    Some(Column::Dictionary { codes, entries: entries.into_iter().collect() })
+}

@@ -1,0 +1,18 @@
+//! From rows to columns.
+
+mod builder;
+mod cell;
+mod column;
+mod extractor;
+mod field;
+mod integers;
+mod json;
+#[cfg(test)]
+mod tests;
+
+pub use builder::{Batch, BatchBuilder, ROWS_MAX};
+pub use cell::{Cell, Cells};
+pub use column::Column;
+pub use extractor::{Extractor, Places, members};
+pub use field::{Field, Records, Step};
+pub use integers::{IntegerColumn, Meaning};

@@ -1,0 +1,249 @@
+//! Operations. [`Op::apply`] defines what each one means; the typed loops must agree with it.
+
+use super::text;
+use crate::value::{Exact, Interval, Rounding, Time, TimeUnit, Value};
+use isotherm_types::limits::VALUE_BYTES_MAX;
+use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+
+/// An operator that compares.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub enum Comparison {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+impl Comparison {
+    /// Whether it holds for two sides in this order.
+    #[inline]
+    pub fn holds(self, order: Ordering) -> bool {
+        match self {
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::Less => order.is_lt(),
+            Self::LessOrEqual => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::GreaterOrEqual => order.is_ge(),
+        }
+    }
+
+    /// The operator for exchanged sides.
+    pub fn flipped(self) -> Self {
+        match self {
+            Self::Equal | Self::NotEqual => self,
+            Self::Less => Self::Greater,
+            Self::LessOrEqual => Self::GreaterOrEqual,
+            Self::Greater => Self::Less,
+            Self::GreaterOrEqual => Self::LessOrEqual,
+        }
+    }
+}
+
+/// An operation on values. Plans contain the position of a variant, so new ones go to the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub enum Op {
+    And,
+    Or,
+    Not,
+    IsNull,
+    /// Pairs of a condition and its result, and then the result if none holds.
+    Case,
+    Coalesce,
+    Compare(Comparison),
+    /// Of numbers, or of a date and days.
+    Add,
+    /// The same, or the days between two dates.
+    Subtract,
+    Multiply,
+    Divide,
+    Remainder,
+    Abs,
+    /// A number, and the places to keep.
+    Round(Rounding),
+    /// A number, if it lies strictly between the two other arguments.
+    Within,
+    /// Converts only text.
+    ToNumber,
+    /// Converts booleans too.
+    CastNumber,
+    CastBool,
+    CastText,
+    CastDate,
+    CastTimestamp,
+    /// From seconds since 1970.
+    FromEpoch,
+    Shift(Interval),
+    Extract(TimeUnit),
+    Truncate(TimeUnit),
+    Like,
+    Concat,
+    Length,
+    Lower,
+    Upper,
+    Substring,
+    SplitPart,
+}
+
+impl Op {
+    /// Whether it takes so many arguments.
+    pub fn takes(self, count: usize) -> bool {
+        match self {
+            Self::And | Self::Or | Self::Coalesce => count > 0,
+            Self::Case => count % 2 == 1,
+            Self::Compare(_)
+            | Self::Add
+            | Self::Subtract
+            | Self::Multiply
+            | Self::Divide
+            | Self::Remainder
+            | Self::Round(_)
+            | Self::Like
+            | Self::Concat => count == 2,
+            Self::Substring => matches!(count, 2 | 3),
+            Self::Within | Self::SplitPart => count == 3,
+            _ => count == 1,
+        }
+    }
+
+    /// The result for as many arguments as it [takes](Self::takes).
+    pub fn apply(self, arguments: &[Value]) -> Value {
+        let null = || {
+            if arguments.iter().any(|value| matches!(value, Value::Invalid)) {
+                Value::Invalid
+            } else {
+                Value::Null
+            }
+        };
+        match self {
+            Self::And => connect(arguments, false),
+            Self::Or => connect(arguments, true),
+            Self::IsNull => Value::Bool(arguments[0].is_null()),
+            Self::Case => {
+                let (branches, otherwise) = arguments.as_chunks();
+                let taken =
+                    branches.iter().find(|[condition, _]| condition.to_bool() == Some(true));
+                taken.map_or(&otherwise[0], |[_, result]| result).clone()
+            }
+            Self::Coalesce => {
+                arguments.iter().find(|value| !value.is_null()).cloned().unwrap_or_else(null)
+            }
+            _ if arguments.iter().any(Value::is_null) => null(),
+            _ => self.apply_to_values(arguments).unwrap_or(Value::Invalid),
+        }
+    }
+
+    /// Upper bound of the work and the memory of [`Self::apply`] beyond that for small numbers, in bytes.
+    pub(super) fn cost(self, arguments: &[Value]) -> usize {
+        match (self, arguments) {
+            (Self::Like, [text, Value::Text(pattern)]) if pattern.contains(&b'_') => {
+                (text.heap_bytes() + 16) * pattern.len().div_ceil(2)
+            }
+            (Self::Compare(_), [Value::Text(a), Value::Text(b)]) => a.len().min(b.len()),
+            _ => arguments.iter().map(Value::heap_bytes).sum(),
+        }
+    }
+
+    /// No argument is null. `None`: the result is invalid.
+    fn apply_to_values(self, arguments: &[Value]) -> Option<Value> {
+        let number = |at: usize| arguments[at].to_number();
+        let integer = |at: usize| number(at)?.to_i64();
+        let text = |at: usize| arguments[at].to_text();
+        let time = || arguments[0].to_time();
+        let computed = |number: Exact| number.in_range().map(Value::Number);
+        match self {
+            Self::And | Self::Or | Self::IsNull | Self::Case | Self::Coalesce => {
+                Some(self.apply(arguments))
+            }
+            Self::Not => Some(Value::Bool(!arguments[0].to_bool()?)),
+            Self::Compare(comparison) => match (arguments[0].compare(&arguments[1]), comparison) {
+                (Some(order), _) => Some(Value::Bool(comparison.holds(order))),
+                (None, Comparison::Equal | Comparison::NotEqual) => {
+                    Some(Value::Bool(comparison == Comparison::NotEqual))
+                }
+                (None, _) => None,
+            },
+            Self::Add | Self::Subtract => match number(0).zip(number(1)) {
+                Some((a, b)) => computed(a.plus(&if self == Self::Add { b } else { b.negated() })),
+                None => count_days(&arguments[0], &arguments[1], self == Self::Add),
+            },
+            Self::Multiply => computed(number(0)?.times(&number(1)?)),
+            Self::Divide => computed(number(0)?.divided_by(&number(1)?)?),
+            Self::Remainder => computed(number(0)?.remainder(&number(1)?)?),
+            Self::Abs => number(0).map(|number| Value::Number(number.negated().max(number))),
+            Self::Round(rounding) => computed(number(0)?.rounded(integer(1)?, rounding)),
+            Self::Within => {
+                (number(1)? < number(0)? && number(0)? < number(2)?).then(|| arguments[0].clone())
+            }
+            Self::ToNumber => number(0).map(Value::Number),
+            Self::CastNumber => number(0)
+                .map(Value::Number)
+                .or_else(|| Some(u64::from(arguments[0].to_bool()?).into())),
+            Self::CastBool => {
+                arguments[0].to_bool().or_else(|| Some(number(0)?.sign().is_ne())).map(Value::Bool)
+            }
+            Self::CastText => text(0).map(Value::Text),
+            Self::CastDate => Time::of_days(time()?.days()).map(Value::Time),
+            Self::CastTimestamp => Time::of_micros(time()?.micros()).map(Value::Time),
+            Self::FromEpoch => {
+                let micros =
+                    number(0)?.times(&Exact::new(1_000_000, 0)).rounded(0, Rounding::Nearest);
+                Time::of_micros(micros.to_i64()?).map(Value::Time)
+            }
+            Self::Shift(interval) => time()?.shifted(interval).map(Value::Time),
+            Self::Extract(unit) => Some(Value::Number(time()?.part(unit))),
+            Self::Truncate(unit) => time()?.truncated(unit).map(Value::Time),
+            Self::Like => Some(Value::Bool(text::is_like(&text(0)?, &text(1)?))),
+            Self::Concat => {
+                let parts = [text(0)?, text(1)?];
+                (parts[0].len() + parts[1].len() <= VALUE_BYTES_MAX)
+                    .then(|| Value::Text(parts.concat().into()))
+            }
+            Self::Length => Some((text::starts(&text(0)?).count() as u64).into()),
+            Self::Lower | Self::Upper => {
+                Some(Value::Text(text::with_case(&text(0)?, self == Self::Upper).into()))
+            }
+            Self::Substring => {
+                let (whole, length) =
+                    (text(0)?, if arguments.len() > 2 { Some(integer(2)?) } else { None });
+                Some(Value::text(&whole[text::substring(&whole, integer(1)?, length)]))
+            }
+            Self::SplitPart => {
+                let whole = text(0)?;
+                Some(Value::text(&whole[text::part(&whole, &text(1)?, integer(2)?)]))
+            }
+        }
+    }
+}
+
+/// `AND` if false is `decisive`, otherwise `OR`.
+fn connect(arguments: &[Value], decisive: bool) -> Value {
+    let mut result = Value::Bool(!decisive);
+    for argument in arguments {
+        match (argument.to_bool(), argument) {
+            (Some(truth), _) if truth == decisive => return Value::Bool(decisive),
+            (Some(_), _) => {}
+            (None, Value::Null) => result = result.max(Value::Null),
+            (None, _) => result = Value::Invalid,
+        }
+    }
+    result
+}
+
+fn count_days(a: &Value, b: &Value, adds: bool) -> Option<Value> {
+    let days = |value: &Value| value.to_time().filter(|time| time.is_date()).map(Time::days);
+    let count = |value: &Value| value.to_number()?.to_i64();
+    let date = match (days(a), days(b), adds) {
+        (Some(a), Some(b), false) => return Some(Value::Number((a - b).into())),
+        (Some(a), None, false) => a.checked_sub(count(b)?),
+        (Some(a), None, true) => a.checked_add(count(b)?),
+        (None, Some(b), true) => b.checked_add(count(a)?),
+        _ => None,
+    };
+    Time::of_days(date?).map(Value::Time)
+}

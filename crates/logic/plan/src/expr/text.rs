@@ -1,0 +1,72 @@
+//! Functions of text. They count characters of UTF-8, and pass other bytes through.
+
+use memchr::memmem;
+use std::ops::Range;
+
+/// The position of the first byte of each character.
+pub(super) fn starts(text: &[u8]) -> impl DoubleEndedIterator<Item = usize> {
+    (0..text.len()).filter(|at| *at == 0 || text[*at] & 0xc0 != 0x80)
+}
+
+/// Counts from 1, or from the end if `position` is negative. A negative `length` takes what is before the position.
+pub(super) fn substring(text: &[u8], position: i64, length: Option<i64>) -> Range<usize> {
+    let first = if position < 0 { position + starts(text).count() as i64 } else { position - 1 };
+    let other = length.map_or(i64::MAX, |length| first.saturating_add(length));
+    let byte = |character: i64| starts(text).nth(character.max(0) as usize).unwrap_or(text.len());
+    byte(first.min(other))..byte(first.max(other))
+}
+
+/// Counts from 1, or from the end if `number` is negative. A part that does not exist is empty.
+pub(super) fn part(text: &[u8], separator: &[u8], number: i64) -> Range<usize> {
+    if separator.is_empty() {
+        return substring(text, number, Some(1));
+    }
+    let ends = || memmem::find_iter(text, separator).chain([text.len()]);
+    let index = if number < 0 { number + ends().count() as i64 } else { number - 1 };
+    let mut parts =
+        ends().scan(0, |start, end| Some(std::mem::replace(start, end + separator.len())..end));
+    usize::try_from(index).ok().and_then(|index| parts.nth(index)).unwrap_or(0..0)
+}
+
+/// Maps each character to one character, whatever its neighbours are.
+pub(super) fn with_case(text: &[u8], is_upper: bool) -> Vec<u8> {
+    let mapped = |c: char| match is_upper {
+        true => c.to_uppercase().next().filter(|_| c.to_uppercase().len() == 1),
+        false => c.to_lowercase().next(),
+    };
+    let mut out = Vec::with_capacity(text.len());
+    for chunk in text.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            out.extend(mapped(c).unwrap_or(c).encode_utf8(&mut [0; 4]).as_bytes());
+        }
+        out.extend(chunk.invalid());
+    }
+    out
+}
+
+/// The rest of `text` after a beginning that matches `piece`, which has no `%`.
+fn after<'t>(text: &'t [u8], piece: &[u8]) -> Option<&'t [u8]> {
+    piece.iter().try_fold(text, |text, wanted| match wanted {
+        b'_' => text.get(starts(text).nth(1).unwrap_or(text.len().max(1))..),
+        _ => text.strip_prefix(&[*wanted]),
+    })
+}
+
+/// `%` matches any text, and `_` one character. Takes linear time unless the pattern has both.
+pub(super) fn is_like(text: &[u8], pattern: &[u8]) -> bool {
+    let mut pieces = pattern.split(|byte| *byte == b'%');
+    let Some(rest) = pieces.next().and_then(|first| after(text, first)) else { return false };
+    let Some(last) = pieces.next_back() else { return rest.is_empty() };
+    // The earliest match of each piece leaves the most for the others.
+    let rest = pieces.try_fold(rest, |rest, piece| match piece.contains(&b'_') {
+        true => starts(rest).find_map(|at| after(&rest[at..], piece)),
+        false => memmem::find(rest, piece).map(|at| &rest[at + piece.len()..]),
+    });
+    rest.is_some_and(|rest| match last.contains(&b'_') {
+        true => {
+            starts(rest).nth_back(starts(last).count() - 1).and_then(|at| after(&rest[at..], last))
+                == Some(&[])
+        }
+        false => rest.ends_with(last),
+    })
+}

@@ -1,0 +1,28 @@
+//! Plans of queries, and their evaluation in batches of columns. SQL and `aggregate` are its front ends. No I/O, no clock.
+//!
+//! | module | what |
+//! |---|---|
+//! | [`value`] | exact numbers, times, and an encoding of values that keeps their order |
+//! | [`batch`] | finds the fields of rows in one pass, and stores them as columns |
+//! | [`expr`] | expressions: one scalar function defines each operation, and typed loops speed up the usual ones |
+//! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page |
+//!
+//! A node folds batches under a [`Plan`] into a [`Partial`]. Partials of disjoint spans merge in any order, and
+//! [`Finish`] makes rows of their groups. No result depends on how the rows were divided into spans and batches.
+
+pub mod batch;
+mod error;
+pub mod expr;
+mod finish;
+mod fold;
+mod partial;
+mod plan;
+pub mod similar;
+pub mod sink;
+pub mod value;
+
+pub use error::{PlanError, Result};
+pub use finish::Finish;
+pub use fold::Fold;
+pub use partial::{Findings, Page, Partial};
+pub use plan::{Plan, Sink};

@@ -1,0 +1,171 @@
+//! The result of a plan over some rows.
+
+use crate::error::{Result, require};
+use crate::expr::ExprId;
+use crate::plan::{self, Plan, Sink};
+use crate::sink::{Best, Groups, Summary};
+use crate::value::Value;
+use isotherm_types::Key;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the rows have shown beside the result.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Findings {
+    /// Number of rows, whether the condition accepted them or not.
+    pub rows: u64,
+    /// The fields that one of them has.
+    pub seen: BTreeSet<usize>,
+    /// For how many rows an expression was invalid.
+    pub invalid: BTreeMap<ExprId, u64>,
+    /// The least name of a field that `*` has left out.
+    pub unlisted: Option<String>,
+}
+
+impl Findings {
+    /// Adds those of other rows.
+    pub fn merge(&mut self, other: Self) {
+        self.rows = self.rows.saturating_add(other.rows);
+        self.seen.extend(other.seen);
+        other.invalid.into_iter().for_each(|(id, count)| self.add_invalid(id, count));
+        self.unlisted = self.unlisted.take().into_iter().chain(other.unlisted).min();
+    }
+
+    /// Counts invalid values of an expression.
+    pub fn add_invalid(&mut self, id: ExprId, count: u64) {
+        if count > 0 {
+            let sum = self.invalid.entry(id).or_default();
+            *sum = sum.saturating_add(count);
+        }
+    }
+
+    fn size_bytes(&self) -> usize {
+        size_of::<Self>()
+            + 16 * self.seen.len()
+            + 32 * self.invalid.len()
+            + self.unlisted.as_ref().map_or(0, String::len)
+    }
+}
+
+/// Rows of a result, in their order.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Page {
+    /// Each is a [tuple](crate::value::tuple).
+    pub rows: Vec<Box<[u8]>>,
+    /// If set, the keys after this one are still to be read.
+    pub last_key: Option<Key>,
+    /// About the rows that were read for it.
+    pub findings: Findings,
+}
+
+impl Page {
+    /// Memory in bytes.
+    pub fn size_bytes(&self) -> usize {
+        let rows: usize = self.rows.iter().map(|row| row.len() + 32).sum();
+        rows + self.findings.size_bytes() + self.last_key.as_ref().map_or(0, Key::len)
+    }
+}
+
+/// The result over some rows. Partials of disjoint spans merge in any order.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Partial {
+    pub(crate) findings: Findings,
+    pub(crate) groups: Groups,
+    pub(crate) best: Best,
+    /// By the first key that was read for each. They keep their own findings, because those after a gap are read again.
+    pub(crate) pages: BTreeMap<Key, Page>,
+}
+
+impl Partial {
+    /// Adds a group that an index knows. Every row of it has all fields of the plan.
+    pub fn add_summary(&mut self, key: &[Value], summary: &Summary, plan: &Plan) -> Result<()> {
+        self.findings.rows += summary.rows;
+        self.findings.seen.extend(0..plan.fields.len());
+        self.groups.add_summary(key, summary, plan.aggregates())
+    }
+
+    /// Memory in bytes; at least its encoded size.
+    pub fn size_bytes(&self) -> usize {
+        let pages: usize =
+            self.pages.iter().map(|(first, page)| first.len() + page.size_bytes()).sum();
+        self.findings.size_bytes() + self.groups.size_bytes() + self.best.size_bytes() + pages
+    }
+
+    /// Whether no row was read for it.
+    pub fn is_empty(&self) -> bool {
+        self.findings.rows == 0 && self.groups.count() + self.best.count() + self.pages.len() == 0
+    }
+
+    /// Whether rows with higher keys cannot change it.
+    pub fn is_complete(&self) -> bool {
+        self.pages.last_key_value().is_some_and(|(_, page)| page.last_key.is_some())
+    }
+
+    /// Adds the partial of other rows.
+    pub fn merge(&mut self, other: Self, plan: &Plan) -> Result<()> {
+        self.findings.merge(other.findings);
+        match &plan.sink {
+            Sink::Groups { aggregates, .. } => self.groups.merge(other.groups, aggregates),
+            Sink::Best(ranking) => self.best.merge(other.best, ranking.limit),
+            Sink::Page { .. } => {
+                self.pages.extend(other.pages);
+                let mut is_before_gap = true;
+                self.pages.retain(|_, page| {
+                    is_before_gap && std::mem::replace(&mut is_before_gap, page.last_key.is_none())
+                });
+                Ok(())
+            }
+        }
+    }
+
+    /// At least one partial, each of about `bytes_max` bytes or less, which merge into this one.
+    pub fn split(self, bytes_max: usize, plan: &Plan) -> Result<Vec<Self>> {
+        if self.size_bytes() <= bytes_max {
+            return Ok(vec![self]);
+        }
+        let mut parts = vec![Self { findings: self.findings, ..Self::default() }];
+        parts.extend(
+            self.groups
+                .split(bytes_max, plan.aggregates())?
+                .into_iter()
+                .map(|groups| Self { groups, ..Self::default() }),
+        );
+        parts.extend(
+            self.best.split(bytes_max)?.into_iter().map(|best| Self { best, ..Self::default() }),
+        );
+        parts.extend(
+            self.pages.into_iter().map(|page| Self { pages: [page].into(), ..Self::default() }),
+        );
+        Ok(parts)
+    }
+
+    /// The form in which it is sent.
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        plan::encode(self)
+    }
+
+    /// Decodes a partial, and checks that it belongs to `plan`.
+    pub fn decode(bytes: &[u8], plan: &Plan) -> Result<Self> {
+        let mut partial: Self = plan::decode(bytes)?;
+        let foreign = match plan.sink {
+            Sink::Groups { .. } => partial.best.count() + partial.pages.len(),
+            Sink::Best(_) => partial.groups.count() + partial.pages.len(),
+            Sink::Page { .. } => partial.groups.count() + partial.best.count(),
+        };
+        require(foreign == 0, "the result of another sink")?;
+        partial.groups.validate(plan.aggregates())?;
+        partial.best.measure();
+        Ok(partial)
+    }
+
+    /// The rows of a plan without groups.
+    pub fn into_page(self) -> Page {
+        let mut all = Page { rows: self.best.into_rows(), last_key: None, findings: self.findings };
+        for page in self.pages.into_values() {
+            all.rows.extend(page.rows);
+            all.findings.merge(page.findings);
+            all.last_key = page.last_key;
+        }
+        all
+    }
+}

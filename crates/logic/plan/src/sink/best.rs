@@ -1,0 +1,173 @@
+//! The first rows in some order. The best of a table are among the best of its parts, so only those are sent.
+
+use super::limits::{MEMORY_MAX, check_row};
+use crate::batch::Meaning;
+use crate::error::{PlanError, Result};
+use crate::expr::{Evaluation, ExprId, Vector};
+use crate::value::tuple::{self, Direction};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// Memory of a row in the tree, beside its bytes.
+const ROW_BYTES: usize = 80;
+
+/// Which rows are kept, and what of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ranking {
+    /// At least one key. Of rows that agree in all keys, only one is kept: that is `DISTINCT`. For other queries the planner
+    /// ends the order with what identifies a row.
+    pub order: Vec<(ExprId, Direction)>,
+    /// The columns of the result.
+    pub outputs: Vec<ExprId>,
+    /// Most rows.
+    pub limit: u64,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Best {
+    /// Encoded outputs by their sort key.
+    rows: BTreeMap<Box<[u8]>, Box<[u8]>>,
+    #[serde(skip)]
+    bytes: usize,
+}
+
+pub(crate) fn encode_row(outputs: &[Rc<Vector>], row: usize) -> Result<Box<[u8]>> {
+    let mut encoded = Vec::new();
+    for output in outputs {
+        tuple::push(&output.get(row), &mut encoded);
+        check_row(&encoded)?;
+    }
+    Ok(encoded.into())
+}
+
+fn row_bytes(key: &[u8], row: &[u8]) -> usize {
+    ROW_BYTES + key.len() + row.len()
+}
+
+impl Best {
+    pub fn count(&self) -> usize {
+        self.rows.len()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether a row whose sort key begins with `start` can be among the best.
+    fn admits(&self, start: &[u8], limit: u64) -> bool {
+        (self.rows.len() as u64) < limit
+            || self.rows.last_key_value().is_some_and(|(worst, _)| start <= &worst[..])
+    }
+
+    fn insert(&mut self, key: Box<[u8]>, row: Box<[u8]>, limit: u64) -> Result<()> {
+        self.rows.entry(key).or_insert_with_key(|key| {
+            self.bytes += row_bytes(key, &row);
+            row
+        });
+        if self.rows.len() as u64 > limit
+            && let Some((key, row)) = self.rows.pop_last()
+        {
+            self.bytes -= row_bytes(&key, &row);
+        }
+        if self.bytes > MEMORY_MAX {
+            return Err(PlanError::Limit(
+                "the sorted rows take more than 64 MiB: add or lower LIMIT and OFFSET, select fewer columns, or order by _key",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The rows that their first key does not rule out.
+    fn candidates(
+        &self,
+        first: &Vector,
+        direction: Direction,
+        rows: usize,
+        limit: u64,
+    ) -> Vec<u16> {
+        let mut start = Vec::new();
+        let mut admits = |value: &crate::value::Value| {
+            start.clear();
+            tuple::push_key(value, direction, &mut start);
+            self.admits(&start, limit)
+        };
+        let all = 0..rows as u16;
+        let Vector::Integers(integers) = first else {
+            return all.filter(|row| admits(&first.get(usize::from(*row)))).collect();
+        };
+        // The complement reverses the order, so that a lower rank is always better.
+        let flip = -i64::from(direction.descending);
+        let (meaning, ranks): (Meaning, _) =
+            (integers.meaning, [integers.bounds.0 ^ flip, integers.bounds.1 ^ flip]);
+        if integers.nulls.is_none() && !admits(&meaning.value(ranks[0].min(ranks[1]) ^ flip)) {
+            return Vec::new();
+        }
+        let mut ranks: Vec<i64> =
+            (0..rows).filter_map(|row| Some(integers.get(row)? ^ flip)).collect();
+        // Equal rows may count once, so the limit applies to different ranks.
+        let mut worst = i64::MAX;
+        if limit < ranks.len() as u64 / 4 {
+            let (better, nth, _) = ranks.select_nth_unstable(4 * limit as usize);
+            better.sort_unstable();
+            let mut different =
+                better.chunk_by(i64::eq).map(|equal| equal[0]).chain([*nth]).enumerate();
+            worst = different
+                .find(|(before, rank)| {
+                    *before as u64 >= limit || !admits(&meaning.value(rank ^ flip))
+                })
+                .map_or(worst, |(_, rank)| rank);
+        }
+        all.filter(|row| integers.get(usize::from(*row)).is_none_or(|value| value ^ flip <= worst))
+            .collect()
+    }
+
+    /// Adds the selected rows. Further keys and the outputs are computed only for candidates.
+    pub fn add(&mut self, ranking: &Ranking, rows: &mut Evaluation<'_>) -> Result<()> {
+        let (first, direction) = ranking.order[0];
+        let first = rows.vector(first)?;
+        rows.retain(self.candidates(&first, direction, rows.rows(), ranking.limit));
+        if rows.rows() == 0 {
+            return Ok(());
+        }
+        let keys: Vec<_> =
+            ranking.order.iter().map(|(id, _)| rows.vector(*id)).collect::<Result<_>>()?;
+        let (outputs, mut key) = (rows.vectors(&ranking.outputs)?, Vec::new());
+        for row in 0..rows.rows() {
+            key.clear();
+            for (values, (_, direction)) in keys.iter().zip(&ranking.order) {
+                tuple::push_key(&values.get(row), *direction, &mut key);
+                check_row(&key)?;
+            }
+            if self.admits(&key, ranking.limit) {
+                self.insert(key[..].into(), encode_row(&outputs, row)?, ranking.limit)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn merge(&mut self, other: Self, limit: u64) -> Result<()> {
+        other.rows.into_iter().try_for_each(|(key, row)| self.insert(key, row, limit))
+    }
+
+    pub fn split(self, bytes_max: usize) -> Result<Vec<Self>> {
+        let mut parts: Vec<Self> = Vec::new();
+        for (key, row) in self.rows {
+            let mut part = parts
+                .pop_if(|last| last.bytes + row_bytes(&key, &row) <= bytes_max)
+                .unwrap_or_default();
+            part.insert(key, row, u64::MAX)?;
+            parts.push(part);
+        }
+        Ok(parts)
+    }
+
+    /// Computes the memory of decoded rows.
+    pub fn measure(&mut self) {
+        self.bytes = self.rows.iter().map(|(key, row)| row_bytes(key, row)).sum();
+    }
+
+    pub fn into_rows(self) -> Vec<Box<[u8]>> {
+        self.rows.into_values().collect()
+    }
+}

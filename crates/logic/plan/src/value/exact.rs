@@ -1,0 +1,394 @@
+//! Exact decimals.
+
+use super::digits;
+use num_bigint::{BigInt, Sign};
+use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+use std::fmt;
+
+/// Numbers have digits from 10⁻³⁴² to below 10³⁰⁹, which includes the text of every double.
+const PLACES_MAX: u32 = 342;
+const WHOLE_DIGITS_MAX: u32 = 309;
+/// No sum of squares has more digits on either side of the point.
+pub(super) const DECODED_DIGITS_MAX: u32 = 700;
+
+/// A decimal of any size. Its scale is invisible: 1.0 equals 1.00, and both are written as 1.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(try_from = "Encoded", into = "Encoded")]
+pub struct Exact(Form);
+
+/// Units, and the number of decimal places of one unit.
+#[derive(Debug, Clone)]
+enum Form {
+    Small(i128, u32),
+    Big(Box<BigInt>, u32),
+}
+
+/// Where a number goes that lies between two others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Rounding {
+    /// To the nearer one, halves away from zero.
+    Nearest,
+    /// To the smaller one.
+    Floor,
+    /// To the larger one.
+    Ceiling,
+}
+
+fn power(exponent: u32) -> BigInt {
+    BigInt::from(10).pow(exponent)
+}
+
+fn shifted(units: i128, places: u32) -> Option<i128> {
+    if places == 0 { Some(units) } else { units.checked_mul(10_i128.checked_pow(places)?) }
+}
+
+impl Exact {
+    /// Zero.
+    pub const ZERO: Self = Self::new(0, 0);
+
+    /// `units / 10^scale`.
+    pub const fn new(units: i128, scale: u32) -> Self {
+        Self(Form::Small(units, scale))
+    }
+
+    /// `units × 10^exponent`.
+    pub fn of_big(units: BigInt, exponent: i64) -> Self {
+        let places = exponent.unsigned_abs() as u32;
+        let (units, scale) =
+            if exponent > 0 { (units * power(places), 0) } else { (units, places) };
+        i128::try_from(&units).map_or_else(
+            |_| Self(Form::Big(Box::new(units), scale)),
+            |units| Self::new(units, scale),
+        )
+    }
+
+    /// Parses a sign, digits with or without a point, and an optional exponent. `None` also beyond the range of numbers.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
+        let (whole, rest) = split_digits(unsigned);
+        let (fraction, rest) = rest.strip_prefix(b".").map_or((&[][..], rest), split_digits);
+        let exponent: i32 = match rest {
+            _ if whole.is_empty() && fraction.is_empty() => return None,
+            [] => 0,
+            [b'e' | b'E', exponent @ ..] => std::str::from_utf8(exponent).ok()?.parse().ok()?,
+            _ => return None,
+        };
+        let digits = || whole.iter().chain(fraction).copied();
+        let (count, leading) =
+            (whole.len() + fraction.len(), digits().take_while(|d| *d == b'0').count());
+        if leading == count {
+            return Some(Self::ZERO);
+        }
+        let trailing = digits().rev().take_while(|d| *d == b'0').count();
+        let count = count - leading - trailing;
+        let exponent = i64::from(exponent) - fraction.len() as i64 + trailing as i64;
+        let is_in_range =
+            -exponent <= PLACES_MAX.into() && exponent + count as i64 <= WHOLE_DIGITS_MAX.into();
+        is_in_range
+            .then(|| Self::of_digits(text[0] == b'-', digits().skip(leading).take(count), exponent))
+    }
+
+    /// The number with these ASCII digits, the last of which counts 10^exponent.
+    pub(super) fn of_digits(
+        is_negative: bool,
+        digits: impl Iterator<Item = u8> + Clone,
+        exponent: i64,
+    ) -> Self {
+        let sign = if is_negative { -1 } else { 1 };
+        let small = digits.clone().try_fold(0_i128, |units, digit| {
+            units.checked_mul(10)?.checked_add((digit - b'0').into())
+        });
+        match small.and_then(|units| shifted(units, exponent.max(0) as u32)) {
+            Some(units) => Self::new(sign * units, (-exponent).max(0) as u32),
+            None => Self::of_big(
+                sign * digits.fold(BigInt::ZERO, |units, digit| units * 10_u8 + (digit - b'0')),
+                exponent,
+            ),
+        }
+    }
+
+    /// Calls `read` with the digits, without a sign or trailing zeros, and the power of ten of the last. Zero has none.
+    pub(super) fn with_digits<T>(&self, read: impl FnOnce(&str, i64) -> T) -> T {
+        let trimmed = |all: &str| {
+            let kept = all.trim_end_matches('0');
+            read(kept, (all.len() - kept.len()) as i64 - i64::from(self.scale()))
+        };
+        match &self.0 {
+            Form::Small(units, _) => trimmed(itoa::Buffer::new().format(units.unsigned_abs())),
+            Form::Big(units, _) => trimmed(&units.magnitude().to_string()),
+        }
+    }
+
+    /// The same number, if it is within the range of numbers. That bounds the work of the next operation.
+    pub fn in_range(self) -> Option<Self> {
+        match self.0 {
+            Form::Small(_, ..=PLACES_MAX) => Some(self),
+            _ => Self::parse(self.to_string().as_bytes()),
+        }
+    }
+
+    fn scale(&self) -> u32 {
+        let (Form::Small(_, scale) | Form::Big(_, scale)) = self.0;
+        scale
+    }
+
+    /// The units at `scale`, which is at least that of the number.
+    fn units_at(&self, scale: u32) -> BigInt {
+        match &self.0 {
+            Form::Small(units, own) => power(scale - own) * units,
+            Form::Big(units, own) => power(scale - own) * &**units,
+        }
+    }
+
+    /// Units and scale, if the units have 128 bits.
+    pub fn small(&self) -> Option<(i128, u32)> {
+        match self.0 {
+            Form::Small(units, scale) => Some((units, scale)),
+            Form::Big(..) => None,
+        }
+    }
+
+    /// The units of both at a common scale, and that scale.
+    fn aligned(&self, other: &Self) -> Option<(i128, i128, u32)> {
+        let ((a, own), (b, others)) = self.small().zip(other.small())?;
+        let scale = own.max(others);
+        Some((shifted(a, scale - own)?, shifted(b, scale - others)?, scale))
+    }
+
+    fn aligned_big(&self, other: &Self) -> (BigInt, BigInt, i64) {
+        let scale = self.scale().max(other.scale());
+        (self.units_at(scale), other.units_at(scale), scale.into())
+    }
+
+    /// How the number compares with zero.
+    pub fn sign(&self) -> Ordering {
+        match &self.0 {
+            Form::Small(units, _) => units.cmp(&0),
+            Form::Big(units, _) => units.sign().cmp(&Sign::NoSign),
+        }
+    }
+
+    /// The sum.
+    pub fn plus(&self, other: &Self) -> Self {
+        let small =
+            self.aligned(other).and_then(|(a, b, scale)| Some(Self::new(a.checked_add(b)?, scale)));
+        small.unwrap_or_else(|| {
+            let (a, b, scale) = self.aligned_big(other);
+            Self::of_big(a + b, -scale)
+        })
+    }
+
+    /// Adds `units / 10^scale` if that takes only an addition of integers; returns whether it did.
+    #[inline]
+    pub(crate) fn try_add(&mut self, units: i128, scale: u32) -> bool {
+        match &mut self.0 {
+            Form::Small(sum, own) if *own == scale => {
+                sum.checked_add(units).map(|new| *sum = new).is_some()
+            }
+            _ => false,
+        }
+    }
+
+    /// The product.
+    pub fn times(&self, other: &Self) -> Self {
+        let scale = self.scale() + other.scale();
+        match self.small().zip(other.small()).and_then(|((a, _), (b, _))| a.checked_mul(b)) {
+            Some(units) => Self::new(units, scale),
+            None => Self::of_big(
+                self.units_at(self.scale()) * other.units_at(other.scale()),
+                -i64::from(scale),
+            ),
+        }
+    }
+
+    /// The number with the other sign.
+    pub fn negated(&self) -> Self {
+        self.times(&Self::new(-1, 0))
+    }
+
+    /// The quotient, with 18 places and at least 18 significant digits. `None` for a division by zero.
+    pub fn divided_by(&self, other: &Self) -> Option<Self> {
+        match other.sign() {
+            Ordering::Equal => None,
+            Ordering::Less => self.negated().divided_by(&other.negated()),
+            Ordering::Greater if self.sign().is_eq() => Some(Self::ZERO),
+            Ordering::Greater => self.small_quotient(other).or_else(|| {
+                let (a, b, _) = self.aligned_big(other);
+                let (units, exponent) = digits::quotient(&a, &b, 0);
+                Some(Self::of_big(units, exponent))
+            }),
+        }
+    }
+
+    fn small_quotient(&self, positive: &Self) -> Option<Self> {
+        let (a, b, _) = self.aligned(positive)?;
+        let mut leading_zeros = 0;
+        while shifted(a, leading_zeros + 1)?.checked_abs()? < b {
+            leading_zeros += 1;
+        }
+        let scale = digits::PLACES as u32 + leading_zeros;
+        Some(Self::new(nearest(shifted(a, scale)?, b), scale))
+    }
+
+    /// The remainder, with the sign of `self`. `None` for a division by zero.
+    pub fn remainder(&self, other: &Self) -> Option<Self> {
+        other.sign().is_ne().then(|| match self.aligned(other) {
+            Some((a, b, scale)) => Self::new(a.wrapping_rem(b), scale),
+            None => {
+                let (a, b, scale) = self.aligned_big(other);
+                Self::of_big(a % b, -scale)
+            }
+        })
+    }
+
+    /// The number with at most so many `places`; negative ones are before the point.
+    pub fn rounded(&self, places: i64, rounding: Rounding) -> Self {
+        let places = places.max(-i64::from(DECODED_DIGITS_MAX));
+        let Ok(dropped @ 1..) = u32::try_from(i64::from(self.scale()) - places) else {
+            return self.clone();
+        };
+        let unit = u32::try_from(places)
+            .map_or_else(|_| Self::of_big(1.into(), -places), |scale| Self::new(1, scale));
+        let count = match self.small().zip(10_i128.checked_pow(dropped)) {
+            Some(((units, _), divisor)) => Self::new(nearest(units, divisor), 0),
+            None => {
+                Self::of_big(digits::scaled(&self.units_at(self.scale()), &power(dropped), 0), 0)
+            }
+        };
+        let near = count.times(&unit);
+        match rounding {
+            Rounding::Floor if near > *self => near.plus(&unit.negated()),
+            Rounding::Ceiling if near < *self => near.plus(&unit),
+            _ => near,
+        }
+    }
+
+    /// The standard deviation of a sample of `count` numbers, from their sum and the sum of their squares.
+    pub(crate) fn stddev(count: u64, sum: &Self, squares: &Self) -> Option<Self> {
+        if count < 2 || squares.times(&count.into()) < sum.times(sum) {
+            return None;
+        }
+        let scale = sum.scale().max(squares.scale().div_ceil(2));
+        let (units, exponent) = digits::stddev(
+            &count.into(),
+            &sum.units_at(scale),
+            squares.units_at(2 * scale),
+            -i64::from(scale),
+        );
+        Some(Self::of_big(units, exponent))
+    }
+
+    /// The number as an integer, if it is one that fits.
+    pub fn to_i64(&self) -> Option<i64> {
+        let whole = self.rounded(0, Rounding::Nearest);
+        whole.small().filter(|_| whole == *self)?.0.try_into().ok()
+    }
+
+    /// The nearest double.
+    pub fn to_f64(&self) -> f64 {
+        match self.0 {
+            // Both are doubles, so that only the division rounds.
+            Form::Small(units, scale @ ..=18) if units.unsigned_abs() < 1 << 53 => {
+                units as f64 / 10_u64.pow(scale) as f64
+            }
+            _ => self.to_string().parse().expect("the text of a number"),
+        }
+    }
+
+    /// Upper bound of its memory on the heap, in bytes.
+    pub fn heap_bytes(&self) -> usize {
+        if self.small().is_some() { 0 } else { DECODED_DIGITS_MAX as usize }
+    }
+}
+
+fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {
+    text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count())
+}
+
+/// The integer nearest to a quotient, halves away from zero.
+fn nearest(units: i128, positive: i128) -> i128 {
+    let left = (units % positive).abs();
+    units / positive + if left >= positive - left { units.signum() } else { 0 }
+}
+
+impl From<i64> for Exact {
+    fn from(whole: i64) -> Self {
+        Self::new(whole.into(), 0)
+    }
+}
+
+impl From<u64> for Exact {
+    fn from(whole: u64) -> Self {
+        Self::new(whole.into(), 0)
+    }
+}
+
+impl Ord for Exact {
+    fn cmp(&self, other: &Self) -> Ordering {
+        if let Some((a, b, _)) = self.aligned(other) {
+            return a.cmp(&b);
+        }
+        let (a, b, _) = self.aligned_big(other);
+        a.cmp(&b)
+    }
+}
+
+impl PartialOrd for Exact {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Exact {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Exact {}
+
+impl std::hash::Hash for Exact {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        self.with_digits(|digits, _| digits.hash(state));
+    }
+}
+
+impl fmt::Display for Exact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.with_digits(|all, exponent| {
+            f.write_str(&digits::format_digits(all, exponent, self.sign().is_lt()))
+        })
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Encoded {
+    Small(i128, u32),
+    Big(Vec<u8>, u32),
+}
+
+impl From<Exact> for Encoded {
+    fn from(number: Exact) -> Self {
+        match number.0 {
+            Form::Small(units, scale) => Self::Small(units, scale),
+            Form::Big(units, scale) => Self::Big(units.to_signed_bytes_le(), scale),
+        }
+    }
+}
+
+impl TryFrom<Encoded> for Exact {
+    type Error = &'static str;
+
+    fn try_from(encoded: Encoded) -> Result<Self, Self::Error> {
+        match encoded {
+            Encoded::Small(units, scale @ ..=DECODED_DIGITS_MAX) => Ok(Self::new(units, scale)),
+            Encoded::Big(units, scale @ ..=DECODED_DIGITS_MAX)
+                if units.len() <= DECODED_DIGITS_MAX as usize =>
+            {
+                Ok(Self::of_big(BigInt::from_signed_bytes_le(&units), -i64::from(scale)))
+            }
+            _ => Err("a number with too many digits"),
+        }
+    }
+}

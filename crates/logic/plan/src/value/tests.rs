@@ -1,0 +1,86 @@
+//! Numbers against large integers, and the encoding against the order of values.
+
+use super::tuple::{self, Direction};
+use super::{Exact, Rounding, Time, Value, digits};
+use num_bigint::BigInt;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+fn units() -> impl Strategy<Value = i128> {
+    prop_oneof![
+        -20..20_i128,
+        (any::<i128>(), 0..127).prop_map(|(units, shift)| units >> shift),
+        Just(i128::MIN),
+        (0..38_u32).prop_map(|n| 10_i128.pow(n) - 1)
+    ]
+}
+
+fn value() -> impl Strategy<Value = Value> {
+    prop_oneof![
+        any::<bool>().prop_map(Value::Bool),
+        (units(), -50..50_i64)
+            .prop_map(|(units, exponent)| Value::Number(Exact::of_big(units.into(), exponent))),
+        (-200..200_i128, 0..3_u32)
+            .prop_map(|(units, scale)| Value::Number(Exact::new(units, scale))),
+        (-3..3_i64).prop_map(|days| Value::Time(Time::of_days(days).expect("near 1970"))),
+        prop::collection::vec(prop::sample::select(&[0, 1, b'a', 255]), 0..4).prop_map(Value::text),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 5000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn arithmetic_equals_that_of_large_integers(a in units(), b in units(), s in 0..25_u32, t in 0..25_u32) {
+        let (x, y) = (Exact::new(a, s), Exact::new(b, t));
+        let (a, b) = (BigInt::from(10).pow(25 - s) * a, BigInt::from(10).pow(25 - t) * b);
+        prop_assert_eq!(x.plus(&y).to_string(), digits::format(&(&a + &b), -25));
+        prop_assert_eq!(x.times(&y).to_string(), digits::format(&(&a * &b), -50));
+        prop_assert_eq!(x.cmp(&y), a.cmp(&b));
+        prop_assert_eq!(Exact::parse(x.to_string().as_bytes()), Some(x.clone()));
+        if y.sign().is_gt() {
+            let (units, exponent) = digits::quotient(&a, &b, 0);
+            prop_assert_eq!(x.divided_by(&y), Some(Exact::of_big(units, exponent)));
+            prop_assert_eq!(x.remainder(&y), Some(Exact::of_big(a % b, -25)));
+        }
+        let floor = x.rounded(0, Rounding::Floor);
+        prop_assert!(floor <= x && x < floor.plus(&Exact::new(1, 0)));
+    }
+
+    #[test]
+    fn encoded_tuples_keep_their_order_and_values(a in [value(), value()], b in [value(), value()]) {
+        let key = |values: &[Value], descending| {
+            let mut key = Vec::new();
+            values.iter().for_each(|value| tuple::push_key(value, Direction { descending, nulls_first: false }, &mut key));
+            key
+        };
+        prop_assert_eq!(key(&a, false).cmp(&key(&b, false)), a.cmp(&b));
+        prop_assert_eq!(key(&a, true).cmp(&key(&b, true)), b.cmp(&a));
+        prop_assert!(key(&a, true) < key(&[Value::Null], true));
+        prop_assert_eq!(tuple::decode(&key(&a, false), 2)?, a);
+    }
+}
+
+#[test]
+fn times_are_read_by_iso_8601_and_shown_in_utc() {
+    let shown = |text: &str| Time::parse(text.as_bytes()).map(|time| time.to_string());
+    for (text, expected) in [
+        ("0001-01-01", "0001-01-01"),
+        ("9999-12-31 23:59:59.9999999", "9999-12-31T23:59:59.999999Z"),
+        ("2024-03-01T00:30+01:00", "2024-02-29T23:30:00Z"),
+        ("1969-12-31 10:00:10.50 -0230", "1969-12-31T12:30:10.5Z"),
+    ] {
+        assert_eq!(shown(text).as_deref(), Some(expected));
+    }
+    for text in [
+        "2023-02-29",
+        "0000-12-31",
+        "2024-1-1",
+        "2024-01-01T24:00",
+        "2024-01-01 ",
+        "2024-01-01T10:00CET",
+        "9999-12-31T23:00-02",
+    ] {
+        assert_eq!(shown(text), None, "{text}");
+    }
+}

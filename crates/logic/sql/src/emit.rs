@@ -1,0 +1,92 @@
+//! From the graph to the two programs: one over rows, and one over groups.
+
+use crate::error::{Result, refuse};
+use crate::graph::{Graph, Node, NodeId};
+use indexmap::{IndexMap, IndexSet};
+use isotherm_plan::batch::Field;
+use isotherm_plan::expr::{Expr, ExprId, Op, Program};
+use isotherm_plan::sink::Function;
+use std::collections::HashMap;
+
+/// How the statement spells expressions of a program.
+pub(crate) type Labels = HashMap<ExprId, String>;
+
+/// Copies the nodes that a program needs.
+pub(crate) struct Emitter<'g> {
+    graph: &'g Graph,
+    /// Set for the program over groups.
+    keys: Option<&'g [NodeId]>,
+    namespace_bytes: usize,
+    emitted: HashMap<NodeId, ExprId>,
+    pub program: Program,
+    pub labels: Labels,
+    /// The columns of the program over rows. Those that the statement names have their spelling.
+    pub fields: IndexMap<Field, Option<String>>,
+    /// The columns of the program over groups, after the keys.
+    pub aggregates: IndexSet<(Function, NodeId)>,
+}
+
+impl<'g> Emitter<'g> {
+    pub fn over_rows(graph: &'g Graph, namespace_bytes: usize) -> Self {
+        let (emitted, program, labels, fields, aggregates) = Default::default();
+        Self { graph, keys: None, namespace_bytes, emitted, program, labels, fields, aggregates }
+    }
+
+    pub fn over_groups(graph: &'g Graph, keys: &'g [NodeId]) -> Self {
+        Self { keys: Some(keys), ..Self::over_rows(graph, 0) }
+    }
+
+    pub fn field(&mut self, field: Field, name: Option<&String>) -> usize {
+        self.fields
+            .get_index_of(&field)
+            .unwrap_or_else(|| self.fields.insert_full(field, name.cloned()).0)
+    }
+
+    pub fn all(&mut self, ids: &[NodeId]) -> Result<Vec<ExprId>> {
+        ids.iter().map(|id| self.emit(*id)).collect()
+    }
+
+    pub fn emit(&mut self, id: NodeId) -> Result<ExprId> {
+        if let Some(known) = self.emitted.get(&id) {
+            return Ok(*known);
+        }
+        let expr = self.translate(id)?;
+        let emitted = self.program.push(expr);
+        self.emitted.insert(id, emitted);
+        self.labels.extend(self.graph.labels.get(&id).map(|label| (emitted, label.clone())));
+        Ok(emitted)
+    }
+
+    fn translate(&mut self, id: NodeId) -> Result<Expr> {
+        let (graph, label) = (self.graph, self.graph.labels.get(&id));
+        if let Some(key) = self.keys.and_then(|keys| graph.position(keys, id)) {
+            return Ok(Expr::Column(key));
+        }
+        Ok(match (graph.node(id), self.keys) {
+            (Node::Constant(value), _) => Expr::Constant(value.clone()),
+            (Node::Call(op, arguments), _) => Expr::Call(*op, self.all(arguments)?),
+            (Node::Key, None) => {
+                Expr::Key { column: self.field(Field::Key, None), skipped: self.namespace_bytes }
+            }
+            (Node::Field(field), None) => Expr::Column(self.field(field.clone(), label)),
+            (Node::Spelling(field), _) => match (self.translate(*field)?, self.keys) {
+                (Expr::Column(column), None) => Expr::Spelling(column),
+                _ => Expr::Call(Op::CastText, vec![self.emit(*field)?]),
+            },
+            (Node::Aggregate(function, argument), Some(keys)) => {
+                Expr::Column(keys.len() + self.aggregates.insert_full((*function, *argument)).0)
+            }
+            (Node::Aggregate(..), None) => {
+                return refuse(
+                    "an aggregate cannot be in WHERE or GROUP BY: use HAVING for a condition on it",
+                );
+            }
+            (Node::Key | Node::Field(_), Some(_)) => {
+                let name = label.map_or("a column", String::as_str);
+                return refuse(format!(
+                    "{name} can differ within a group: add it to GROUP BY, or use an aggregate such as min({name})"
+                ));
+            }
+        })
+    }
+}

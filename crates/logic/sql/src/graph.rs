@@ -1,0 +1,120 @@
+//! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
+
+use indexmap::IndexSet;
+use isotherm_plan::batch::{Field, Step};
+use isotherm_plan::expr::Op;
+use isotherm_plan::sink::Function;
+use isotherm_plan::value::Value;
+use std::collections::HashMap;
+
+/// Operations on longer constants are left to the evaluator, which bounds their work.
+const FOLDED_BYTES_MAX: usize = 8 << 10;
+
+pub(crate) type NodeId = usize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Node {
+    Constant(Value),
+    Key,
+    Field(Field),
+    /// The stored text of a [`Node::Field`].
+    Spelling(NodeId),
+    Call(Op, Vec<NodeId>),
+    Aggregate(Function, NodeId),
+}
+
+#[derive(Default)]
+pub(crate) struct Graph {
+    nodes: IndexSet<Node>,
+    /// For each node, whether it contains an aggregate, and its position in `shapes`.
+    traits: Vec<(bool, usize)>,
+    /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
+    shapes: IndexSet<Node>,
+    /// How the statement spells the nodes that warnings can name.
+    pub labels: HashMap<NodeId, String>,
+}
+
+impl Graph {
+    pub fn add(&mut self, node: Node) -> NodeId {
+        if let Some(known) = self.nodes.get_index_of(&node) {
+            return known;
+        }
+        let folded = |step: &Step| match step {
+            Step::AnyCase(name) => Step::Exact(name.to_ascii_lowercase()),
+            other => other.clone(),
+        };
+        let (has_aggregate, shape) = match &node {
+            Node::Field(Field::Path(steps, records)) => {
+                (false, Node::Field(Field::Path(steps.iter().map(folded).collect(), *records)))
+            }
+            Node::Spelling(field) => (false, Node::Spelling(self.shape(*field))),
+            Node::Call(op, all) => (
+                all.iter().any(|id| self.has_aggregate(*id)),
+                Node::Call(*op, all.iter().map(|id| self.shape(*id)).collect()),
+            ),
+            Node::Aggregate(function, argument) => {
+                (true, Node::Aggregate(*function, self.shape(*argument)))
+            }
+            other => (false, other.clone()),
+        };
+        self.traits.push((has_aggregate, self.shapes.insert_full(shape).0));
+        self.nodes.insert_full(node).0
+    }
+
+    pub fn literal(&mut self, value: impl Into<Value>) -> NodeId {
+        self.add(Node::Constant(value.into()))
+    }
+
+    pub fn call(&mut self, op: Op, arguments: &[NodeId]) -> NodeId {
+        let constants: Option<Vec<Value>> =
+            arguments.iter().map(|id| self.constant(*id).cloned()).collect();
+        match (op, constants) {
+            (_, Some(all))
+                if all.iter().map(Value::heap_bytes).sum::<usize>() <= FOLDED_BYTES_MAX =>
+            {
+                self.literal(op.apply(&all))
+            }
+            // The typed loops and the narrowing of spans expect the constant on the right.
+            (Op::Compare(comparison), _) if self.constant(arguments[0]).is_some() => self.add(
+                Node::Call(Op::Compare(comparison.flipped()), vec![arguments[1], arguments[0]]),
+            ),
+            _ => self.add(Node::Call(op, arguments.to_vec())),
+        }
+    }
+
+    /// The node as the argument of a text function, which sees a field as it is stored.
+    pub fn as_text(&mut self, id: NodeId) -> NodeId {
+        if let Node::Field(_) = self.node(id) { self.add(Node::Spelling(id)) } else { id }
+    }
+
+    pub fn node(&self, id: NodeId) -> &Node {
+        &self.nodes[id]
+    }
+
+    pub fn constant(&self, id: NodeId) -> Option<&Value> {
+        if let Node::Constant(value) = self.node(id) { Some(value) } else { None }
+    }
+
+    pub fn has_aggregate(&self, id: NodeId) -> bool {
+        self.traits[id].0
+    }
+
+    fn shape(&self, id: NodeId) -> usize {
+        self.traits[id].1
+    }
+
+    /// The position of `id` in `list`, or else of an expression that differs only in the case of names.
+    pub fn position(&self, list: &[NodeId], id: NodeId) -> Option<usize> {
+        list.iter()
+            .position(|other| *other == id)
+            .or_else(|| list.iter().position(|other| self.shape(*other) == self.shape(id)))
+    }
+
+    /// Whether a top-level field with this name is read.
+    pub fn reads(&self, name: &str) -> bool {
+        let is_named = |steps: &[Step]| matches!(steps, [step] if step.name().is_some_and(|own| own.eq_ignore_ascii_case(name.as_bytes())));
+        self.nodes
+            .iter()
+            .any(|node| matches!(node, Node::Field(Field::Path(steps, _)) if is_named(steps)))
+    }
+}

@@ -1,0 +1,10 @@
+//! From the syntax of expressions to the graph.
+
+mod columns;
+mod functions;
+mod operators;
+mod state;
+mod types;
+
+pub use state::Context;
+pub(crate) use state::{Alias, Lowering};

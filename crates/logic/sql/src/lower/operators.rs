@@ -1,0 +1,292 @@
+//! Literals, operators, and the forms that are shorthand for them.
+
+use super::state::Lowering;
+use super::types::time_unit;
+use crate::error::{Result, SqlError, excerpt, refuse, refuse_present, unsupported};
+use crate::graph::{Node, NodeId};
+use crate::parse::{TOO_DEEP, parameter};
+use isotherm_plan::expr::{Comparison, Op};
+use isotherm_plan::value::{Exact, Rounding, Value};
+use sqlparser::ast::{
+    self, BinaryOperator, CaseWhen, CastKind, CeilFloorKind, DateTimeField, Expr, InTarget,
+    TypedString, UnaryOperator,
+};
+use std::fmt::Display;
+
+const DEPTH_MAX: usize = 64;
+
+impl Lowering {
+    pub fn label(&mut self, id: NodeId, text: impl Display) -> NodeId {
+        self.graph.labels.entry(id).or_insert_with(|| excerpt(text));
+        id
+    }
+
+    /// An expression whose invalid values are reported.
+    pub fn labelled(&mut self, expr: &Expr) -> Result<NodeId> {
+        self.expr(expr).map(|id| self.label(id, expr))
+    }
+
+    pub(super) fn expr(&mut self, expr: &Expr) -> Result<NodeId> {
+        if self.depth == DEPTH_MAX {
+            return refuse(TOO_DEEP);
+        }
+        self.depth += 1;
+        let id = self.any_form(expr)?;
+        self.depth -= 1;
+        if self.graph.constant(id) == Some(&Value::Invalid) {
+            return refuse(format!(
+                "{} cannot be computed: check its types, its range, and for a division by zero",
+                excerpt(expr)
+            ));
+        }
+        Ok(id)
+    }
+
+    pub(super) fn text(&mut self, expr: &Expr) -> Result<NodeId> {
+        self.expr(expr).map(|id| self.graph.as_text(id))
+    }
+
+    pub(super) fn constant(&mut self, expr: &Expr, what: &str) -> Result<Value> {
+        let id = self.expr(expr)?;
+        self.graph
+            .constant(id)
+            .cloned()
+            .ok_or_else(|| SqlError(format!("{what} must be a constant, but is {}", excerpt(expr))))
+    }
+
+    pub fn count(&mut self, expr: &Expr, what: &str) -> Result<u64> {
+        let count = self
+            .constant(expr, what)?
+            .to_number()
+            .and_then(|number| u64::try_from(number.to_i64()?).ok());
+        count.ok_or_else(|| {
+            SqlError(format!("{what} must be a whole number from 0 on, but is {}", excerpt(expr)))
+        })
+    }
+
+    pub(super) fn apply(&mut self, op: Op, arguments: &[&Expr]) -> Result<NodeId> {
+        let arguments: Vec<NodeId> =
+            arguments.iter().map(|argument| self.expr(argument)).collect::<Result<_>>()?;
+        Ok(self.graph.call(op, &arguments))
+    }
+
+    fn any_form(&mut self, expr: &Expr) -> Result<NodeId> {
+        const WHOLE: CeilFloorKind = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
+        match expr {
+            Expr::Identifier(_)
+            | Expr::CompoundIdentifier(_)
+            | Expr::CompoundFieldAccess { .. } => self.column(expr),
+            Expr::Nested(inner) => self.expr(inner),
+            Expr::Value(value) => self.literal(&value.value),
+            Expr::TypedString(TypedString { data_type, value, uses_odbc_syntax: _ }) => {
+                self.literal(&value.value).and_then(|id| self.cast(id, data_type))
+            }
+            Expr::Cast { kind, expr, data_type, format: None } => {
+                let cast = self.expr(expr).and_then(|id| self.cast(id, data_type))?;
+                let quiet =
+                    [self.graph.call(Op::IsNull, &[cast]), self.graph.literal(Value::Null), cast];
+                Ok(if matches!(kind, CastKind::Cast | CastKind::DoubleColon) {
+                    cast
+                } else {
+                    self.graph.call(Op::Case, &quiet)
+                })
+            }
+            Expr::UnaryOp { op: UnaryOperator::Not, expr } => self.apply(Op::Not, &[expr]),
+            Expr::UnaryOp { op: UnaryOperator::Plus, expr } => self.apply(Op::ToNumber, &[expr]),
+            Expr::UnaryOp { op: UnaryOperator::Minus, expr } => {
+                let sides = [self.graph.literal(0), self.expr(expr)?];
+                Ok(self.graph.call(Op::Subtract, &sides))
+            }
+            Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
+            Expr::Case { case_token: _, end_token: _, operand, conditions, else_result } => {
+                self.case(operand.as_deref(), conditions, else_result.as_deref())
+            }
+            Expr::Function(function) => self.function(function),
+            Expr::Extract { field, syntax: _, expr } => {
+                self.apply(Op::Extract(time_unit(&field.to_string())?), &[expr])
+            }
+            Expr::Floor { expr, field } if *field == WHOLE => self.whole(expr, Rounding::Floor),
+            Expr::Ceil { expr, field } if *field == WHOLE => self.whole(expr, Rounding::Ceiling),
+            Expr::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
+                let first = self.graph.literal(1);
+                let mut arguments = vec![
+                    self.text(expr)?,
+                    substring_from.as_ref().map_or(Ok(first), |from| self.expr(from))?,
+                ];
+                arguments
+                    .extend(substring_for.as_ref().map(|length| self.expr(length)).transpose()?);
+                Ok(self.graph.call(Op::Substring, &arguments))
+            }
+            Expr::Interval(_) => {
+                refuse("an interval can only be added to a date or time, or subtracted from it")
+            }
+            Expr::AtTimeZone { .. } => {
+                refuse("AT TIME ZONE is not supported: all times are in UTC, so add an interval")
+            }
+            _ => self.predicate(expr).map(|(id, is_negated)| {
+                if is_negated { self.graph.call(Op::Not, &[id]) } else { id }
+            }),
+        }
+    }
+
+    /// The positive form of a predicate, and whether it is negated.
+    fn predicate(&mut self, whole: &Expr) -> Result<(NodeId, bool)> {
+        Ok(match whole {
+            Expr::IsNull(expr) | Expr::IsNotNull(expr) => {
+                (self.apply(Op::IsNull, &[expr])?, matches!(whole, Expr::IsNotNull(_)))
+            }
+            Expr::IsTrue(expr) | Expr::IsNotTrue(expr) => {
+                (self.is_true(Op::And, expr)?, matches!(whole, Expr::IsNotTrue(_)))
+            }
+            Expr::IsFalse(expr) | Expr::IsNotFalse(expr) => {
+                (self.is_true(Op::Not, expr)?, matches!(whole, Expr::IsNotFalse(_)))
+            }
+            Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => {
+                let sides = [self.expr(a)?, self.expr(b)?];
+                let nulls = sides.map(|side| self.graph.call(Op::IsNull, &[side]));
+                let cases = [self.equal(sides)?, self.graph.call(Op::And, &nulls)];
+                (self.graph.call(Op::Coalesce, &cases), matches!(whole, Expr::IsDistinctFrom(..)))
+            }
+            Expr::In { expr, target: InTarget::List(list), negated, global: false }
+                if !list.is_empty() =>
+            {
+                let left = self.expr(expr)?;
+                let each = list
+                    .iter()
+                    .map(|item| self.expr(item).and_then(|right| self.equal([left, right])));
+                let any: Vec<NodeId> = each.collect::<Result<_>>()?;
+                (self.graph.call(Op::Or, &any), *negated)
+            }
+            Expr::Between { expr, negated, low, high } => {
+                let value = self.expr(expr)?;
+                let bounds = [
+                    (Comparison::GreaterOrEqual, self.expr(low)?),
+                    (Comparison::LessOrEqual, self.expr(high)?),
+                ];
+                let both = bounds.map(|(comparison, bound)| {
+                    self.graph.call(Op::Compare(comparison), &[value, bound])
+                });
+                (self.graph.call(Op::And, &both), *negated)
+            }
+            Expr::Like { negated, any, expr, pattern, escape_char }
+            | Expr::ILike { negated, any, expr, pattern, escape_char } => {
+                refuse_present(&[(*any, "LIKE ANY"), (escape_char.is_some(), "ESCAPE")])?;
+                let mut sides = [self.text(expr)?, self.text(pattern)?];
+                if let Expr::ILike { .. } = whole {
+                    sides = sides.map(|side| self.graph.call(Op::Lower, &[side]));
+                }
+                (self.graph.call(Op::Like, &sides), *negated)
+            }
+            other => return unsupported(other),
+        })
+    }
+
+    fn is_true(&mut self, op: Op, expr: &Expr) -> Result<NodeId> {
+        let cases = [self.apply(op, &[expr])?, self.graph.literal(Value::Bool(false))];
+        Ok(self.graph.call(Op::Coalesce, &cases))
+    }
+
+    fn literal(&mut self, value: &ast::Value) -> Result<NodeId> {
+        let value = match value {
+            ast::Value::Number(digits, false) => {
+                match Exact::parse(digits.replace('_', "").as_bytes()) {
+                    Some(number) => Value::Number(number),
+                    None => {
+                        return refuse(format!(
+                            "{} has too many digits: a number has at most 309 before the point and 342 after it",
+                            excerpt(digits)
+                        ));
+                    }
+                }
+            }
+            ast::Value::SingleQuotedString(text) => Value::text(text),
+            ast::Value::Boolean(truth) => Value::Bool(*truth),
+            ast::Value::Null => Value::Null,
+            ast::Value::Placeholder(name) => self.context.parameters[parameter(name)?].clone(),
+            other => return unsupported(format_args!("the literal {other}")),
+        };
+        Ok(self.graph.literal(value))
+    }
+
+    fn equal(&mut self, sides: [NodeId; 2]) -> Result<NodeId> {
+        let has =
+            |wanted: fn(&Node) -> bool| sides.iter().any(|side| wanted(self.graph.node(*side)));
+        if has(|node| matches!(node, Node::Field(_)))
+            && has(|node| *node == Node::Constant(Value::text("")))
+        {
+            return refuse(
+                "a field never equals '', because empty text in a row is null: write IS NULL",
+            );
+        }
+        Ok(self.graph.call(Op::Compare(Comparison::Equal), &sides))
+    }
+
+    fn binary(&mut self, left: &Expr, operator: &BinaryOperator, right: &Expr) -> Result<NodeId> {
+        use BinaryOperator as B;
+        let op = match (left, operator, right) {
+            (_, B::And | B::Or, _) => {
+                // A long chain leans to the left, and would count as deep nesting.
+                let (mut first, mut operands) = (left, vec![right]);
+                while let Expr::BinaryOp { left, op, right } = first
+                    && op == operator
+                {
+                    operands.push(right);
+                    first = left;
+                }
+                operands.push(first);
+                operands.reverse();
+                return self.apply(if *operator == B::And { Op::And } else { Op::Or }, &operands);
+            }
+            (time, B::Plus | B::Minus, Expr::Interval(interval))
+            | (Expr::Interval(interval), B::Plus, time) => {
+                let interval =
+                    self.interval(interval, if *operator == B::Plus { 1 } else { -1 })?;
+                return self.apply(Op::Shift(interval), &[time]);
+            }
+            (_, B::StringConcat, _) => {
+                let sides = [self.text(left)?, self.text(right)?];
+                return Ok(self.graph.call(Op::Concat, &sides));
+            }
+            (_, B::Eq, _) => {
+                let sides = [self.expr(left)?, self.expr(right)?];
+                return self.equal(sides);
+            }
+            (_, B::Plus, _) => Op::Add,
+            (_, B::Minus, _) => Op::Subtract,
+            (_, B::Multiply, _) => Op::Multiply,
+            (_, B::Divide, _) => Op::Divide,
+            (_, B::Modulo, _) => Op::Remainder,
+            (_, B::NotEq, _) => Op::Compare(Comparison::NotEqual),
+            (_, B::Lt, _) => Op::Compare(Comparison::Less),
+            (_, B::LtEq, _) => Op::Compare(Comparison::LessOrEqual),
+            (_, B::Gt, _) => Op::Compare(Comparison::Greater),
+            (_, B::GtEq, _) => Op::Compare(Comparison::GreaterOrEqual),
+            (_, B::Arrow | B::LongArrow, _) => {
+                return refuse(format!(
+                    "the operator {operator} is not supported: write a nested field as a.b[0]"
+                ));
+            }
+            _ => return unsupported(format_args!("the operator {operator}")),
+        };
+        self.apply(op, &[left, right])
+    }
+
+    fn case(
+        &mut self,
+        operand: Option<&Expr>,
+        branches: &[CaseWhen],
+        otherwise: Option<&Expr>,
+    ) -> Result<NodeId> {
+        let (operand, mut arguments) =
+            (operand.map(|operand| self.expr(operand)).transpose()?, Vec::new());
+        for CaseWhen { condition, result } in branches {
+            let condition = self.expr(condition)?;
+            arguments
+                .push(operand.map_or(Ok(condition), |operand| self.equal([operand, condition]))?);
+            arguments.push(self.expr(result)?);
+        }
+        let null = self.graph.literal(Value::Null);
+        arguments.push(otherwise.map_or(Ok(null), |otherwise| self.expr(otherwise))?);
+        Ok(self.graph.call(Op::Case, &arguments))
+    }
+}

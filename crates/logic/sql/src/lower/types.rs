@@ -1,0 +1,129 @@
+//! Casts, units of time and intervals.
+
+use super::state::Lowering;
+use crate::error::{Result, SqlError, excerpt, refuse, refuse_present};
+use crate::graph::NodeId;
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::{Exact, Interval, Rounding, TimeUnit, Value};
+use sqlparser::ast::{self, DataType, ExactNumberInfo};
+
+/// Largest precision of a `DECIMAL`.
+const PRECISION_MAX: u64 = 300;
+
+pub(super) fn time_unit(name: &str) -> Result<TimeUnit> {
+    let lower = name.to_lowercase();
+    Ok(match lower.strip_suffix('s').unwrap_or(&lower) {
+        "year" => TimeUnit::Year,
+        "quarter" => TimeUnit::Quarter,
+        "month" => TimeUnit::Month,
+        "week" => TimeUnit::Week,
+        "day" => TimeUnit::Day,
+        "hour" => TimeUnit::Hour,
+        "minute" => TimeUnit::Minute,
+        "second" => TimeUnit::Second,
+        "dow" => TimeUnit::DayOfWeek,
+        "isodow" => TimeUnit::IsoDayOfWeek,
+        "doy" => TimeUnit::DayOfYear,
+        "epoch" => TimeUnit::Epoch,
+        _ => {
+            return refuse(format!(
+                "the unit {} is not supported: use year, quarter, month, week, day, hour, minute or second, and in extract also dow, \
+             isodow, doy or epoch",
+                excerpt(name)
+            ));
+        }
+    })
+}
+
+impl Lowering {
+    pub(super) fn cast(&mut self, id: NodeId, target: &DataType) -> Result<NodeId> {
+        use DataType as T;
+        let op = match target {
+            T::Text | T::Varchar(None) | T::String(None) => {
+                let text = self.graph.as_text(id);
+                return Ok(self.graph.call(Op::CastText, &[text]));
+            }
+            T::Bool | T::Boolean => Op::CastBool,
+            T::Date => Op::CastDate,
+            T::Timestamp(None, _) | T::Datetime(None) => Op::CastTimestamp,
+            T::SmallInt(None) => return Ok(self.cast_integer(id, 16)),
+            T::Int(None) | T::Integer(None) => return Ok(self.cast_integer(id, 32)),
+            T::BigInt(None) => return Ok(self.cast_integer(id, 64)),
+            T::Decimal(digits) | T::Numeric(digits) | T::Dec(digits) => match *digits {
+                ExactNumberInfo::None => Op::CastNumber,
+                ExactNumberInfo::Precision(precision) => {
+                    return self.cast_decimal(id, precision, 0);
+                }
+                ExactNumberInfo::PrecisionAndScale(precision, scale) => {
+                    return self.cast_decimal(id, precision, scale);
+                }
+            },
+            _ => {
+                return refuse(format!(
+                    "the type {} is not supported: use DECIMAL, which is exact, or INTEGER, BIGINT, TEXT, BOOLEAN, DATE or TIMESTAMP",
+                    excerpt(target)
+                ));
+            }
+        };
+        Ok(self.graph.call(op, &[id]))
+    }
+
+    fn cast_integer(&mut self, id: NodeId, bits: u32) -> NodeId {
+        let end = 1_i128 << (bits - 1);
+        self.cast_number(id, 0, [Exact::new(-end - 1, 0), Exact::new(end, 0)])
+    }
+
+    fn cast_decimal(&mut self, id: NodeId, precision: u64, scale: i64) -> Result<NodeId> {
+        if !(1..=PRECISION_MAX).contains(&precision) || !(0..=precision as i64).contains(&scale) {
+            return refuse(format!(
+                "a DECIMAL has a precision from 1 to {PRECISION_MAX}, and a scale from 0 to its precision"
+            ));
+        }
+        let end = Exact::of_big(1.into(), precision as i64 - scale);
+        Ok(self.cast_number(id, scale as u64, [end.negated(), end]))
+    }
+
+    fn cast_number(&mut self, id: NodeId, places: u64, excluded_bounds: [Exact; 2]) -> NodeId {
+        let arguments = [self.graph.call(Op::CastNumber, &[id]), self.graph.literal(places)];
+        let rounded = self.graph.call(Op::Round(Rounding::Nearest), &arguments);
+        let [low, high] = excluded_bounds.map(|bound| self.graph.literal(Value::Number(bound)));
+        self.graph.call(Op::Within, &[rounded, low, high])
+    }
+
+    /// The precision in `INTERVAL '90' DAY (3)` only limits the digits of the literal, so it changes no result.
+    pub(super) fn interval(&mut self, interval: &ast::Interval, sign: i64) -> Result<Interval> {
+        let ast::Interval {
+            value,
+            leading_field,
+            leading_precision: _,
+            last_field,
+            fractional_seconds_precision,
+        } = interval;
+        refuse_present(&[
+            (last_field.is_some(), "an INTERVAL with TO"),
+            (fractional_seconds_precision.is_some(), "a precision of seconds"),
+        ])?;
+        let amounts = self.constant(value, "an interval")?.to_text().unwrap_or_default();
+        let text = format!(
+            "{} {}",
+            String::from_utf8_lossy(&amounts),
+            leading_field.as_ref().map(ToString::to_string).unwrap_or_default()
+        );
+        let malformed = || {
+            SqlError(format!(
+                "{} is not understood: write whole numbers with units, as in INTERVAL '1 month 2 days'",
+                excerpt(interval)
+            ))
+        };
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let (pairs @ [_, ..], []) = words.as_chunks() else { return Err(malformed()) };
+        pairs.iter().try_fold(Interval::default(), |sum, [count, unit]| {
+            let count = count
+                .parse::<i64>()
+                .ok()
+                .and_then(|count| count.checked_mul(sign))
+                .ok_or_else(malformed)?;
+            sum.plus(count, time_unit(unit)?).ok_or_else(malformed)
+        })
+    }
+}

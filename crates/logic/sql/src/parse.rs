@@ -1,0 +1,212 @@
+//! From text to a syntax tree, within limits.
+
+use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
+use isotherm_types::limits::SQL_BYTES_MAX;
+use sqlparser::ast::{Expr, Ident, Query};
+use sqlparser::dialect::{Dialect, DuckDbDialect};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use std::any::TypeId;
+use std::cell::Cell;
+
+/// Bounds the depth of `1+1+…`, which the parser does not count, and which is dropped recursively.
+const TOKENS_MAX: usize = 4096;
+/// The parser backtracks, which can take exponential time. It may begin so many expressions.
+const ATTEMPTS_MAX: usize = 8 * TOKENS_MAX;
+/// Characters that are shown on each side of a syntax error.
+const CONTEXT_CHARS: usize = 50;
+
+pub(crate) const TOO_DEEP: &str = "the statement is nested too deeply: simplify it";
+
+/// What is asked about a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// Its rows.
+    Rows,
+    /// Its plan.
+    Explain,
+    /// Its plan, and what answered it.
+    Analyze,
+}
+
+pub(crate) enum Parsed {
+    Query(Mode, Box<Query>),
+    Describe(Ident),
+}
+
+/// The part of DuckDB's dialect that is used here. Unlike PostgreSQL's, it lets a column be called `user`.
+#[derive(Debug, Default)]
+struct Bounded {
+    attempts: Cell<usize>,
+}
+
+impl Dialect for Bounded {
+    fn dialect(&self) -> TypeId {
+        TypeId::of::<DuckDbDialect>()
+    }
+
+    fn is_identifier_start(&self, c: char) -> bool {
+        c.is_alphabetic() || c == '_'
+    }
+
+    fn is_identifier_part(&self, c: char) -> bool {
+        c.is_alphanumeric() || c == '_' || c == '$'
+    }
+
+    fn supports_filter_during_aggregation(&self) -> bool {
+        true
+    }
+
+    fn supports_group_by_expr(&self) -> bool {
+        true
+    }
+
+    fn supports_order_by_all(&self) -> bool {
+        true
+    }
+
+    fn supports_select_wildcard_exclude(&self) -> bool {
+        true
+    }
+
+    fn supports_numeric_literal_underscores(&self) -> bool {
+        true
+    }
+
+    fn supports_notnull_operator(&self) -> bool {
+        true
+    }
+
+    fn allow_extract_custom(&self) -> bool {
+        true
+    }
+
+    fn parse_prefix(&self, _: &mut Parser<'_>) -> Option<std::result::Result<Expr, ParserError>> {
+        self.attempts.update(|attempts| attempts + 1);
+        (self.attempts.get() > ATTEMPTS_MAX).then_some(Err(ParserError::RecursionLimitExceeded))
+    }
+}
+
+/// Parses one statement, which has to use exactly so many `parameters`.
+pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
+    if text.len() > SQL_BYTES_MAX {
+        return refuse(format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"));
+    }
+    let (dialect, syntax) = (Bounded::default(), |error| syntax_error(text, error));
+    let mut tokens = Tokenizer::new(&dialect, text)
+        .tokenize_with_location()
+        .map_err(|error| syntax(error.into()))?;
+    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    check_tokens(&tokens, parameters)?;
+    let mut parser = Parser::new(&dialect).with_tokens_with_locations(tokens);
+    let parsed = if parser.parse_one_of_keywords(&[Keyword::DESCRIBE, Keyword::DESC]).is_some() {
+        parser.parse_identifier().map(Parsed::Describe)
+    } else {
+        let mode = match parser.parse_keyword(Keyword::EXPLAIN) {
+            true if parser.parse_keyword(Keyword::ANALYZE) => Mode::Analyze,
+            true => Mode::Explain,
+            false => Mode::Rows,
+        };
+        if let Token::Word(word) = parser.peek_token().token
+            && !matches!(word.keyword, Keyword::SELECT | Keyword::NoKeyword)
+        {
+            return refuse(format!(
+                "{} is not supported: a statement only reads, and begins with SELECT, EXPLAIN or DESCRIBE",
+                word.value.to_uppercase()
+            ));
+        }
+        if !parser.peek_keyword(Keyword::SELECT) {
+            return parser
+                .expected("SELECT, EXPLAIN or DESCRIBE", parser.peek_token())
+                .map_err(syntax);
+        }
+        parser.parse_query().map(|query| Parsed::Query(mode, query))
+    };
+    if dialect.attempts.get() > ATTEMPTS_MAX {
+        return refuse(TOO_DEEP);
+    }
+    let (parsed, has_ended) = (parsed.map_err(syntax)?, parser.consume_token(&Token::SemiColon));
+    let expected = match parser.peek_token().token {
+        Token::EOF => return Ok(parsed),
+        _ if has_ended => return unsupported("more than one statement"),
+        Token::Div | Token::Colon | Token::Minus => {
+            r#"the end of the statement (write a prefix in double quotes, as in FROM "user:")"#
+        }
+        _ => "the end of the statement",
+    };
+    parser.expected(expected, parser.peek_token()).map_err(syntax)
+}
+
+/// The position of the parameter `$N`, counted from 0.
+pub(crate) fn parameter(name: &str) -> Result<usize> {
+    let position =
+        name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
+    position.ok_or_else(|| {
+        SqlError(format!("{} is no parameter: write $1, $2 and so on", excerpt(name)))
+    })
+}
+
+fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
+    if tokens.len() > TOKENS_MAX {
+        return refuse(format!("the statement has more than {TOKENS_MAX} tokens: shorten it"));
+    }
+    let mut used = 0;
+    for (at, token) in tokens.iter().enumerate() {
+        let is_keyword = |token: &TokenWithSpan, keyword| matches!(&token.token, Token::Word(word) if word.keyword == keyword);
+        match (&token.token, tokens.get(at + 1)) {
+            (Token::Placeholder(name), _) => used = used.max(parameter(name)? + 1),
+            (Token::LParen, Some(next)) if is_keyword(next, Keyword::SELECT) => {
+                return unsupported("a subquery");
+            }
+            // The parser would take the rest of `2nd` for an alias of 2.
+            (Token::Number(..), Some(next @ TokenWithSpan { token: Token::Word(_), .. }))
+                if next.span.start == token.span.end =>
+            {
+                return refuse(format!(
+                    "write the name {} in double quotes, because it begins with a digit",
+                    excerpt(format_args!("{token}{next}"))
+                ));
+            }
+            _ => {}
+        }
+    }
+    if used != parameters {
+        return refuse(format!(
+            "the number of parameters is {used} in the statement, but {parameters} in the request"
+        ));
+    }
+    Ok(())
+}
+
+/// Shows the place of an error. The parser names it only within its message, and not at the end of the text.
+fn syntax_error(text: &str, error: ParserError) -> SqlError {
+    let (ParserError::TokenizerError(message) | ParserError::ParserError(message)) = error else {
+        return SqlError(TOO_DEEP.to_owned());
+    };
+    let located = message.rsplit_once(" at Line: ").and_then(|(what, place)| {
+        let (line, column) = place.split_once(", Column: ")?;
+        Some((what, line.parse::<usize>().ok()?.max(1), column.parse::<usize>().ok()?.max(1)))
+    });
+    let lines: Vec<&str> = text.trim_end().split('\n').collect();
+    let (what, line, column) =
+        located.unwrap_or((&message, lines.len(), lines[lines.len() - 1].chars().count() + 1));
+    let skipped = column.saturating_sub(CONTEXT_CHARS);
+    let shown = lines
+        .get(line - 1)
+        .into_iter()
+        .flat_map(|line| line.chars())
+        .skip(skipped)
+        .take(2 * CONTEXT_CHARS);
+    let shown: String = shown.map(|c| if c.is_control() { ' ' } else { c }).collect();
+    let what = what
+        .replacen("Expected:", "expected", 1)
+        .replacen(", found: EOF", ", but it ends", 1)
+        .replacen("found:", "found", 1);
+    SqlError(format!(
+        "syntax error at line {line}, column {column}: {}\n  {shown}\n  {:>width$}",
+        excerpt(what),
+        "^",
+        width = column - skipped
+    ))
+}

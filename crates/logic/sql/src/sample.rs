@@ -1,0 +1,171 @@
+//! The fields of the first rows of a span, for `*`, `DESCRIBE` and the advice on an unknown column. No type is guessed from them.
+
+use crate::error::excerpt;
+use indexmap::IndexMap;
+use isotherm_plan::batch::{Cell, Field, Records, Step, members};
+use isotherm_plan::similar;
+use isotherm_plan::value::Value;
+use isotherm_types::ValueKind;
+use isotherm_types::limits::SQL_NAME_BYTES_MAX;
+use std::collections::BTreeSet;
+
+const BYTES_MAX: usize = 8 << 20;
+const FIELDS_MAX: usize = 1000;
+const DEPTH_MAX: usize = 4;
+
+/// What the first rows of a span contain.
+#[derive(Default)]
+pub struct Sample {
+    rows: u64,
+    bytes: usize,
+    keys: Seen,
+    /// By their path, which is empty for values that are no records.
+    fields: IndexMap<Vec<Vec<u8>>, Seen>,
+    has_left_out: bool,
+}
+
+#[derive(Default)]
+struct Seen {
+    types: BTreeSet<&'static str>,
+    values: u64,
+    example: Option<String>,
+}
+
+impl Seen {
+    fn add(&mut self, kind: &'static str, text: &Value) {
+        self.types.insert(kind);
+        self.values += 1;
+        self.example.get_or_insert_with(|| {
+            excerpt(String::from_utf8_lossy(&text.to_text().unwrap_or_default()))
+        });
+    }
+}
+
+fn type_of(cell: Cell<'_>) -> Option<&'static str> {
+    Some(match (cell, cell.value()) {
+        (_, Value::Null) => return None,
+        (Cell::Json([b'{', ..]), _) => "object",
+        (Cell::Json([b'[', ..]), _) => "array",
+        (_, Value::Bool(_)) => "boolean",
+        (_, Value::Number(_) | Value::Invalid) => "number",
+        (_, text) => {
+            text.to_time().map_or("text", |time| if time.is_date() { "date" } else { "timestamp" })
+        }
+    })
+}
+
+/// A path as a statement spells it.
+fn spelled(path: &[Vec<u8>]) -> String {
+    let name = |name: &Vec<u8>| {
+        let name = String::from_utf8_lossy(name);
+        let is_word = name.starts_with(|c: char| !c.is_numeric())
+            && name.chars().all(|c| c.is_alphanumeric() || c == '_');
+        if is_word { name.into_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+    };
+    let root = path
+        .first()
+        .is_none_or(|first| first == b"_key" || first == b"_value")
+        .then(|| "_value".to_owned());
+    Vec::from_iter(root.into_iter().chain(path.iter().map(name))).join(".")
+}
+
+impl Sample {
+    /// Most rows of a sample.
+    pub const ROWS_MAX: u64 = 1000;
+    pub(crate) const DESCRIPTION: [&str; 4] = ["column", "type", "nulls", "example"];
+
+    /// Whether further rows would be ignored.
+    pub fn is_full(&self) -> bool {
+        self.rows >= Self::ROWS_MAX || self.bytes >= BYTES_MAX
+    }
+
+    /// Adds the next row. Its key lacks the namespace.
+    pub fn add(&mut self, key: &[u8], value: &[u8], kind: ValueKind) {
+        if self.is_full() {
+            return;
+        }
+        self.rows += 1;
+        self.bytes += value.len();
+        self.keys.add("text", &Value::text(key));
+        if !members(value, kind, |name, cell| self.add_field(vec![name.to_vec()], cell)) {
+            self.add_field(Vec::new(), Cell::Plain(value));
+        }
+    }
+
+    fn add_field(&mut self, path: Vec<Vec<u8>>, cell: Cell<'_>) {
+        // Nested fields leave room for the top-level ones, which `*` needs.
+        let has_room = self.fields.len() < FIELDS_MAX / path.len().clamp(1, 2)
+            && path.iter().all(|name| name.len() <= SQL_NAME_BYTES_MAX);
+        if !has_room && !self.fields.contains_key(&path) {
+            self.has_left_out = true;
+            return;
+        }
+        let seen = self.fields.entry(path.clone()).or_default();
+        if let Some(kind) = type_of(cell) {
+            seen.add(kind, &cell.spelling());
+        }
+        if let Cell::Json(json) = cell
+            && path.len() < DEPTH_MAX
+        {
+            members(json, ValueKind::String, |name, cell| {
+                self.add_field([&path[..], &[name.to_vec()]].concat(), cell)
+            });
+        }
+    }
+
+    pub(crate) fn rows(&self) -> u64 {
+        self.rows
+    }
+
+    pub(crate) fn is_partial(&self) -> bool {
+        self.is_full() || self.has_left_out
+    }
+
+    /// What `*` stands for.
+    pub(crate) fn columns(&self) -> Vec<(String, Field)> {
+        let column = |path: &Vec<Vec<u8>>| match &path[..] {
+            [] => Some(("_value".to_owned(), Field::Value)),
+            [name] => Some((
+                String::from_utf8_lossy(name).into_owned(),
+                Field::Path(vec![Step::Exact(name.clone())], Records::All),
+            )),
+            _ => None,
+        };
+        [("_key".to_owned(), Field::Key)]
+            .into_iter()
+            .chain(self.fields.keys().filter_map(column))
+            .collect()
+    }
+
+    /// The rows of `DESCRIBE`.
+    pub(crate) fn describe(&self) -> impl Iterator<Item = [Value; 4]> {
+        let key = (self.rows > 0).then(|| ("_key".to_owned(), &self.keys));
+        key.into_iter().chain(self.fields.iter().map(|(path, seen)| (spelled(path), seen))).map(
+            |(name, seen)| {
+                let types = if seen.types.is_empty() {
+                    Value::Null
+                } else {
+                    Value::text(Vec::from_iter(seen.types.iter().copied()).join(", "))
+                };
+                [
+                    Value::text(name),
+                    types,
+                    self.rows.saturating_sub(seen.values).into(),
+                    seen.example.as_ref().map_or(Value::Null, Value::text),
+                ]
+            },
+        )
+    }
+
+    /// What to write in place of an unknown column.
+    pub(crate) fn advice(&self, typed: &str) -> String {
+        let paths = self.fields.keys().filter(|path| !path.is_empty());
+        let names: Vec<String> = paths
+            .map(|path| excerpt(spelled(path)))
+            .chain(["_key", "_value"].map(str::to_owned))
+            .collect();
+        let quotes = if typed.starts_with('"') { " (text goes in single quotes)" } else { "" };
+        similar::advice(typed, &Vec::from_iter(names.iter().map(String::as_str)), |name| name)
+            + quotes
+    }
+}

@@ -1,0 +1,105 @@
+//! Which keys a statement reads.
+
+use crate::error::{Result, refuse};
+use crate::graph::{Graph, Node, NodeId};
+use isotherm_plan::expr::{Comparison, Op};
+use isotherm_plan::value::Value;
+use isotherm_types::KeyRange;
+use isotherm_types::limits::KEY_BYTES_MAX;
+use sqlparser::ast::Ident;
+
+/// The keys of a table that its condition can accept.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Keys {
+    /// The prefix, as the user knows it; `None` without `FROM`.
+    pub table: Option<String>,
+    /// `None`: no key.
+    pub span: Option<KeyRange>,
+    pub is_narrowed: bool,
+}
+
+impl Keys {
+    /// A slash is added unless the name is quoted and ends with a separator, so that `"orders"` never includes `orders2/`.
+    pub fn of(table: &Ident, namespace: &[u8]) -> Result<Self> {
+        let is_name = table.quote_style.is_none() || table.value.ends_with(char::is_alphanumeric);
+        let prefix = format!("{}{}", table.value, if is_name { "/" } else { "" });
+        if namespace.len() + prefix.len() > KEY_BYTES_MAX {
+            return refuse(format!(
+                "the name of the table is longer than a key, which has at most {KEY_BYTES_MAX} bytes"
+            ));
+        }
+        Ok(Self {
+            span: Some(KeyRange::prefix(&[namespace, prefix.as_bytes()].concat())),
+            table: Some(prefix),
+            is_narrowed: false,
+        })
+    }
+
+    /// Narrows the span, and returns what is left of the condition. If nothing is, an index can answer.
+    pub fn narrow(
+        &mut self,
+        graph: &mut Graph,
+        condition: NodeId,
+        namespace: &[u8],
+    ) -> Option<NodeId> {
+        let (whole, mut open, mut rest) = (self.span.clone(), vec![condition], Vec::new());
+        while let Some(id) = open.pop() {
+            if let Node::Call(Op::And, all) = graph.node(id) {
+                open.extend(all.iter().rev());
+                continue;
+            }
+            let (keys, is_exact) =
+                accepted(graph, id, namespace).unwrap_or((KeyRange::all(), false));
+            self.span = self.span.take().and_then(|span| span.intersect(&keys));
+            rest.extend((!is_exact).then_some(id));
+        }
+        self.is_narrowed = self.span != whole;
+        match rest[..] {
+            [] => None,
+            [only] => Some(only),
+            _ => Some(graph.call(Op::And, &rest)),
+        }
+    }
+}
+
+/// A span outside of which a condition is false, and whether it is true everywhere inside.
+fn accepted(graph: &Graph, condition: NodeId, namespace: &[u8]) -> Option<(KeyRange, bool)> {
+    let Node::Call(op, arguments) = graph.node(condition) else { return None };
+    if *op == Op::Or {
+        let each: Vec<KeyRange> = arguments
+            .iter()
+            .map(|id| Some(accepted(graph, *id, namespace)?.0))
+            .collect::<Option<_>>()?;
+        let end = each.iter().map(KeyRange::end).max_by_key(|end| (end.is_empty(), *end))?;
+        return Some((
+            KeyRange::new(each.iter().map(KeyRange::start).min()?.clone(), end.clone()).ok()?,
+            false,
+        ));
+    }
+    let [left, right] = arguments[..] else { return None };
+    let (Node::Key, Node::Constant(Value::Text(text))) = (graph.node(left), graph.node(right))
+    else {
+        return None;
+    };
+    let key =
+        Some([namespace, text].concat()).filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()))?;
+    let point = KeyRange::point(&key);
+    let span = match op {
+        Op::Compare(Comparison::Equal) => Ok(point),
+        Op::Compare(Comparison::Less) => KeyRange::new("", key),
+        Op::Compare(Comparison::LessOrEqual) => KeyRange::new("", point.end().clone()),
+        Op::Compare(Comparison::Greater) => KeyRange::new(point.end().clone(), ""),
+        Op::Compare(Comparison::GreaterOrEqual) => KeyRange::new(key, ""),
+        Op::Like => match text.iter().position(|byte| matches!(byte, b'%' | b'_')) {
+            Some(fixed) => {
+                return Some((
+                    KeyRange::prefix(&key[..namespace.len() + fixed]),
+                    text[fixed..] == *b"%",
+                ));
+            }
+            None => Ok(point),
+        },
+        _ => return None,
+    };
+    Some((span.ok()?, true))
+}

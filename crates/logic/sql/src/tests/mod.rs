@@ -1,0 +1,5 @@
+//! Statements over tables in memory.
+
+mod refusals;
+mod results;
+pub(crate) mod table;

@@ -1,0 +1,128 @@
+//! Runs statements as a gateway and its nodes do, with everything encoded in between.
+
+use crate::error::Result;
+use crate::{Context, Sample, Statement};
+use isotherm_plan::value::Value;
+use isotherm_plan::{Fold, Partial, Plan};
+use isotherm_types::{KeyRange, ValueKind};
+
+type Row = (String, Vec<u8>, ValueKind);
+
+pub(crate) struct Table(pub Vec<Row>);
+
+/// Rows of a part, rows of a batch, and bytes of a message.
+pub(crate) type Division = (usize, usize, usize);
+pub(crate) const WHOLE: Division = (usize::MAX, usize::MAX, usize::MAX);
+
+pub(crate) fn fold(
+    plan: &Plan,
+    rows: &[&Row],
+    batch_rows: usize,
+) -> isotherm_plan::Result<Partial> {
+    let (mut builder, mut fold) = (plan.builder(), Fold::default());
+    for (at, (key, value, kind)) in rows.iter().enumerate() {
+        if builder.push(key.as_bytes(), value, *kind)?
+            || (at + 1) % batch_rows == 0
+            || at + 1 == rows.len()
+        {
+            fold.add(plan, &builder.take())?;
+        }
+    }
+    Ok(fold.finish())
+}
+
+impl Table {
+    /// The table `t`, with the keys `t/0`, `t/1` and so on.
+    pub fn of(values: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Self {
+        let mut rows: Vec<Row> = values
+            .into_iter()
+            .enumerate()
+            .map(|(at, value)| (format!("t/{at}"), value.into(), ValueKind::String))
+            .collect();
+        rows.sort_by(|a, b| a.0.cmp(&b.0));
+        Self(rows)
+    }
+
+    pub fn orders() -> Self {
+        let mut table = Self::of([
+            r#"{"region":"north","day":"2026-01-31","price":10.50,"qty":2,"zip":8001,"to":{"tags":["a","b"]}}"#,
+            r#"{"region":"south","day":"2026-01-05","price":"0.25","qty":4,"zip":"007"}"#,
+            r#"{"region":"north","day":"2026-02-01T00:30:00+01:00","Price":3,"qty":0,"zip":""}"#,
+            r#"{"region":null,"day":"2026-02-10","price":"N/A","qty":-1}"#,
+        ]);
+        let hash =
+            isotherm_values::hash::encode([("price", "10.5"), ("qty", "1"), ("region", "south")]);
+        table.0.extend([
+            ("t/4".to_owned(), hash.into(), ValueKind::Hash),
+            ("t2/0".to_owned(), "7".into(), ValueKind::String),
+        ]);
+        table
+    }
+
+    pub fn rows(&self, span: Option<&KeyRange>) -> Vec<&Row> {
+        self.0
+            .iter()
+            .filter(|row| span.is_some_and(|span| span.contains(row.0.as_bytes())))
+            .collect()
+    }
+
+    /// The rows and then the warnings, separated by `|`.
+    pub fn run(
+        &self,
+        sql: &str,
+        context: Context,
+        (part_rows, batch_rows, message_bytes): Division,
+    ) -> Result<String> {
+        let (statement, mut sample) = (Statement::parse(sql, context)?, Sample::default());
+        self.rows(statement.span())
+            .iter()
+            .for_each(|(key, value, kind)| sample.add(key.as_bytes(), value, *kind));
+        let (mut cursor, mut lines) = (statement.plan(&sample)?, Vec::new());
+        while let Some((plan, span)) = cursor.next_read() {
+            let (plan, mut merged) =
+                (Plan::decode(&plan.encode()?).expect("a valid plan"), Partial::default());
+            for part in self.rows(span).chunks(part_rows).rev() {
+                for message in fold(&plan, part, batch_rows)?.split(message_bytes, &plan)? {
+                    merged.merge(
+                        Partial::decode(&message.encode()?, &plan).expect("a valid partial"),
+                        &plan,
+                    )?;
+                }
+            }
+            cursor.accept(&span.cloned().unwrap_or_default(), merged, &|| true)?;
+        }
+        let shown = |value: &Value| {
+            value
+                .to_text()
+                .map_or("NULL".to_owned(), |text| String::from_utf8_lossy(&text).into_owned())
+        };
+        while cursor.has_rows() {
+            lines.extend(
+                cursor
+                    .take_rows()?
+                    .iter()
+                    .map(|row| Vec::from_iter(row.iter().map(shown)).join(",")),
+            );
+        }
+        lines.extend(
+            cursor
+                .warnings(&sample)
+                .iter()
+                .map(|warning| format!("{} {}", warning.code, warning.count)),
+        );
+        Ok(lines.join("|"))
+    }
+
+    /// The result, which must not depend on how the rows are divided.
+    pub fn ask(&self, sql: &str) -> Result<String> {
+        let whole = self.run(sql, Context::default(), WHOLE)?;
+        for division in [(1, 1, 1), (3, 2, 500), (70, 30, 500)] {
+            assert_eq!(
+                self.run(sql, Context::default(), division)?,
+                whole,
+                "{sql} by {division:?}"
+            );
+        }
+        Ok(whole)
+    }
+}

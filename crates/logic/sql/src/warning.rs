@@ -1,0 +1,89 @@
+//! What a user should know about a result.
+
+use crate::error::excerpt;
+use crate::sample::Sample;
+use crate::span::Keys;
+use isotherm_types::limits::cut_text;
+
+/// A remark on a result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Warning {
+    /// The kind, for programs. `kv.proto` lists the codes.
+    pub code: &'static str,
+    /// A sentence, which can contain any text of a row.
+    pub message: String,
+    /// The number of rows or values that it is about.
+    pub count: u64,
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+impl Warning {
+    fn new(code: &'static str, count: u64, mut message: String) -> Self {
+        cut_text(&mut message);
+        Self { code, message, count }
+    }
+
+    /// For a statement that has found no rows. That is usual within a part of a table.
+    pub(crate) fn empty(keys: &Keys) -> Option<Self> {
+        let table = excerpt(keys.table.as_ref()?);
+        let message = match (&keys.span, keys.is_narrowed) {
+            (None, _) => format!(
+                "no key can meet the condition; _key is the whole key, which begins with \"{table}\""
+            ),
+            (Some(_), false) => format!("the table is empty: no key begins with \"{table}\""),
+            (Some(_), true) => return None,
+        };
+        Some(Self::new("empty_table", 0, message))
+    }
+
+    pub(crate) fn missing(name: &str, rows: u64, is_whole_table: bool, sample: &Sample) -> Self {
+        let advice = sample.advice(name);
+        match is_whole_table {
+            true => {
+                Self::new("unknown_column", rows, format!("no row has the column {name}; {advice}"))
+            }
+            false => Self::new(
+                "unseen_column",
+                rows,
+                format!("the column {name} is not in the {} read; {advice}", counted(rows, "row")),
+            ),
+        }
+    }
+
+    pub(crate) fn invalid(label: Option<&String>, count: u64) -> Self {
+        let (label, values) =
+            (label.map_or("an expression", String::as_str), counted(count, "value"));
+        Self::new(
+            "invalid_values",
+            count,
+            format!(
+                "{values} of {label} counted as null, because of a wrong type, a division by zero or a result out of range"
+            ),
+        )
+    }
+
+    pub(crate) fn unlisted(name: &str) -> Self {
+        Self::new(
+            "omitted_columns",
+            0,
+            format!(
+                "* leaves out fields that the first rows lack, such as \"{}\": name them, or select _value",
+                excerpt(name)
+            ),
+        )
+    }
+
+    pub(crate) fn sampled(rows: u64) -> Self {
+        Self::new(
+            "sampled",
+            rows,
+            format!(
+                "this describes the first {}; there may be further fields and types",
+                counted(rows, "row")
+            ),
+        )
+    }
+}
