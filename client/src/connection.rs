@@ -23,6 +23,7 @@ use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
     OpenSessionRequest, RangeTimestampRequest, range_request, range_response,
 };
+use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_transport::{Channel, DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::{NodeId, SessionId, Timestamp, limits};
 use parking_lot::Mutex;
@@ -214,7 +215,7 @@ impl Connection {
         Box::pin(self.connect(node))
     }
 
-    async fn connect(&self, node: NodeId) -> Result<RangeServiceClient<Channel>, ClientError> {
+    async fn channel(&self, node: NodeId) -> Result<Channel, ClientError> {
         if self.router.address(node).is_none() {
             self.router.get_ranges(None, 0, 1).await?;
         }
@@ -223,8 +224,20 @@ impl Connection {
             ClientError::new(ErrorKind::Unreachable, format!("the address of {node} is not known"))
         })?;
         let channel = self.router.channel(&address);
-        let channel = channel.map_err(|e| ClientError::from_source(ErrorKind::Unreachable, e))?;
-        Ok(RangeServiceClient::new(channel)
+        channel.map_err(|e| ClientError::from_source(ErrorKind::Unreachable, e))
+    }
+
+    /// A client for the public API of a node that has just answered as a member of this cluster, which that API cannot check.
+    pub async fn any_gateway(
+        &self,
+        except: &[NodeId],
+    ) -> Result<(NodeId, KvClient<Channel>), ClientError> {
+        let (node, _) = self.timestamp_of_any_node("no node can take the query", except).await?;
+        Ok((node, KvClient::new(self.channel(node).await?)))
+    }
+
+    async fn connect(&self, node: NodeId) -> Result<RangeServiceClient<Channel>, ClientError> {
+        Ok(RangeServiceClient::new(self.channel(node).await?)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
     }
@@ -415,12 +428,15 @@ impl Connection {
     async fn call_any_node<T, F>(
         &self,
         context: &str,
+        except: &[NodeId],
         call: impl Fn(RangeServiceClient<Channel>) -> F,
-    ) -> Result<T, ClientError>
+    ) -> Result<(NodeId, T), ClientError>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut nodes = self.shuffled_nodes().await?.into_iter();
+        let mut nodes = self.shuffled_nodes().await?;
+        nodes.retain(|node| !except.contains(node));
+        let mut nodes = nodes.into_iter();
         let mut calls = FuturesUnordered::new();
         let call_node = |node: NodeId| {
             let call = &call;
@@ -434,7 +450,7 @@ impl Connection {
                 let why = response.as_ref().err().map(|error| error.message().to_owned());
                 self.note_trouble(node, why);
                 self.note_silence(node, response.is_err());
-                response
+                response.map(|response| (node, response))
             }
         };
         let mut last = CallError::from(NoResponse::new("no node is known"));
@@ -464,17 +480,21 @@ impl Connection {
 
     /// A current timestamp, from any node.
     pub fn fetch_timestamp(&self) -> BoxFuture<'_, Result<Timestamp, ClientError>> {
-        Box::pin(self.request_timestamp())
+        Box::pin(async { Ok(self.timestamp_of_any_node("no timestamp", &[]).await?.1) })
     }
 
-    async fn request_timestamp(&self) -> Result<Timestamp, ClientError> {
+    async fn timestamp_of_any_node(
+        &self,
+        context: &str,
+        except: &[NodeId],
+    ) -> Result<(NodeId, Timestamp), ClientError> {
         let cluster_id = self.router.cluster();
         let call = |mut rpc: RangeServiceClient<Channel>| async move {
             rpc.timestamp(RangeTimestampRequest { cluster_id }).await
         };
-        let ts = Timestamp(self.call_any_node("no timestamp", call).await?.ts);
-        self.observe_ts(ts);
-        Ok(ts)
+        let (node, response) = self.call_any_node(context, except, call).await?;
+        self.observe_ts(Timestamp(response.ts));
+        Ok((node, Timestamp(response.ts)))
     }
 
     /// The session of this client. The first write opens it, within the time of `attempts`.
@@ -495,7 +515,7 @@ impl Connection {
         let call = |mut rpc: RangeServiceClient<Channel>| async move {
             rpc.open_session(OpenSessionRequest { cluster_id }).await
         };
-        let response = self.call_any_node("no session could be opened", call).await?;
+        let response = self.call_any_node("no session could be opened", &[], call).await?.1;
         self.observe_ts(Timestamp(response.ts));
         let (issuer, number) = (response.session_issuer, response.session_number);
         let session = Session::new(SessionId { issuer, number });

@@ -92,9 +92,12 @@ pub use options::ClientOptions;
 pub use request::{
     Action, ActionResult, AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups,
     BulkPace, CasOutcome, Deleted, Entry, EntryPage, FailedGuard, GuardReason, Holding,
-    Incremented, ProtectedTimestamp, RangeWork, RequestId, Row, Scan, ScanOptions, ScanPage,
-    TransactOptions, TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
+    Incremented, ProtectedTimestamp, QueryResult, QueryStream, QuerySummary, QueryWarning,
+    RangeWork, RequestId, Row, Scan, ScanOptions, ScanPage, Sql, SqlValue, TransactOptions,
+    TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
+#[doc(hidden)]
+pub use request::{PlanReader, PlanResult};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
 

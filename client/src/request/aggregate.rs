@@ -1,7 +1,7 @@
 //! Aggregates over all keys of a span at one timestamp (`coordinator.rs`).
 
 use super::coordinator::{Coordinator, Outcome, Sum};
-use super::partials::{Memory, off_thread};
+use super::partials::off_thread;
 use super::protected_timestamp::Keeper;
 use super::read::{check_at, unexpected_response};
 use super::types::{AggregateProgress, RangeWork};
@@ -9,17 +9,12 @@ use crate::client::Client;
 use crate::tracer::TracePart;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
-use isotherm_aggregate::{
-    AggregateResult, Finishing, GroupResult, Partial, Query, QueryText, Rules,
-};
+use isotherm_aggregate::job::Job;
+use isotherm_aggregate::{AggregateResult, Finishing, GroupResult, Query, QueryText, Rules};
+use isotherm_proto::internal::{AggregateQuery, AggregateRequest};
 use isotherm_types::{KeyRange, Timestamp};
-use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::task::JoinSet;
-
-/// Most messages that wait to be merged: each may have some megabytes.
-const MESSAGES_MAX: usize = 4;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Options of an aggregate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -99,8 +94,8 @@ impl Client {
         options: AggregateOptions,
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<Aggregated, ClientError> {
-        let sum = self.coordinate(options, None, &mut progress).await?;
-        let (partial, query) = (sum.partial, sum.query);
+        let (sum, query) = self.coordinate(options, None, &mut progress).await?;
+        let partial = sum.partial.into_totals();
         let response = match partial.is_small() {
             true => partial.finish(&query),
             false => off_thread(move || partial.finish(&query)).await?,
@@ -118,9 +113,9 @@ impl Client {
         memory: Arc<Semaphore>,
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<AggregatedGroups, ClientError> {
-        let sum = self.coordinate(options, Some(memory), &mut progress).await?;
+        let (sum, query) = self.coordinate(options, Some(memory), &mut progress).await?;
         let (ranges, rows_read) = (ranges(&sum.work), sum.work.iter().map(|work| work.rows).sum());
-        let (partial, query) = (sum.partial, sum.query);
+        let partial = sum.partial.into_totals();
         let groups = off_thread(move || partial.finish_by_group(&query)).await?;
         let (rows, skipped) = (groups.rows, groups.skipped);
         Ok(AggregatedGroups {
@@ -139,7 +134,7 @@ impl Client {
         options: AggregateOptions,
         memory: Option<Arc<Semaphore>>,
         progress: &'a mut (dyn FnMut(AggregateProgress) + Send),
-    ) -> BoxFuture<'a, Result<Sum, ClientError>> {
+    ) -> BoxFuture<'a, Result<(Sum, Query), ClientError>> {
         Box::pin(self.sum_up(options, memory, progress))
     }
 
@@ -148,7 +143,7 @@ impl Client {
         options: AggregateOptions,
         memory: Option<Arc<Semaphore>>,
         progress: &mut (dyn FnMut(AggregateProgress) + Send),
-    ) -> Result<Sum, ClientError> {
+    ) -> Result<(Sum, Query), ClientError> {
         let query = Query::parse(&options.query)
             .map_err(|error| ClientError::from_source(ErrorKind::Invalid, error))?;
         check_at(options.at)?;
@@ -157,33 +152,34 @@ impl Client {
             None => self.timestamp().await?,
         };
         self.mark(TracePart::Timestamp);
+        let mut keeper = Keeper::new(self.clone(), options.at.is_some());
         // Try the newest rules first, and fall back if a node supports only the older ones.
         for rules in [Rules::Second, Rules::First] {
-            let (events, incoming) = mpsc::channel(MESSAGES_MAX);
-            let query = Arc::new(query.clone().under(rules));
-            let coordinator = Coordinator {
-                connection: self.connection.clone(),
-                keeper: Keeper::new(self.clone(), options.at.is_some()),
-                text: options.query.clone(),
+            let query = query.clone().under(rules);
+            let QueryText { functions, value, filter, group_by, groups_max } =
+                options.query.clone();
+            let request = AggregateRequest {
+                query: Some(AggregateQuery { functions, value, filter, group_by, groups_max }),
+                at: at.get(),
+                rules: rules.number(),
                 no_index: options.no_index,
-                query,
-                at,
-                open: vec![options.span.clone()],
-                requests: HashMap::new(),
-                streams: JoinSet::new(),
-                next_request: 0,
-                events,
-                merged: Partial::new(),
-                memory: Memory { shared: memory.clone(), taken: None },
-                work: BTreeMap::new(),
-                repeated: 0,
-                ranges_all: 0,
-                tracer: self.tracer.clone(),
+                ..AggregateRequest::default()
             };
-            if let Outcome::Done(done) = coordinator.run(incoming, &mut *progress).await? {
+            let job = (Job::Totals(query.clone().into()), request);
+            let computed = Coordinator::compute(
+                self,
+                job,
+                options.span.clone(),
+                self.timeout(),
+                memory.clone(),
+                &mut keeper,
+                progress,
+            );
+            if let Outcome::Done(done) = computed.await? {
+                keeper.release().await;
                 self.connection.observe_ts(at);
                 self.mark(TracePart::Read);
-                return Ok(done);
+                return Ok((done, query));
             }
         }
         Err(unexpected_response())

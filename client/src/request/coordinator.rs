@@ -10,26 +10,27 @@ use super::protected_timestamp::Keeper;
 use super::read::{retry_routing, unexpected_response};
 use super::types::{AggregateProgress, RangeWork};
 use crate::call_error::{CallError, NoResponse};
+use crate::client::Client;
 use crate::connection::Connection;
 use crate::retry::{Attempts, Next};
 use crate::route::Route;
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
-use isotherm_aggregate::{Partial, Query, QueryText};
-use isotherm_proto::internal::{
-    AggregatePart, AggregateQuery, AggregateRequest, AggregateResponse, AggregateWork,
-};
+use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_proto::internal::{AggregatePart, AggregateRequest, AggregateResponse, AggregateWork};
 use isotherm_proto::{Retry, WireError};
 use isotherm_types::limits::PARTS_BYTES_MAX;
 use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 /// Timeout for the next message of a node. Nodes send keep-alive messages more often than that.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// Most messages that wait to be merged: each may have some megabytes.
+const MESSAGES_MAX: usize = 4;
 /// Most parts of one request.
 const PARTS_MAX: usize = 50_000;
 
@@ -44,8 +45,7 @@ pub(super) enum Outcome {
 /// The merged partials of the whole span.
 pub(super) struct Sum {
     pub at: Timestamp,
-    pub partial: Partial,
-    pub query: Arc<Query>,
+    pub partial: JobPartial,
     pub work: Vec<RangeWork>,
     pub repeated: u64,
     pub memory: Option<OwnedSemaphorePermit>,
@@ -54,7 +54,7 @@ pub(super) struct Sum {
 /// An event of the response stream of one request.
 pub(super) enum Event {
     /// A message, and its decoded partial.
-    Message(AggregateResponse, Option<Partial>),
+    Message(AggregateResponse, Option<JobPartial>),
     /// A partial that was computed by older rules than requested.
     OlderRules,
     /// The end of the stream, with its error if it failed.
@@ -68,7 +68,7 @@ pub(super) struct Request {
     /// The spans without a result yet.
     open: OpenSpans,
     /// The first parts of a response of several messages.
-    begun: Partial,
+    begun: JobPartial,
     /// When to request the open spans again.
     next: Option<Next>,
     /// The last refusal by the node.
@@ -78,39 +78,72 @@ pub(super) struct Request {
 }
 
 pub(super) struct Coordinator {
-    pub connection: Arc<Connection>,
-    pub keeper: Keeper,
-    pub text: QueryText,
-    pub no_index: bool,
-    pub query: Arc<Query>,
-    pub at: Timestamp,
+    connection: Arc<Connection>,
+    /// What every request has beside its parts.
+    template: AggregateRequest,
+    query: Arc<Job>,
+    at: Timestamp,
     /// Spans that are currently not part of a request.
-    pub open: Vec<KeyRange>,
-    pub requests: HashMap<u64, Request>,
-    pub streams: JoinSet<()>,
-    pub next_request: u64,
-    pub events: mpsc::Sender<(u64, Event)>,
-    pub merged: Partial,
-    pub memory: Memory,
-    pub work: BTreeMap<(RangeId, NodeId), AggregateWork>,
-    pub repeated: u64,
-    pub ranges_all: u64,
+    open: Vec<KeyRange>,
+    requests: HashMap<u64, Request>,
+    streams: JoinSet<()>,
+    next_request: u64,
+    events: mpsc::Sender<(u64, Event)>,
+    merged: JobPartial,
+    memory: Memory,
+    work: BTreeMap<(RangeId, NodeId), AggregateWork>,
+    repeated: u64,
+    ranges_all: u64,
     /// Records where the time goes, if the caller asked for it.
-    pub tracer: Option<Arc<Tracer>>,
+    tracer: Option<Arc<Tracer>>,
 }
 
 impl Coordinator {
-    pub async fn run(
+    /// Computes `query` over `span`. `template` describes it to the nodes, and has the timestamp. `timeout` applies to each step.
+    pub async fn compute(
+        client: &Client,
+        (query, template): (Job, AggregateRequest),
+        span: KeyRange,
+        timeout: Duration,
+        memory: Option<Arc<Semaphore>>,
+        keeper: &mut Keeper,
+        progress: &mut (dyn FnMut(AggregateProgress) + Send),
+    ) -> Result<Outcome, ClientError> {
+        let (events, incoming) = mpsc::channel(MESSAGES_MAX);
+        let coordinator = Self {
+            connection: client.connection.clone(),
+            at: Timestamp(template.at),
+            template,
+            query: Arc::new(query),
+            open: vec![span],
+            requests: HashMap::new(),
+            streams: JoinSet::new(),
+            next_request: 0,
+            events,
+            merged: JobPartial::Empty,
+            memory: Memory { shared: memory, taken: None },
+            work: BTreeMap::new(),
+            repeated: 0,
+            ranges_all: 0,
+            tracer: client.tracer.clone(),
+        };
+        coordinator.run(keeper, timeout, incoming, progress).await
+    }
+
+    async fn run(
         mut self,
+        keeper: &mut Keeper,
+        timeout: Duration,
         mut incoming: mpsc::Receiver<(u64, Event)>,
         mut progress: impl FnMut(AggregateProgress),
     ) -> Result<Outcome, ClientError> {
         let connection = self.connection.clone();
-        let mut attempts = connection.attempts();
+        connection.meta.refresh_members_soon();
+        let mut attempts = connection.attempts_until(Instant::now() + timeout);
         let mut send_at = Some(Instant::now());
         let mut last_error = None;
         while !self.is_complete() {
-            self.keeper.keep(self.at).await?;
+            keeper.keep(self.at).await?;
             let wait_until = send_at.unwrap_or(attempts.deadline).min(attempts.deadline);
             let is_due = async {
                 // A timer fires at the next millisecond, even if its time has passed.
@@ -125,7 +158,7 @@ impl Coordinator {
                         Event::OlderRules => return Ok(Outcome::OlderRules),
                         Event::Message(message, partial) => {
                             if self.accept(id, message, partial).await? {
-                                attempts = connection.attempts();
+                                attempts = connection.attempts_until(Instant::now() + timeout);
                                 progress(self.progress());
                             }
                         }
@@ -159,7 +192,6 @@ impl Coordinator {
         if !self.is_complete() {
             return Err(self.timeout_error(last_error));
         }
-        self.keeper.release().await;
         Ok(Outcome::Done(self.into_sum()))
     }
 
@@ -199,7 +231,6 @@ impl Coordinator {
         Sum {
             at: self.at,
             partial: self.merged,
-            query: self.query,
             work: work.collect(),
             repeated: self.repeated,
             memory: self.memory.taken,
@@ -250,25 +281,15 @@ impl Coordinator {
     fn send_request(&mut self, node: NodeId, parts: &[(Arc<Route>, KeyRange)]) {
         let id = self.next_request;
         self.next_request += 1;
-        let text = self.text.clone();
         let part = |(route, span): &(Arc<Route>, KeyRange)| AggregatePart {
             range_id: route.descriptor.id.get(),
             version: route.descriptor.epoch.version,
             span: Some(span.into()),
         };
         let request = AggregateRequest {
-            query: Some(AggregateQuery {
-                functions: text.functions,
-                value: text.value,
-                filter: text.filter,
-                group_by: text.group_by,
-                groups_max: text.groups_max,
-            }),
-            at: self.at.get(),
-            rules: self.query.rules().number(),
             parts: parts.iter().map(part).collect(),
             cluster_id: self.connection.router.cluster(),
-            no_index: self.no_index,
+            ..self.template.clone()
         };
         let routes = parts.iter().map(|(route, _)| (route.descriptor.id, route.clone()));
         let routes = routes.collect();
@@ -277,7 +298,7 @@ impl Coordinator {
             node,
             routes,
             open,
-            begun: Partial::new(),
+            begun: JobPartial::Empty,
             next: None,
             refused: None,
             is_waiting: false,
@@ -296,7 +317,7 @@ impl Coordinator {
         &mut self,
         id: u64,
         message: AggregateResponse,
-        partial: Option<Partial>,
+        partial: Option<JobPartial>,
     ) -> Result<bool, ClientError> {
         // The request has ended: its open spans are part of another one by now.
         let Some(request) = self.requests.get_mut(&id) else { return Ok(false) };
@@ -318,7 +339,7 @@ impl Coordinator {
             take(&mut request.open, &covered)?;
         }
         let partial = std::mem::take(&mut request.begun);
-        if message.covered.is_empty() && partial.groups() > 0 {
+        if message.covered.is_empty() && !partial.is_empty() {
             return Err(unexpected_response());
         }
         merge(&mut self.merged, partial, &self.query).await?;
@@ -412,7 +433,7 @@ async fn stream(
     connection: &Connection,
     node: NodeId,
     request: AggregateRequest,
-    query: &Arc<Query>,
+    query: &Arc<Job>,
     id: u64,
     events: &mpsc::Sender<(u64, Event)>,
 ) -> Result<(), CallError> {

@@ -4,7 +4,8 @@
 use super::read::unexpected_response;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
-use isotherm_aggregate::{AggregateError, Partial, Query};
+use isotherm_aggregate::AggregateError;
+use isotherm_aggregate::job::{Job, JobPartial};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use std::sync::Arc;
@@ -51,11 +52,11 @@ pub(super) async fn off_thread<T: Send + 'static>(
 
 /// Merges `other` into `sum`; a large merge runs outside of the async threads.
 pub(super) async fn merge(
-    sum: &mut Partial,
-    other: Partial,
-    query: &Arc<Query>,
+    sum: &mut JobPartial,
+    other: JobPartial,
+    query: &Arc<Job>,
 ) -> Result<(), ClientError> {
-    if sum.groups() == 0 {
+    if sum.is_empty() {
         *sum = other;
         return Ok(());
     }
@@ -70,18 +71,18 @@ pub(super) async fn merge(
 /// The partial of a message.
 pub(super) enum Read {
     Nothing,
-    Partial(Partial),
+    Partial(JobPartial),
     /// The partial was computed by older rules than requested.
     Older,
 }
 
 /// Decodes the partial of a message.
-pub(super) async fn read_partial(bytes: Bytes, query: &Arc<Query>) -> Result<Read, WireError> {
+pub(super) async fn read_partial(bytes: Bytes, query: &Arc<Job>) -> Result<Read, WireError> {
     if bytes.is_empty() {
         return Ok(Read::Nothing);
     }
     let (is_large, query) = (bytes.len() > BYTES_INLINE_MAX, query.clone());
-    let work = move || Partial::decode(&bytes, &query);
+    let work = move || JobPartial::decode(&bytes, &query);
     let unexpected = |error: ClientError| WireError::new(Code::Internal, error.message);
     let read = if is_large { off_thread(work).await.map_err(unexpected)? } else { work() };
     match read {

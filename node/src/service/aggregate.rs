@@ -2,7 +2,8 @@
 //! and its results as messages.
 
 use super::convert::{invalid, key_range, status, wire_error};
-use isotherm_aggregate::{AggregateError, Partial, QueryText, Rules};
+use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_aggregate::{AggregateError, QueryText, Rules};
 use isotherm_gateway::Authorized;
 use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::internal as pb;
@@ -17,19 +18,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Most parts of one request.
 const PARTS_MAX: usize = 100_000;
 
+fn job(query: Option<pb::AggregateQuery>, plan: &[u8], rules: Rules) -> Result<Job, RangeError> {
+    let job = match (query, plan) {
+        (Some(pb::AggregateQuery { functions, value, filter, group_by, groups_max }), []) => {
+            let text = QueryText { functions, value, filter, group_by, groups_max };
+            isotherm_aggregate::Query::parse(&text)
+                .map(|query| Job::Totals(query.under(rules).into()))
+        }
+        (None, [_, ..]) => Job::decode(plan),
+        _ => return Err(invalid("an aggregate needs either a query or a plan")),
+    };
+    job.map_err(|e| invalid(e.to_string()))
+}
+
 /// Validates a request.
 pub(super) fn query(request: Authorized<pb::AggregateRequest>) -> Result<Query, RangeError> {
     let request = request.into_inner();
-    let query = request.query.ok_or_else(|| invalid("an aggregate without a query"))?;
-    let aggregate = isotherm_aggregate::Query::parse(&QueryText {
-        functions: query.functions,
-        value: query.value,
-        filter: query.filter,
-        group_by: query.group_by,
-        groups_max: query.groups_max,
-    });
-    let aggregate = aggregate.map_err(|e| invalid(e.to_string()))?;
-    let aggregate = Arc::new(aggregate.under(Rules::agreed(request.rules)));
+    let aggregate = Arc::new(job(request.query, &request.plan, Rules::agreed(request.rules))?);
     if request.at == 0 {
         return Err(invalid("an aggregate without a timestamp"));
     }
@@ -62,7 +67,7 @@ fn range_error(error: QueryError<RangeError>) -> RangeError {
 /// Sends the results of a query as messages, and keep-alive messages in between.
 pub(super) struct AggregateSink {
     responses: ResponseSender<pb::AggregateResponse>,
-    aggregate: Arc<isotherm_aggregate::Query>,
+    aggregate: Arc<Job>,
     sender: Principal,
     /// A response of several messages was begun and is not complete. The client takes the next message as a
     /// part of it, so no keep-alive message may be sent in between.
@@ -88,7 +93,7 @@ impl ResultSink<RangeError> for AggregateSink {
     async fn send(&self, mut results: Results<RangeError>) -> bool {
         loop {
             let aggregate = self.aggregate.clone();
-            let is_small = results.partial.iter().all(Partial::is_small);
+            let is_small = results.partial.iter().all(JobPartial::is_small);
             let encode =
                 move || next_message(&mut results, &aggregate).map(|message| (message, results));
             // Encoding many groups takes too long for the async threads.
@@ -143,7 +148,7 @@ impl ResultSink<RangeError> for AggregateSink {
 /// Takes the next message from `results`. The last one has the covered spans, the refusals and the work.
 fn next_message(
     results: &mut Results<RangeError>,
-    aggregate: &isotherm_aggregate::Query,
+    aggregate: &Job,
 ) -> Result<pb::AggregateResponse, QueryError<RangeError>> {
     let partial = results.partial.pop_front().unwrap_or_default();
     let partial = partial.encode(aggregate).map_err(QueryError::Aggregate)?.into();
@@ -177,8 +182,8 @@ mod tests {
 
     use super::*;
     use futures::StreamExt;
-    use isotherm_aggregate::Fold;
     use isotherm_gateway::{StreamLimits, response_channel};
+    use isotherm_types::ValueKind;
     use isotherm_types::{KeyRange, RangeDescriptor};
     use std::collections::HashMap;
     use std::time::Duration;
@@ -187,16 +192,19 @@ mod tests {
     fn grouping() -> Query {
         let (functions, group_by) = ("count".to_owned(), "prefix:9".to_owned());
         let text = QueryText { functions, group_by, ..QueryText::default() };
-        let aggregate = Arc::new(isotherm_aggregate::Query::parse(&text).unwrap());
+        let aggregate =
+            Arc::new(Job::Totals(isotherm_aggregate::Query::parse(&text).unwrap().into()));
         Query { aggregate, at: Timestamp(1), no_index: false, parts: Vec::new() }
     }
 
     /// Results with `groups` groups, in parts of about 1,000 bytes.
     fn results(query: &Query, groups: u32) -> Results<RangeError> {
-        let mut fold = Fold::new(&query.aggregate);
-        (0..groups).for_each(|n| fold.add(format!("{n:09}").as_bytes(), b"").unwrap());
+        let mut fold = query.aggregate.fold();
+        (0..groups).for_each(|n| {
+            assert!(fold.push(format!("{n:09}").as_bytes(), b"", ValueKind::String, None).unwrap())
+        });
         Results {
-            partial: fold.finish().split(1_000).into(),
+            partial: fold.finish().unwrap().split(1_000, &query.aggregate).unwrap().into(),
             covered: vec![KeyRange::all()],
             refusals: HashMap::new(),
             work: HashMap::new(),
@@ -243,7 +251,10 @@ mod tests {
                     pings += 1;
                     continue;
                 }
-                groups += Partial::decode(&message.partial, &query.aggregate).unwrap().groups();
+                groups += JobPartial::decode(&message.partial, &query.aggregate)
+                    .unwrap()
+                    .into_totals()
+                    .groups();
                 is_begun = message.has_more;
                 parts += 1;
                 if !is_begun {

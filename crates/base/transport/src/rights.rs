@@ -33,6 +33,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("Persist", Role::Client),
             ("Scan", Role::Client),
             ("Aggregate", Role::Client),
+            ("Query", Role::Client),
             ("Timestamp", Role::Client),
             ("Hold", Role::Client),
             ("Release", Role::Client),

@@ -7,7 +7,9 @@ use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, FUNCTIONS_MAX, GET_MANY_BYTES_MAX,
     GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, OUTCOME_BYTES_MAX,
     OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_KEYS_MAX,
-    SETTING_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
+    SETTING_BYTES_MAX, SQL_BYTES_MAX, SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES,
+    SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX, SQL_ROW_BYTES_MAX, SQL_WARNINGS_MAX,
+    TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -163,6 +165,39 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.v1.AggregateFigure.name", Bytes(WORD), "crates/logic/aggregate/src/function.rs"),
     ("isotherm.v1.AggregateFigure.digits", Bytes(1024), "the digits of a sum"),
+    ("isotherm.v1.QueryRequest.sql", Bytes(SQL_BYTES_MAX), "crates/logic/sql/src/parse.rs"),
+    (
+        "isotherm.v1.QueryRequest.parameters",
+        Within(SQL_PARAMETERS_BYTES_MAX + SQL_PARAMETERS_MAX * 2 * WORD),
+        "crates/logic/sql/src/statement.rs",
+    ),
+    ("isotherm.v1.SqlValue.number", Bytes(1024), "the digits of a sum"),
+    ("isotherm.v1.SqlValue.text", Bytes(SQL_ROW_BYTES_MAX), "crates/logic/plan/src/sink/limits.rs"),
+    (
+        "isotherm.v1.SqlValue.binary",
+        Bytes(SQL_ROW_BYTES_MAX),
+        "crates/logic/plan/src/sink/limits.rs",
+    ),
+    ("isotherm.v1.SqlValue.date", Bytes(WORD), "a date"),
+    ("isotherm.v1.SqlValue.timestamp", Bytes(2 * WORD), "a date, a time and an offset"),
+    (
+        "isotherm.v1.QueryHeader.columns",
+        Texts(SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX),
+        "crates/logic/sql/src/planner.rs",
+    ),
+    ("isotherm.v1.QueryRows.rows", Cut(SQL_PAGE_BYTES), "crates/logic/sql/src/cursor.rs"),
+    (
+        "isotherm.v1.QueryRow.values",
+        Within(SQL_ROW_BYTES_MAX + SQL_COLUMNS_MAX * 2 * WORD),
+        "crates/logic/plan/src/sink/limits.rs",
+    ),
+    (
+        "isotherm.v1.QuerySummary.warnings",
+        Items(SQL_WARNINGS_MAX),
+        "crates/logic/sql/src/cursor.rs",
+    ),
+    ("isotherm.v1.QueryWarning.code", Bytes(WORD), "crates/logic/sql/src/warning.rs"),
+    ("isotherm.v1.QueryWarning.message", Bytes(TEXT_BYTES_MAX), "crates/logic/sql/src/warning.rs"),
     ("isotherm.v1.Index.name", Bytes(SETTING_BYTES_MAX), "crates/logic/index/src/definition.rs"),
     (
         "isotherm.v1.Index.start_key",

@@ -8,6 +8,7 @@ use crate::{
 };
 use crate::{Indexed, ScanReason};
 use isotherm_aggregate::QueryText;
+use isotherm_aggregate::job::{Job, JobPartial};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -121,7 +122,11 @@ impl Caller {
     /// Number of rows in all results.
     fn rows(&self) -> u64 {
         let results = self.results.lock().unwrap();
-        results.iter().flat_map(|results| &results.partial).map(|partial| partial.rows()).sum()
+        results
+            .iter()
+            .flat_map(|results| &results.partial)
+            .map(|partial| if let JobPartial::Totals(totals) = partial { totals.rows() } else { 0 })
+            .sum()
     }
 
     /// The covered spans in key order.
@@ -157,7 +162,7 @@ impl ResultSink<Moved> for Caller {
 /// Counts all rows of the range.
 fn count() -> Query {
     let text = QueryText { functions: "count".to_owned(), ..QueryText::default() };
-    let aggregate = Arc::new(isotherm_aggregate::Query::parse(&text).unwrap());
+    let aggregate = Arc::new(Job::Totals(isotherm_aggregate::Query::parse(&text).unwrap().into()));
     let part = Part { range: RANGE, version: 1, span: KeyRange::all() };
     Query { aggregate, at: Timestamp(1), no_index: false, parts: vec![part] }
 }

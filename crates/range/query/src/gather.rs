@@ -3,7 +3,7 @@
 use crate::limits::{GATHER, PIECES_BYTES_MAX};
 use crate::results::{Folded, Merged, Piece};
 use crate::{QueryError, ResultSink, Results};
-use isotherm_aggregate::Query;
+use isotherm_aggregate::job::Job;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::mpsc;
@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 /// Sends pieces as they are completed, until the channel is closed or the caller is gone.
 pub async fn send_all<E: Send + 'static>(
     mut completed: mpsc::Receiver<Piece<E>>,
-    aggregate: &Arc<Query>,
+    aggregate: &Arc<Job>,
     sink: &impl ResultSink<E>,
 ) {
     while let Some(first) = completed.recv().await {
@@ -32,7 +32,7 @@ pub async fn send_all<E: Send + 'static>(
 async fn gather<E: Send + 'static>(
     first: Piece<E>,
     completed: &mut mpsc::Receiver<Piece<E>>,
-    aggregate: &Arc<Query>,
+    aggregate: &Arc<Job>,
     sink: &impl ResultSink<E>,
 ) -> Result<Results<E>, QueryError<E>> {
     let until = Instant::now() + GATHER;
@@ -46,9 +46,10 @@ async fn gather<E: Send + 'static>(
             next = tokio::time::timeout_at(until.into(), completed.recv()).await.ok().flatten();
         }
     }
+    let aggregate = aggregate.clone();
     match merged.is_slow_to_finish() {
-        true => blocking(move || Ok(merged.finish())).await,
-        false => Ok(merged.finish()),
+        true => blocking(move || merged.finish(&aggregate)).await,
+        false => merged.finish(&aggregate),
     }
 }
 

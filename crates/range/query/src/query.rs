@@ -1,12 +1,13 @@
 //! Queries.
 
+use isotherm_aggregate::job::Job;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::sync::Arc;
 
 /// An aggregate over parts of ranges, as of one timestamp.
 pub struct Query {
     /// What to compute.
-    pub aggregate: Arc<isotherm_aggregate::Query>,
+    pub aggregate: Arc<Job>,
     /// Timestamp that all parts are read at.
     pub at: Timestamp,
     /// Whether all rows are to be read, even if an index has the result.

@@ -9,6 +9,7 @@ use crate::results::{Folded, Piece, Work};
 use crate::{Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use isotherm_aggregate::job::{Job, JobPartial};
 use isotherm_types::{KeyRange, Timestamp};
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,7 +18,7 @@ use tokio::sync::{Semaphore, mpsc};
 /// Reads one query and gives its results to a channel. Stops when the channel is closed.
 pub struct Reader<S: RowSource> {
     source: Arc<S>,
-    aggregate: Arc<isotherm_aggregate::Query>,
+    aggregate: Arc<Job>,
     at: Timestamp,
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
@@ -31,25 +32,51 @@ impl<S: RowSource> Reader<S> {
         let threads = source.threads().max(1);
         let reader = Self { source, aggregate, at, pieces, reads: Semaphore::new(threads) };
         // Reads from indexes mostly wait for a check of the leadership. Groups take memory until they are sent.
-        let groups = if reader.aggregate.is_grouped() { reader.aggregate.groups_max() } else { 1 };
+        let grouped = reader.aggregate.index_queries().iter().find(|query| query.is_grouped());
+        let groups = grouped.map_or(1, |query| query.groups_max());
         let at_once =
             if no_index { threads } else { (INDEX_GROUPS / groups).min(INDEX_READS).max(threads) };
         let work = stream::iter(parts).map(|part| reader.read_part(part, no_index));
         work.buffer_unordered(at_once).for_each(|()| std::future::ready(())).await;
     }
 
+    /// The first answer of an index to a query that the job can use.
+    async fn ask_indexes(
+        &self,
+        part: &Part,
+    ) -> Result<Result<Indexed<JobPartial>, ScanReason>, QueryError<S::Error>> {
+        let mut first_reason = None;
+        for (at, query) in self.aggregate.index_queries().iter().enumerate() {
+            let answer = self
+                .source
+                .read_index(part, self.at, query, SLICE_TIMEOUT)
+                .await
+                .map_err(QueryError::Read)?;
+            let Ok(indexed) = answer.inspect_err(|why| first_reason = first_reason.or(Some(*why)))
+            else {
+                continue;
+            };
+            let job = self.aggregate.clone();
+            let is_large = matches!(*job, Job::Select(..))
+                && indexed.known.iter().any(|(_, partial)| partial.is_slow_to_merge());
+            let convert = move || Ok(Ok(indexed.convert(|partial| job.of_index(at, partial))));
+            return if is_large { blocking(convert).await } else { convert() };
+        }
+        Ok(Err(first_reason.unwrap_or("no index can answer such a query")))
+    }
+
     /// Reads what indexes have of a part. Returns the rest, whose rows have to be read, and why.
     async fn read_index(&self, part: Part, no_index: bool) -> (Vec<Part>, Option<ScanReason>) {
         let indexed = match no_index {
             true => Ok(Err("a scan was requested")),
-            false => self.source.read_index(&part, self.at, &self.aggregate, SLICE_TIMEOUT).await,
+            false => self.ask_indexes(&part).await,
         };
         let Part { range, version, span } = part;
         let Indexed { known, rest, why } = match indexed {
             Ok(Err(why)) => Indexed { known: Vec::new(), rest: vec![span], why: Some(why) },
             Ok(Ok(indexed)) => indexed,
             Err(error) => {
-                let result = Err(QueryError::Read(error));
+                let result = Err(error);
                 let _ = self.pieces.send(Piece { range, result }).await;
                 return (Vec::new(), None);
             }
@@ -78,7 +105,11 @@ impl<S: RowSource> Reader<S> {
     /// Reads all rows of a part; if it is large, several pieces of it at the same time.
     async fn read_all_rows(&self, part: Part, why: Option<ScanReason>) {
         let Part { range, version, span } = part;
-        let spans = self.source.divide(span, PARALLEL_BYTES).await;
+        let spans = if self.aggregate.is_paged() {
+            vec![span]
+        } else {
+            self.source.divide(span, PARALLEL_BYTES).await
+        };
         let reads =
             spans.into_iter().map(|span| self.read_piece(Part { range, version, span }, why));
         join_all(reads).await;

@@ -2,7 +2,7 @@
 
 use crate::QueryError;
 use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
-use isotherm_aggregate::{Partial, Query};
+use isotherm_aggregate::job::{Job, JobPartial};
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;
@@ -39,13 +39,13 @@ impl AddAssign for Work {
 /// The partial aggregate over the rows of `covered`.
 pub(crate) struct Folded {
     pub covered: KeyRange,
-    pub partial: Partial,
+    pub partial: JobPartial,
     pub work: Work,
 }
 
 impl Folded {
     /// Adds the result of the span that follows.
-    pub fn extend<E>(&mut self, next: Self, aggregate: &Query) -> Result<(), QueryError<E>> {
+    pub fn extend<E>(&mut self, next: Self, aggregate: &Job) -> Result<(), QueryError<E>> {
         let covered = KeyRange::new(self.covered.start().clone(), next.covered.end().clone());
         self.covered = covered.map_err(|e| QueryError::Internal(e.to_string()))?;
         self.work += next.work;
@@ -62,7 +62,7 @@ pub(crate) struct Piece<E> {
 /// Results that are sent together.
 pub struct Results<E> {
     /// The partial aggregate over the rows of `covered`, in at least one part; each fits into a message.
-    pub partial: VecDeque<Partial>,
+    pub partial: VecDeque<JobPartial>,
     /// Disjoint spans whose rows are complete.
     pub covered: Vec<KeyRange>,
     /// Ranges whose parts cannot be read any further.
@@ -73,7 +73,7 @@ pub struct Results<E> {
 
 /// Pieces that are merged as they arrive, while their groups are still in the cache of the processor.
 pub(crate) struct Merged<E> {
-    partial: Partial,
+    partial: JobPartial,
     covered: Vec<KeyRange>,
     refusals: HashMap<RangeId, QueryError<E>>,
     work: HashMap<RangeId, Work>,
@@ -93,7 +93,7 @@ impl<E> Merged<E> {
     }
 
     /// Adds a piece.
-    pub fn add(mut self, piece: Piece<E>, aggregate: &Query) -> Result<Self, QueryError<E>> {
+    pub fn add(mut self, piece: Piece<E>, aggregate: &Job) -> Result<Self, QueryError<E>> {
         match piece.result {
             Ok(folded) => {
                 self.partial.merge(folded.partial, aggregate).map_err(QueryError::Aggregate)?;
@@ -113,8 +113,9 @@ impl<E> Merged<E> {
     }
 
     /// Divides the groups into messages.
-    pub fn finish(self) -> Results<E> {
+    pub fn finish(self, aggregate: &Job) -> Result<Results<E>, QueryError<E>> {
         let Self { partial, covered, refusals, work } = self;
-        Results { partial: partial.split(PARTIAL_BYTES_MAX).into(), covered, refusals, work }
+        let partial = partial.split(PARTIAL_BYTES_MAX, aggregate).map_err(QueryError::Aggregate)?;
+        Ok(Results { partial: partial.into(), covered, refusals, work })
     }
 }

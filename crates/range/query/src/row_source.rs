@@ -6,13 +6,30 @@ use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 
 /// What an index has of a part.
-pub struct Indexed {
+pub struct Indexed<P = Partial> {
     /// Aggregates of disjoint spans.
-    pub known: Vec<(KeyRange, Partial)>,
+    pub known: Vec<(KeyRange, P)>,
     /// The spans whose rows have to be read.
     pub rest: Vec<KeyRange>,
     /// Why they have to be read.
     pub why: Option<ScanReason>,
+}
+
+impl Indexed {
+    /// Spans whose aggregate cannot be converted have to be read too.
+    pub(crate) fn convert<P>(self, convert: impl Fn(Partial) -> Option<P>) -> Indexed<P> {
+        let mut converted = Indexed { known: Vec::new(), rest: self.rest, why: self.why };
+        for (span, partial) in self.known {
+            match convert(partial) {
+                Some(partial) => converted.known.push((span, partial)),
+                None => {
+                    converted.rest.push(span);
+                    converted.why = Some("the index lacks a number or a group for some rows");
+                }
+            }
+        }
+        converted
+    }
 }
 
 /// The ranges that can be read on this node.

@@ -2,7 +2,8 @@
 
 use crate::results::{Folded, Work};
 use crate::{Part, SliceBudget};
-use isotherm_aggregate::{AggregateError, Fold, Query};
+use isotherm_aggregate::AggregateError;
+use isotherm_aggregate::job::{Job, JobFold};
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ pub struct Slice {
     pub part: Part,
     /// Timestamp to read at.
     pub at: Timestamp,
-    pub(crate) aggregate: Arc<Query>,
+    pub(crate) aggregate: Arc<Job>,
 }
 
 impl Slice {
@@ -22,7 +23,7 @@ impl Slice {
     pub fn fold<'s, 'b>(&'s self, budget: &'s mut SliceBudget<'b>) -> SliceFold<'s, 'b> {
         SliceFold {
             span: &self.part.span,
-            fold: Fold::new(&self.aggregate),
+            fold: self.aggregate.fold(),
             budget,
             started: Instant::now(),
             rows: 0,
@@ -35,7 +36,7 @@ impl Slice {
 /// Folds rows in place, without a copy of them.
 pub struct SliceFold<'s, 'b> {
     span: &'s KeyRange,
-    fold: Fold<'s>,
+    fold: JobFold<'s>,
     budget: &'s mut SliceBudget<'b>,
     started: Instant,
     rows: u64,
@@ -64,8 +65,9 @@ impl SliceFold<'_, '_> {
         if let Some(value) = value {
             self.rows += 1;
             self.bytes += (key.len() + value.len()) as u64;
-            if let Err(error) = self.fold.add_typed(key, value, kind, expires_at) {
-                self.error = Some(error);
+            let wants_more = self.fold.push(key, value, kind, expires_at);
+            if !matches!(wants_more, Ok(true)) {
+                self.error = wants_more.err();
                 return ControlFlow::Break(());
             }
         }
@@ -74,14 +76,14 @@ impl SliceFold<'_, '_> {
 
     /// The result of the slice, which ended with the row `last`. `None`: its whole span was read.
     pub fn finish(self, last: Option<Key>) -> SliceResult {
-        if let Some(error) = self.error {
-            return SliceResult(Err(error));
-        }
-        let (covered, rest) = match last {
+        let partial = match self.error.map_or_else(|| self.fold.finish(), Err) {
+            Ok(partial) => partial,
+            Err(error) => return SliceResult(Err(error)),
+        };
+        let (covered, rest) = match last.filter(|_| !partial.is_complete()) {
             None => (self.span.clone(), None),
             Some(last) => split_after(self.span, &last),
         };
-        let partial = self.fold.finish();
         let (rows, bytes, took) = (self.rows, self.bytes, self.started.elapsed());
         let work = Work { rows, bytes, took, ..Work::default() };
         SliceResult(Ok((Folded { covered, partial, work }, rest)))

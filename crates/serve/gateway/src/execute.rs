@@ -68,7 +68,7 @@ impl Gateway {
         Self { client, memory: Arc::new(Semaphore::new(MEMORY_BYTES)), reads_ahead, idle }
     }
 
-    fn stream_limits(&self) -> StreamLimits {
+    pub(crate) fn stream_limits(&self) -> StreamLimits {
         StreamLimits {
             messages: MESSAGES_AHEAD,
             bytes: BYTES_AHEAD,

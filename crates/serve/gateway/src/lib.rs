@@ -11,11 +11,13 @@
 mod authorize;
 mod error;
 mod execute;
+mod explain;
 pub mod grpc;
 mod memory;
 pub mod request;
 mod responses;
 mod spans;
+mod sql;
 mod streams;
 mod write_kind;
 
@@ -24,7 +26,9 @@ use isotherm_types::metrics;
 pub use authorize::Authorized;
 pub use error::GatewayError;
 pub use execute::{Gateway, TtlSet};
+pub use isotherm_plan::value::Value as SqlValue;
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
 pub use spans::{DeletePrefixes, DeleteProgress};
+pub use sql::{SqlRequest, SqlRun, SqlSummary};
 pub use streams::{AggregateMessage, ScanMessage, StreamMessage};

@@ -15,7 +15,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-net", &["types"]),
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
     // messages follow from them.
-    ("isotherm-aggregate", &["types", "values"]),
+    ("isotherm-plan", &["types", "values"]),
+    ("isotherm-aggregate", &["plan", "types", "values"]),
+    // Only the gateway imports it, so that programs link no parser.
+    ("isotherm-sql", &["plan", "types"]),
     // Reads rows through a trait, which the range store implements.
     ("isotherm-query", &["aggregate", "task", "types"]),
     // Aggregates that follow changes, in memory only.
@@ -57,7 +60,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-raft-transport", &["raft", "transport", "types"]),
     (
         "isotherm-client",
-        &["aggregate", "index", "net", "task", "transport", "proto", "types", "codec", "values"],
+        &[
+            "aggregate",
+            "index",
+            "net",
+            "plan",
+            "task",
+            "transport",
+            "proto",
+            "types",
+            "codec",
+            "values",
+        ],
     ),
     // Writes what the client reads into the files of a backup, in a node or in a command.
     ("isotherm-copier", &["backup", "client", "net", "task", "types"]),
@@ -68,7 +82,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Shows what the client reads.
     ("isotherm-console", &["client", "types"]),
     // The gateway of a node is a client of its own cluster.
-    ("isotherm-gateway", &["aggregate", "client", "net", "proto", "task", "transport", "types"]),
+    (
+        "isotherm-gateway",
+        &["aggregate", "client", "net", "plan", "proto", "sql", "task", "transport", "types"],
+    ),
     // Executes through the gateway, and reaches other nodes through a trait, which the node implements.
     (
         "isotherm-redis",

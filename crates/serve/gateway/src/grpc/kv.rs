@@ -5,7 +5,7 @@ use super::kv_convert::{
     aggregate_options, batch_write, cas_response, request_id, scan_options, write_outcomes,
 };
 use super::refusal::{invalid, refused};
-use super::transact;
+use super::{query, transact};
 use crate::execute::{Gateway, TtlSet};
 use crate::request::{
     Access, Batch, Get, GetMany, GetTtl, Hold, Now, Release, SetTtl, UsesData, WriteOne,
@@ -16,6 +16,7 @@ use crate::write_kind::OTHER_REQUEST;
 use isotherm_client::{Deleted, Entry, Incremented, Ttl, Write, WriteResult};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_server::Kv;
+use isotherm_transport::Principal;
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use prost::Message;
 use std::time::Duration;
@@ -29,6 +30,7 @@ pub struct KvGateway(pub Gateway);
 impl Kv for KvGateway {
     type ScanStream = ResponseStream<pb::ScanPage, Status>;
     type AggregateStream = ResponseStream<pb::AggregateResponse, Status>;
+    type QueryStream = ResponseStream<pb::QueryResponse, Status>;
 
     async fn get(&self, r: Request<pb::GetRequest>) -> Reply<pb::GetResponse> {
         let request = authorize(r, |r| Ok(Get { key: r.key, at: r.at.map(Timestamp) }))?;
@@ -156,6 +158,11 @@ impl Kv for KvGateway {
             aggregate_options(r).map_err(|why| Malformed { uses: vec![read], why })
         })?;
         Ok(Response::new(self.0.aggregate(request)?))
+    }
+
+    async fn query(&self, r: Request<pb::QueryRequest>) -> Reply<Self::QueryStream> {
+        let sender = Principal::of(&r);
+        Ok(Response::new(query::start(self.0.clone(), r.into_inner(), sender)))
     }
 
     async fn timestamp(&self, r: Request<pb::TimestampRequest>) -> Reply<pb::TimestampResponse> {

@@ -7,6 +7,7 @@ mod indexes;
 mod internal;
 mod kv;
 mod kv_convert;
+mod query;
 mod refusal;
 #[cfg(test)]
 mod size_tests;

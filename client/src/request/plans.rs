@@ -1,0 +1,131 @@
+//! Runs plans for the gateway of a node, which has made them from SQL.
+
+use super::coordinator::{Coordinator, Outcome};
+use super::protected_timestamp::Keeper;
+use super::read::{check_at, retry_routing, unexpected_response};
+use super::types::RangeWork;
+use crate::client::Client;
+use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
+use isotherm_aggregate::job::Job;
+use isotherm_plan::{Partial, Plan, PlanError};
+use isotherm_proto::internal::AggregateRequest;
+use isotherm_types::{KeyRange, Timestamp};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// How nodes from before plans refuse one.
+const OLDER_NODE: &str = "an aggregate without a query";
+
+/// Reads at one timestamp, whose history it protects until it is dropped.
+#[doc(hidden)]
+pub struct PlanReader {
+    client: Client,
+    keeper: Keeper,
+    at: Timestamp,
+    no_index: bool,
+    timeout: Duration,
+    memory: Arc<Semaphore>,
+}
+
+/// The result of a plan over `span`.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct PlanResult {
+    pub span: KeyRange,
+    pub partial: Partial,
+    pub work: Vec<RangeWork>,
+    /// That of `partial`.
+    pub memory: Option<OwnedSemaphorePermit>,
+}
+
+#[doc(hidden)]
+impl PlanReader {
+    /// `memory` has one permit per byte.
+    pub async fn new(
+        client: Client,
+        at: Option<Timestamp>,
+        no_index: bool,
+        timeout: Option<Duration>,
+        memory: Arc<Semaphore>,
+    ) -> Result<Self, ClientError> {
+        check_at(at)?;
+        let keeper = Keeper::new(client.clone(), at.is_some());
+        let at = match at {
+            Some(at) => at,
+            None => client.timestamp().await?,
+        };
+        let timeout = timeout.unwrap_or(Duration::MAX).min(client.timeout());
+        Ok(Self { client, keeper, at, no_index, timeout, memory })
+    }
+
+    pub fn at(&self) -> Timestamp {
+        self.at
+    }
+
+    /// Runs a plan over `span`. A page is read only from its first range.
+    pub fn read<'a>(
+        &'a mut self,
+        plan: &'a Plan,
+        span: &'a KeyRange,
+    ) -> BoxFuture<'a, Result<PlanResult, ClientError>> {
+        Box::pin(async move {
+            let encoded = plan
+                .encode()
+                .map_err(|error| ClientError::from_source(ErrorKind::Invalid, error))?;
+            let request = AggregateRequest {
+                plan: encoded.into(),
+                at: self.at.get(),
+                no_index: self.no_index,
+                ..AggregateRequest::default()
+            };
+            let job = Job::Select(plan.clone(), Vec::new());
+            let span =
+                if job.is_paged() { self.within_first_range(span).await? } else { span.clone() };
+            match Coordinator::compute(
+                &self.client,
+                (job, request),
+                span.clone(),
+                self.timeout,
+                Some(self.memory.clone()),
+                &mut self.keeper,
+                &mut |_| (),
+            )
+            .await
+            {
+                Ok(Outcome::Done(sum)) => Ok(PlanResult {
+                    span,
+                    partial: sum.partial.into_select(),
+                    work: sum.work,
+                    memory: sum.memory,
+                }),
+                Ok(Outcome::OlderRules) => Err(unexpected_response()),
+                Err(error) if error.message.contains(OLDER_NODE) => {
+                    Err(ClientError::from_source(ErrorKind::Invalid, PlanError::TooNew))
+                }
+                Err(error) => Err(error),
+            }
+        })
+    }
+
+    async fn within_first_range(&self, span: &KeyRange) -> Result<KeyRange, ClientError> {
+        let mut attempts = self.client.attempts();
+        loop {
+            let (error, next) = match self.client.connection.locate(&attempts, span.start()).await {
+                Ok(route) => {
+                    return route
+                        .descriptor
+                        .span
+                        .intersect(span)
+                        .filter(|part| part.start() == span.start())
+                        .ok_or_else(unexpected_response);
+                }
+                Err(error) => retry_routing(error)?,
+            };
+            if !attempts.again(next).await {
+                return Err(error);
+            }
+        }
+    }
+}

@@ -1,0 +1,340 @@
+//! SQL. Any node plans and coordinates a statement, so that programs link no parser.
+//!
+//! If that node fails, the statement is repeated at another one, at the same timestamp. Every result has one order, so the
+//! rows that were already returned can be skipped.
+
+use super::read::{check_at, unexpected_response};
+use super::sql_value::SqlValue;
+use crate::call_error::{CallError, NoResponse};
+use crate::client::Client;
+use crate::retry::Next;
+use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
+use isotherm_plan::PlanError;
+use isotherm_proto::v1::query_response::Part;
+use isotherm_proto::v1::{self, Reason};
+use isotherm_types::{NodeId, Timestamp};
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+use tonic::{Code, Status, Streaming};
+use tonic_types::StatusExt;
+
+/// Time limit for the next message. A node sends one more often than that while it works.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// How a node with certificates refuses a method that it does not know.
+const UNKNOWN_METHOD: &str = "is not a method of this cluster";
+/// Most memory of the rows of [`Client::query`].
+const COLLECTED_BYTES_MAX: usize = 256 << 20;
+
+/// A statement with its parameters and options.
+#[derive(Debug, Clone)]
+pub struct Sql(v1::QueryRequest);
+
+impl Sql {
+    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, or `DESCRIBE`.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(v1::QueryRequest { sql: text.into(), ..v1::QueryRequest::default() })
+    }
+
+    /// Adds the value of the next parameter: first `$1`, then `$2`, and so on.
+    pub fn bind(mut self, value: impl Into<SqlValue>) -> Self {
+        self.0.parameters.push(value.into().into_message());
+        self
+    }
+
+    /// Reads at this timestamp instead of now.
+    pub fn at(mut self, at: Timestamp) -> Self {
+        self.0.at = Some(at.get());
+        self
+    }
+
+    /// Reads the stored rows, even if something quicker has the result.
+    pub fn no_index(mut self) -> Self {
+        self.0.no_index = true;
+        self
+    }
+}
+
+impl From<&str> for Sql {
+    fn from(text: &str) -> Self {
+        Self::new(text)
+    }
+}
+
+/// A remark on a result, such as a column that no row has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryWarning {
+    /// `unknown_column`, `unseen_column`, `invalid_values`, `empty_table`, `omitted_columns` or `sampled`. More may be added.
+    pub code: String,
+    /// A sentence for people. It can contain any text of a row.
+    pub message: String,
+    /// The number of values or rows that it is about.
+    pub count: u64,
+}
+
+/// What is known after the last row.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QuerySummary {
+    /// What a user should know about the result.
+    pub warnings: Vec<QueryWarning>,
+    /// Number of rows that were read because no index had their result.
+    pub rows_read: u64,
+    /// Number of ranges that answered.
+    pub ranges: u64,
+}
+
+/// The whole result of a statement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryResult {
+    /// Timestamp at which the rows were read.
+    pub at: Timestamp,
+    /// Names of the columns.
+    pub columns: Vec<String>,
+    /// Each has one value for each column.
+    pub rows: Vec<Vec<SqlValue>>,
+    /// Warnings and statistics.
+    pub summary: QuerySummary,
+}
+
+/// A running statement. Dropping it ends the work on all nodes.
+pub struct QueryStream {
+    client: Client,
+    request: v1::QueryRequest,
+    responses: Option<(NodeId, Streaming<v1::QueryResponse>)>,
+    header: Option<v1::QueryHeader>,
+    /// Rows that the caller has got, and those that the current node has sent.
+    returned: usize,
+    received: usize,
+    summary: Option<QuerySummary>,
+    /// Nodes that do not know SQL.
+    older: Vec<NodeId>,
+}
+
+impl Client {
+    /// Runs a statement, and returns all its rows. Fails if they take more than 256 MiB.
+    pub fn query(&self, sql: impl Into<Sql>) -> BoxFuture<'_, Result<QueryResult, ClientError>> {
+        let opening = self.query_stream(sql);
+        Box::pin(async move {
+            let (mut stream, mut rows, mut bytes) = (opening.await?, Vec::new(), 0);
+            while let Some(more) = stream.next_rows().await? {
+                bytes += more
+                    .iter()
+                    .flatten()
+                    .map(|value| size_of_val(value) + value.as_bytes().map_or(0, <[u8]>::len))
+                    .sum::<usize>();
+                if bytes > COLLECTED_BYTES_MAX {
+                    return Err(ClientError::new(
+                        ErrorKind::TooLarge,
+                        "the result takes more than 256 MiB: add LIMIT, or use query_stream",
+                    ));
+                }
+                rows.extend(more);
+            }
+            Ok(QueryResult {
+                at: stream.at(),
+                columns: stream.columns().to_vec(),
+                rows,
+                summary: stream.summary.unwrap_or_default(),
+            })
+        })
+    }
+
+    /// Starts a statement, and returns when its columns are known. The timeout of the client applies to each step, so it
+    /// does not end a query that makes progress.
+    pub fn query_stream(
+        &self,
+        sql: impl Into<Sql>,
+    ) -> BoxFuture<'_, Result<QueryStream, ClientError>> {
+        let (client, Sql(mut request)) = (self.clone(), sql.into());
+        request.timeout_ms = u64::try_from(self.timeout().as_millis()).ok();
+        let mut stream = QueryStream {
+            client,
+            request,
+            responses: None,
+            header: None,
+            returned: 0,
+            received: 0,
+            summary: None,
+            older: Vec::new(),
+        };
+        Box::pin(async move {
+            check_at(stream.request.at.map(Timestamp))?;
+            stream.advance().await?;
+            Ok(stream)
+        })
+    }
+}
+
+impl QueryStream {
+    /// Timestamp at which the rows are read.
+    pub fn at(&self) -> Timestamp {
+        Timestamp(self.request.at.unwrap_or_default())
+    }
+
+    /// Names of the columns. They need not be unique.
+    pub fn columns(&self) -> &[String] {
+        self.header.as_ref().map_or(&[], |header| &header.columns)
+    }
+
+    /// Warnings and statistics, once [`Self::next_rows`] has returned `None`.
+    pub fn summary(&self) -> Option<&QuerySummary> {
+        self.summary.as_ref()
+    }
+
+    /// At least one further row; `None` at the end. No row is lost if the future is dropped.
+    pub fn next_rows(&mut self) -> BoxFuture<'_, Result<Option<Vec<Vec<SqlValue>>>, ClientError>> {
+        Box::pin(async move {
+            let rows = if self.summary.is_some() { Vec::new() } else { self.advance().await? };
+            let values =
+                |row: v1::QueryRow| row.values.into_iter().map(SqlValue::of_message).collect();
+            Ok((!rows.is_empty()).then(|| rows.into_iter().map(values).collect()))
+        })
+    }
+
+    /// [`Self::receive`], with further attempts.
+    async fn advance(&mut self) -> Result<Vec<v1::QueryRow>, ClientError> {
+        let (connection, started, mut attempts) =
+            (self.client.connection.clone(), Instant::now(), None);
+        loop {
+            let error = match self.receive().await {
+                Ok(rows) => return Ok(rows),
+                Err(error) => error,
+            };
+            // A node that reports missing replicas has waited for them already. One that fails by itself may have worked until then.
+            let has_worked =
+                self.responses.take().is_some() && error.kind == ErrorKind::Unreachable;
+            let since = if has_worked { Instant::now() } else { started };
+            let attempts = attempts
+                .get_or_insert_with(|| connection.attempts_until(since + connection.timeout()));
+            let is_passing = matches!(
+                error.kind,
+                ErrorKind::Unreachable | ErrorKind::Unavailable | ErrorKind::Busy
+            );
+            if !is_passing
+                || !attempts.again(Next::AfterPause(error.retry_after.unwrap_or_default())).await
+            {
+                return Err(error);
+            }
+            // The nodes may have new addresses. If this fails, so does the next attempt, with the better message.
+            let _ = timeout(attempts.left() / 4, connection.router.refresh_addresses()).await;
+        }
+    }
+
+    /// Waits for something new: the first header, further rows, or the summary.
+    async fn receive(&mut self) -> Result<Vec<v1::QueryRow>, ClientError> {
+        loop {
+            let Some((node, responses)) = &mut self.responses else {
+                self.open().await?;
+                continue;
+            };
+            let message = timeout(SILENCE_MAX, responses.message())
+                .await
+                .map_err(|_| silent(*node))?
+                .map_err(error_of)?;
+            match (message.ok_or_else(|| silent(*node))?.part, &self.header) {
+                (None, _) => {}
+                (Some(Part::Header(header)), Some(first)) if header == *first => {}
+                (Some(Part::Header(header)), None) => {
+                    (self.request.at, self.header) = (Some(header.at), Some(header));
+                    return Ok(Vec::new());
+                }
+                (Some(Part::Rows(v1::QueryRows { mut rows })), Some(_)) => {
+                    let repeated = (self.returned - self.received).min(rows.len());
+                    self.received += rows.len();
+                    self.returned = self.returned.max(self.received);
+                    if repeated < rows.len() {
+                        return Ok(rows.split_off(repeated));
+                    }
+                }
+                (
+                    Some(Part::Summary(v1::QuerySummary { warnings, rows_read, ranges })),
+                    Some(_),
+                ) => {
+                    let warning = |v1::QueryWarning { code, message, count }| QueryWarning {
+                        code,
+                        message,
+                        count,
+                    };
+                    self.summary = Some(QuerySummary {
+                        warnings: warnings.into_iter().map(warning).collect(),
+                        rows_read,
+                        ranges,
+                    });
+                    // A stream that is dropped before its end is reset, and servers limit how often that may happen.
+                    if let Some((_, mut responses)) = self.responses.take() {
+                        let _ = timeout(SILENCE_MAX, responses.message()).await;
+                    }
+                    return Ok(Vec::new());
+                }
+                _ => return Err(unexpected_response()),
+            }
+        }
+    }
+
+    /// Sends the request to a node, or notes that this one is too old.
+    async fn open(&mut self) -> Result<(), ClientError> {
+        let connection = &self.client.connection;
+        if !self.older.is_empty()
+            && connection.router.nodes().iter().all(|node| self.older.contains(node))
+        {
+            return Err(ClientError::from_source(ErrorKind::Invalid, PlanError::TooNew));
+        }
+        let (node, mut rpc) =
+            connection.attempts().within(connection.any_gateway(&self.older)).await?;
+        match timeout(SILENCE_MAX, rpc.query(self.request.clone()))
+            .await
+            .map_err(|_| silent(node))?
+        {
+            Ok(responses) => {
+                (self.responses, self.received) = (Some((node, responses.into_inner())), 0)
+            }
+            Err(status)
+                if status.code() == Code::Unimplemented
+                    || status.message().ends_with(UNKNOWN_METHOD) =>
+            {
+                self.older.push(node)
+            }
+            Err(status) => return Err(error_of(status)),
+        }
+        Ok(())
+    }
+}
+
+fn silent(node: NodeId) -> ClientError {
+    ClientError { kind: ErrorKind::Unreachable, ..NoResponse::timed_out(node).into() }
+}
+
+/// The error in a status of the public API.
+fn error_of(status: Status) -> ClientError {
+    let Some(info) = status.get_details_error_info() else {
+        return match CallError::from(status) {
+            CallError::NoResponse(error) => {
+                ClientError { kind: ErrorKind::Unreachable, ..error.into() }
+            }
+            returned => returned.into(),
+        };
+    };
+    let kind = match Reason::from_str_name(&format!("REASON_{}", info.reason)) {
+        Some(Reason::Invalid) => ErrorKind::Invalid,
+        Some(Reason::TooLarge) => ErrorKind::TooLarge,
+        Some(Reason::Condition) => ErrorKind::Condition,
+        Some(Reason::Busy) => ErrorKind::Busy,
+        Some(Reason::NoQuorum) => ErrorKind::Unavailable,
+        Some(Reason::Unreachable | Reason::NotRead) => ErrorKind::Unreachable,
+        Some(Reason::SnapshotTooOld) => ErrorKind::SnapshotTooOld,
+        Some(Reason::TimestampTooNew) => ErrorKind::TsTooNew,
+        _ => ErrorKind::Internal,
+    };
+    ClientError {
+        retry_after: status.get_details_retry_info().and_then(|retry| retry.retry_delay),
+        safe_point: info
+            .metadata
+            .get("safe_point")
+            .and_then(|point| point.parse().ok())
+            .map(Timestamp),
+        ..ClientError::new(kind, status.message())
+    }
+}

@@ -1,0 +1,49 @@
+//! What answered a statement.
+
+use isotherm_client::RangeWork;
+use isotherm_types::RangeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The work of all reads of a statement.
+#[derive(Default)]
+pub(crate) struct WorkDone {
+    pub ranges: BTreeSet<RangeId>,
+    pub rows: u64,
+    bytes: u64,
+    took: Duration,
+    indexed: BTreeSet<RangeId>,
+    /// The ranges whose rows were read, by the reason.
+    scanned: BTreeMap<String, BTreeSet<RangeId>>,
+}
+
+impl WorkDone {
+    pub fn add(&mut self, work: RangeWork) {
+        self.ranges.insert(work.range);
+        self.rows += work.rows;
+        self.bytes += work.bytes;
+        self.took += work.took;
+        self.indexed.extend(work.indexed.then_some(work.range));
+        if !work.why.is_empty() {
+            self.scanned.entry(work.why).or_default().insert(work.range);
+        }
+    }
+
+    /// Topics and texts for `EXPLAIN ANALYZE`.
+    pub fn explain(&self, returned: usize, took: Duration) -> Vec<(String, String)> {
+        let share = |ranges: &BTreeSet<RangeId>| {
+            format!("{} of {} ranges", ranges.len(), self.ranges.len())
+        };
+        let mut lines = vec![("index", share(&self.indexed))];
+        lines.extend(
+            self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
+        );
+        lines.extend([
+            ("rows read", self.rows.to_string()),
+            ("bytes read", self.bytes.to_string()),
+            ("rows returned", returned.to_string()),
+            ("time", format!("{took:.1?}; the scan threads worked for {:.1?} together", self.took)),
+        ]);
+        lines.into_iter().map(|(topic, text)| (topic.to_owned(), text)).collect()
+    }
+}

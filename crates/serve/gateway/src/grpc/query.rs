@@ -1,0 +1,141 @@
+//! `Query` of the public API.
+
+use crate::error::GatewayError;
+use crate::execute::Gateway;
+use crate::responses::{ResponseSender, ResponseStream, response_channel};
+use crate::sql::{SqlRequest, SqlSummary};
+use isotherm_plan::value::{Exact, Time, Value};
+use isotherm_proto::v1 as pb;
+use isotherm_proto::v1::query_response::Part;
+use isotherm_proto::v1::sql_value::Kind;
+use isotherm_sql::Warning;
+use isotherm_transport::Principal;
+use isotherm_types::Timestamp;
+use isotherm_types::limits::SQL_PARAMETERS_MAX;
+use prost::Message;
+use std::time::Duration;
+use tonic::Status;
+
+const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
+
+type Responses = ResponseSender<pb::QueryResponse, Status>;
+
+/// Starts a statement, which ends when the stream is dropped. All errors arrive in the stream.
+pub(super) fn start(
+    gateway: Gateway,
+    request: pb::QueryRequest,
+    sender: Principal,
+) -> ResponseStream<pb::QueryResponse, Status> {
+    let (responses, stream) = response_channel(gateway.stream_limits());
+    tokio::spawn(async move {
+        let sent = tokio::select! {
+            sent = send_all(&gateway, request, &sender, &responses) => sent,
+            () = keep_alive(&responses) => Ok(()),
+        };
+        if let Err(error) = sent {
+            responses.fail(error.into()).await;
+        }
+    });
+    stream
+}
+
+/// Returns when the client is gone.
+async fn keep_alive(responses: &Responses) {
+    while tokio::time::timeout(KEEP_ALIVE_EVERY, responses.closed()).await.is_err() {
+        responses.try_send(pb::QueryResponse::default());
+    }
+}
+
+async fn send(responses: &Responses, part: Part) -> bool {
+    let message = pb::QueryResponse { part: Some(part) };
+    let bytes = message.encoded_len();
+    responses.send(message, bytes).await
+}
+
+async fn send_all(
+    gateway: &Gateway,
+    request: pb::QueryRequest,
+    sender: &Principal,
+    responses: &Responses,
+) -> Result<(), GatewayError> {
+    let pb::QueryRequest { sql, parameters, at, no_index, timeout_ms } = request;
+    let timeout = timeout_ms.map(Duration::from_millis);
+    // One parameter too many is enough for the statement to be refused.
+    let parameters =
+        (1..=SQL_PARAMETERS_MAX + 1).zip(parameters).map(parameter).collect::<Result<_, _>>()?;
+    let mut run = gateway
+        .query(
+            SqlRequest {
+                sql,
+                parameters,
+                at: at.map(Timestamp),
+                no_index,
+                timeout,
+                ..SqlRequest::default()
+            },
+            sender,
+        )
+        .await?;
+    let mut next =
+        Some(Part::Header(pb::QueryHeader { at: run.at().get(), columns: run.columns().to_vec() }));
+    while let Some(part) = next {
+        if !send(responses, part).await {
+            return Ok(());
+        }
+        next = run.next_rows(rows).await?;
+    }
+    let SqlSummary { warnings, rows_read, ranges } = run.summary().await?;
+    let warning = |Warning { code, message, count }| pb::QueryWarning {
+        code: code.to_owned(),
+        message,
+        count,
+    };
+    send(
+        responses,
+        Part::Summary(pb::QuerySummary {
+            warnings: warnings.into_iter().map(warning).collect(),
+            rows_read,
+            ranges,
+        }),
+    )
+    .await;
+    Ok(())
+}
+
+fn parameter((number, value): (usize, pb::SqlValue)) -> Result<Value, GatewayError> {
+    let (value, expected) = match value.kind {
+        None => return Ok(Value::Null),
+        Some(Kind::Boolean(truth)) => return Ok(Value::Bool(truth)),
+        Some(Kind::Text(text)) => return Ok(Value::Text(text.into())),
+        Some(Kind::Binary(bytes)) => return Ok(Value::text(bytes)),
+        Some(Kind::Number(text)) => {
+            (Exact::parse(text.as_bytes()).map(Value::Number), "a number such as -12.5")
+        }
+        Some(Kind::Date(text)) => {
+            (Time::parse_date(text.as_bytes()).map(Value::Time), "a date such as 2026-03-01")
+        }
+        Some(Kind::Timestamp(text)) => {
+            let time = Time::parse(text.as_bytes()).and_then(|time| Time::of_micros(time.micros()));
+            (time.map(Value::Time), "a time such as 2026-03-01T12:30:00Z")
+        }
+    };
+    value.ok_or_else(|| GatewayError::invalid(format!("the parameter ${number} is not {expected}")))
+}
+
+fn rows(rows: Vec<Vec<Value>>) -> Part {
+    let kind = |value: Value| {
+        Some(match value {
+            Value::Null | Value::Invalid => return None,
+            Value::Bool(truth) => Kind::Boolean(truth),
+            Value::Number(number) => Kind::Number(number.to_string()),
+            Value::Time(time) if time.is_date() => Kind::Date(time.to_string()),
+            Value::Time(time) => Kind::Timestamp(time.to_string()),
+            Value::Text(text) => String::from_utf8(text.into())
+                .map_or_else(|error| Kind::Binary(error.into_bytes().into()), Kind::Text),
+        })
+    };
+    let row = |values: Vec<Value>| pb::QueryRow {
+        values: values.into_iter().map(|value| pb::SqlValue { kind: kind(value) }).collect(),
+    };
+    Part::Rows(pb::QueryRows { rows: rows.into_iter().map(row).collect() })
+}
