@@ -5,6 +5,7 @@ use super::errors::bad_syntax;
 use super::parsed::{Command, Data, Parsed, Span};
 use crate::resp::Reply;
 use bytes::Bytes;
+use isotherm_types::limits::SQL_PARAMETERS_MAX;
 
 /// The options of `SCAN` and `HSCAN`.
 pub(super) struct ScanOptions {
@@ -65,11 +66,16 @@ pub(super) fn flush(args: &[Bytes], all: bool) -> Parsed {
     }
 }
 
+fn text(arg: &[u8]) -> Result<String, Reply> {
+    String::from_utf8(arg.to_vec())
+        .map_err(|_| Reply::error("ERR the texts of a query must be UTF-8"))
+}
+
+fn timestamp(arg: &[u8]) -> Result<u64, Reply> {
+    unsigned(arg).ok_or_else(|| Reply::error("ERR AT needs a timestamp as a decimal number"))
+}
+
 pub(super) fn aggregate(args: &[Bytes]) -> Parsed {
-    let text = |arg: &Bytes| {
-        String::from_utf8(arg.to_vec())
-            .map_err(|_| Reply::error("ERR the texts of a query must be UTF-8"))
-    };
     let (prefix, functions) = (args[1].clone(), text(&args[2])?.to_ascii_lowercase());
     let (mut value, mut group_by, mut condition, mut at) = (None, None, None, None);
     for option in args[3..].chunks(2) {
@@ -78,10 +84,7 @@ pub(super) fn aggregate(args: &[Bytes]) -> Parsed {
             [name, arg] if is(name, "value") => value.replace(text(arg)?).is_none(),
             [name, arg] if is(name, "groupby") => group_by.replace(text(arg)?).is_none(),
             [name, arg] if is(name, "where") => condition.replace(text(arg)?).is_none(),
-            [name, arg] if is(name, "at") => match unsigned(arg) {
-                Some(timestamp) => at.replace(timestamp).is_none(),
-                None => return Err(Reply::error("ERR AT needs a timestamp as a decimal number")),
-            },
+            [name, arg] if is(name, "at") => at.replace(timestamp(arg)?).is_none(),
             _ => false,
         };
         if !is_valid {
@@ -91,4 +94,23 @@ pub(super) fn aggregate(args: &[Bytes]) -> Parsed {
         }
     }
     Ok(Command::Span(Span::Aggregate { prefix, functions, value, group_by, condition, at }))
+}
+
+pub(super) fn query(args: &[Bytes]) -> Parsed {
+    let (at, rest) = match &args[2..] {
+        [name, arg, rest @ ..] if is(name, "at") => (Some(timestamp(arg)?), rest),
+        rest => (None, rest),
+    };
+    let values = match rest {
+        [] => rest,
+        [name, values @ ..] if is(name, "params") => values,
+        _ => {
+            return Err(Reply::error(
+                "ERR syntax error: give the statement as one argument, then AT with a timestamp, then PARAMS with values",
+            ));
+        }
+    };
+    // One parameter too many is enough for the statement to be refused.
+    let parameters = values.iter().take(SQL_PARAMETERS_MAX + 1).cloned().collect();
+    Ok(Command::Span(Span::Query { sql: text(&args[1])?, parameters, at }))
 }

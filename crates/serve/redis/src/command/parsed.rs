@@ -81,6 +81,15 @@ pub enum Span {
         /// The timestamp to read at.
         at: Option<u64>,
     },
+    /// `ISO.QUERY`.
+    Query {
+        /// The statement, which is not parsed yet.
+        sql: String,
+        /// The values of `$1`, `$2` and so on.
+        parameters: Vec<Bytes>,
+        /// The timestamp to read at.
+        at: Option<u64>,
+    },
 }
 
 /// A command about scripts. Digests are in lower case.

@@ -263,6 +263,12 @@ fn key_commands() -> Vec<Spec> {
                 "Computes exact totals over the keys with a prefix.",
             )
             .parser(keys::aggregate),
+        Spec::new("iso.query", -2, "readonly noscript no_multi @keyspace @read @slow")
+            .doc(
+                "sql [AT timestamp] [PARAMS value [value ...]]",
+                "Runs a SQL query over the keys with a prefix.",
+            )
+            .parser(keys::query),
     ]
 }
 

@@ -159,6 +159,23 @@ fn options_are_read_in_any_order_and_case() {
 }
 
 #[test]
+fn every_argument_after_params_is_a_value() {
+    for (options, at, values) in [
+        ("", None, &[][..]),
+        (" params", None, &[]),
+        (" At 5 Params a", Some(5), &["a"]),
+        (" PARAMS AT 5 PARAMS", None, &["AT", "5", "PARAMS"]),
+    ] {
+        let parameters = values.iter().copied().map(Bytes::from).collect();
+        let query = Span::Query { sql: "q".into(), parameters, at };
+        assert_eq!(parse(&format!("ISO.QUERY q{options}")), Ok(Command::Span(query)));
+    }
+    for options in ["at", "at -1", "at 1 at 2", "from t"] {
+        assert!(parse(&format!("iso.query q {options}")).is_err(), "{options}");
+    }
+}
+
+#[test]
 fn requests_above_a_limit_are_refused_and_write_nothing() {
     let mut rows = Rows::default();
     rows.run("setrange s 512 x");

@@ -67,10 +67,11 @@ async fn execute(
             }
         }
         if is_ready {
-            let (requests, mut replies) = (&mut pipeline.requests, Vec::new());
+            let (is_halted, mut replies) = (pipeline.is_halted, Vec::new());
+            let (requests, departure) = pipeline.requests_and_departure();
             // Boxed, or every idle connection would have the size of the largest command.
             let halts =
-                Box::pin(session.run_group(requests, pipeline.is_halted, &mut replies)).await;
+                Box::pin(session.run_group(requests, is_halted, departure, &mut replies)).await;
             commands.increment(replies.len() as u64);
             if halts {
                 pipeline.halt().await?;

@@ -13,7 +13,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// With more unsent replies, no further request runs.
 const UNSENT_BYTES_MAX: usize = 4 << 20;
@@ -35,6 +35,8 @@ const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 const HALT_SILENCE: Duration = Duration::from_millis(50);
 /// Time to wait for that silence. With that of the write, it stays below the five seconds of common clients.
 const HALT_TIMEOUT: Duration = Duration::from_millis(400);
+/// A client that has only stopped sending, as `nc` does, looks like one that has left. So each query gets this time.
+const DEPARTURE_GRACE: Duration = Duration::from_secs(1);
 /// Time for the last replies of a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -127,6 +129,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
             };
             self.wait_for_client(input_max, is_scarce).await?;
         }
+    }
+
+    /// The requests, and a future that ends when their client seems to have left.
+    pub fn requests_and_departure(
+        &mut self,
+    ) -> (&mut VecDeque<Vec<Bytes>>, impl Future<Output = ()>) {
+        let socket = &mut self.socket;
+        let departure = async move {
+            // Boxed, because every command carries this future, and few poll it.
+            Box::pin(sleep(DEPARTURE_GRACE)).await;
+            socket.input_closed().await;
+        };
+        (&mut self.requests, departure)
     }
 
     /// Receives the rest of the client's pipeline, and marks it as halted.

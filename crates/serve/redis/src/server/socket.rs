@@ -146,6 +146,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         Poll::Ready(Ok(()))
     }
 
+    /// Waits until the stream is broken or its input has ended. An end behind `READ_BYTES` of input is not seen.
+    pub async fn input_closed(&mut self) {
+        while !self.is_input_closed
+            && poll_fn(|cx| self.poll_transfer(cx, READ_BYTES)).await.is_ok()
+        {}
+    }
+
     /// Sends the output and ends the stream. It discards input meanwhile and for a moment afterwards: closing a socket
     /// with unread input resets the connection, which can lose replies. The caller limits the time.
     pub async fn finish(&mut self) -> io::Result<()> {

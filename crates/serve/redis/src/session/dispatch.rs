@@ -7,7 +7,7 @@ use super::group::{Groups, Step};
 use super::halt::{halts, may_write, skipped};
 use super::login::NOT_AUTHENTICATED;
 use super::shared::Shared;
-use crate::command::{Command, Data, SessionCommand, lookup};
+use crate::command::{Command, Data, SessionCommand, Span, lookup};
 use crate::data::{Ops, Plan};
 use crate::resp::{Reply, Version};
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use tokio::time::Instant;
 const KNOWN_BYTES_MAX: usize = 256 << 10;
 /// Steps for which an idle connection keeps room.
 const IDLE_STEPS: usize = 4;
+const DEPARTED: &str = "ERR the query was ended: keep the connection open until the reply arrives";
 
 /// The state of one connection.
 pub struct Session {
@@ -52,13 +53,14 @@ impl Session {
     }
 
     /// Takes at least one of the first `requests`, and appends a reply for each. The next call must get the others again.
-    /// If the future is dropped, the session must be, too.
+    /// If the future is dropped, the session must be, too. A query ends early when `departure` does.
     ///
     /// Returns whether a write was not confirmed. The rest of its pipeline must then come with `is_halted`.
     pub async fn run_group(
         &mut self,
         requests: &mut VecDeque<Vec<Bytes>>,
         is_halted: bool,
+        departure: impl Future<Output = ()>,
         replies: &mut Vec<Reply>,
     ) -> bool {
         if self.steps.is_empty() {
@@ -67,8 +69,11 @@ impl Session {
         let (before, started) = (replies.len(), Instant::now());
         let barrier = self.steps.pop_front_if(|step| matches!(step, Step::Barrier(_)));
         if let Some(Step::Barrier(command)) = barrier {
-            replies
-                .push(Box::pin(self.run(command, is_halted)).await.unwrap_or_else(|error| error));
+            replies.push(
+                Box::pin(self.run(command, is_halted, departure))
+                    .await
+                    .unwrap_or_else(|error| error),
+            );
         } else {
             let results = self.run_ops(is_halted).await;
             self.finish(results, replies);
@@ -165,7 +170,12 @@ impl Session {
         }
     }
 
-    async fn run(&mut self, command: Command, is_halted: bool) -> Result<Reply, Reply> {
+    async fn run(
+        &mut self,
+        command: Command,
+        is_halted: bool,
+        departure: impl Future<Output = ()>,
+    ) -> Result<Reply, Reply> {
         if is_halted && may_write(&command) {
             // Only `EXEC` gets here with an open block.
             if self.block.is_open {
@@ -177,6 +187,14 @@ impl Session {
         match command {
             Command::Reply(reply) => Ok(reply),
             Command::Data(data) => run_plan(&self.client, Plan::new(&database?, data)?).await,
+            Command::Span(query @ Span::Query { .. }) => {
+                let database = database?;
+                tokio::select! {
+                    biased;
+                    reply = self.client.shared.spans.run(&database, query) => Ok(reply),
+                    () = departure => Err(Reply::error(DEPARTED)),
+                }
+            }
             Command::Span(span) => Ok(self.client.shared.spans.run(&database?, span).await),
             Command::Script(script) => Ok(self.client.shared.scripts.run(&database?, script).await),
             Command::Session(command) => self.run_session(command).await,

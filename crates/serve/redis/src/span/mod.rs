@@ -4,6 +4,7 @@ mod cursor_table;
 mod cursors;
 mod flush;
 mod keys;
+mod query;
 mod totals;
 
 use crate::command::Span;
@@ -70,6 +71,9 @@ impl Spans {
                     ..QueryText::default()
                 };
                 totals::aggregate(database, &prefix, query, at.map(Timestamp)).await
+            }
+            Span::Query { sql, parameters, at } => {
+                query::run(database, sql, parameters, at.map(Timestamp)).await
             }
         }
     }

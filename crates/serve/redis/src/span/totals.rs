@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// Limit of an aggregate that makes progress. One that makes none fails as early as any read.
-const TIME_MAX: Duration = Duration::from_secs(60);
-const REPLY_BYTES_MAX: usize = 4 << 20;
+pub(super) const TIME_MAX: Duration = Duration::from_secs(60);
+pub(super) const REPLY_BYTES_MAX: usize = 4 << 20;
 
 pub(super) async fn size(database: &Database) -> Result<Reply, Reply> {
     let query = QueryText { functions: "count".to_owned(), ..QueryText::default() };
@@ -93,6 +93,6 @@ fn figure((function, value): (Function, Figure)) -> (Reply, Reply) {
 }
 
 /// A string, because JavaScript clients round integers above 2⁵³, such as timestamps.
-fn number(name: &'static str, value: u64) -> (Reply, Reply) {
+pub(super) fn number(name: &'static str, value: u64) -> (Reply, Reply) {
     (Reply::bulk(name), Reply::bulk(value.to_string()))
 }

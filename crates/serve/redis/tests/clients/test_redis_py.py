@@ -50,6 +50,13 @@ class RedisPy(ClusterTest):
         total = self.other.execute_command("ISO.AGGREGATE", "used:", "count,sum")
         self.assertEqual((total[b"count"], total[b"sum"]), (b"2", b"9007199254740993"))
 
+    def test_query_takes_parameters_and_returns_strings_and_nulls(self) -> None:
+        self.client.hset("user:ann", mapping={"age": 9, "city": "Bern"})
+        self.client.hset("user:zoe", mapping={"age": 30})
+        sql = 'SELECT _key, age, city FROM "user:" WHERE age > $1'
+        result = self.other.execute_command("ISO.QUERY", sql, "PARAMS", 10)
+        self.assertEqual(result[b"rows"], [[b"user:zoe", b"30", None]])
+
     def test_scan_continues_on_another_node(self) -> None:
         keys = [f"{side}:{n}".encode() for side in "az" for n in range(50)]
         self.client.mset(dict.fromkeys(keys, 1))
