@@ -9,6 +9,7 @@
 //! | `environment` | flags from environment variables |
 //! | `config_file` | flags from a TOML file |
 //! | `repeated_flags` | flags that select data and are given twice |
+//! | `leading_comment` | queries that look like a flag |
 //! | `command` | the commands, one file per command or group |
 //! | `numbers` | parsers for numbers and durations with bounds |
 //! | `text` | encodings of keys and values |
@@ -21,6 +22,7 @@ mod config_file;
 mod environment;
 mod failure;
 mod help;
+mod leading_comment;
 mod numbers;
 mod output;
 mod repeated_flags;
@@ -73,6 +75,7 @@ fn run_command_line() -> Result<(), failure::Failure> {
     check_processor()?;
     let command_line: Vec<_> = std::env::args_os().collect();
     let command = environment::name_variables(args::Args::command());
+    let command_line = leading_comment::indent(&command, command_line);
     let all_args = config_file::add_flags(command.clone(), command_line)?;
     let all_args = environment::add_flags(command.clone(), all_args);
     let matches = match help::parse(command.clone(), &all_args) {

@@ -38,6 +38,14 @@ pub fn line(text: &str) -> Result<(), Failure> {
     Ok(writeln!(out, "{text}")?)
 }
 
+/// Prints and flushes a part of a line, escaped like a whole one.
+pub fn part_of_line(text: &str) -> Result<(), Failure> {
+    let text = if *IS_TERMINAL { escape_high_controls(text) } else { text.into() };
+    let mut out = std::io::stdout().lock();
+    out.write_all(text.as_bytes())?;
+    Ok(out.flush()?)
+}
+
 /// Prints keys and values on one line, separated by tabs.
 pub fn values(encoding: Encoding, values: &[&[u8]]) -> Result<(), Failure> {
     let is_terminal = std::io::stdout().is_terminal();

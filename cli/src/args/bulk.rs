@@ -38,7 +38,7 @@ pub struct Import {
     pub value: Option<String>,
     /// Build the key from columns or JSON fields, such as '{region}/{order_id}'; {} is the number of the row
     #[arg(long, value_name = "TEMPLATE", conflicts_with = "key")]
-    pub key_template: Option<KeyTemplate>,
+    pub key_template: Option<Template>,
     /// Store the whole row as the value, as a JSON object. Rows without a key are numbered
     #[arg(long, conflicts_with = "value")]
     pub record: bool,
@@ -61,6 +61,23 @@ pub struct Import {
     pub speed: Speed,
     #[command(flatten)]
     form: Box<FileForm>,
+}
+
+/// The argument of `--key-template`.
+#[derive(Debug, Clone)]
+pub struct Template {
+    parsed: KeyTemplate,
+    /// The text before the first brace, which all keys share.
+    pub start: String,
+}
+
+impl std::str::FromStr for Template {
+    type Err = &'static str;
+
+    fn from_str(typed: &str) -> Result<Self, Self::Err> {
+        let start = typed.split(['{', '}']).next().unwrap_or_default().to_owned();
+        Ok(Self { parsed: typed.parse()?, start })
+    }
 }
 
 // No doc comment, which clap could take for the description of the command.
@@ -196,7 +213,7 @@ impl Import {
             return Err(Failure::usage("--decimal and --thousands need different marks"));
         }
         if encoding != Encoding::Text
-            && self.key_template.as_ref().is_some_and(KeyTemplate::has_row_number)
+            && self.key_template.as_ref().is_some_and(|template| template.parsed.has_row_number())
         {
             return Err(Failure::usage(
                 "{} in --key-template is text: leave out --hex and --base64",
@@ -207,7 +224,7 @@ impl Import {
             format: self.format.map(Into::into),
             format_by_name: tables::Format::by_name(&self.file),
             key: self.key.clone(),
-            key_template: self.key_template.clone(),
+            key_template: self.key_template.as_ref().map(|template| template.parsed.clone()),
             import_id: self.resume.map_or(0, NonZeroU64::get),
             value: self.value.clone(),
             record: self.record,

@@ -12,6 +12,7 @@ mod process;
 mod recover;
 mod recover_meta;
 mod span;
+mod sql;
 mod txn;
 mod user;
 
@@ -29,6 +30,7 @@ pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use recover::RecoverCommand;
 pub use recover_meta::RecoverMeta;
 pub use span::{Aggregate, Delete, Scan, Span, Top};
+pub use sql::Sql;
 pub use txn::Txn;
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
@@ -66,7 +68,7 @@ pub struct Global {
     )]
     pub meta: Vec<String>,
     /// Output format. By default a table on a terminal and JSON elsewhere; keys and values are printed
-    /// unchanged in both cases
+    /// unchanged in both cases, and results of sql as a table
     #[arg(short, long, global = true, env = "ISOTHERM_OUTPUT")]
     pub output: Option<Output>,
     /// Time limit, from 1ms to 1day: of the command, or of each request of a long-running one [default: 10s;
@@ -103,6 +105,8 @@ pub enum Output {
     Json,
     /// A page for browsers; only for heatmap
     Html,
+    /// Comma-separated, with a header; only for sql
+    Csv,
 }
 
 impl Global {
@@ -222,6 +226,8 @@ pub enum Command {
     Scan(Scan),
     /// Compute count, sum, … over a span of keys, as of one timestamp
     Aggregate(Aggregate),
+    /// Query the keys of a prefix in SQL, as of one timestamp
+    Sql(Sql),
     /// Write the rows of a file
     Import(Import),
     /// Print rows in a format that `import` reads, as of one timestamp

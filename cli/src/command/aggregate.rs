@@ -20,6 +20,12 @@ use std::time::{Duration, Instant};
 const PROGRESS_AFTER: Duration = Duration::from_millis(500);
 
 pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
+    if args.functions.split(',').any(|name| name.trim().eq_ignore_ascii_case("median")) {
+        return Err(Failure::usage(
+            "\"median\" is no function of aggregate: p50 estimates it, and SQL has the exact one, as in \
+             `isotherm sql 'SELECT median(amount) FROM orders'`",
+        ));
+    }
     let client = client(global)?;
     let span = span(global, &args.span)?;
     let read_time = ReadTime::resolve(&client, args.at.take()).await?;
@@ -244,14 +250,19 @@ fn way(work: &isotherm_client::RangeWork) -> &'static str {
     }
 }
 
+fn is_estimate(function: Function) -> bool {
+    matches!(function, Function::Distinct | Function::Quantile(_))
+}
+
 fn table(
     global: &Global,
     args: &Aggregate,
     done: &Aggregated,
     took: Duration,
 ) -> Result<(), Failure> {
-    let shown = |figure: &Figure| match figure {
+    let shown = |function: Function, figure: &Figure| match figure {
         Figure::None => "-".to_owned(),
+        Figure::Number(digits) if is_estimate(function) => format!("~{digits}"),
         Figure::Number(digits) => digits.clone(),
         Figure::Special(special) => (*special).to_owned(),
     };
@@ -270,16 +281,23 @@ fn table(
         let row = |group: &GroupResult| {
             let name = group.name.as_ref();
             let name = name.map_or_else(|| "null".to_owned(), |name| global.encoding().show(name));
-            let figures = group.figures.iter().map(|(_, figure)| shown(figure));
+            let figures = group.figures.iter().map(|(function, figure)| shown(*function, figure));
             [name].into_iter().chain(figures).chain(skipped(group.skipped)).collect()
         };
         output::table(&header, done.response.groups.iter().map(row).collect())?;
     } else if let Some(total) = done.response.groups.first() {
-        let row =
-            |(function, figure): &(Function, Figure)| vec![function.to_string(), shown(figure)];
+        let row = |(function, figure): &(Function, Figure)| {
+            vec![function.to_string(), shown(*function, figure)]
+        };
         let skipped = skipped(total.skipped).map(|count| vec!["skipped".to_owned(), count]);
         let rows = total.figures.iter().map(row).chain(skipped).collect();
         output::table(&["FUNCTION", "VALUE"], rows)?;
+    }
+    let mut figures = done.response.groups.iter().flat_map(|group| &group.figures);
+    if figures
+        .any(|(function, figure)| is_estimate(*function) && matches!(figure, Figure::Number(_)))
+    {
+        output::line("~ marks an estimate")?;
     }
     if args.explain {
         let row = |work: &isotherm_client::RangeWork| {

@@ -5,7 +5,7 @@ use super::{client, hash, limit_step, span};
 use crate::args::{Export, FileFormat, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use crate::text::{Encoding, escape_high_controls, is_unsafe};
+use crate::text::{Encoding, escape_high_controls, is_formula, is_unsafe};
 use isotherm_client::{ScanOptions, ValueKind};
 use serde_json::{Map, Value};
 use std::io::{IsTerminal, Write};
@@ -65,14 +65,6 @@ enum Formulas {
     Keep,
     Warn,
     Escape,
-}
-
-/// Whether a spreadsheet may evaluate the cell. A negative number stays a number.
-fn is_formula(cell: &str) -> bool {
-    let is_negative =
-        |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit()) && rest.parse::<f64>().is_ok();
-    (cell.starts_with(['\t', '\r']) || cell.trim_start().starts_with(['=', '+', '-', '@']))
-        && !cell.strip_prefix('-').is_some_and(is_negative)
 }
 
 /// Writes rows in a file format.
@@ -241,16 +233,6 @@ mod tests {
             let back = imported(format, encoding, exported(format, encoding, rows).unwrap());
             let expected: Vec<_> = rows.iter().map(|(k, v)| (k.to_vec(), v.to_vec())).collect();
             assert_eq!(back, expected, "{format:?} {encoding:?}");
-        }
-    }
-
-    #[test]
-    fn formulas_are_told_from_numbers_and_text() {
-        for cell in ["=1+1", "+41 44", "-1+1", "-inf", "@A1", " =A1", "\tx"] {
-            assert!(is_formula(cell), "{cell:?}");
-        }
-        for cell in ["", "-1.50", "-1e3", "a=b", "7"] {
-            assert!(!is_formula(cell), "{cell:?}");
         }
     }
 

@@ -30,6 +30,7 @@ mod process;
 mod recover;
 mod scan;
 mod signals;
+mod sql;
 mod top;
 mod trace;
 mod transaction_waits;
@@ -65,6 +66,11 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let Args { global, command } = args;
     if global.output == Some(Output::Html) && !matches!(command, Command::Heatmap { .. }) {
         return Err(Failure::usage("only heatmap prints HTML: use --output table or json"));
+    }
+    if global.output == Some(Output::Csv) && !matches!(command, Command::Sql(_)) {
+        return Err(Failure::usage(
+            "only sql takes --output csv: use --output table or json, or export --format csv",
+        ));
     }
     // The other commands connect to no cluster, or have certificates of their own.
     let uses_certificates = match &command {
@@ -194,6 +200,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Persist { key } => expiry::set(global, &key, None).await,
         Command::Scan(scan) => scan::run(global, scan).await,
         Command::Aggregate(aggregate) => aggregate::run(global, aggregate).await,
+        Command::Sql(args) => sql::run(global, args).await,
         Command::Import(import) => import::run(global, import).await,
         Command::Export(export) => export::run(global, export).await,
         Command::Backup { command } => backup::run(global, command).await,

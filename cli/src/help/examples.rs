@@ -51,6 +51,14 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "sql",
+        &[
+            "sql 'SELECT region, sum(amount) AS total FROM orders GROUP BY 1 ORDER BY 2 DESC'",
+            "sql 'SELECT * FROM orders WHERE amount > $1' --param 10 --output csv > report.csv",
+            "sql 'DESCRIBE orders'",
+        ],
+    ),
+    (
         "import",
         &[
             "import orders.csv --key order_id --record --prefix orders/",

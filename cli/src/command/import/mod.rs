@@ -6,6 +6,7 @@
 
 mod bad_lines;
 mod dry_run;
+mod first_query;
 mod line_writer;
 mod presplit;
 mod repeated;
@@ -116,7 +117,13 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
     }
     let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
     match read {
-        Ok((bad, keys)) => print(global, &written, keys).and_then(|()| bad.result()),
+        Ok((bad, keys)) => {
+            print(global, &written, keys)?;
+            if args.record && written.rows > 0 {
+                first_query::suggest(global, &args);
+            }
+            bad.result()
+        }
         Err(error) => stop_for(global, &error, written),
     }
 }

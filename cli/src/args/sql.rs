@@ -1,0 +1,20 @@
+//! `sql`.
+
+use crate::text::At;
+use clap::Args as ClapArgs;
+
+/// `sql`
+#[derive(Debug, ClapArgs)]
+pub struct Sql {
+    /// SELECT, EXPLAIN or DESCRIBE. Without it, statements that end with ; are read from a prompt or from stdin
+    pub query: Option<String>,
+    /// Value of $1; repeat it for $2 and so on. It converts where a number, a boolean or a time is needed
+    #[arg(long = "param", value_name = "TEXT", allow_hyphen_values = true)]
+    pub parameters: Vec<String>,
+    /// Read as of a past time: a timestamp, an age such as -30s, or an RFC 3339 time
+    #[arg(long, allow_hyphen_values = true)]
+    pub at: Option<At>,
+    /// Read all rows, even if an index has the result
+    #[arg(long)]
+    pub no_index: bool,
+}

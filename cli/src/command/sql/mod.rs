@@ -1,0 +1,38 @@
+//! `sql`: runs the statement of the command line, those of stdin, or those typed at a prompt.
+
+mod csv_rows;
+mod json_line;
+mod layout;
+mod prompt;
+mod runner;
+mod splitter;
+mod table;
+
+use crate::args::{Global, Sql};
+use crate::failure::Failure;
+use runner::Runner;
+use splitter::Splitter;
+use std::io::{BufReader, IsTerminal, Read, stdin};
+
+pub async fn run(global: &Global, args: Sql) -> Result<(), Failure> {
+    let runner = Runner::new(global, &args).await?;
+    match &args.query {
+        Some(query) => runner.run(query).await,
+        None if stdin().is_terminal() => prompt::run(&runner).await,
+        None => run_stdin(&runner).await,
+    }
+}
+
+/// Does not wait for the end of a line: a program may wait for each result before it writes more.
+async fn run_stdin(runner: &Runner<'_>) -> Result<(), Failure> {
+    let mut splitter = Splitter::default();
+    for byte in BufReader::new(stdin()).bytes() {
+        if let Some(statement) = splitter.push(byte?)? {
+            runner.run(&statement).await?;
+        }
+    }
+    match splitter.take()? {
+        Some(statement) => runner.run(&statement).await,
+        None => Ok(()),
+    }
+}

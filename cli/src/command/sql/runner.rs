@@ -1,0 +1,99 @@
+//! Runs statements, and prints their results and warnings.
+
+use super::csv_rows::CsvRows;
+use super::json_line::JsonLine;
+use super::layout::{Layout, Row};
+use super::table::Table;
+use crate::args::{self, Global, Output};
+use crate::command::at::ReadTime;
+use crate::command::client;
+use crate::failure::Failure;
+use crate::output;
+use isotherm_client::{Client, ClientError, QueryStream, QuerySummary, Sql, SqlValue};
+
+/// A result with less memory is printed only after its summary, which may show that a column is misspelled.
+const HELD_BYTES: usize = 4 << 20;
+
+/// The connection and the flags, which all statements of a command share.
+pub struct Runner<'a> {
+    global: &'a Global,
+    client: Client,
+    parameters: Vec<SqlValue>,
+    /// An age is resolved once, so that all statements see the same rows.
+    read_time: ReadTime,
+    no_index: bool,
+}
+
+impl<'a> Runner<'a> {
+    pub async fn new(global: &'a Global, args: &args::Sql) -> Result<Self, Failure> {
+        // With `--hex` and `--base64` the text need not be UTF-8.
+        let parse = |typed: &String| global.encoding().parse(typed).map(SqlValue::Binary);
+        let parameters = args.parameters.iter().map(parse).collect::<Result<_, _>>()?;
+        let client = client(global)?;
+        let read_time = ReadTime::resolve(&client, args.at.clone()).await?;
+        Ok(Self { global, client, parameters, read_time, no_index: args.no_index })
+    }
+
+    /// Runs one statement. Dropping the future ends it on the nodes.
+    pub async fn run(&self, text: &str) -> Result<(), Failure> {
+        let mut stream = self.explained(self.client.query_stream(self.request(text)).await).await?;
+        let held = self.explained(first_rows(&mut stream).await).await?;
+        stream.summary().map_or(Ok(()), check_columns)?;
+        let encoding = self.global.encoding();
+        let mut layout: Box<dyn Layout> = match self.global.output {
+            Some(Output::Json) => Box::new(JsonLine::new(encoding, stream.at())),
+            Some(Output::Csv) => Box::new(CsvRows::new(encoding)),
+            _ => Box::new(Table::new(encoding)),
+        };
+        layout.begin(stream.columns(), &held)?;
+        let mut next = Some(held);
+        while let Some(rows) = next {
+            layout.rows(&rows)?;
+            // If the terminal is slower than the cluster, nothing else here waits and lets the prompt see Ctrl-C.
+            tokio::task::yield_now().await;
+            next = self.explained(stream.next_rows().await).await?;
+        }
+        let summary = stream.summary().expect("the rows end with a summary");
+        layout.end(summary)?;
+        check_columns(summary)?;
+        for warning in &summary.warnings {
+            output::stderr_line(&format!("warning: {}", warning.message));
+        }
+        Ok(())
+    }
+
+    fn request(&self, text: &str) -> Sql {
+        let mut sql = self.parameters.iter().cloned().fold(Sql::new(text), Sql::bind);
+        if let Some(at) = self.read_time.at() {
+            sql = sql.at(at);
+        }
+        if self.no_index { sql.no_index() } else { sql }
+    }
+
+    async fn explained<T>(&self, result: Result<T, ClientError>) -> Result<T, Failure> {
+        match result {
+            Ok(value) => Ok(value),
+            Err(error) => Err(self.read_time.failure(&self.client, error).await),
+        }
+    }
+}
+
+/// All rows, or those up to the page that reaches [`HELD_BYTES`].
+async fn first_rows(stream: &mut QueryStream) -> Result<Vec<Row>, ClientError> {
+    let size = |value: &SqlValue| size_of_val(value) + value.as_bytes().map_or(0, <[u8]>::len);
+    let (mut held, mut bytes) = (Vec::new(), 0);
+    while bytes < HELD_BYTES
+        && let Some(rows) = stream.next_rows().await?
+    {
+        bytes += size_of_val(&rows[..]) + rows.iter().flatten().map(size).sum::<usize>();
+        held.extend(rows);
+    }
+    Ok(held)
+}
+
+/// Fails if no row of the table has one of the columns.
+fn check_columns(summary: &QuerySummary) -> Result<(), Failure> {
+    let unknown = summary.warnings.iter().filter(|warning| warning.code == "unknown_column");
+    let messages: Vec<_> = unknown.map(|warning| warning.message.as_str()).collect();
+    if messages.is_empty() { Ok(()) } else { Err(Failure::usage(messages.join("\n"))) }
+}
