@@ -12,6 +12,7 @@ use isotherm_client::{
 };
 use isotherm_types::{KeyRange, Timestamp};
 
+use crate::sql_totals;
 use crate::target::{CasResult, OpError, Target, Totals};
 
 /// Timeouts of a client.
@@ -189,6 +190,27 @@ impl Target for ClusterTarget {
         match results.iter().find(|result| !matches!(result, WriteResult::Incremented(_))) {
             None => Ok(()),
             Some(other) => Err(OpError::Unknown(format!("a part was not applied: {other:?}"))),
+        }
+    }
+
+    async fn sql_totals(
+        &self,
+        span: &KeyRange,
+        group_bytes: Option<usize>,
+    ) -> Result<Totals, OpError> {
+        if self.reading != Reading::Snapshot {
+            return self.totals(span, group_bytes).await;
+        }
+        // A node waits for missing replicas by its own time limit, which can be longer than that of this client.
+        let query = self.client.query(sql_totals::statement(span, group_bytes));
+        match tokio::time::timeout(self.options.timeout, query).await {
+            Ok(Ok(result)) => sql_totals::read(&result.rows, group_bytes.is_some())
+                .ok_or_else(|| OpError::Unknown(format!("not sums of whole numbers: {result:?}"))),
+            Ok(Err(error)) if error.message.contains("a node is too old") => {
+                self.totals(span, group_bytes).await
+            }
+            Ok(Err(error)) => Err(op_error(error)),
+            Err(_) => Err(OpError::Unknown("the query did not end in time".to_owned())),
         }
     }
 

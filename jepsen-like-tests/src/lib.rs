@@ -31,6 +31,7 @@ mod redis;
 pub mod report;
 pub mod run;
 mod runs;
+mod sql_totals;
 pub mod target;
 pub mod transaction;
 pub mod workload;

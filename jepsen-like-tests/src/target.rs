@@ -134,6 +134,15 @@ pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
         group_bytes: Option<usize>,
     ) -> impl Future<Output = Result<Totals, OpError>> + Send;
 
+    /// As [`Self::totals`], but through SQL if the store has it. All values must be numbers.
+    fn sql_totals(
+        &self,
+        span: &KeyRange,
+        group_bytes: Option<usize>,
+    ) -> impl Future<Output = Result<Totals, OpError>> + Send {
+        self.totals(span, group_bytes)
+    }
+
     /// The keys and values of `span`, in the order in which the store returns them.
     fn scan(
         &self,

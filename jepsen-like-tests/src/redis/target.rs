@@ -156,11 +156,24 @@ impl Target for RedisTarget {
     }
 
     async fn totals(&self, span: &KeyRange, group_bytes: Option<usize>) -> Result<Totals, OpError> {
-        let prefix = String::from_utf8_lossy(span.start()).into_owned();
-        if group_bytes.is_some() || *span != KeyRange::prefix(prefix.as_bytes()) {
-            return native_only();
-        }
+        let prefix = table(span, group_bytes)?;
         self.call("ISO.AGGREGATE", &[prefix.as_str(), "sum,count", "VALUE", "text"], totals).await
+    }
+
+    async fn sql_totals(
+        &self,
+        span: &KeyRange,
+        group_bytes: Option<usize>,
+    ) -> Result<Totals, OpError> {
+        const OLDER_NODE: [&str; 2] = ["unknown command", "a node is too old"];
+        let prefix = table(span, group_bytes)?;
+        let sql = format!("SELECT count(*), coalesce(sum(_value), 0) FROM \"{prefix}\"");
+        match self.begin(&[vec!["ISO.QUERY", sql.as_str()]]).await.remove(0) {
+            Err(OpError::Unknown(why)) if OLDER_NODE.iter().any(|text| why.contains(text)) => {
+                self.totals(span, None).await
+            }
+            reply => self.parse("ISO.QUERY", reply, sql_totals),
+        }
     }
 
     async fn pipeline(
@@ -283,6 +296,21 @@ fn items<T>(reply: &Reply, parser: Parser<T>) -> Option<Vec<T>> {
 fn field<'a>(reply: &'a Reply, name: &str) -> Option<&'a Reply> {
     let Reply::Array(replies) = reply else { return None };
     replies.chunks(2).find(|pair| pair[0].text() == name)?.get(1)
+}
+
+/// The prefix of a total that a Redis workload can ask for.
+fn table(span: &KeyRange, group_bytes: Option<usize>) -> Result<String, OpError> {
+    let prefix = String::from_utf8_lossy(span.start()).into_owned();
+    if group_bytes.is_some() || *span != KeyRange::prefix(prefix.as_bytes()) {
+        return native_only();
+    }
+    Ok(prefix)
+}
+
+fn sql_totals(reply: &Reply) -> Option<Totals> {
+    let figures = items(field(reply, "rows")?, |row| items(row, number))?.concat();
+    let [rows, total] = figures[..] else { return None };
+    Some(Totals { rows: rows.try_into().ok()?, total, groups: None })
 }
 
 fn totals(reply: &Reply) -> Option<Totals> {

@@ -1,4 +1,4 @@
-//! Transfers between the accounts of one range, and scans of the accounts.
+//! Transfers between the accounts of one range, scans of the accounts, and their total through SQL.
 //!
 //! The balances begin at zero and may be negative, so that they always add up to zero.
 
@@ -33,7 +33,11 @@ impl Bank {
     pub(super) async fn step<T: Target>(&self, client: &mut WorkloadClient<T>) {
         let number = self.branches.current(0);
         if client.is_reader() {
-            client.scan(&KeyRange::prefix(branch(number).as_bytes())).await;
+            if client.rng.u8(0..4) == 0 {
+                client.sql_sum(&KeyRange::all(), None).await;
+            } else {
+                client.scan(&KeyRange::prefix(branch(number).as_bytes())).await;
+            }
             return;
         }
         let from = client.rng.u64(0..ACCOUNTS);
@@ -54,6 +58,7 @@ impl Bank {
         client: &mut WorkloadClient<T>,
         deadline: Instant,
     ) -> Result<(), String> {
+        client.sql_sum_until(None, deadline).await?;
         client.scan_until(deadline).await
     }
 }

@@ -10,7 +10,7 @@ use isotherm_types::KeyRange;
 use serde_json::{Map, Value, json};
 
 use crate::history::{Event, EventType, Function, REJECTED, Recorder};
-use crate::target::{OpError, Target};
+use crate::target::{OpError, Target, Totals};
 
 /// Longest pause between two operations of a client. It keeps histories small enough for the
 /// checkers; eight clients still perform thousands of operations per second.
@@ -229,8 +229,26 @@ impl<T: Target> WorkloadClient<T> {
         group_bytes: Option<usize>,
     ) -> Option<Completion> {
         let target = self.target.clone();
+        self.record_sum(span, target.totals(span, group_bytes)).await
+    }
+
+    /// As [`Self::sum`], through SQL.
+    pub(super) async fn sql_sum(
+        &mut self,
+        span: &KeyRange,
+        group_bytes: Option<usize>,
+    ) -> Option<Completion> {
+        let target = self.target.clone();
+        self.record_sum(span, target.sql_totals(span, group_bytes)).await
+    }
+
+    async fn record_sum(
+        &mut self,
+        span: &KeyRange,
+        totals: impl Future<Output = Result<Totals, OpError>> + Send,
+    ) -> Option<Completion> {
         let work = async {
-            let totals = target.totals(span, group_bytes).await?;
+            let totals = totals.await?;
             Ok(Completion {
                 value: json!(totals.total),
                 rows: Some(totals.rows),
@@ -261,6 +279,21 @@ impl<T: Target> WorkloadClient<T> {
         while self.sum(&KeyRange::all(), Some(group_bytes)).await.is_none() {
             if Instant::now() >= deadline {
                 return Err("the final sum does not succeed".to_owned());
+            }
+            self.pause_before_retry().await;
+        }
+        Ok(())
+    }
+
+    /// Sums all rows through SQL until that succeeds. Checkers ignore failed reads, so they would miss that SQL always fails.
+    pub(super) async fn sql_sum_until(
+        &mut self,
+        group_bytes: Option<usize>,
+        deadline: Instant,
+    ) -> Result<(), String> {
+        while self.sql_sum(&KeyRange::all(), group_bytes).await.is_none() {
+            if Instant::now() >= deadline {
+                return Err("the final sum through SQL does not succeed".to_owned());
             }
             self.pause_before_retry().await;
         }

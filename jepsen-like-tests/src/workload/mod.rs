@@ -283,6 +283,7 @@ impl Plan {
             Plan::Comments(comments) => comments.finish(client, deadline).await,
             Plan::Sums(_) => {
                 client.sum_until(sums::SUM_GROUP_BYTES, deadline).await?;
+                client.sql_sum_until(Some(sums::SUM_GROUP_BYTES), deadline).await?;
                 client.scan_until(deadline).await
             }
             Plan::Bank(bank) => bank.finish(client, deadline).await,

@@ -70,7 +70,12 @@ fn accounts(branch: u64) -> Vec<String> {
 }
 
 async fn total<T: Target>(client: &mut WorkloadClient<T>) -> bool {
-    client.sum(&KeyRange::prefix(PREFIX.as_bytes()), None).await.is_some()
+    let span = KeyRange::prefix(PREFIX.as_bytes());
+    if client.rng.bool() {
+        client.sql_sum(&span, None).await.is_some()
+    } else {
+        client.sum(&span, None).await.is_some()
+    }
 }
 
 /// Records a read of `keys` as a scan. `input` lists them, unless they are all accounts.

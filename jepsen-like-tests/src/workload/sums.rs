@@ -35,7 +35,11 @@ impl Sums {
         if client.is_reader() {
             let span = span(client);
             let group_bytes = client.rng.bool().then_some(SUM_GROUP_BYTES);
-            client.sum(&span, group_bytes).await;
+            if client.rng.u8(0..4) == 0 {
+                client.sql_sum(&span, group_bytes).await;
+            } else {
+                client.sum(&span, group_bytes).await;
+            }
         } else if client.rng.bool() {
             transfer(client).await;
         } else {

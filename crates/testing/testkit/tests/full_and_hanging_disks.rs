@@ -1,5 +1,6 @@
 //! Nodes and meta members whose disk is full or hangs.
 
+use crate::common::sql_answer::answer;
 use crate::common::{client, eventually, replicas_are_equal};
 use isotherm_client::{Client, ErrorKind};
 use isotherm_testkit::{Ballast, ClusterOptions, DiskError, Member, ProcessCluster, skip, tail};
@@ -139,6 +140,7 @@ async fn node_with_a_nearly_full_disk_refuses_puts_and_serves_reads() {
     client.delete("gone").await.unwrap();
     let value = client.get("k").await.unwrap().unwrap().value;
     assert!(value == "before" || value == "during", "a put that was not acknowledged: {value:?}");
+    assert_eq!(value, answer(&client, r#"SELECT _value FROM "" ORDER BY 1"#).await);
     eventually(Duration::from_secs(10), async || {
         let status = client.admin().status().await.unwrap();
         let is_reported = status.problems.iter().any(|p| p.contains("disk is nearly full"));

@@ -2,6 +2,7 @@
 
 use crate::common::operated::{Operated, with_members};
 use crate::common::script::CommandOutput;
+use crate::common::sql_answer::answer;
 use crate::common::{client, ranges, replicas_are_equal};
 use isotherm_proto::internal::TimestampsRequest;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
@@ -94,6 +95,7 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     });
     assert_eq!(indexed.json()["sum"], 7);
     assert_eq!(operator.ok("aggregate --prefix 0 --fn sum --no-index").json()["sum"], 7);
+    assert_eq!(answer(&client, r#"SELECT sum(_value) FROM "" WHERE _key LIKE '0%'"#).await, "7");
 }
 
 #[tokio::test(flavor = "multi_thread")]

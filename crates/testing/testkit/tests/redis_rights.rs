@@ -92,6 +92,8 @@ fn example(name: &str, arity: i64, key: &str) -> String {
     match (name, arity.unsigned_abs() as usize) {
         ("scan", _) => "scan 0".to_owned(),
         ("iso.aggregate", _) => format!("{name} {key} count"),
+        // A space would begin another argument.
+        ("iso.query", _) => format!("{name} DESCRIBE\"{key}\""),
         ("rename" | "renamenx" | "lcs", _) => format!("{name} {key} own/k"),
         (_, 1) => name.to_owned(),
         (_, words) => format!("{name} {key}{}", " 1".repeat(words - 2)),

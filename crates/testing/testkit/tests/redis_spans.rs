@@ -51,9 +51,9 @@ async fn scan(redis: &mut RedisClient, cursor: u64, options: &str) -> (u64, Stri
     (parts[0].text().parse().unwrap(), parts[1].text())
 }
 
-/// A field of the reply to `ISO.AGGREGATE` in RESP2.
+/// A field of the reply to `ISO.AGGREGATE` or `ISO.QUERY` in RESP2.
 #[track_caller]
-fn field(reply: &Reply, name: &str) -> Reply {
+pub(crate) fn field(reply: &Reply, name: &str) -> Reply {
     let Reply::Array(items) = reply else { panic!("{reply:?}") };
     let pair = items.chunks(2).find(|pair| pair[0] == Reply::bulk(name));
     pair.unwrap_or_else(|| panic!("no {name} in {}", reply.text()))[1].clone()

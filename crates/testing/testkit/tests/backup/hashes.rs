@@ -1,6 +1,7 @@
 //! Copies of hashes.
 
 use super::fixture::Fixture;
+use crate::common::sql_answer::answer;
 use isotherm_client::values::{ValueOp, ValueResult};
 use isotherm_client::{Action, ActionResult, Bytes, Timestamp, ValueKind};
 use serde_json::json;
@@ -38,6 +39,8 @@ async fn backup_tells_a_hash_from_a_string_with_the_same_bytes() {
         f.ok(&format!("restore {name} --into {name}/"));
         assert_eq!(row(&f, &format!("{name}/a/h")).await, expected, "{name}");
     }
+    let with_field = answer(&f.client, r#"SELECT _key FROM "" WHERE n = 1"#).await;
+    assert_eq!(with_field, "expiring/a/h; hash/a/h");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@ pub mod load;
 pub mod operated;
 pub mod operator;
 pub mod script;
+pub mod sql_answer;
 
 use hyper_util::rt::TokioIo;
 use isotherm_client::{Client, ClientOptions, RangeLocation};

@@ -1,6 +1,7 @@
-//! A cluster with certificates of its own, used through commands only: this process keeps its identity.
+//! A cluster with certificates of its own. This process keeps its identity.
 
 use super::script::CommandOutput;
+use isotherm_client::{Client, ClientOptions, Identity};
 use isotherm_net::Credentials;
 use isotherm_testkit::redis::RedisClient;
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
@@ -83,6 +84,13 @@ impl Operator {
             command.env("ISOTHERM_CERTS", certs).env("ISOTHERM_META", &self.meta);
         }
         command.env("ISOTHERM_TIMEOUT", "30s").output().unwrap().into()
+    }
+
+    /// A Rust client with this certificate or token.
+    pub fn client(&self) -> Client {
+        let identity = Identity::from_dir(self.dir.join(self.certs.as_ref().unwrap())).unwrap();
+        let meta = self.meta.split(',').map(str::to_owned).collect();
+        Client::connect_as(ClientOptions { meta, ..ClientOptions::default() }, identity).unwrap()
     }
 
     /// A connection to the Redis port of the first node, with this certificate.

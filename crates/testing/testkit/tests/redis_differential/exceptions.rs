@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Commands that are not generated, because Redis 7.0 lacks them.
-pub const NOT_IN_REDIS: [&str; 2] = ["client|setinfo", "iso.aggregate"];
+pub const NOT_IN_REDIS: [&str; 3] = ["client|setinfo", "iso.aggregate", "iso.query"];
 
 const NOT_IN_MULTI: &str = "scan keys dbsize flushdb flushall";
 const NOT_IN_SCRIPTS: &str = "scan dbsize flushdb flushall info select";
@@ -39,7 +39,7 @@ pub enum Rule {
 #[rustfmt::skip]
 pub const EXCEPTIONS: &[(&str, Rule)] = &[
     ("`SETINFO` is accepted, though Redis 7.0 lacks it", Rule::NotGenerated),
-    ("Redis has no `ISO.AGGREGATE`", Rule::NotGenerated),
+    ("Redis has no `ISO.AGGREGATE` or `ISO.QUERY`", Rule::NotGenerated),
     ("a queued `HELLO` sets the protocol of the whole reply", Rule::NotGenerated),
     ("`cjson`, `cmsgpack`, `struct`, `bit`", Rule::NotGenerated),
     // The reference is started with this limit, and with hashes of one page.

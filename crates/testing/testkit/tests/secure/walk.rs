@@ -33,6 +33,15 @@ const WITHOUT_KEYS: [&str; 13] = [
 
 /// Messages whose bytes are all keys of `orders/`: one for each combination of the cases of its `oneof`s, at any depth.
 fn messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
+    // A statement names its keys in its text.
+    if descriptor.name() == "QueryRequest" {
+        let request = |sql: &str| {
+            let mut message = DynamicMessage::new(descriptor.clone());
+            message.set_field_by_name("sql", Value::String(format!("{sql} orders")));
+            message
+        };
+        return ["SELECT count(*) FROM", "EXPLAIN SELECT * FROM", "DESCRIBE"].map(request).into();
+    }
     let plain = descriptor
         .fields()
         .filter(|field| field.containing_oneof().is_none())
@@ -80,10 +89,14 @@ async fn call<R: Message + Debug + Default + 'static>(
         request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
     }
     grpc.ready().await.unwrap();
-    let responses = grpc
+    let mut responses = grpc
         .server_streaming(request, path.parse().unwrap(), ProstCodec::<_, R>::default())
-        .await?;
-    Ok(format!("{:?}", responses.into_inner().message().await?))
+        .await?
+        .into_inner();
+    let first = responses.message().await?;
+    // The refusal of a statement arrives in its stream, and can follow keep-alive messages.
+    while path.ends_with("/Query") && responses.message().await?.is_some() {}
+    Ok(format!("{first:?}"))
 }
 
 /// The number of requests for `method` that are refused for lack of a right.
@@ -144,5 +157,5 @@ async fn every_method_is_refused_without_the_right_for_it() {
         let steps = usize::from(method.output().name() == "RangeResponses");
         for_data += usize::from(refused[2..] == [all, steps]);
     }
-    assert_eq!(for_data, 15, "methods that only the owner of the keys may call");
+    assert_eq!(for_data, 16, "methods that only the owner of the keys may call");
 }

@@ -3,6 +3,7 @@
 use crate::common::eventually;
 use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
+use crate::common::sql_answer::shown;
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
 use std::path::{Path, PathBuf};
@@ -96,6 +97,7 @@ impl Rollout {
             self.old.until_ok("status");
             self.add_user();
             self.old.ok(TOTAL);
+            self.check_sql().await;
             let restarts =
                 self.old.redis(&self.cluster).await.run("HINCRBY stats restarts 1").await;
             assert_eq!(restarts.text(), self.users.len().to_string());
@@ -105,6 +107,24 @@ impl Rollout {
         }
         for user in &self.users {
             self.old.acting_as(user).until_ok("get count/a");
+        }
+    }
+
+    /// A total is right, or is refused because a node still runs the release.
+    async fn check_sql(&self) {
+        let client = self.new.client();
+        let is_old = |node: &Member| self.cluster.process(*node).spec().program == self.old.binary;
+        // An older node that ignored a part of the plan would return another number.
+        match client.query(r#"SELECT sum(2 * _value) FROM "count/""#).await {
+            Ok(result) => {
+                let total = self.old.ok(&format!("{TOTAL} --at {}", result.at.get())).json();
+                assert_eq!(shown(&result), (2 * total["sum"].as_u64().unwrap()).to_string());
+            }
+            Err(error) => assert!(
+                error.message.contains("a node is too old")
+                    && self.cluster.nodes().iter().any(is_old),
+                "{error:?}"
+            ),
         }
     }
 
