@@ -8,6 +8,7 @@
 | cluster, peers, quota, process | what a benchmark starts |
 | loads, rows | loads and rows that several benchmarks use |
 | resp | single Redis commands |
+| sql | rows, queries and sessions for the benchmarks of SQL |
 | origin | the binary and the machine of a result |
 | results | the JSON files |
 | pages, chart | what is generated from them |

@@ -4,20 +4,18 @@ import argparse
 import os
 import shutil
 import signal
-import subprocess
 import sys
 import time
 from pathlib import Path
 
 from harness import origin, pages, results
 from harness.benchmarks import BENCHMARKS, DESCRIPTIONS
-from harness.process import ROOT, Failed, Skipped, output, require
+from harness.process import FAILURES, ROOT, Failed, Skipped, output, require
 from harness.results import BASELINE, CURRENT, Result
 from harness.run import Run
 
 PUBLISHED = ROOT / "benches/results"
 VARIABLES = {CURRENT: "BIN", BASELINE: "BASELINE"}
-FAILURES = (Failed, OSError, subprocess.SubprocessError)
 
 
 def find_binaries() -> dict[str, Path]:
@@ -37,6 +35,9 @@ def measure(name: str, binaries: dict[str, Path], builds: dict[str, dict[str, st
     machine = origin.machine(run.tool("disk-sync"))
     with run.stack:
         BENCHMARKS[name].measure(run)
+    if run.failures:
+        print(pages.so_far(run.series), flush=True)
+        raise Failed("; ".join(run.failures))
     date = time.strftime("%Y-%m-%d", time.gmtime())
     return Result(name, date, run.command(name), run.parameters, builds, machine, run.notes, run.series)
 

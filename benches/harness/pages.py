@@ -41,6 +41,13 @@ HEADLINES = [
 # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
 UNPUBLISHED = {("expiry", "MB after")}
 OWN_COLUMNS = {"Isotherm": "Isotherm, Rust client", "Isotherm, unary": "Isotherm, unary gRPC"}
+# The cases of `tpch` in the README, and the base of each.
+SQL_COLUMNS = {
+    "first after the import": "DuckDB",
+    "repeated": "DuckDB",
+    "beside updates": "DuckDB",
+    "first after a restart": "PostgreSQL with `jsonb`",
+}
 # Columns whose figures would mislead without what their system leaves out.
 CAVEATS = {
     "PostgreSQL": "PostgreSQL has no failover here.",
@@ -64,6 +71,10 @@ def spread(values: Sequence[float]) -> str:
 def ratios(series: Series, reference: Series | None) -> list[float]:
     if reference is None or reference is series:
         return []
+    if len(series.rounds) != len(reference.rounds):
+        # They did not take turns, so no two rounds belong together.
+        base = median(reference.values())
+        return [own / base for own in series.values() if base]
     return [own / other for own, other in zip(series.values(), reference.values(), strict=True) if other]
 
 
@@ -87,6 +98,12 @@ def row(result: Result, series: Series) -> dict[str, str]:
         "ratio": ratio and f"{ratio} × {short(series.reference, series.variant)}",
         "ratio to the baseline": spread(ratios(series, result.find(series.variant, BASELINE))),
     } | {name: spread(series.values(name)) for name in others}
+
+
+def so_far(series: list[Series]) -> str:
+    """The table of a run that has no result yet."""
+    result = Result("", "", "", {}, {}, {}, [], series)
+    return table(row(result, own) for own in series) if series else ""
 
 
 def short(reference: str, variant: str) -> str:
@@ -171,6 +188,22 @@ def comparison(result: Result) -> str:
     return "\n".join(lines + caveats)
 
 
+def sql_comparison(result: Result) -> str:
+    rows: dict[str, dict[str, str]] = {}
+    for series in result.series:
+        query, _, case = series.variant.partition(": ")
+        if case in SQL_COLUMNS:
+            ratio = ratios(series, result.find(series.reference))
+            suffix = f" ({number(median(ratio))} × {SQL_COLUMNS[case]})" if ratio else ""
+            rows.setdefault(query, {"SQL": query})[case] = figure(series) + suffix
+    lead = (
+        f"These queries are [one run](benches/RESULTS.md#tpch) over TPC-H's `lineitem` at scale factor "
+        f"{result.parameters['BENCH_SCALE']}, at {built(result)}.\n"
+        "Ratios are of times, so lower is faster. The peers have no writers, and the first queries have fewer rounds."
+    )
+    return f"{lead}\n\n{table(rows.values())}"
+
+
 def other_runs(found: Mapping[str, Result]) -> str:
     rows = []
     for name, label, variant, reference in HEADLINES:
@@ -191,10 +224,12 @@ def other_runs(found: Mapping[str, Result]) -> str:
 
 
 def headlines(found: Mapping[str, Result]) -> str:
-    parts = [part for part in (comparison(found["compare"]) if "compare" in found else "", other_runs(found)) if part]
+    tables = {"compare": comparison, "tpch": sql_comparison}
+    parts = [render(found[name]) for name, render in tables.items() if name in found]
+    parts = [part for part in (*parts, other_runs(found)) if part]
     if not parts:
         return "No figures are recorded. The [benchmarks](benches/README.md) list their commands."
-    used = [found[name] for name in ("compare", *(headline[0] for headline in HEADLINES)) if name in found]
+    used = [found[name] for name in (*tables, *(headline[0] for headline in HEADLINES)) if name in found]
     machines = " or ".join(dict.fromkeys(map(hardware, used)))
     members = " or ".join(sorted({result.parameters.get("BENCH_META_NODES", "3") for result in used}))
     method = (

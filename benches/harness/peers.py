@@ -62,9 +62,12 @@ def start_postgres(run: Run, settings: str, primary: Path | None = None) -> Path
     return folder
 
 
+def psql_command(server: Path) -> list[object]:
+    return ["env", "LC_ALL=C", installed("psql"), "-XqAt", "-h", server, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
+
+
 def psql(server: Path, *commands: str) -> str:
-    client = ["env", "LC_ALL=C", installed("psql"), "-XqAt", "-h", server, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
-    return output(*client, *(f"--command={command}" for command in commands))
+    return output(*psql_command(server), *(f"--command={command}" for command in commands))
 
 
 def postgres(run: Run, rows: Rows) -> Callable[[], Figures]:

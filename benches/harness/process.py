@@ -21,6 +21,9 @@ class Skipped(Exception):
     """This machine cannot run the benchmark."""
 
 
+FAILURES = (Failed, OSError, subprocess.SubprocessError)
+
+
 def require(condition: object, otherwise: str) -> None:
     if not condition:
         raise Failed(otherwise)
@@ -60,7 +63,8 @@ def stat(pid: int) -> list[str]:
 
 
 def cpu_seconds(pid: int) -> float:
-    return sum(map(int, stat(pid)[11:13])) / os.sysconf("SC_CLK_TCK")
+    """By the clock that clock_getcpuclockid(3) returns. The ticks of /proc are too coarse for short turns."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def resident_mib(pid: int) -> float:

@@ -22,10 +22,13 @@ def connect(address: str) -> socket.socket:
     return socket.create_connection((host, int(port)), timeout=30)
 
 
+def encode(*words: str) -> bytes:
+    return (f"*{len(words)}\r\n" + "".join(f"${len(word.encode())}\r\n{word}\r\n" for word in words)).encode()
+
+
 def send(connection: socket.socket, *words: str) -> str:
     """The reply, which must be a string or a number."""
-    request = f"*{len(words)}\r\n" + "".join(f"${len(word.encode())}\r\n{word}\r\n" for word in words)
-    connection.sendall(request.encode())
+    connection.sendall(encode(*words))
     with connection.makefile("rb") as reply:
         line = reply.readline().decode().strip()
         require(line.startswith(("+", ":", "$")) and line != "$-1", f"{words[0]}: {line or 'the server has closed'}")

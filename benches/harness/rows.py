@@ -60,9 +60,9 @@ def check_count(cluster: Cluster, expected: int, *span: object) -> None:
     require(count == expected, f"wrong total: {count} rows instead of {expected}")
 
 
-def wait_for_indexes(cluster: Cluster, count: int) -> None:
+def wait_for_indexes(cluster: Cluster, count: int, replicas: int = REPLICAS) -> None:
     """Waits until every replica with rows has so many indexes."""
-    expected = aggregate(cluster, *ALL)["ranges"] * REPLICAS * count
+    expected = aggregate(cluster, *ALL)["ranges"] * replicas * count
     wait_until("the indexes are ready", lambda: cluster.metric("isotherm_indexes", "ready") == expected)
 
 

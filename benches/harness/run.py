@@ -6,13 +6,13 @@ import shlex
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from harness.cluster import Cluster
-from harness.process import Failed, require
+from harness.process import FAILURES, Failed, require
 from harness.results import BASELINE, CURRENT, Figures, Series
 
 PORTS_EACH = 30
@@ -39,6 +39,8 @@ class Run:
         self.series: list[Series] = []
         self.clusters: list[Cluster] = []
         self.ports: set[int] = set()
+        self.keeps_going = False
+        self.failures: list[str] = []
 
     def text(self, name: str, default: str) -> str:
         """A parameter from the environment, which is recorded in the result."""
@@ -63,6 +65,11 @@ class Run:
             value = 0
         require(0 < value < math.inf, f"{name} takes a number above 0, such as {default}")
         return value
+
+    def choices(self, name: str, known: Sequence[str]) -> list[str]:
+        words = self.text(name, ",".join(known)).replace(",", " ").split()
+        require(words and set(words) <= set(known), f"{name} takes some of {','.join(known)}")
+        return [word for word in known if word in words]
 
     def seconds(self, default: int = 3) -> int:
         return self.count("BENCH_SECONDS", default)
@@ -103,7 +110,12 @@ class Run:
 
     @contextmanager
     def new_cluster(
-        self, binary: Path, *flags: object, ranges: int | None = 8, sync_delay_ms: int = 0
+        self,
+        binary: Path,
+        *flags: object,
+        ranges: int | None = 8,
+        sync_delay_ms: int = 0,
+        env: Mapping[str, str] | None = None,
     ) -> Iterator[Cluster]:
         """A cluster for one round: three nodes and three meta members, with the scheduler off.
 
@@ -113,6 +125,7 @@ class Run:
         members = self.count("BENCH_META_NODES", 3)
         with self.port() as port, tempfile.TemporaryDirectory(prefix="isotherm-bench.") as folder:
             cluster = Cluster(binary, Path(folder), port, members, ["--ranges", ranges, *flags] if ranges else flags)
+            cluster.env.update(env or {})
             if sync_delay_ms:
                 cluster.env["ISOTHERM_LOG_SYNC_DELAY"] = f"{sync_delay_ms}ms"
             self.clusters.append(cluster)
@@ -145,23 +158,37 @@ class Run:
     def alternate(self, variants: "Variants", rounds: int = 5) -> None:
         """Measures each variant with each binary once per round."""
         rounds = self.count("BENCH_ROUNDS", rounds)
+        self.take_turns({build: variants(self, binary) for build, binary in self.binaries.items()}, rounds)
+
+    def take_turns(self, by_build: Mapping[str, Iterable[Variant]], rounds: int) -> None:
+        """A variant that fails has no further turns, and no figures."""
         by_name: dict[str, list[tuple[Variant, Series]]] = {}
-        for build, binary in self.binaries.items():
-            for variant in variants(self, binary):
+        for build, variants in by_build.items():
+            for variant in variants:
                 by_name.setdefault(variant.name, []).append((variant, Series(variant.name, build, variant.reference)))
         turns = list(itertools.chain(*by_name.values()))
-        self.series += [series for _, series in turns]
         self.wait_for_idle(30)
         for number in range(1, rounds + 1):
             # Every other round is reversed, so that a drift of the machine favours no variant.
             for variant, series in turns if number % 2 else turns[::-1]:
-                self.wait_for_idle()
                 turn = f"round {number}, {variant.name} ({series.build})"
-                try:
+                with self.surviving(turn):
+                    self.wait_for_idle()
                     series.rounds.append({name: round(value, 4) for name, value in variant.measure().items()})
-                except Failed as error:
-                    raise Failed(f"{turn}: {error}") from error
-                print(f"{turn}: {series.values()[-1]:,.1f}", file=sys.stderr)
+                    print(f"{turn}: {series.values()[-1]:,.1f}", file=sys.stderr)
+            turns = [(variant, series) for variant, series in turns if len(series.rounds) == number]
+        self.series += [series for _, series in turns]
+
+    @contextmanager
+    def surviving(self, what: str) -> Iterator[None]:
+        """Names a failure. With `keeps_going` it fails the run only at its end, so a long setup is not wasted."""
+        try:
+            yield
+        except FAILURES as error:
+            if not self.keeps_going:
+                raise Failed(f"{what}: {error}") from error
+            self.failures.append(f"{what}: {error}")
+            print(f"FAILED: {self.failures[-1]}", file=sys.stderr)
 
 
 Variants = Callable[[Run, Path], Iterable[Variant]]

@@ -24,6 +24,17 @@ class RunTest(unittest.TestCase):
         self.assertEqual(order[:8], ["a new", "a old", "b new", "b old", "b old", "b new", "a old", "a new"])
         self.assertEqual(run.series[0].values(), [1, 8, 9, 16, 17])
 
+    def test_a_run_that_keeps_going_drops_only_the_variant_that_fails(self) -> None:
+        def wrong() -> Figures:
+            raise Failed("wrong total")
+
+        run, variants = Run({}, {}), {CURRENT: [Variant("a", wrong), Variant("b", lambda: {"turn": 1})]}
+        self.assertRaisesRegex(Failed, "round 1, a", run.take_turns, variants, 2)
+        run.keeps_going = True
+        run.take_turns(variants, 2)
+        self.assertEqual([(series.variant, series.values()) for series in run.series], [("b", [1, 1])])
+        self.assertEqual(run.failures, ["round 1, a (current): wrong total"])
+
     def test_the_command_has_the_given_parameters_and_the_result_all(self) -> None:
         run = Run({}, {"BENCH_SIZES": "20 10", "BENCH_UNUSED": "1"})
         self.assertEqual((rows.sizes(run), run.seconds()), ([10, 20], 3))

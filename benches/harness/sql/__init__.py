@@ -1,0 +1,11 @@
+"""What the benchmarks of SQL share.
+
+| module | contents |
+|---|---|
+| lineitem | the rows of TPC-H's largest table |
+| queries | the queries, and the checks of their answers |
+| session | an open connection, through a program that reads statements |
+| isotherm, postgres, duck | the session of each system |
+| duck_shell | the program around DuckDB |
+| updates | a paced load that changes rows, but no answer |
+"""
