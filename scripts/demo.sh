@@ -1,7 +1,7 @@
 #!/bin/bash
 # Demonstrates a real cluster in two minutes: starts one meta process and three nodes, imports real data, sums it
-# up, counts with redis-cli, kills a node under load, and verifies every key. On a terminal the cluster then runs until
-# Enter is pressed.
+# up, queries it in SQL, counts with redis-cli, kills a node under load, and verifies every key. On a terminal the cluster
+# then runs until Enter is pressed.
 #
 #   BIN=path/to/isotherm   the binary          DEMO_KEEP=1  leave the cluster running
 #   DEMO_DIR=dir           data directory      DEMO_PORT=N  first port
@@ -146,6 +146,15 @@ total=$("$BIN" aggregate --prefix pkg/ --fn sum -o json | grep -o '"sum":[0-9]*'
 echo "installed size of all packages: $total KiB (computed from the source: $expected KiB)"
 [ "$total" = "$expected" ] || fail "the total differs from the source"
 run aggregate --prefix file/ --fn count --group-by split:/:2
+
+step "ask in SQL for the five largest packages"
+query='SELECT substr(_key, 5) AS package, _value AS size FROM pkg ORDER BY size DESC LIMIT 5'
+echo "$ isotherm sql '$query'"
+"$BIN" sql "$query"
+LC_ALL=C sort -t $'\t' -k2,2gr -k1,1 "$WORK/packages.tsv" \
+    | awk -F'\t' 'NR <= 5 { printf "%s,%.0f\n", $1, $2 }' >"$WORK/largest"
+"$BIN" sql "$query" -o csv | tail -n +2 | cmp - "$WORK/largest" || fail "the result of the query differs from the source"
+echo "sorting the source gives the same rows"
 
 step "keep totals up to date with an index, so that they cost the same for any number of rows"
 run index create sizes --prefix pkg/ --fn count,sum,min,max
