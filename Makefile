@@ -350,6 +350,18 @@ test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## Test: test on
 sql-tools: ## Setup: install DuckDB and tpchgen-cli
 	@scripts/sql-tools.sh
 
+# Compares QUERIES random queries, with the seeds from FROM on, with DuckDB, and runs TPC-H queries 1 and 6 under faults
+# (crates/logic/sql/tests/reference/README.md). BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests.
+QUERIES ?= 5000
+SQL_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-sql.sh $(if $(TEST),-k '$(TEST)')
+.PHONY: test-sql test-sql-sample
+test-sql: $(if $(GIVEN_BIN),,test-binary) sql-tools ## Test: compare SQL with DuckDB, and run TPC-H under faults
+	@ISOTHERM_SQL_FROM=$(FROM) ISOTHERM_SQL_QUERIES=$(QUERIES) $(SQL_TESTS)
+
+test: $(if $(TEST),,test-sql-sample)
+test-sql-sample: $(if $(GIVEN_BIN),,test-binary) ## Test: the part of test-sql that make test runs
+	@$(SQL_TESTS)
+
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).
 negative-controls bring-back: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults

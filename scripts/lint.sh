@@ -36,8 +36,8 @@ check() {
 # A folder at a time, because scripts in different folders can have the same name. Imports can be exempt files.
 for folder in "${!typed[@]}"; do
     mapfile -t group <<<"${typed[$folder]%$'\n'}"
-    # A script imports from its own folder.
-    [ -f "$folder/__init__.py" ] && imports='' || imports=$folder
+    # A script imports from its own folder, and may use the clusters of the benchmark harness.
+    [ -f "$folder/__init__.py" ] && imports='' || imports=$folder:benches
     # The target that installs the libraries of a folder checks it again, with their types.
     [ -f "$folder/requirements.txt" ] && libraries=(--no-site-packages --ignore-missing-imports) || libraries=()
     MYPYPATH=$imports check mypy --strict --scripts-are-modules --follow-imports=silent --no-error-summary \

@@ -1,0 +1,40 @@
+"""When a result of Isotherm equals that of DuckDB."""
+
+import math
+from collections.abc import Sequence
+from datetime import date, datetime, time
+from decimal import Decimal
+
+from local import Value
+from terms import Kind, Term
+
+
+def as_printed(value: object, kind: Kind) -> object:
+    """A value of DuckDB in the form that Isotherm prints."""
+    if isinstance(value, datetime):
+        # DuckDB turns a date into its midnight when it truncates it or adds an interval.
+        if kind is Kind.DATE and value.time() == time.min:
+            return value.date().isoformat()
+        return value.isoformat(timespec="microseconds").rstrip("0").removesuffix(".") + "Z"
+    if isinstance(value, date):
+        return value.isoformat()
+    return Decimal(value) if type(value) is int else value
+
+
+def is_equal(actual: Value, expected: object, column: Term) -> bool:
+    """A double in a column without a tolerance equals nothing: the generator has to know of each."""
+    if column.tolerance and isinstance(expected, float) and isinstance(actual, Decimal):
+        return math.isclose(actual, expected, rel_tol=column.tolerance)
+    expected = as_printed(expected, column.kind)
+    return type(actual) is type(expected) and actual == expected
+
+
+def difference(
+    actual: Sequence[Sequence[Value]], expected: Sequence[Sequence[object]], columns: Sequence[Term]
+) -> str | None:
+    """Describes the first one. The order of the rows counts."""
+    sizes = f"Isotherm has {len(actual)} rows, DuckDB {len(expected)}"
+    for number, (ours, theirs) in enumerate(zip(actual, expected, strict=False), 1):
+        if not (len(ours) == len(theirs) == len(columns) and all(map(is_equal, ours, theirs, columns))):
+            return f"{sizes}; row {number} is\n    {list(ours)} in Isotherm, and\n    {list(theirs)} in DuckDB"
+    return None if len(actual) == len(expected) else sizes

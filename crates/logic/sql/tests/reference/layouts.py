@@ -1,0 +1,89 @@
+"""Stores the tables in a cluster, and then changes how they are laid out."""
+
+import json
+from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from random import Random
+
+from harness import resp
+from harness.cluster import Cluster
+from harness.process import wait_until
+from local import spread_leaders
+from tables import DENSE, INDEXES, LARGE, ORDERS, TABLES, Cell, Table
+
+
+def spelling(cell: Cell, random: Random) -> str:
+    if isinstance(cell, datetime):
+        zone = timezone(timedelta(minutes=random.choice([0, 0, 0, 330, -480])))
+        return cell.astimezone(zone).isoformat(random.choice("T ")).replace("+00:00", random.choice(["", "Z", "+00"]))
+    if isinstance(cell, bool):
+        return json.dumps(cell)
+    return "" if cell is None else str(cell)
+
+
+def record(row: Mapping[str, Cell], random: Random, is_irregular: bool) -> str:
+    """JSON, in which names with dots become objects and arrays."""
+    members = {}
+    for name in dict.fromkeys(path.split(".")[0] for path in row):
+        inner = {path.partition(".")[2]: cell for path, cell in row.items() if path.split(".")[0] == name}
+        if all(cell is None for cell in inner.values()):
+            members[name] = random.choice(["", "null", '""'])
+        elif name not in row:
+            members[name] = record(inner, random, is_irregular)
+        elif isinstance(row[name], Decimal | bool):
+            members[name] = spelling(row[name], random)
+        else:
+            members[name] = json.dumps(spelling(row[name], random), ensure_ascii=is_irregular and random.random() < 0.5)
+    if "0" in members:
+        return "[" + ",".join(text or "null" for text in members.values()).removesuffix(",null") + "]"
+    is_odd = is_irregular and random.random() < 0.3
+    space = " " if is_odd else ""
+    pairs = [f"{json.dumps(name, ensure_ascii=is_odd)}{space}:{space}{text}" for name, text in members.items() if text]
+    if is_odd:
+        random.shuffle(pairs)
+    return "{" + f"{space},{space}".join(pairs) + "}"
+
+
+def store_hashes(cluster: Cluster, table: Table, random: Random) -> None:
+    with resp.connect(cluster.nodes()[0]["redis"]) as connection:
+        for key, row in table.rows.items():
+            names = [name for name, cell in row.items() if cell is not None or random.random() < 0.5]
+            words = [word for name in names for word in (name, spelling(row[name], random))]
+            resp.send(connection, "HSET", key.removeprefix("redis/0/"), *words)
+
+
+def in_one_range(cluster: Cluster) -> None:
+    random, values = Random(0), dict[str, str]()
+    for table in TABLES:
+        # The nearest keys that are not part of the table.
+        values |= {table.name + end: '{"qty":1,"price":1}' for end in ["", ".", "0"]}
+        match table.form:
+            case "hash":
+                store_hashes(cluster, table, random)
+            case "plain":
+                values |= {key: spelling(row["_value"], random) for key, row in table.rows.items()}
+            case "json":
+                values |= {key: record(row, random, table.is_irregular(key)) for key, row in table.rows.items()}
+    file = cluster.dir / "rows.jsonl"
+    file.write_text("".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in values.items()))
+    cluster.run("import", file)
+
+
+def in_many_ranges(cluster: Cluster) -> None:
+    """Among them are an empty range, one with a single row, and those that two tables share."""
+    bounds = [table.keys[len(table.keys) * share // 100] for table in TABLES for share in (10, 35, 60)]
+    for key in [*bounds, DENSE.keys[1], ORDERS.keys[150], ORDERS.keys[150] + "!", ORDERS.keys[151], "large/京/"]:
+        cluster.run("range", "split", key)
+    spread_leaders(cluster, [DENSE.keys[-1], LARGE.keys[-1], ORDERS.keys[-1]])
+
+
+def with_indexes(cluster: Cluster) -> None:
+    for number, (table, value, group) in enumerate(INDEXES):
+        source = "field" if table.form == "hash" else "json"
+        flags = ["--prefix", f"{table.name}/", "--fn", "count,sum,min,max,stddev"]
+        flags += ["--value", "text" if value == "_value" else f"{source}:{value}"]
+        if group:
+            flags += ["--group-by", "split:/:2" if group == "_key" else f"{source}:{group}"]
+        cluster.run("index", "create", f"index{number}", *flags)
+    wait_until("the indexes are ready", lambda: all(i["state"] == "ready" for i in cluster.run("index", "list")), 60)

@@ -1,0 +1,122 @@
+"""A cluster on this machine, and `isotherm sql` as its client."""
+
+import fcntl
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from decimal import Decimal
+from pathlib import Path
+
+from harness.cluster import Cluster
+from harness.process import Failed
+
+Value = Decimal | str | bool | None
+ANSWER_MAX_S = 60
+PORTS_PER_BLOCK, HTTP_PORT_OFFSET = 32, 1000
+
+
+@contextmanager
+def free_ports() -> Iterator[int]:
+    """The first port of a block, which is locked as in the testkit's `ports.rs`, so that all tests can run side by side."""
+    locks = Path(tempfile.gettempdir(), "isotherm-test-ports")
+    locks.mkdir(exist_ok=True)
+    for base in range(10_000, 10_000 + HTTP_PORT_OFFSET - PORTS_PER_BLOCK, PORTS_PER_BLOCK):
+        with (locks / f"{base}.lock").open("a") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                for port in range(base, base + PORTS_PER_BLOCK):
+                    socket.create_server(("127.0.0.1", port)).close()
+                    socket.create_server(("127.0.0.1", port + HTTP_PORT_OFFSET)).close()
+            except OSError:
+                continue
+            yield base
+            return
+    raise Failed("all blocks of test ports are in use")
+
+
+@contextmanager
+def new_cluster(nodes: int = 3) -> Iterator[Cluster]:
+    """It has one range, which only the test divides."""
+    # The processes are detached, and would outlive a test that a signal ends without unwinding.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    binary = Path(os.environ["ISOTHERM_BIN"])
+    with free_ports() as port, ExitStack() as stack:
+        folder = Path(tempfile.mkdtemp(prefix="isotherm-sql."))
+        if os.environ.get("ISOTHERM_KEEP_DIR", "0") == "0":
+            stack.callback(shutil.rmtree, folder)
+        else:
+            print(f"the rows and the cluster are kept in {folder}", file=sys.stderr)
+        cluster = Cluster(binary, folder, port, 1, ["--nodes", nodes, "--ranges", 1, "--redis"])
+        stack.callback(cluster.down)
+        cluster.up()
+        cluster.schedule(False)
+        yield cluster
+
+
+def spread_leaders(cluster: Cluster, keys: list[str]) -> None:
+    """Lets each node lead the range of one of the keys, so that partial results cross the network."""
+    for key, node in zip(keys, cluster.nodes(), strict=True):
+        cluster.lead(key, node)
+
+
+class Refused(Exception):
+    """The command has ended with an error."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    columns: list[str]
+    rows: list[list[Value]]
+    invalid_values: int
+    rows_read: int
+    ranges: int
+
+
+class Shell:
+    """One process answers many statements, because its start takes longer than most of them."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.process: subprocess.Popen[bytes] | None = None
+        self.errors = cluster.dir / f"shell-{id(self)}.log"
+
+    def ask(self, statement: str) -> Answer:
+        process = self.process = self.process or self.start()
+        assert process.stdin and process.stdout
+        watchdog = threading.Timer(ANSWER_MAX_S, process.kill)
+        watchdog.start()
+        try:
+            process.stdin.write(f"{statement.rstrip().removesuffix(';')};\n".encode())
+            process.stdin.flush()
+            line = process.stdout.readline()
+            answer = json.loads(line, parse_float=Decimal, parse_int=Decimal) if line.endswith(b"}\n") else {}
+            if "rows_read" not in answer:
+                code = process.wait()
+                self.close()
+                if code < 0:
+                    raise Failed(f"signal {-code}, or no answer within {ANSWER_MAX_S} s: {statement}")
+                raise Refused(f"exit code {code}: {self.errors.read_text()[-1000:].strip()}")
+        finally:
+            watchdog.cancel()
+        invalid = sum(int(warning["count"]) for warning in answer["warnings"] if warning["code"] == "invalid_values")
+        return Answer(answer["columns"], answer["rows"], invalid, int(answer["rows_read"]), int(answer["ranges"]))
+
+    def start(self) -> subprocess.Popen[bytes]:
+        argv, pipe = [str(self.cluster.binary), "sql"], subprocess.PIPE
+        with self.errors.open("wb") as errors:
+            return subprocess.Popen(argv, env=self.cluster.env, stdin=pipe, stdout=pipe, stderr=errors)
+
+    def close(self) -> None:
+        if self.process:
+            self.process.kill()
+            self.process.communicate()
+            self.process = None
