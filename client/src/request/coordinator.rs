@@ -16,7 +16,7 @@ use crate::retry::{Attempts, Next};
 use crate::route::Route;
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
-use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_aggregate::{Job, JobPartial};
 use isotherm_proto::internal::{AggregatePart, AggregateRequest, AggregateResponse, AggregateWork};
 use isotherm_proto::{Retry, WireError};
 use isotherm_types::limits::PARTS_BYTES_MAX;

@@ -4,8 +4,7 @@
 use super::read::unexpected_response;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
-use isotherm_aggregate::AggregateError;
-use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_aggregate::{AggregateError, Job, JobPartial};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use std::sync::Arc;

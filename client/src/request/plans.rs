@@ -7,7 +7,7 @@ use super::types::RangeWork;
 use crate::client::Client;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
-use isotherm_aggregate::job::Job;
+use isotherm_aggregate::Job;
 use isotherm_plan::{Partial, Plan, PlanError};
 use isotherm_proto::internal::AggregateRequest;
 use isotherm_types::{KeyRange, Timestamp};

@@ -2,8 +2,7 @@
 //! and its results as messages.
 
 use super::convert::{invalid, key_range, status, wire_error};
-use isotherm_aggregate::job::{Job, JobPartial};
-use isotherm_aggregate::{AggregateError, QueryText, Rules};
+use isotherm_aggregate::{AggregateError, Job, JobPartial, QueryText, Rules};
 use isotherm_gateway::Authorized;
 use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::internal as pb;

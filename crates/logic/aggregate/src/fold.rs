@@ -132,25 +132,40 @@ impl<'q> Fold<'q> {
             groups.iter().for_each(|group| self.partial.groups[*group].rows += 1);
             return Ok(());
         };
-        let mut each = groups.into_iter().enumerate();
         if let Column::Integers(column) = column
             && !self.needs.distinct
             && let Some(places) = decimal_places(column, &self.query.values.source)
         {
-            let (integers, unit) =
-                (Integers::of(column, rows.selection()), i128::from(10_i64.pow(18 - places)));
-            let number = |at| {
-                integers
-                    .get(at)
-                    .map(|units| Number::Decimal(Decimal(i128::from(units).wrapping_mul(unit))))
-            };
-            return each.try_for_each(|(at, group)| self.accumulate(group, number(at), None));
+            return self.add_integers(&groups, &Integers::of(column, rows.selection()), places);
         }
         let mut buffer = Vec::new();
-        each.try_for_each(|(at, group)| {
+        groups.into_iter().enumerate().try_for_each(|(at, group)| {
             let part = part_of(column.cell(rows.row(at), &mut buffer));
             self.accumulate(group, part.and_then(|part| self.query.number(part)), part)
         })
+    }
+
+    /// Neighbours of one group are added at once.
+    fn add_integers(&mut self, groups: &[usize], integers: &Integers, places: u32) -> Result<()> {
+        let (unit, mut rows) = (10_i64.pow(18 - places), 0..0);
+        for run in groups.chunk_by(usize::eq) {
+            rows = rows.end..rows.end + run.len();
+            let group = &mut self.partial.groups[run[0]];
+            if integers.nulls.is_none()
+                && group.numbers.as_mut().is_some_and(|numbers| {
+                    numbers.add_multiples(&integers.values[rows.clone()], unit)
+                })
+            {
+                group.rows += run.len() as u64;
+                continue;
+            }
+            let decimal =
+                |units: i64| Number::Decimal(Decimal(i128::from(units) * i128::from(unit)));
+            rows.clone().try_for_each(|row| {
+                self.accumulate(run[0], integers.get(row).map(decimal), None)
+            })?;
+        }
+        Ok(())
     }
 
     /// Adds a row to a group. Only `distinct` needs the `part` that the number was read from.

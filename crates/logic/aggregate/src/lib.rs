@@ -43,8 +43,7 @@ mod function;
 mod fuzz_tests;
 mod group_by;
 mod index_match;
-#[doc(hidden)]
-pub mod job;
+mod job;
 mod json_path;
 mod json_paths;
 mod lexer;
@@ -79,6 +78,8 @@ pub use float_sum::FloatSum;
 pub use fold::Fold;
 pub use function::{Function, Functions};
 pub use group_by::GroupBy;
+#[doc(hidden)]
+pub use job::{Job, JobFold, JobPartial};
 pub use json_path::JsonPath;
 pub use live::{Item, LiveAggregate, LiveResults, Undone};
 pub use partial::Partial;

@@ -134,18 +134,34 @@ struct GroupName {
 
 impl ExternalFunction for GroupName {
     fn evaluate(&self, batch: &Batch, rows: Option<&[u16]>) -> Vector {
-        // Neighbours often share their group, and then its text.
-        let mut last = Value::Null;
-        Vector::of_cells(&batch.columns[self.column], rows, |cell| {
-            let name = cell.bytes().and_then(|bytes| match &self.by {
-                Some((by, rules)) => by.group(bytes, *rules, || std::str::from_utf8(bytes).ok()),
-                None => Some(bytes.into()),
+        let column = &*batch.columns[self.column];
+        let Column::Cells(cells) = column else {
+            return Vector::of_cells(column, rows, |cell| {
+                self.of(cell).map_or(Value::Null, Value::text)
             });
-            if !matches!((&last, &name), (Value::Text(last), Some(name)) if last[..] == name[..]) {
-                last = name.map_or(Value::Null, Value::text);
+        };
+        // Keys all differ, but neighbours often share their group.
+        let (mut names, mut last) = (Vec::new(), None);
+        let code = |at: usize| {
+            let name = self.of(cells.get(rows.map_or(at, |rows| rows[at].into())));
+            if at == 0 || name != last {
+                names.push(name.as_ref().map_or(Value::Null, Value::text));
+                last = name;
             }
-            last.clone()
-        })
+            (names.len() - 1) as u16
+        };
+        Vector::Coded((0..rows.map_or(batch.rows, <[u16]>::len)).map(code).collect(), names)
+    }
+}
+
+impl GroupName {
+    #[inline]
+    fn of<'c>(&self, cell: Cell<'c>) -> Option<Cow<'c, [u8]>> {
+        let bytes = cell.bytes()?;
+        match &self.by {
+            Some((by, rules)) => by.group(bytes, *rules, || std::str::from_utf8(bytes).ok()),
+            None => Some(bytes.into()),
+        }
     }
 }
 

@@ -212,6 +212,29 @@ impl Numbers {
         Some(grown)
     }
 
+    /// Adds at least one multiple of `unit × 10⁻¹⁸`. Returns false, and adds nothing, if they must be added one by one.
+    #[inline]
+    pub fn add_multiples(&mut self, multiples: &[i64], unit: i64) -> bool {
+        let (Kind::Decimal { sum, squares: None, min, max, .. }, None) =
+            (&mut self.kind, &self.quantiles)
+        else {
+            return false;
+        };
+        let step = |(sum, min, max): (i64, i64, i64), value: &i64| {
+            Some((sum.checked_add(*value)?, min.min(*value), max.max(*value)))
+        };
+        let Some((total, least, greatest)) =
+            multiples.iter().try_fold((0, i64::MAX, i64::MIN), step)
+        else {
+            return false;
+        };
+        let units = |multiple: i64| i128::from(multiple).wrapping_mul(unit.into());
+        sum.add(Decimal(units(total)));
+        (*min, *max) = (units(least).min(*min), units(greatest).max(*max));
+        self.count += multiples.len() as u64;
+        true
+    }
+
     pub fn merge(&mut self, other: &Self) -> Result<(), String> {
         self.count += other.count;
         match (&mut self.kind, &other.kind) {

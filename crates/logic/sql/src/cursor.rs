@@ -186,7 +186,18 @@ impl Cursor {
         let mut warnings =
             Vec::from_iter(Warning::empty(&self.keys).filter(|_| rows == 0 && has_read_all));
         let missing = |name: &String| {
-            Warning::missing(name, rows, has_read_all && !self.keys.is_narrowed, sample)
+            let advice = match self
+                .planned
+                .as_ref()
+                .is_some_and(|planned| planned.aliases.contains(name))
+            {
+                true => {
+                    "an alias works only in GROUP BY, HAVING and ORDER BY, so repeat its expression"
+                        .to_owned()
+                }
+                false => sample.advice(name),
+            };
+            Warning::missing(name, rows, has_read_all && !self.keys.is_narrowed, &advice)
         };
         warnings.extend(self.unseen().take(SQL_WARNINGS_MAX / 2).map(missing));
         warnings.extend(self.of_rows.unlisted.as_deref().map(Warning::unlisted));

@@ -5,10 +5,10 @@ use isotherm_plan::batch::{Field, Step};
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::Function;
 use isotherm_plan::value::Value;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-/// Operations on longer constants are left to the evaluator, which bounds their work.
-const FOLDED_BYTES_MAX: usize = 8 << 10;
+/// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
+const FOLDING_MAX: usize = 256 << 10;
 
 pub(crate) type NodeId = usize;
 
@@ -30,6 +30,7 @@ pub(crate) struct Graph {
     traits: Vec<(bool, usize)>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
+    folding_cost: usize,
     /// How the statement spells the nodes that warnings can name.
     pub labels: HashMap<NodeId, String>,
 }
@@ -69,9 +70,8 @@ impl Graph {
         let constants: Option<Vec<Value>> =
             arguments.iter().map(|id| self.constant(*id).cloned()).collect();
         match (op, constants) {
-            (_, Some(all))
-                if all.iter().map(Value::heap_bytes).sum::<usize>() <= FOLDED_BYTES_MAX =>
-            {
+            (_, Some(all)) if self.folding_cost + op.cost(&all) <= FOLDING_MAX => {
+                self.folding_cost += op.cost(&all);
                 self.literal(op.apply(&all))
             }
             // The typed loops and the narrowing of spans expect the constant on the right.
@@ -110,11 +110,25 @@ impl Graph {
             .or_else(|| list.iter().position(|other| self.shape(*other) == self.shape(id)))
     }
 
-    /// Whether a top-level field with this name is read.
-    pub fn reads(&self, name: &str) -> bool {
-        let is_named = |steps: &[Step]| matches!(steps, [step] if step.name().is_some_and(|own| own.eq_ignore_ascii_case(name.as_bytes())));
-        self.nodes
-            .iter()
-            .any(|node| matches!(node, Node::Field(Field::Path(steps, _)) if is_named(steps)))
+    /// Whether an expression reads the column with this name.
+    pub fn reads(&self, id: NodeId, name: &str) -> bool {
+        let (mut open, mut seen) = (vec![id], HashSet::new());
+        while let Some(id) = open.pop() {
+            let (own, below): (Option<&[u8]>, &[NodeId]) = match self.node(id) {
+                Node::Key => (Some(b"_key"), &[]),
+                Node::Field(Field::Value) => (Some(b"_value"), &[]),
+                Node::Field(Field::Path(steps, _)) if steps.len() == 1 => (steps[0].name(), &[]),
+                Node::Spelling(inner) | Node::Aggregate(_, inner) => {
+                    (None, std::slice::from_ref(inner))
+                }
+                Node::Call(_, arguments) => (None, arguments),
+                Node::Field(_) | Node::Constant(_) => (None, &[]),
+            };
+            if own.is_some_and(|own| own.eq_ignore_ascii_case(name.as_bytes())) {
+                return true;
+            }
+            open.extend(below.iter().filter(|id| seen.insert(**id)));
+        }
+        false
     }
 }

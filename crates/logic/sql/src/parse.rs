@@ -3,7 +3,7 @@
 use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Ident, Query};
-use sqlparser::dialect::{Dialect, DuckDbDialect};
+use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
@@ -80,6 +80,15 @@ impl Dialect for Bounded {
 
     fn allow_extract_custom(&self) -> bool {
         true
+    }
+
+    /// The library ranks `||` with `*`. DuckDB and PostgreSQL rank it below `+`.
+    fn get_next_precedence(
+        &self,
+        parser: &Parser<'_>,
+    ) -> Option<std::result::Result<u8, ParserError>> {
+        (parser.peek_token_ref().token == Token::StringConcat)
+            .then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
     }
 
     fn parse_prefix(&self, _: &mut Parser<'_>) -> Option<std::result::Result<Expr, ParserError>> {
@@ -159,7 +168,12 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
             (Token::LParen, Some(next)) if is_keyword(next, Keyword::SELECT) => {
                 return unsupported("a subquery");
             }
-            // The parser would take the rest of `2nd` for an alias of 2.
+            // The parser would take this word, and the rest of `2nd`, for an alias.
+            (Token::Word(word), _)
+                if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull") =>
+            {
+                return refuse("ISNULL is not supported: write IS NULL, or coalesce");
+            }
             (Token::Number(..), Some(next @ TokenWithSpan { token: Token::Word(_), .. }))
                 if next.span.start == token.span.end =>
             {

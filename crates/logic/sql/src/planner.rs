@@ -12,11 +12,13 @@ use isotherm_plan::sink::{Aggregate, Ranking};
 use isotherm_plan::value::tuple::Direction;
 use isotherm_plan::{Finish, Plan, Sink};
 use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
-use sqlparser::ast::{self, Expr};
+use sqlparser::ast::Expr;
 
 /// A `SELECT` that is ready to run.
 pub(crate) struct Planned {
     pub columns: Vec<String>,
+    /// The aliases that are not also a field of their own expression.
+    pub aliases: Vec<String>,
     pub plan: Plan,
     pub labels: Labels,
     /// For each field of the plan, its spelling if the statement names it.
@@ -94,7 +96,13 @@ pub(crate) fn plan(
     let (fields, field_names) = rows.fields.into_iter().unzip();
     let plan = Plan { fields, program: rows.program, condition, sink };
     plan.validate()?;
-    Ok(Planned { columns, plan, labels: rows.labels, field_names, finish, offset })
+    let aliases = lowering
+        .aliases
+        .into_iter()
+        .filter(|alias| !alias.yields_to_field)
+        .map(|alias| alias.name)
+        .collect();
+    Ok(Planned { columns, aliases, plan, labels: rows.labels, field_names, finish, offset })
 }
 
 /// The columns of the result. Their aliases can be used from then on.
@@ -134,7 +142,7 @@ fn outputs(
     outputs.iter_mut().for_each(|(name, _)| cut_to(name, SQL_NAME_BYTES_MAX));
     let graph = &lowering.graph;
     let alias = |(name, id): (String, NodeId)| Alias {
-        yields_to_field: !graph.has_aggregate(id) && graph.reads(&name),
+        yields_to_field: !graph.has_aggregate(id) && graph.reads(id, &name),
         name,
         id,
     };
@@ -151,7 +159,7 @@ impl Resolved {
         }
         // In `sum(x) AS x … GROUP BY x`, only the field can be meant.
         lowering.aliases.retain(|alias| {
-            !(lowering.graph.has_aggregate(alias.id) && lowering.graph.reads(&alias.name))
+            !(lowering.graph.has_aggregate(alias.id) && lowering.graph.reads(alias.id, &alias.name))
         });
         let mut keys = Vec::new();
         for term in &select.group_by {
@@ -193,17 +201,20 @@ impl Resolved {
 
     fn term(&self, term: &Term, lowering: &mut Lowering, clause: &str) -> Result<Vec<NodeId>> {
         let Term::Expr(expr) = term else { return Ok(self.outputs.clone()) };
-        if let Expr::Identifier(name) = &**expr
+        let mut expr = &**expr;
+        while let Expr::Nested(inner) = expr {
+            expr = inner;
+        }
+        if let Expr::Identifier(name) = expr
             && let Some(alias) = lowering.alias(name)?
         {
             return Ok(vec![alias.id]);
         }
-        let Expr::Value(literal) = &**expr else { return Ok(vec![lowering.labelled(expr)?]) };
-        let position = if let ast::Value::Number(digits, _) = &literal.value {
-            digits.parse::<usize>().ok()
-        } else {
-            None
-        };
+        let unsigned = if let Expr::UnaryOp { expr, .. } = expr { expr } else { expr };
+        if !matches!(unsigned, Expr::Value(_)) {
+            return Ok(vec![lowering.labelled(expr)?]);
+        }
+        let position = expr.to_string().parse::<usize>().ok();
         match position.and_then(|position| self.outputs.get(position.checked_sub(1)?)) {
             Some(id) => Ok(vec![*id]),
             None => refuse(format!(

@@ -49,7 +49,8 @@ impl Keys {
                 continue;
             }
             let (keys, is_exact) =
-                accepted(graph, id, namespace).unwrap_or((KeyRange::all(), false));
+                accepted(graph, id, namespace, self.table.as_deref().unwrap_or_default())
+                    .unwrap_or((KeyRange::all(), false));
             self.span = self.span.take().and_then(|span| span.intersect(&keys));
             rest.extend((!is_exact).then_some(id));
         }
@@ -63,12 +64,17 @@ impl Keys {
 }
 
 /// A span outside of which a condition is false, and whether it is true everywhere inside.
-fn accepted(graph: &Graph, condition: NodeId, namespace: &[u8]) -> Option<(KeyRange, bool)> {
+fn accepted(
+    graph: &Graph,
+    condition: NodeId,
+    namespace: &[u8],
+    table: &str,
+) -> Option<(KeyRange, bool)> {
     let Node::Call(op, arguments) = graph.node(condition) else { return None };
     if *op == Op::Or {
         let each: Vec<KeyRange> = arguments
             .iter()
-            .map(|id| Some(accepted(graph, *id, namespace)?.0))
+            .map(|id| Some(accepted(graph, *id, namespace, table)?.0))
             .collect::<Option<_>>()?;
         let end = each.iter().map(KeyRange::end).max_by_key(|end| (end.is_empty(), *end))?;
         return Some((
@@ -84,13 +90,17 @@ fn accepted(graph: &Graph, condition: NodeId, namespace: &[u8]) -> Option<(KeyRa
     let key =
         Some([namespace, text].concat()).filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()))?;
     let point = KeyRange::point(&key);
+    // A `_` in the name of the table can only match itself.
+    let known = if text.starts_with(table.as_bytes()) { table.len() } else { 0 };
     let span = match op {
         Op::Compare(Comparison::Equal) => Ok(point),
         Op::Compare(Comparison::Less) => KeyRange::new("", key),
         Op::Compare(Comparison::LessOrEqual) => KeyRange::new("", point.end().clone()),
         Op::Compare(Comparison::Greater) => KeyRange::new(point.end().clone(), ""),
         Op::Compare(Comparison::GreaterOrEqual) => KeyRange::new(key, ""),
-        Op::Like => match text.iter().position(|byte| matches!(byte, b'%' | b'_')) {
+        Op::Like => match (0..text.len())
+            .find(|at| text[*at] == b'%' || (text[*at] == b'_' && *at >= known))
+        {
             Some(fixed) => {
                 return Some((
                     KeyRange::prefix(&key[..namespace.len() + fixed]),

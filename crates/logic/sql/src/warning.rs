@@ -1,7 +1,6 @@
 //! What a user should know about a result.
 
 use crate::error::excerpt;
-use crate::sample::Sample;
 use crate::span::Keys;
 use isotherm_types::limits::cut_text;
 
@@ -39,8 +38,7 @@ impl Warning {
         Some(Self::new("empty_table", 0, message))
     }
 
-    pub(crate) fn missing(name: &str, rows: u64, is_whole_table: bool, sample: &Sample) -> Self {
-        let advice = sample.advice(name);
+    pub(crate) fn missing(name: &str, rows: u64, is_whole_table: bool, advice: &str) -> Self {
         match is_whole_table {
             true => {
                 Self::new("unknown_column", rows, format!("no row has the column {name}; {advice}"))

@@ -7,8 +7,7 @@ use crate::{
     SliceResult,
 };
 use crate::{Indexed, ScanReason};
-use isotherm_aggregate::QueryText;
-use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_aggregate::{Job, JobPartial, QueryText};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

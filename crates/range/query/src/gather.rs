@@ -3,7 +3,7 @@
 use crate::limits::{GATHER, PIECES_BYTES_MAX};
 use crate::results::{Folded, Merged, Piece};
 use crate::{QueryError, ResultSink, Results};
-use isotherm_aggregate::job::Job;
+use isotherm_aggregate::Job;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::mpsc;

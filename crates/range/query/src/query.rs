@@ -1,6 +1,6 @@
 //! Queries.
 
-use isotherm_aggregate::job::Job;
+use isotherm_aggregate::Job;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::sync::Arc;
 

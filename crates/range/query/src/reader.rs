@@ -9,7 +9,7 @@ use crate::results::{Folded, Piece, Work};
 use crate::{Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_aggregate::{Job, JobPartial};
 use isotherm_types::{KeyRange, Timestamp};
 use std::sync::Arc;
 use std::time::Instant;

@@ -2,7 +2,7 @@
 
 use crate::QueryError;
 use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
-use isotherm_aggregate::job::{Job, JobPartial};
+use isotherm_aggregate::{Job, JobPartial};
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;

@@ -2,8 +2,7 @@
 
 use crate::results::{Folded, Work};
 use crate::{Part, SliceBudget};
-use isotherm_aggregate::AggregateError;
-use isotherm_aggregate::job::{Job, JobFold};
+use isotherm_aggregate::{AggregateError, Job, JobFold};
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -209,7 +209,7 @@ fn first_cluster_page_shows_the_output_of_its_commands() {
 #[test]
 fn pages_on_transactions_and_expiry_show_the_output_of_their_commands() {
     let mut all = steps("```console\n$ isotherm up --detach\n…\n```");
-    for name in ["transactions", "expiry"] {
+    for name in ["transactions", "expiry", "sql"] {
         let of_page = steps(&page(&format!("docs/book/programming/{name}.md")));
         assert!(of_page.len() > 3, "{name}: {} commands", of_page.len());
         all.extend(of_page);

@@ -131,11 +131,11 @@ async fn long_result_is_complete_and_unknown_column_fails_at_any_length() {
     for (format, lines) in [("table", ROWS + 1), ("csv", ROWS + 1), ("json", 1)] {
         assert_eq!(print(format).out.lines().count(), lines, "{format}");
         for (query, is_held) in
-            [("SELECT id, noet FROM t", true), ("SELECT note, noet FROM t", false)]
+            [("SELECT id, notte FROM t", true), ("SELECT note, notte FROM t", false)]
         {
             let done = script.run(&["sql", query, "-o", format]);
             assert_eq!((done.code, done.out.is_empty()), (2, is_held), "{query}: {}", done.err);
-            assert!(done.err.contains("noet"), "{}", done.err);
+            assert!(done.err.contains("notte"), "{}", done.err);
         }
     }
 }
@@ -151,7 +151,7 @@ async fn statement_on_stdin_is_answered_at_its_semicolon() {
         assert_eq!(result["rows"], json!([[count]]));
         results.push(result);
     }
-    sql.say("SELEC;", &[]).await;
+    sql.say("SELEKT;", &[]).await;
     assert_eq!(sql.code().await, Some(2));
     let past =
         succeed(&script, &["sql", query, "-ojson", "--at", results[0]["at"].as_str().unwrap()]);
@@ -196,7 +196,7 @@ async fn prompt_outlasts_errors_and_ctrl_c_and_keeps_a_private_history() {
     };
     let mut sql = open();
     sql.say("", &["sql> "]).await;
-    sql.say("SELEC;\r", &["syntax error", "sql> "]).await;
+    sql.say("SELEKT;\r", &["syntax error", "sql> "]).await;
     sql.say("SELECT 'open\r", &["...> "]).await;
     sql.say("\x03", &["sql> "]).await;
 

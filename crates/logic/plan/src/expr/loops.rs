@@ -233,7 +233,8 @@ fn choose(arguments: &[&Vector], rows: usize) -> Option<Integers> {
         integers(otherwise[0], rows)?.into_owned(),
         |otherwise, [condition, result]| {
             let (truths, result) = (condition.truths(rows), integers(result, rows)?);
-            let [a, b] = aligned(&result, &otherwise)?;
+            let [a, b] =
+                aligned(&result, &otherwise).filter(|_| !truths.contains(&truth::INVALID))?;
             let values = truths
                 .iter()
                 .zip(a.values.iter().zip(&b.values))

@@ -126,9 +126,15 @@ impl Op {
             Self::IsNull => Value::Bool(arguments[0].is_null()),
             Self::Case => {
                 let (branches, otherwise) = arguments.as_chunks();
-                let taken =
-                    branches.iter().find(|[condition, _]| condition.to_bool() == Some(true));
-                taken.map_or(&otherwise[0], |[_, result]| result).clone()
+                for [condition, result] in branches {
+                    match (condition.to_bool(), condition) {
+                        (Some(true), _) => return result.clone(),
+                        (Some(false), _) | (None, Value::Null) => {}
+                        // `ELSE` would hide a value of the wrong type.
+                        (None, _) => return Value::Invalid,
+                    }
+                }
+                otherwise[0].clone()
             }
             Self::Coalesce => {
                 arguments.iter().find(|value| !value.is_null()).cloned().unwrap_or_else(null)
@@ -139,7 +145,7 @@ impl Op {
     }
 
     /// Upper bound of the work and the memory of [`Self::apply`] beyond that for small numbers, in bytes.
-    pub(super) fn cost(self, arguments: &[Value]) -> usize {
+    pub fn cost(self, arguments: &[Value]) -> usize {
         match (self, arguments) {
             (Self::Like, [text, Value::Text(pattern)]) if pattern.contains(&b'_') => {
                 (text.heap_bytes() + 16) * pattern.len().div_ceil(2)

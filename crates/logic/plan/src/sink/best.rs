@@ -72,7 +72,7 @@ impl Best {
         }
         if self.bytes > MEMORY_MAX {
             return Err(PlanError::Limit(
-                "the sorted rows take more than 64 MiB: add or lower LIMIT and OFFSET, select fewer columns, or order by _key",
+                "the sorted rows take more than 64 MiB: add or lower LIMIT and OFFSET, select fewer columns, or leave out ORDER BY",
             ));
         }
         Ok(())

@@ -71,7 +71,12 @@ impl Exact {
         let exponent: i32 = match rest {
             _ if whole.is_empty() && fraction.is_empty() => return None,
             [] => 0,
-            [b'e' | b'E', exponent @ ..] => std::str::from_utf8(exponent).ok()?.parse().ok()?,
+            [b'e' | b'E', b'+' | b'-', digits @ ..] | [b'e' | b'E', digits @ ..]
+                if matches!(split_digits(digits), ([_, ..], [])) =>
+            {
+                // Only zero is in range with an exponent that overflows.
+                std::str::from_utf8(&rest[1..]).ok()?.parse().unwrap_or(i32::MAX)
+            }
             _ => return None,
         };
         let digits = || whole.iter().chain(fraction).copied();

@@ -141,15 +141,7 @@ impl Lowering {
         }
         let mut label = argument.map_or_else(|| "*".to_owned(), ToString::to_string);
         if let Some(filter) = filter {
-            // A condition that is neither true nor false is passed on, so that an invalid one is reported as in `WHERE`.
-            let holds = self.apply(Op::And, &[filter])?;
-            let cases = [
-                holds,
-                id,
-                self.graph.call(Op::Not, &[holds]),
-                self.graph.literal(Value::Null),
-                holds,
-            ];
+            let cases = [self.expr(filter)?, id, self.graph.literal(Value::Null)];
             id = self.graph.call(Op::Case, &cases);
             label = format!("{label} FILTER (WHERE {filter})");
         }

@@ -1,6 +1,7 @@
 //! From the syntax of expressions to the graph.
 
 mod columns;
+mod comparisons;
 mod functions;
 mod operators;
 mod state;

@@ -3,7 +3,7 @@
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_present, unsupported};
-use crate::graph::{Node, NodeId};
+use crate::graph::NodeId;
 use crate::parse::{TOO_DEEP, parameter};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
@@ -159,13 +159,10 @@ impl Lowering {
             }
             Expr::Between { expr, negated, low, high } => {
                 let value = self.expr(expr)?;
-                let bounds = [
-                    (Comparison::GreaterOrEqual, self.expr(low)?),
-                    (Comparison::LessOrEqual, self.expr(high)?),
+                let both = [
+                    self.compare(Comparison::GreaterOrEqual, (value, expr), low)?,
+                    self.compare(Comparison::LessOrEqual, (value, expr), high)?,
                 ];
-                let both = bounds.map(|(comparison, bound)| {
-                    self.graph.call(Op::Compare(comparison), &[value, bound])
-                });
                 (self.graph.call(Op::And, &both), *negated)
             }
             Expr::Like { negated, any, expr, pattern, escape_char }
@@ -208,19 +205,6 @@ impl Lowering {
         Ok(self.graph.literal(value))
     }
 
-    fn equal(&mut self, sides: [NodeId; 2]) -> Result<NodeId> {
-        let has =
-            |wanted: fn(&Node) -> bool| sides.iter().any(|side| wanted(self.graph.node(*side)));
-        if has(|node| matches!(node, Node::Field(_)))
-            && has(|node| *node == Node::Constant(Value::text("")))
-        {
-            return refuse(
-                "a field never equals '', because empty text in a row is null: write IS NULL",
-            );
-        }
-        Ok(self.graph.call(Op::Compare(Comparison::Equal), &sides))
-    }
-
     fn binary(&mut self, left: &Expr, operator: &BinaryOperator, right: &Expr) -> Result<NodeId> {
         use BinaryOperator as B;
         let op = match (left, operator, right) {
@@ -256,11 +240,31 @@ impl Lowering {
             (_, B::Multiply, _) => Op::Multiply,
             (_, B::Divide, _) => Op::Divide,
             (_, B::Modulo, _) => Op::Remainder,
-            (_, B::NotEq, _) => Op::Compare(Comparison::NotEqual),
-            (_, B::Lt, _) => Op::Compare(Comparison::Less),
-            (_, B::LtEq, _) => Op::Compare(Comparison::LessOrEqual),
-            (_, B::Gt, _) => Op::Compare(Comparison::Greater),
-            (_, B::GtEq, _) => Op::Compare(Comparison::GreaterOrEqual),
+            (_, B::NotEq, _) => {
+                return self
+                    .expr(left)
+                    .and_then(|id| self.compare(Comparison::NotEqual, (id, left), right));
+            }
+            (_, B::Lt, _) => {
+                return self
+                    .expr(left)
+                    .and_then(|id| self.compare(Comparison::Less, (id, left), right));
+            }
+            (_, B::LtEq, _) => {
+                return self
+                    .expr(left)
+                    .and_then(|id| self.compare(Comparison::LessOrEqual, (id, left), right));
+            }
+            (_, B::Gt, _) => {
+                return self
+                    .expr(left)
+                    .and_then(|id| self.compare(Comparison::Greater, (id, left), right));
+            }
+            (_, B::GtEq, _) => {
+                return self
+                    .expr(left)
+                    .and_then(|id| self.compare(Comparison::GreaterOrEqual, (id, left), right));
+            }
             (_, B::Arrow | B::LongArrow, _) => {
                 return refuse(format!(
                     "the operator {operator} is not supported: write a nested field as a.b[0]"

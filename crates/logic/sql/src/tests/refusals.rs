@@ -43,6 +43,10 @@ fn unsupported_parts_are_named() {
         ("SELECT a FROM t LIMIT -1", "LIMIT must"),
         ("SELECT a FROM t WHERE a = ''", "IS NULL"),
         ("SELECT DATE '2023-02-29'", "cannot be computed"),
+        ("SELECT a ISNULL FROM t", "IS NULL"),
+        ("SELECT a FROM t ORDER BY -1", "names no column"),
+        ("SELECT a FROM t WHERE a > '2026-2-1'", "no date"),
+        ("SELECT a FROM t WHERE date_trunc('month', a) = '2026-01'", "no date"),
         ("SELECT $1", "number of parameters"),
         (
             "SELECT a\nFROM t WHERE ) b",

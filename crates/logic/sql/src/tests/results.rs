@@ -128,6 +128,27 @@ fn conditions_on_keys_narrow_the_span_and_keep_the_result() {
     }
 }
 
+#[test]
+fn usual_spellings_mean_what_they_mean_elsewhere() {
+    check(&[
+        ("SELECT _key FROM t WHERE day BETWEEN '2026-01-31 23:00' AND '2026-01-31 23:59'", "t/2"),
+        ("SELECT 1 || 2 * 3, 2 + 3 || 4, 0e99999999999", "16,54,0"),
+        ("SELECT sum(CASE WHEN price > 5 THEN 1 ELSE 0 END) FROM t", "2|invalid_values 1"),
+        ("SELECT substr(_key, 2, 1) AS _key FROM t GROUP BY substr(_key, 2, 1)", "/"),
+        ("SELECT qty FROM t ORDER BY (1) LIMIT 1", "-1"),
+    ]);
+    let context = Context { parameters: ["50", ""].map(Value::text).into(), ..Context::default() };
+    let prices = Table::of([r#"{"p":"9.50"}"#, r#"{"p":"100.00"}"#]);
+    assert_eq!(
+        prices.run("SELECT p FROM t WHERE p > $1 OR p = $2", context, WHOLE).as_deref(),
+        Ok("100.00")
+    );
+    let statement =
+        Statement::parse("SELECT 1 FROM a_b WHERE _key LIKE 'a_b/c_%'", Context::default())
+            .expect("valid");
+    assert_eq!(statement.span(), Some(&KeyRange::prefix(b"a_b/c")));
+}
+
 fn column() -> impl Strategy<Value = Vec<String>> {
     let patterns = [
         "[0-3]",
