@@ -6,7 +6,7 @@ from decimal import Decimal
 from random import Random
 
 import tables
-from terms import Kind, Term, Width, cast_in_duckdb, either, listed, quoted
+from terms import Kind, Term, Width, cast_in_duckdb, either, listed, never_invalid, quoted
 
 # With the digits that a sum or a median adds, any two numbers fit DuckDB's 38 digits together.
 WHOLE_MAX, SCALE_MAX = 22, 10
@@ -103,13 +103,14 @@ class Expressions(ABC):
             case 0:
                 text = self.pick(f"coalesce({a}, {b})", f"ifnull({a}, {b})", f"coalesce(NULL, {a}, {b}, {c})")
             case 1:
-                text = f"nullif({a}, {b})"
+                text = f"nullif({a}, {never_invalid(b)})"
             case 2:
-                subject, first, second = self.comparable(0)
+                subject, first, second = map(never_invalid, self.comparable(0))
                 text = f"CASE {subject} WHEN {first} THEN {b} WHEN {second} THEN {c} ELSE {a} END"
             case _:
-                rest = self.pick("", f" ELSE {b}", f" ELSE {b}", f" WHEN {self.predicate(0)} THEN {b} ELSE {c}")
-                text = f"CASE WHEN {self.predicate(depth)} THEN {a}{rest} END"
+                second = never_invalid(self.predicate(0))
+                rest = self.pick("", f" ELSE {b}", f" ELSE {b}", f" WHEN {second} THEN {b} ELSE {c}")
+                text = f"CASE WHEN {never_invalid(self.predicate(depth))} THEN {a}{rest} END"
         return Term(text, kind, max(term.whole for term in terms), max(term.scale for term in terms), a.width)
 
     def arithmetic(self, depth: int) -> Term:

@@ -33,6 +33,8 @@ CASES = [
     ("n / (n - 1) FROM t", "None, 2", "inf, 2.0"),
     ("n % (n - 1) FROM t", "None, 0", REFUSED),
     ("CAST(zip AS INTEGER) FROM t", "7, None", REFUSED),
+    ("CASE WHEN zip::INTEGER > 5 THEN 1 ELSE 0 END FROM t", "1, None", REFUSED),
+    ("coalesce(zip::INTEGER, 0) FROM t", "7, 0", REFUSED),
     ("1 / 0", REFUSED, "inf"),
     # Types belong to values.
     ("count(word) FROM t", "1", "2"),
@@ -46,9 +48,6 @@ CASES = [
     ("median(due) FROM t", "None", "2024-01-31 00:00:00"),
     # A stored date or time is text until something converts it.
     ("n FROM t ORDER BY seen", "2, 1", "1, 2"),
-    ("n FROM t WHERE seen < '2024-01-01 09:00:00'", "", "1, 2"),
-    ("count(DISTINCT coalesce(due, DATE '2024-01-31')) FROM t", "2", "1"),
-    ("min(coalesce(due, DATE '2099-01-01')) FROM t", "2099-01-01", "2024-01-31"),
     # Dates stay dates, and times are ISO 8601 in UTC.
     ("date_trunc('month', DATE '2024-01-31')", "2024-01-01", "2024-01-01 00:00:00"),
     ("DATE '2024-01-31' + INTERVAL '1' month", "2024-02-29", "2024-02-29 00:00:00"),
@@ -56,6 +55,7 @@ CASES = [
     ("DATE '2024-01-31' - INTERVAL '1' day (3)", "2024-01-30", REFUSED),
     ("TIMESTAMP '2024-01-01 12:00:00+05:00'::TEXT", "2024-01-01T07:00:00Z", "2024-01-01 12:00:00"),
     ("TRY_CAST('2024-1-5' AS DATE)", "None", "2024-01-05"),
+    ("n FROM t WHERE due > '2024-1-5'", REFUSED, "1"),
     ("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", "None", "1:00:00"),
     # A letter whose capital is several letters stays.
     ("upper('ßᾳ')", "ßᾳ", "ẞᾼ"),
@@ -67,8 +67,14 @@ CASES = [
     ("n + 1 AS m, m * 2 FROM t", REFUSED, "2, 4, 3, 6"),
 ]
 
-# Not intended: the default precedence of sqlparser reads these otherwise than DuckDB. Random queries have parentheses here.
+# What follows SELECT, and the values in both systems.
 ALIKE = [
+    # A field is read as a time beside a time, or beside text that spells one.
+    ("n FROM t WHERE seen < '2024-01-01 09:00:00'", "1, 2"),
+    ("count(DISTINCT coalesce(due, DATE '2024-01-31')) FROM t", "1"),
+    ("min(coalesce(due, DATE '2099-01-01')) FROM t", "2024-01-31"),
+    ("min(CASE WHEN n = 1 THEN due ELSE DATE '2099-01-01' END) FROM t", "2024-01-31"),
+    # The default precedence of sqlparser would read these otherwise. Random queries have parentheses here.
     ("n || 9 + 1 FROM t", "110, 210"),
     ("n + 1 || 'a' FROM t", "2a, 3a"),
     ("'Q' || n * 2 FROM t", "Q2, Q4"),
