@@ -6,7 +6,16 @@ from decimal import Decimal
 from random import Random
 
 import tables
-from terms import Kind, Term, Width, cast_in_duckdb, either, listed, never_invalid, quoted
+from terms import (
+    Kind,
+    Term,
+    Width,
+    cast_in_duckdb,
+    either,
+    listed,
+    never_invalid,
+    quoted,
+)
 
 # With the digits that a sum or a median adds, any two numbers fit DuckDB's 38 digits together.
 WHOLE_MAX, SCALE_MAX = 22, 10
