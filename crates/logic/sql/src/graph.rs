@@ -4,7 +4,7 @@ use indexmap::IndexSet;
 use isotherm_plan::batch::{Field, Step};
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::Function;
-use isotherm_plan::value::Value;
+use isotherm_plan::value::{Interval, Value};
 use std::collections::{HashMap, HashSet};
 
 /// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
@@ -78,6 +78,20 @@ impl Graph {
             (Op::Compare(comparison), _) if self.constant(arguments[0]).is_some() => self.add(
                 Node::Call(Op::Compare(comparison.flipped()), vec![arguments[1], arguments[0]]),
             ),
+            (Op::Case | Op::Coalesce, _) => {
+                // Beside a time, a field is read as one. As text it would sort after all times.
+                let is_result =
+                    |at: usize| op == Op::Coalesce || at % 2 == 1 || at + 1 == arguments.len();
+                let has_time = arguments.iter().any(|id| self.is_time(*id));
+                let typed = |(at, id): (usize, &NodeId)| match self.node(*id) {
+                    Node::Field(_) if has_time && is_result(at) => {
+                        self.call(Op::Shift(Interval::default()), &[*id])
+                    }
+                    _ => *id,
+                };
+                let arguments = arguments.iter().enumerate().map(typed).collect();
+                self.add(Node::Call(op, arguments))
+            }
             _ => self.add(Node::Call(op, arguments.to_vec())),
         }
     }
@@ -93,6 +107,21 @@ impl Graph {
 
     pub fn constant(&self, id: NodeId) -> Option<&Value> {
         if let Node::Constant(value) = self.node(id) { Some(value) } else { None }
+    }
+
+    pub fn is_time(&self, id: NodeId) -> bool {
+        matches!(
+            self.node(id),
+            Node::Constant(Value::Time(_))
+                | Node::Call(
+                    Op::CastDate
+                        | Op::CastTimestamp
+                        | Op::FromEpoch
+                        | Op::Shift(_)
+                        | Op::Truncate(_),
+                    _
+                )
+        )
     }
 
     pub fn has_aggregate(&self, id: NodeId) -> bool {

@@ -82,13 +82,23 @@ impl Dialect for Bounded {
         true
     }
 
-    /// The library ranks `||` with `*`. DuckDB and PostgreSQL rank it below `+`.
+    /// The library ranks `||` with `*`, and `=` above `LIKE`. These are the ranks of DuckDB and PostgreSQL.
     fn get_next_precedence(
         &self,
         parser: &Parser<'_>,
     ) -> Option<std::result::Result<u8, ParserError>> {
-        (parser.peek_token_ref().token == Token::StringConcat)
-            .then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
+        let above = match parser.peek_token_ref().token {
+            Token::StringConcat => Precedence::PlusMinus,
+            Token::Eq
+            | Token::DoubleEq
+            | Token::Neq
+            | Token::Lt
+            | Token::LtEq
+            | Token::Gt
+            | Token::GtEq => Precedence::Like,
+            _ => return None,
+        };
+        Some(Ok(self.prec_value(above) - 1))
     }
 
     fn parse_prefix(&self, _: &mut Parser<'_>) -> Option<std::result::Result<Expr, ParserError>> {

@@ -151,7 +151,7 @@ async fn statement_on_stdin_is_answered_at_its_semicolon() {
         assert_eq!(result["rows"], json!([[count]]));
         results.push(result);
     }
-    sql.say("SELEKT;", &[]).await;
+    sql.say("CHOOSE;", &[]).await;
     assert_eq!(sql.code().await, Some(2));
     let past =
         succeed(&script, &["sql", query, "-ojson", "--at", results[0]["at"].as_str().unwrap()]);
@@ -196,7 +196,7 @@ async fn prompt_outlasts_errors_and_ctrl_c_and_keeps_a_private_history() {
     };
     let mut sql = open();
     sql.say("", &["sql> "]).await;
-    sql.say("SELEKT;\r", &["syntax error", "sql> "]).await;
+    sql.say("CHOOSE;\r", &["syntax error", "sql> "]).await;
     sql.say("SELECT 'open\r", &["...> "]).await;
     sql.say("\x03", &["sql> "]).await;
 

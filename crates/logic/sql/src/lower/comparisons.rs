@@ -47,17 +47,7 @@ impl Lowering {
         if let Some(Value::Text(text)) = self.graph.constant(sides[at]) {
             let other = self.graph.node(sides[1 - at]);
             let is_field = matches!(other, Node::Field(_));
-            let is_time = matches!(
-                other,
-                Node::Call(
-                    Op::CastDate
-                        | Op::CastTimestamp
-                        | Op::FromEpoch
-                        | Op::Shift(_)
-                        | Op::Truncate(_),
-                    _
-                )
-            );
+            let is_time = self.graph.is_time(sides[1 - at]);
             let orders_field =
                 is_field && !matches!(comparison, Comparison::Equal | Comparison::NotEqual);
             let typed = match (Time::parse(text), Cell::Plain(text).value()) {

@@ -189,10 +189,14 @@ impl Lowering {
             ("ceiling", [number]) => return self.whole(number, Rounding::Ceiling),
             ("nullif", [value, other]) => {
                 let sides = [self.expr(value)?, self.expr(other)?];
+                let is_equal = [
+                    self.graph.call(Op::Compare(Comparison::Equal), &sides),
+                    self.graph.literal(Value::Bool(false)),
+                ];
                 (
                     Op::Case,
                     vec![
-                        self.graph.call(Op::Compare(Comparison::Equal), &sides),
+                        self.graph.call(Op::Coalesce, &is_equal),
                         self.graph.literal(Value::Null),
                         sides[0],
                     ],

@@ -135,6 +135,10 @@ fn usual_spellings_mean_what_they_mean_elsewhere() {
         ("SELECT 1 || 2 * 3, 2 + 3 || 4, 0e99999999999", "16,54,0"),
         ("SELECT sum(CASE WHEN price > 5 THEN 1 ELSE 0 END) FROM t", "2|invalid_values 1"),
         ("SELECT substr(_key, 2, 1) AS _key FROM t GROUP BY substr(_key, 2, 1)", "/"),
+        (
+            "SELECT min(coalesce(day, DATE '2099-01-01')), 'a' LIKE 'a' = TRUE FROM t",
+            "2026-01-05,true",
+        ),
         ("SELECT qty FROM t ORDER BY (1) LIMIT 1", "-1"),
     ]);
     let context = Context { parameters: ["50", ""].map(Value::text).into(), ..Context::default() };

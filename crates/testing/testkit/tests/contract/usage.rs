@@ -67,7 +67,7 @@ pub const USAGE: &[Row] = &[
     row("aggregate --from b --to a", 2, "", "isotherm: the span starts at…swap the bounds\n"),
     row("aggregate --fn nope", 2, "", "isotherm: \"nope\" is no function: use count…"),
     row("aggregate --fn sum,median", 2, "", "isotherm: …p50…isotherm sql…"),
-    row("sql --no-inddex", 2, "", "error: …--no-index…"),
+    row("sql --no-indexx", 2, "", "error: …--no-index…"),
     row("sql -o html", 2, "", "isotherm: only heatmap prints HTML…"),
     row("scan -o csv", 2, "", "isotherm: only sql takes --output csv…"),
     row("aggregate --value nope", 2, "", "isotherm: …nope…"),
