@@ -71,6 +71,7 @@ impl Fold {
                     &rows.vectors(keys)?,
                     rows.rows(),
                 )?;
+                let found = groups.assign(found);
                 let mut each = aggregates.iter().enumerate();
                 each.try_for_each(|(at, one)| {
                     groups.add(at, one.function, &found, &*rows.vector(one.argument)?)

@@ -17,6 +17,7 @@ mod finish;
 mod fold;
 mod partial;
 mod plan;
+mod simd;
 pub mod similar;
 pub mod sink;
 pub mod value;

@@ -30,6 +30,28 @@ pub struct Batch {
 }
 
 impl Batch {
+    /// Most expressions that a batch of [`ROWS_MAX`] rows [suits](Self::suits).
+    pub const EXPRESSIONS_MAX: usize = 256;
+
+    /// Whether so many expressions can be computed of a batch that was not built for them, in bounded memory and time.
+    pub fn suits(&self, expressions: usize) -> bool {
+        let text_bytes = |column: &Arc<Column>| match &**column {
+            Column::Integers(_) => 0,
+            Column::Dictionary { entries, .. } => {
+                self.rows
+                    * entries.iter().filter_map(Cell::bytes).map(<[u8]>::len).max().unwrap_or(0)
+            }
+            Column::Cells(cells) => cells.heap_bytes(),
+        };
+        expressions <= Self::EXPRESSIONS_MAX
+            && self.columns.iter().map(text_bytes).sum::<usize>() * expressions.max(8) <= 2 * BYTES
+    }
+
+    /// Number of rows that count.
+    pub fn visible_rows(&self) -> usize {
+        self.rows - self.hidden.len()
+    }
+
     /// The rows that count.
     pub fn visible(&self) -> impl Iterator<Item = u16> {
         let mut hidden = self.hidden.iter().peekable();
@@ -129,6 +151,11 @@ impl BatchBuilder {
         }
         self.rows += 1;
         Ok(self.rows >= self.rows_max || self.bytes >= self.bytes_max)
+    }
+
+    /// Bytes of the fields since the last batch.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Whether a name has matched in another case since the last batch.

@@ -92,6 +92,19 @@ impl Cells {
         }
     }
 
+    /// A number that only equal cells share, for most cells of less than eight bytes. It is never `u64::MAX`.
+    #[inline]
+    pub(super) fn word(&self, at: usize) -> Option<u64> {
+        let (start, end) =
+            (at.checked_sub(1).map_or(0, |before| self.ends[before]) & !3, self.ends[at]);
+        let length_and_variant = Some(end - start).filter(|both| both >> 2 < 8)?;
+        let bytes = u64::from_le_bytes(*self.bytes[start as usize >> 2..].first_chunk()?);
+        Some(
+            (bytes & !(u64::MAX << (8 * (length_and_variant >> 2)))) << 8
+                | u64::from(length_and_variant),
+        )
+    }
+
     /// All cells, in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = Cell<'_>> {
         (0..self.count()).map(|at| self.get(at))

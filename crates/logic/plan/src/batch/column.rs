@@ -55,8 +55,16 @@ fn dictionary(cells: &Cells) -> Option<Column> {
     const PROBED: usize = 256;
     let mut entries: IndexSet<Cell<'_>, foldhash::fast::RandomState> = IndexSet::default();
     let mut codes = Vec::with_capacity(cells.count());
-    for cell in cells.iter() {
-        codes.push(entries.insert_full(cell).0 as u16);
+    // A short cell is a number, so that it needs no comparison of bytes.
+    let mut recent = [(u64::MAX, 0); 256];
+    for at in 0..cells.count() {
+        let word = cells.word(at);
+        let known =
+            &mut recent[(word.unwrap_or(0).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize];
+        if word != Some(known.0) {
+            *known = (word.unwrap_or(u64::MAX), entries.insert_full(cells.get(at)).0 as u16);
+        }
+        codes.push(known.1);
         if entries.len() > cells.count() / 2 || (entries.len(), codes.len()) == (PROBED, PROBED) {
             return None;
         }

@@ -3,10 +3,13 @@
 use super::cell::Cell;
 use super::field::{Records, Step};
 use super::json;
+use super::shape::Shape;
 use isotherm_types::ValueKind;
 use isotherm_values::hash;
 
 const ROOT: usize = 0;
+/// A shape is taken from one in so many rows that lack the current one, so that irregular rows cost little more.
+const MISSES_PER_SHAPE: u64 = 64;
 
 /// A tree of paths. Each has a slot, in the order in which they were added.
 #[derive(Debug, Clone)]
@@ -37,7 +40,7 @@ enum Match {
     Exact,
 }
 
-/// Where the paths are in one value. It is reused, so that rows need no allocation.
+/// Where the paths are in one value. It is reused with the same extractor, so that rows need no allocation.
 #[derive(Debug, Default)]
 pub struct Places {
     /// Start and end for each node.
@@ -45,6 +48,9 @@ pub struct Places {
     pub(super) unlisted: Option<Vec<u8>>,
     /// Whether a name has ever matched in another case.
     pub(super) has_other_case: bool,
+    /// That of an earlier value, and `has_other_case` after it.
+    shape: Option<(Shape, bool)>,
+    misses: u64,
 }
 
 /// Equal for names that differ only in case.
@@ -132,8 +138,22 @@ impl Extractor {
         places.nodes.resize(self.nodes.len(), Default::default());
         places.unlisted = None;
         if kind == ValueKind::String {
+            if let Some((shape, has_other_case)) = &places.shape {
+                if shape
+                    .read(value, |node, start, end| places.nodes[node] = (Match::Exact, start, end))
+                {
+                    places.has_other_case |= has_other_case;
+                    return true;
+                }
+                places.nodes.fill(Default::default());
+            }
             let Some((start, end)) = self.document(ROOT, value, 0, places) else { return false };
             places.nodes[ROOT] = (Match::Exact, start, end);
+            places.misses += 1;
+            // Not from the first row, which may be the only one.
+            if places.misses % MISSES_PER_SHAPE == 2 && value[start] == b'{' {
+                self.learn_shape(value, places);
+            }
             return value[start] == b'{';
         }
         for (name, content) in hash::fields(value) {
@@ -147,6 +167,18 @@ impl Extractor {
             });
         }
         true
+    }
+
+    /// A shape knows only the members of the record itself.
+    fn learn_shape(&self, object: &[u8], places: &mut Places) {
+        if places.unlisted.is_none()
+            && self.slots.iter().all(|(node, _)| self.nodes[*node].is_top_level)
+        {
+            let readers = |start| {
+                (0..self.nodes.len()).filter(|node| places.nodes[*node].1 == start).collect()
+            };
+            places.shape = Shape::of(object, readers).map(|shape| (shape, places.has_other_case));
+        }
     }
 
     /// What [`Self::find`] has found for a slot in the same value.

@@ -1,6 +1,7 @@
 //! Columns of numbers or dates, as integers of the smallest width. They keep the spelling of every cell.
 
 use super::cell::{Cell, Cells, NULLS};
+use crate::simd;
 use crate::value::{Exact, Time, Value};
 use std::ops::RangeInclusive;
 
@@ -164,7 +165,7 @@ impl IntegerColumn {
     pub(crate) fn integers(&self, rows: Option<&[u16]>) -> Vec<i64> {
         let min = self.min;
         each_width!(&self.offsets, offsets => match rows {
-            None => offsets.iter().map(|offset| min.wrapping_add(*offset as i64)).collect(),
+            None => simd::map(offsets, move |offset| min.wrapping_add(offset as i64)),
             Some(rows) => rows.iter().map(|row| min.wrapping_add(offsets[usize::from(*row)] as i64)).collect(),
         })
     }
@@ -184,7 +185,7 @@ impl IntegerColumn {
         let (start, width) =
             (range.start().abs_diff(self.min), range.end().abs_diff(*range.start()));
         each_width!(&self.offsets, offsets => {
-            offsets.iter().map(|offset| if offset.wrapping_sub(start as _) <= width as _ { inside } else { outside }).collect()
+            simd::map(offsets, move |offset| if offset.wrapping_sub(start as _) <= width as _ { inside } else { outside })
         })
     }
 

@@ -5,8 +5,11 @@ mod cell;
 mod column;
 mod extractor;
 mod field;
+#[cfg(test)]
+mod fuzz_tests;
 mod integers;
 mod json;
+mod shape;
 #[cfg(test)]
 mod tests;
 

@@ -3,6 +3,7 @@
 use super::op::{Comparison, Op};
 use super::vector::{Integers, Vector, truth};
 use crate::batch::{IntegerColumn, Meaning};
+use crate::simd::{self, pairwise};
 use crate::value::{Exact, Rounding, Time, Value};
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -27,11 +28,10 @@ pub(super) fn apply(op: Op, arguments: &[&Vector], rows: usize) -> Option<Vector
             let (range, inside) =
                 accepted(comparison, constant, integers.meaning, integers.bounds)?;
             let (start, end) = range.into_inner();
-            let truths = integers
-                .values
-                .iter()
-                .map(|value| truth_bits(((start <= *value) & (*value <= end)) == inside));
-            Some(with_nulls(truths.collect(), integers.nulls.as_deref()))
+            let truths = simd::map(&integers.values, move |value| {
+                truth_bits(((start <= value) & (value <= end)) == inside)
+            });
+            Some(with_nulls(truths, integers.nulls.as_deref()))
         }
         (Op::Compare(comparison), [a, b]) => {
             compare(comparison, &*integers(a, rows)?, &*integers(b, rows)?)
@@ -59,14 +59,9 @@ fn with_nulls(mut truths: Vec<u8>, nulls: Option<&[bool]>) -> Vector {
 fn connect(arguments: &[&Vector], rows: usize, decisive: u8, neutral: u8) -> Vector {
     let mut result = vec![neutral; rows];
     for argument in arguments {
-        for (a, b) in result.iter_mut().zip(argument.truths(rows).iter()) {
-            let either = *a | b;
-            *a = if either & decisive != 0 {
-                decisive
-            } else {
-                (either & truth::INVALID) | (*a & b)
-            };
-        }
+        result = pairwise(&result, &argument.truths(rows), move |a, b| {
+            if (a | b) & decisive != 0 { decisive } else { ((a | b) & truth::INVALID) | (a & b) }
+        });
     }
     Vector::Truths(result)
 }
@@ -151,7 +146,7 @@ fn rescaled(integers: &Integers, scale: u32) -> Option<Cow<'_, Integers>> {
         return Some(Cow::Borrowed(integers));
     }
     let bounds = (integers.bounds.0.checked_mul(factor)?, integers.bounds.1.checked_mul(factor)?);
-    let values = integers.values.iter().map(|value| value.wrapping_mul(factor)).collect();
+    let values = simd::map(&integers.values, move |value| value.wrapping_mul(factor));
     Some(Cow::Owned(Integers {
         meaning: Meaning::Scaled(scale),
         values,
@@ -170,11 +165,6 @@ fn either_null(a: &Integers, b: &Integers) -> Option<Vec<bool>> {
         (Some(a), Some(b)) => Some(pairwise(a, b, |a, b| a | b)),
         (a, b) => a.as_ref().or(b.as_ref()).cloned(),
     }
-}
-
-#[inline]
-fn pairwise<T: Copy, R>(a: &[T], b: &[T], combine: impl Fn(T, T) -> R) -> Vec<R> {
-    a.iter().zip(b).map(|(a, b)| combine(*a, *b)).collect()
 }
 
 fn compare(comparison: Comparison, a: &Integers, b: &Integers) -> Option<Vector> {

@@ -12,6 +12,29 @@ use serde::{Deserialize, Serialize};
 /// Memory of a group in the table, beside its key and accumulators.
 const GROUP_BYTES: usize = 48;
 
+/// Up to so many groups are summed in an array, and their accumulators are changed once per batch.
+const FEW: usize = 64;
+
+/// The groups of the rows of a batch.
+pub(crate) struct Assignment {
+    of_rows: Vec<u32>,
+    /// The number of rows in each group, if there are [`FEW`].
+    sizes: Option<[i64; FEW]>,
+}
+
+/// The sum of each of [`FEW`] groups, which must not overflow. Neighbours go to different lanes, so that an addition need not
+/// wait for the one before.
+#[inline]
+fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
+    const LANES: usize = 4;
+    let mut lanes = [[0_i64; LANES]; FEW];
+    for (row, (group, value)) in groups.iter().zip(values).enumerate() {
+        let sum = &mut lanes[*group as usize % FEW][row % LANES];
+        *sum = sum.wrapping_add(value);
+    }
+    lanes.map(|lanes| lanes.iter().sum())
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Groups {
     /// The position of an encoded key is the number of its group.
@@ -85,23 +108,29 @@ impl Groups {
         self.change(aggregate, group, |state| state.merge(function, other))
     }
 
+    pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
+        let has_few = (2..=FEW).contains(&self.count()) && of_rows.len() >= FEW;
+        Assignment { sizes: has_few.then(|| sums(&of_rows, std::iter::repeat(1))), of_rows }
+    }
+
     /// Adds each of the `values` to an aggregate of the group of its row.
     pub fn add(
         &mut self,
         aggregate: usize,
         function: Function,
-        groups: &[u32],
+        rows: &Assignment,
         values: &Vector,
     ) -> Result<()> {
+        let groups = &rows.of_rows[..];
         match (function, values) {
             (
                 Function::Count,
                 Vector::Constant(Value::Bool(_)) | Vector::Integers(Integers { nulls: None, .. }),
-            ) => self.count_rows(aggregate, groups),
+            ) => self.count_rows(aggregate, rows),
             (
                 Function::Sum,
                 Vector::Integers(integers @ Integers { meaning: Meaning::Scaled(scale), .. }),
-            ) => self.sum(aggregate, groups, integers, *scale),
+            ) => self.sum(aggregate, rows, integers, *scale),
             (Function::Min | Function::Max, Vector::Integers(integers))
                 if self.count() < groups.len() =>
             {
@@ -123,7 +152,29 @@ impl Groups {
         }
     }
 
-    fn count_rows(&mut self, aggregate: usize, groups: &[u32]) -> Result<()> {
+    /// Merges a state into each of few groups that has rows.
+    fn merge_few(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        sizes: &[i64],
+        state: impl Fn(usize) -> Accumulator,
+    ) -> Result<()> {
+        (0..self.count())
+            .filter(|group| sizes[*group] > 0)
+            .try_for_each(|group| self.merge_state(aggregate, group as u32, function, state(group)))
+    }
+
+    fn count_rows(
+        &mut self,
+        aggregate: usize,
+        Assignment { of_rows: groups, sizes }: &Assignment,
+    ) -> Result<()> {
+        if let Some(sizes) = sizes {
+            return self.merge_few(aggregate, Function::Count, sizes, |group| {
+                Accumulator::Count(sizes[group] as u64)
+            });
+        }
         if self.count() == 1 {
             return self.merge_state(
                 aggregate,
@@ -145,11 +196,19 @@ impl Groups {
     fn sum(
         &mut self,
         aggregate: usize,
-        groups: &[u32],
+        Assignment { of_rows: groups, sizes }: &Assignment,
         integers: &Integers,
         scale: u32,
     ) -> Result<()> {
         let of = |units: i128| Accumulator::Sum(Exact::new(units, scale));
+        let fits = |bound: i64| bound.checked_mul(groups.len() as i64).is_some();
+        if let (Some(sizes), None) = (sizes, &integers.nulls)
+            && fits(integers.bounds.0)
+            && fits(integers.bounds.1)
+        {
+            let sums = sums(groups, integers.values.iter().copied());
+            return self.merge_few(aggregate, Function::Sum, sizes, |group| of(sums[group].into()));
+        }
         if self.count() == 1 && integers.nulls.is_none() {
             let sum =
                 integers.values.iter().fold(0_i128, |sum, value| sum.wrapping_add((*value).into()));
