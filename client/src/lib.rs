@@ -91,7 +91,7 @@ pub use local_node::LocalNode;
 pub use options::ClientOptions;
 pub use request::{
     Action, ActionResult, AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups,
-    BulkPace, CasOutcome, Deleted, Entry, EntryPage, FailedGuard, GuardReason, Holding,
+    BulkPace, CasOutcome, ColumnWork, Deleted, Entry, EntryPage, FailedGuard, GuardReason, Holding,
     Incremented, ProtectedTimestamp, QueryResult, QueryStream, QuerySummary, QueryWarning,
     RangeWork, RequestId, Row, Scan, ScanOptions, ScanPage, Sql, SqlValue, TransactOptions,
     TransactOutcome, Transacted, Transaction, Ttl, WriteResult,

@@ -148,8 +148,12 @@ async fn scan(client: &Client, at: Timestamp) -> Result<Vec<(String, Row)>, Clie
 }
 
 fn total_options(method: Method, at: Timestamp) -> AggregateOptions {
-    let (functions, value) =
-        if method == Method::Count { ("count", "") } else { ("sum,count", "text") };
+    let (functions, value) = match method {
+        Method::Count => ("count", ""),
+        // No index has this kind of value.
+        Method::Columns => ("sum,count", "i64"),
+        Method::Index | Method::Scan => ("sum,count", "text"),
+    };
     let query = QueryText {
         functions: functions.to_owned(),
         value: value.to_owned(),

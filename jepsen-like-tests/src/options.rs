@@ -134,7 +134,9 @@ impl RunOptions {
         let switches = self.nemesis.iter().flat_map(|fault| fault.switches());
         let variables =
             switches.map(|(switch, value)| (switch.variable().to_owned(), value.to_string()));
-        variables.chain(self.node_env.clone()).collect()
+        // The workloads have few rows, which chunks of the usual size would not cache.
+        let chunks = ("ISOTHERM_COLUMN_CHUNK_ROWS".to_owned(), "4".to_owned());
+        variables.chain([chunks]).chain(self.node_env.clone()).collect()
     }
 
     /// Data is written to tables soon if tables are to be damaged.

@@ -102,6 +102,8 @@ pub struct Row {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Method {
+    /// From cached columns, as far as earlier totals have left some.
+    Columns,
     /// Count and sum, from the index where it is ready.
     Index,
     /// Count and sum, from the rows.

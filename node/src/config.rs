@@ -11,13 +11,15 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The memory for which the defaults are meant, in MiB. Together they take up to three quarters of it.
+/// The memory for which the defaults are meant, in MiB. Together they take up to seven eighths of it.
 const MEMORY_MIB: u64 = 2048;
 /// The defaults do not shrink further below this memory, in MiB.
 const MEMORY_MIB_MIN: u64 = 128;
 /// The block cache gets one part in this many of the memory above [`MEMORY_MIB`]. The rest is left to the page cache,
 /// which holds the same blocks compressed.
 const CACHE_PART: u64 = 4;
+/// Cached columns get one part in this many of all memory.
+const COLUMNS_PART: u64 = 8;
 /// Smaller memtables would make very many files.
 const WRITE_BUFFER_BYTES_MIN: usize = 1 << 20;
 
@@ -89,6 +91,10 @@ pub struct NodeTuning {
     pub request_memory_bytes: usize,
     /// Memory of all indexes; beyond it the coldest ones are evicted.
     pub index_memory_bytes: usize,
+    /// Memory for cached columns, in bytes; 0: none are cached.
+    pub column_memory_bytes: usize,
+    /// Rows of a chunk of cached columns.
+    pub column_chunk_rows: usize,
     /// Rows that a backup reads between two pauses. The threads that serve clients encode and decode them.
     pub backup_page_bytes: u32,
     /// Compare every answer of an index with the rows before it is given.
@@ -116,6 +122,8 @@ impl Default for NodeTuning {
             stream_idle_ms: 60_000,
             request_memory_bytes: 256 << 20,
             index_memory_bytes: store.index_memory_bytes,
+            column_memory_bytes: store.column_memory_bytes,
+            column_chunk_rows: store.column_chunk_rows,
             backup_page_bytes: 256 << 10,
             verify_indexes: store.verify_indexes,
         }
@@ -136,6 +144,7 @@ impl NodeTuning {
             flush_bytes: usual.flush_bytes * mib / MEMORY_MIB,
             request_memory_bytes: share(usual.request_memory_bytes),
             index_memory_bytes: share(usual.index_memory_bytes),
+            column_memory_bytes: (bytes.max(MEMORY_MIB_MIN << 20) / COLUMNS_PART) as usize,
             ..usual
         }
     }
@@ -164,6 +173,8 @@ impl NodeTuning {
             large_result_bytes: self.request_memory_bytes / 4,
             intent_memory_bytes: self.request_memory_bytes / 2,
             index_memory_bytes: self.index_memory_bytes,
+            column_memory_bytes: self.column_memory_bytes,
+            column_chunk_rows: self.column_chunk_rows,
             verify_indexes: self.verify_indexes,
             ..StoreTuning::default()
         }
@@ -253,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn default_sizes_leave_a_quarter_of_the_memory() {
+    fn default_sizes_leave_an_eighth_of_the_memory() {
         for mib in [128_usize, 500, 2048] {
             let tuning = NodeTuning::for_memory((mib as u64) << 20);
             let data = tuning.data();
@@ -261,8 +272,11 @@ mod tests {
                 + data.row_memory_bytes
                 + data.write_buffer_bytes * DataOptions::MEMTABLES;
             assert_eq!(
-                engine + tuning.request_memory_bytes + tuning.index_memory_bytes,
-                (mib << 20) / 4 * 3
+                engine
+                    + tuning.request_memory_bytes
+                    + tuning.index_memory_bytes
+                    + tuning.column_memory_bytes,
+                (mib << 20) / 8 * 7
             );
         }
         assert_eq!(NodeTuning::for_memory(2 << 30), NodeTuning::default());
@@ -270,9 +284,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_cache_grows_with_more_memory() {
-        let expected =
-            NodeTuning { block_cache_bytes: (128 + 1024) << 20, ..NodeTuning::default() };
+    fn only_the_caches_grow_with_more_memory() {
+        let expected = NodeTuning {
+            block_cache_bytes: (128 + 1024) << 20,
+            column_memory_bytes: 768 << 20,
+            ..NodeTuning::default()
+        };
         assert_eq!(NodeTuning::for_memory(6 << 30), expected);
     }
 

@@ -24,7 +24,7 @@ TOTAL = "select count(*), sum(_value) from cached"
 
 
 def start(run: Run, stack: ExitStack, budget: str | None) -> Cluster:
-    env = {"ISOTHERM_COLUMN_MEMORY": budget} if budget else {}
+    env = {"ISOTHERM_COLUMN_MEMORY_BYTES": budget} if budget else {}
     return stack.enter_context(run.new_cluster(run.binaries[CURRENT], ranges=1, env=env))
 
 
@@ -68,7 +68,7 @@ def put_variants(run: Run, stack: ExitStack) -> Iterator[Variant]:
 def budget_variants(run: Run, stack: ExitStack) -> Iterator[Variant]:
     data = lineitem.generate(run, run.amount("BENCH_SCALE", 0.1))
     reference, kib = duck.start(run, data), data.count * BUDGET_BYTES_PER_ROW // 1024
-    clusters = {"ten times the budget": start(run, stack, f"{kib}KiB"), "cache off": start(run, stack, "0")}
+    clusters = {"ten times the budget": start(run, stack, str(kib * 1024)), "cache off": start(run, stack, "0")}
     run.note(f"The budget is {kib / 1024:.2f} MiB, for {data.count:,} rows.")
 
     def turn(cluster: Cluster, query: Query) -> Figures:

@@ -195,7 +195,7 @@ pub struct LoadOptions {
     /// Group the rows, as for `isotherm aggregate`
     #[arg(long, value_name = "GROUP", help_heading = "Aggregates")]
     pub group_by: Option<String>,
-    /// Read all rows, even if an index has the result
+    /// Read all stored rows, and use neither indexes nor cached columns
     #[arg(long, help_heading = "Aggregates")]
     pub no_index: bool,
 }

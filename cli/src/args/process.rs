@@ -191,11 +191,18 @@ pub struct Node {
     /// Memory for indexes, in bytes; beyond it those that were not read for the longest time are evicted [default: 256 MiB]
     #[arg(long, env = "ISOTHERM_INDEX_MEMORY_BYTES", help_heading = "Tuning")]
     pub index_memory_bytes: Option<usize>,
+    /// Memory for the columns that totals leave behind for the next ones, in bytes; 0 turns that off [default: an eighth of the memory]
+    #[arg(long, env = "ISOTHERM_COLUMN_MEMORY_BYTES", help_heading = "Tuning")]
+    pub column_memory_bytes: Option<usize>,
+    /// Rows of a chunk of cached columns; for tests [default: 4096]
+    #[arg(long, env = "ISOTHERM_COLUMN_CHUNK_ROWS", help_heading = "Tuning")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=4096))]
+    pub column_chunk_rows: Option<u16>,
     /// Bytes that a backup reads between two pauses, up to 1 MiB; more is faster, and delays clients more [default: 256 KiB]
     #[arg(long, env = "ISOTHERM_BACKUP_PAGE_BYTES", help_heading = "Tuning")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1 << 20))]
     pub backup_page_bytes: Option<u32>,
-    /// Compare every answer of an index with the rows, which is as slow as a scan; for tests
+    /// Compare every answer of an index or of cached columns with the rows, which is as slow as a scan; for tests
     #[arg(long, env = "ISOTHERM_VERIFY_INDEXES", help_heading = "Tuning")]
     pub verify_indexes: bool,
 }

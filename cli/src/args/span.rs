@@ -74,7 +74,7 @@ pub struct Aggregate {
     /// Maximum number of groups; more are an error [default: 10000]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub max_groups: u32,
-    /// Read all rows, even if an index has the result
+    /// Read all stored rows, and use neither indexes nor cached columns
     #[arg(long)]
     pub no_index: bool,
     /// Read as of a past time: a timestamp, an age such as -30s, or an RFC 3339 time

@@ -14,7 +14,7 @@ pub struct Sql {
     /// Read as of a past time: a timestamp, an age such as -30s, or an RFC 3339 time
     #[arg(long, allow_hyphen_values = true)]
     pub at: Option<At>,
-    /// Read all rows, even if an index has the result
+    /// Read all stored rows, and use neither indexes nor cached columns
     #[arg(long)]
     pub no_index: bool,
 }

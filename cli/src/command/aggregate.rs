@@ -8,7 +8,7 @@ use crate::failure::{Failure, UNEXPECTED};
 use crate::output::{self, Format};
 use indicatif::{ProgressBar, ProgressStyle};
 use isotherm_client::aggregate::{Figure, Function, GroupResult, QueryText};
-use isotherm_client::{AggregateOptions, AggregateProgress, Aggregated};
+use isotherm_client::{AggregateOptions, AggregateProgress, Aggregated, ColumnWork};
 use isotherm_types::{KeyRange, limits};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
@@ -55,11 +55,11 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     let mut bar = None;
     let traced = Traced::new(client.clone(), args.trace);
     let progress = |progress| show_progress(&mut bar, started, progress);
-    let done = traced.client.aggregate_with(options.clone(), progress).await;
+    let done = traced.client.aggregate_explained(options.clone(), progress).await;
     if let Some(bar) = bar {
         bar.finish_and_clear();
     }
-    let done = match done {
+    let (done, columns) = match done {
         Ok(done) => done,
         Err(error) => {
             traced.print();
@@ -70,7 +70,7 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     if global.format() == Format::Table {
         traced.print_with(&done);
     }
-    print(global, &args, &done, took, traced.json_of(&done))?;
+    print(global, &args, &done, &columns, took, traced.json_of(&done))?;
     if done.response.skipped > 0 {
         let flags = flags_for_skipped(&args);
         output::stderr_line(&format!("To see their keys, repeat the command with: {flags}"));
@@ -109,12 +109,13 @@ pub fn print(
     global: &Global,
     args: &Aggregate,
     done: &Aggregated,
+    columns: &[ColumnWork],
     took: Duration,
     trace: Option<serde_json::Value>,
 ) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => json(global, args, done, took, trace)?,
-        Format::Table => table(global, args, done, took)?,
+        Format::Json => json(global, args, done, columns, took, trace)?,
+        Format::Table => table(global, args, done, columns, took)?,
     }
     let (skipped, rows) = (done.response.skipped, done.response.rows);
     if skipped > 0 {
@@ -182,6 +183,7 @@ fn json(
     global: &Global,
     args: &Aggregate,
     done: &Aggregated,
+    columns: &[ColumnWork],
     took: Duration,
     trace: Option<serde_json::Value>,
 ) -> Result<(), Failure> {
@@ -218,13 +220,15 @@ fn json(
     });
     object.set("groups", groups.collect::<Result<Vec<_>, Failure>>()?)?;
     if args.explain {
-        let work = done.work.iter().map(|work| {
+        let work = done.work.iter().zip(columns).map(|(work, columns)| {
             serde_json::json!({
                 "range": work.range.get(),
                 "leader": work.node.get(),
                 "by": way(work),
                 "why": work.why,
                 "rows_read": work.rows,
+                "rows_cached": columns.rows,
+                "why_not_cached": columns.why_not,
                 "bytes": work.bytes,
                 "ms": work.took.as_secs_f64() * 1000.0,
             })
@@ -258,6 +262,7 @@ fn table(
     global: &Global,
     args: &Aggregate,
     done: &Aggregated,
+    columns: &[ColumnWork],
     took: Duration,
 ) -> Result<(), Failure> {
     let shown = |function: Function, figure: &Figure| match figure {
@@ -300,7 +305,7 @@ fn table(
         output::line("~ marks an estimate")?;
     }
     if args.explain {
-        let row = |work: &isotherm_client::RangeWork| {
+        let row = |(work, columns): (&isotherm_client::RangeWork, &ColumnWork)| {
             vec![
                 work.range.to_string(),
                 work.node.to_string(),
@@ -309,11 +314,14 @@ fn table(
                 work.rows.to_string(),
                 output::bytes(work.bytes),
                 format!("{:.1}", work.took.as_secs_f64() * 1000.0),
+                columns.rows.to_string(),
+                columns.why_not.clone(),
             ]
         };
         output::line("")?;
-        let header = ["RANGE", "LEADER", "BY", "WHY", "ROWS", "READ", "MS"];
-        output::table(&header, done.work.iter().map(row).collect())?;
+        let header =
+            ["RANGE", "LEADER", "BY", "WHY", "ROWS", "READ", "MS", "CACHED", "WHY NOT CACHED"];
+        output::table(&header, done.work.iter().zip(columns).map(row).collect())?;
         let nodes: BTreeSet<_> = done.work.iter().map(|w| w.node).collect();
         output::line(&format!(
             "as of {}: {} on {}, {} rows, {} read, {:.1} ms, {} retries",

@@ -176,6 +176,8 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         stream_idle_ms: args.stream_idle.map_or(defaults.stream_idle_ms, |d| d.as_millis() as u64),
         index_memory_bytes: args.index_memory_bytes.unwrap_or(defaults.index_memory_bytes),
         backup_page_bytes: args.backup_page_bytes.unwrap_or(defaults.backup_page_bytes),
+        column_memory_bytes: args.column_memory_bytes.unwrap_or(defaults.column_memory_bytes),
+        column_chunk_rows: args.column_chunk_rows.map_or(defaults.column_chunk_rows, usize::from),
         verify_indexes: args.verify_indexes,
         request_memory_bytes: args.request_memory_bytes.unwrap_or(defaults.request_memory_bytes),
     };

@@ -72,7 +72,7 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
     if is_live && global.format() == Format::Table {
         live::clear_screen()?;
     }
-    aggregate::print(global, &args, &done, started.elapsed(), None)
+    aggregate::print(global, &args, &done, &[], started.elapsed(), None)
 }
 
 /// The value of a result: the nearest double, and the exact number, which decides between equal doubles.

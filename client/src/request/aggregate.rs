@@ -4,7 +4,7 @@ use super::coordinator::{Coordinator, Outcome, Sum};
 use super::partials::off_thread;
 use super::protected_timestamp::Keeper;
 use super::read::{check_at, unexpected_response};
-use super::types::{AggregateProgress, RangeWork};
+use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::client::Client;
 use crate::tracer::TracePart;
 use crate::{ClientError, ErrorKind};
@@ -24,7 +24,7 @@ pub struct AggregateOptions {
     pub query: QueryText,
     /// Timestamp to read at; `None`: now.
     pub at: Option<Timestamp>,
-    /// Read all rows, even if an index has the result.
+    /// Read all stored rows, and use neither indexes nor cached columns.
     pub no_index: bool,
 }
 
@@ -91,8 +91,17 @@ impl Client {
     pub async fn aggregate_with(
         &self,
         options: AggregateOptions,
-        mut progress: impl FnMut(AggregateProgress) + Send,
+        progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<Aggregated, ClientError> {
+        Ok(self.aggregate_explained(options, progress).await?.0)
+    }
+
+    /// The same, with the part of cached columns in each entry of [`Aggregated::work`].
+    pub async fn aggregate_explained(
+        &self,
+        options: AggregateOptions,
+        mut progress: impl FnMut(AggregateProgress) + Send,
+    ) -> Result<(Aggregated, Vec<ColumnWork>), ClientError> {
         let (sum, query) = self.coordinate(options, None, &mut progress).await?;
         let partial = sum.partial.into_totals();
         let response = match partial.is_small() {
@@ -100,7 +109,10 @@ impl Client {
             false => off_thread(move || partial.finish(&query)).await?,
         };
         self.mark(TracePart::Result);
-        Ok(Aggregated { at: sum.at, response, work: sum.work, repeated: sum.repeated })
+        Ok((
+            Aggregated { at: sum.at, response, work: sum.work, repeated: sum.repeated },
+            sum.columns,
+        ))
     }
 
     /// The same within a memory budget that several aggregates share: `memory` has one permit per byte. Fails

@@ -8,7 +8,7 @@
 use super::partials::{Memory, Read, merge, read_partial};
 use super::protected_timestamp::Keeper;
 use super::read::{retry_routing, unexpected_response};
-use super::types::{AggregateProgress, RangeWork};
+use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::call_error::{CallError, NoResponse};
 use crate::client::Client;
 use crate::connection::Connection;
@@ -47,6 +47,8 @@ pub(super) struct Sum {
     pub at: Timestamp,
     pub partial: JobPartial,
     pub work: Vec<RangeWork>,
+    /// One for each entry of `work`.
+    pub columns: Vec<ColumnWork>,
     pub repeated: u64,
     pub memory: Option<OwnedSemaphorePermit>,
 }
@@ -219,6 +221,11 @@ impl Coordinator {
     }
 
     fn into_sum(self) -> Sum {
+        let columns = self
+            .work
+            .values()
+            .map(|work| ColumnWork { rows: work.cached_rows, why_not: work.why_not_cached.clone() })
+            .collect();
         let work = self.work.into_iter().map(|((range, node), work)| RangeWork {
             range,
             node,
@@ -232,6 +239,7 @@ impl Coordinator {
             at: self.at,
             partial: self.merged,
             work: work.collect(),
+            columns,
             repeated: self.repeated,
             memory: self.memory.taken,
         }
@@ -352,6 +360,10 @@ impl Coordinator {
             sum.bytes += work.bytes;
             sum.micros += work.micros;
             sum.indexed |= work.indexed;
+            sum.cached_rows += work.cached_rows;
+            if !work.why_not_cached.is_empty() {
+                sum.why_not_cached = work.why_not_cached;
+            }
             if sum.why.is_empty() {
                 sum.why = work.why;
             }

@@ -33,6 +33,6 @@ pub use sql_value::SqlValue;
 pub use transact::{FailedGuard, GuardReason, TransactOptions, TransactOutcome};
 pub use transaction::{Transacted, Transaction};
 pub use types::{
-    ActionResult, AggregateProgress, CasOutcome, Deleted, Entry, EntryPage, Incremented, RangeWork,
-    RequestId, Row, ScanOptions, ScanPage, WriteResult,
+    ActionResult, AggregateProgress, CasOutcome, ColumnWork, Deleted, Entry, EntryPage,
+    Incremented, RangeWork, RequestId, Row, ScanOptions, ScanPage, WriteResult,
 };

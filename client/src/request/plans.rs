@@ -3,7 +3,7 @@
 use super::coordinator::{Coordinator, Outcome};
 use super::protected_timestamp::Keeper;
 use super::read::{check_at, retry_routing, unexpected_response};
-use super::types::RangeWork;
+use super::types::{ColumnWork, RangeWork};
 use crate::client::Client;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
@@ -35,7 +35,7 @@ pub struct PlanReader {
 pub struct PlanResult {
     pub span: KeyRange,
     pub partial: Partial,
-    pub work: Vec<RangeWork>,
+    pub work: Vec<(RangeWork, ColumnWork)>,
     /// That of `partial`.
     pub memory: Option<OwnedSemaphorePermit>,
 }
@@ -97,7 +97,7 @@ impl PlanReader {
                 Ok(Outcome::Done(sum)) => Ok(PlanResult {
                     span,
                     partial: sum.partial.into_select(),
-                    work: sum.work,
+                    work: sum.work.into_iter().zip(sum.columns).collect(),
                     memory: sum.memory,
                 }),
                 Ok(Outcome::OlderRules) => Err(unexpected_response()),

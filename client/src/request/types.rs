@@ -194,3 +194,13 @@ pub struct RangeWork {
     /// Why all rows of a part were read, if an index could have been used; empty otherwise.
     pub why: String,
 }
+
+/// The part that cached columns had in a [`RangeWork`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ColumnWork {
+    /// How many of its rows came from cached columns.
+    pub rows: u64,
+    /// Why the others did not; empty without others, and from older nodes.
+    pub why_not: String,
+}

@@ -95,7 +95,14 @@ impl<T: Target> WorkloadClient<T> {
 
     /// Takes a snapshot with a total by a random method.
     pub(super) async fn snapshot(&mut self, at: Option<u64>) {
-        let methods = [Method::Index, Method::Index, Method::Scan, Method::Count];
+        let methods = [
+            Method::Index,
+            Method::Index,
+            Method::Columns,
+            Method::Columns,
+            Method::Scan,
+            Method::Count,
+        ];
         let method = methods[self.rng.usize(..methods.len())];
         self.snapshot_by(method, at).await;
     }
@@ -108,7 +115,7 @@ impl<T: Target> WorkloadClient<T> {
 
     /// Takes a snapshot by each method, and repeats that until it succeeds. The index must be used.
     pub(super) async fn snapshots_until(&mut self, deadline: Instant) -> Result<(), String> {
-        for method in [Method::Scan, Method::Count, Method::Index] {
+        for method in [Method::Scan, Method::Columns, Method::Count, Method::Index] {
             loop {
                 let why = match self.snapshot_by(method, None).await {
                     None => "does not succeed",

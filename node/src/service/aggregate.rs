@@ -164,6 +164,8 @@ fn next_message(
         bytes: work.bytes,
         micros: u64::try_from(work.took.as_micros()).unwrap_or(u64::MAX),
         indexed: work.indexed,
+        cached_rows: work.cached_rows,
+        why_not_cached: work.miss.map_or("", |miss| miss.describe().1).to_owned(),
         why: work.why.unwrap_or_default().to_owned(),
     };
     Ok(pb::AggregateResponse {

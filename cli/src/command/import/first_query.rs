@@ -4,13 +4,16 @@ use crate::args::{Global, Import};
 use crate::output::{self, Format};
 use crate::text::is_control;
 
-/// Prints the query to stderr, but not for scripts, which may take any message for a problem.
-pub fn suggest(global: &Global, args: &Import) {
+/// What all imported keys begin with.
+pub fn prefix(global: &Global, args: &Import) -> Vec<u8> {
     let start = args.key_template.as_ref().map_or("", |template| &template.start);
-    let prefix =
-        [&args.prefix, start].map(|part| global.encoding().parse(part).unwrap_or_default());
+    [&args.prefix, start].map(|part| global.encoding().parse(part).unwrap_or_default()).concat()
+}
+
+/// Prints the query to stderr, but not for scripts, which may take any message for a problem.
+pub fn suggest(global: &Global, prefix: &[u8]) {
     if global.format() == Format::Table
-        && let Some(command) = command(&prefix.concat())
+        && let Some(command) = command(prefix)
     {
         output::stderr_line(&format!("Try: {command}"));
     }

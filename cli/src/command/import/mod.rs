@@ -12,6 +12,7 @@ mod presplit;
 mod repeated;
 mod resume;
 mod source;
+mod warm_up;
 
 pub use presplit::presplit;
 
@@ -106,7 +107,8 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         });
         presplit(&client, keys.collect(), pieces).await?;
     }
-    let writer = LineWriter::new(client, args.speed, args.ttl);
+    let started = std::time::Instant::now();
+    let writer = LineWriter::new(client.clone(), args.speed, args.ttl);
     let written = write_all(writer, sample, &mut queue, &shares_lines, import_id).await?;
     if let Some(line) = written.interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
@@ -120,7 +122,11 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         Ok((bad, keys)) => {
             print(global, &written, keys)?;
             if args.record && written.rows > 0 {
-                first_query::suggest(global, &args);
+                let prefix = first_query::prefix(global, &args);
+                if written.rows >= warm_up::ROWS_MIN {
+                    warm_up::run(&client, &prefix, started.elapsed()).await;
+                }
+                first_query::suggest(global, &prefix);
             }
             bad.result()
         }

@@ -195,11 +195,19 @@ catalogue! {
         Counter INDEX_SAMPLES = "isotherm_index_samples_total",
             "Parts of indexes that were compared with the rows";
         Counter INDEX_MISMATCHES = "isotherm_index_mismatches_total",
-            "Parts of indexes, and row counts of ranges, that differed from the rows";
+            "Parts of indexes, cached columns, and row counts of ranges, that differed from the rows";
+        Gauge COLUMN_MEMORY_BYTES = "isotherm_column_memory_bytes",
+            "Memory of the cached columns of this node, with their unmerged changes";
+        Counter COLUMN_ROWS = "isotherm_column_rows_total",
+            "Rows that aggregates read from cached columns";
+        Counter COLUMN_MISSES = "isotherm_column_misses_total",
+            "Rows that aggregates did not read from cached columns, by the reason";
+        Counter COLUMN_SAMPLES = "isotherm_column_samples_total",
+            "Chunks of cached columns that were compared with the rows";
         Counter SCANNED_ROWS = "isotherm_scanned_rows_total",
-            "Rows read by aggregates";
+            "Rows read by aggregates, from storage or from cached columns";
         Counter SCANNED_BYTES = "isotherm_scanned_bytes_total",
-            "Bytes of keys and values read by aggregates";
+            "Bytes of keys and values that aggregates read from storage";
         Counter TRANSACTIONS = "isotherm_transactions_total",
             "Transactions that this node coordinated, by outcome";
         Histogram TRANSACTION_SECONDS = "isotherm_transaction_seconds",

@@ -17,4 +17,6 @@ pub struct RowChange {
     pub old_kind: ValueKind,
     /// Type of `new`; the default without one.
     pub new_kind: ValueKind,
+    /// Deadline of `new`.
+    pub expires_at: Option<Timestamp>,
 }

@@ -2,8 +2,9 @@
 //!
 //! Both use one evaluator. They differ in how they are sent, and in their accumulators.
 
+use crate::numbers::Needs;
 use crate::{AggregateError, Fold, Partial, Query, Result, index_match};
-use isotherm_plan::batch::BatchBuilder;
+use isotherm_plan::batch::{Batch, BatchBuilder, Field};
 use isotherm_plan::{self as plan, Plan, Sink};
 use isotherm_types::{Timestamp, ValueKind};
 
@@ -78,6 +79,17 @@ impl Job {
         matches!(self, Self::Select(Plan { sink: Sink::Page { .. }, .. }, _))
     }
 
+    /// The fields of its batches, and its work per row. `None` if it needs the stored rows, or their order.
+    pub fn columns(&self) -> Option<(&[Field], usize)> {
+        let (fields, weight) = match self {
+            Self::Totals(query) if Needs::of(query).digest.is_some() => return None,
+            Self::Totals(query) => (&query.lowered.fields, query.lowered.program.weight()),
+            Self::Select(plan, _) => (&plan.fields, plan.weight()),
+        };
+        (!self.is_paged() && !fields.contains(&Field::Unlisted) && weight <= Batch::EXPRESSIONS_MAX)
+            .then_some((fields, weight))
+    }
+
     /// A fold without rows.
     pub fn fold(&self) -> JobFold<'_> {
         match self {
@@ -105,6 +117,14 @@ impl JobFold<'_> {
                 }
                 Ok(!fold.is_complete())
             }
+        }
+    }
+
+    /// Adds a batch with the [`Job::columns`].
+    pub fn add_batch(&mut self, batch: &Batch) -> Result<()> {
+        match self {
+            Self::Totals(fold) => fold.add_batch(batch),
+            Self::Select(plan, _, fold) => lift(fold.add(plan, batch)),
         }
     }
 

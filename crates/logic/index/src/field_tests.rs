@@ -37,7 +37,15 @@ fn index_of_a_field_follows_changes_of_value_and_type() {
             scan.add_typed(&key, &new, new_kind, None).unwrap();
             ts = ts.next();
             let (old, new) = (Some(old), Some(new));
-            indexes.apply(vec![RowChange { key: key.clone(), ts, old, new, old_kind, new_kind }]);
+            indexes.apply(vec![RowChange {
+                expires_at: None,
+                key: key.clone(),
+                ts,
+                old,
+                new,
+                old_kind,
+                new_kind,
+            }]);
 
             let mut total = Partial::new();
             for (_, partial) in indexes.read(&all, ts, query).unwrap().unwrap().known {

@@ -36,6 +36,7 @@ impl Model {
         let (ts, new) = (ts.max(last), value.map(|value| Key::from(value.to_string())));
         versions.push((ts, new.clone()));
         vec![RowChange {
+            expires_at: None,
             key,
             ts,
             old,

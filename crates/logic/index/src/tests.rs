@@ -58,6 +58,7 @@ impl Model {
         };
         self.versions.push(rows);
         let change = RowChange {
+            expires_at: None,
             key: key.clone(),
             ts: self.now(),
             old,
@@ -199,6 +200,7 @@ fn queue_needs_only_as_many_leaves_as_it_has_rows() {
         let (key, ts) = (Key::from(format!("{n:09}")), Timestamp::from_physical_ms(n));
         rows.insert(key.clone(), Key::from_static(b"1"));
         indexes.apply(vec![RowChange {
+            expires_at: None,
             key,
             ts,
             old: None,
@@ -209,6 +211,7 @@ fn queue_needs_only_as_many_leaves_as_it_has_rows() {
         if n >= 50 {
             let (key, old) = rows.pop_first().unwrap();
             indexes.apply(vec![RowChange {
+                expires_at: None,
                 key,
                 ts,
                 old: Some(old),

@@ -168,6 +168,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.internal.v1.ReplicaInfo.indexes", Items(INDEXES_MAX), "meta/src/settings.rs"),
     ("isotherm.internal.v1.IndexInfo.definition", Bytes(SETTING_BYTES_MAX), "a setting"),
+    (
+        "isotherm.internal.v1.AggregateWork.why_not_cached",
+        Bytes(2 * WORD),
+        "crates/logic/columns/src/miss.rs",
+    ),
     ("isotherm.internal.v1.AggregateWork.why", Bytes(2 * WORD), "one of the reasons of an index"),
     ("isotherm.internal.v1.IndexInfo.state", Bytes(WORD), "a word"),
     (

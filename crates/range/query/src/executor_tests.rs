@@ -8,7 +8,10 @@ use crate::{
 };
 use crate::{Indexed, ScanReason};
 use isotherm_aggregate::{Job, JobPartial, QueryText};
+use isotherm_columns::{Miss, StoredRow, StoredRows, Version};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
+use std::cell::Cell;
+use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -56,6 +59,40 @@ fn key(row: u32) -> Key {
     format!("{row:010}").into()
 }
 
+struct Numbered {
+    rows: Range<u32>,
+    is_visible: fn(u32) -> bool,
+    examined: Cell<u64>,
+}
+
+impl StoredRows for Numbered {
+    type Error = Moved;
+
+    fn visit(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, Moved> {
+        let last = self
+            .rows
+            .clone()
+            .map(|row| (row, key(row)))
+            .filter(|(_, key)| span.contains(key))
+            .find(|(row, key)| {
+                self.examined.update(|examined| examined + 1);
+                let visible = (self.is_visible)(*row).then_some(Version {
+                    value: b"1",
+                    kind: Default::default(),
+                    expires_at: None,
+                });
+                see(StoredRow { key, visible, newest: visible, changed_at: at, cost: 64 })
+                    .is_break()
+            });
+        Ok(last.map(|(_, key)| key))
+    }
+}
+
 impl RowSource for Memory {
     type Error = Moved;
 
@@ -63,7 +100,7 @@ impl RowSource for Memory {
         2
     }
 
-    async fn divide(&self, span: KeyRange, _part_bytes: u64) -> Vec<KeyRange> {
+    async fn divide(&self, _: Option<RangeId>, span: KeyRange, _part_bytes: u64) -> Vec<KeyRange> {
         vec![span]
     }
 
@@ -88,17 +125,9 @@ impl RowSource for Memory {
         tokio::task::spawn_blocking(move || {
             let is_abandoned = || done.is_closed();
             let mut budget = SliceBudget::new(time, &is_abandoned);
-            let mut fold = slice.fold(&mut budget);
-            let mut examined = 0;
-            let last = rows.map(|row| (row, key(row))).find(|(row, key)| {
-                if !slice.part.span.contains(key) {
-                    return false;
-                }
-                examined += 1;
-                fold.see(key, is_visible(*row).then_some(b"1"), 64).is_break()
-            });
-            let read = fold.finish(last.map(|(_, key)| key));
-            let _ = ended.send(examined);
+            let stored = Numbered { rows, is_visible, examined: Cell::new(0) };
+            let (read, _) = slice.read(&stored, Err(Miss::Off), false, &mut budget).unwrap();
+            let _ = ended.send(stored.examined.get() as _);
             let _ = done.send(read);
         });
         Ok(result.await.unwrap())

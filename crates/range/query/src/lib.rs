@@ -40,5 +40,5 @@ pub use query::{Part, Query};
 pub use result_sink::ResultSink;
 pub use results::{Results, ScanReason, Work};
 pub use row_source::{Indexed, RowSource};
-pub use slice::{Slice, SliceFold, SliceResult};
+pub use slice::{Slice, SliceResult};
 pub use slice_budget::SliceBudget;

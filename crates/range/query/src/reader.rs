@@ -20,6 +20,7 @@ pub struct Reader<S: RowSource> {
     source: Arc<S>,
     aggregate: Arc<Job>,
     at: Timestamp,
+    no_index: bool,
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
     reads: Semaphore,
@@ -30,13 +31,14 @@ impl<S: RowSource> Reader<S> {
     pub async fn read_all(source: Arc<S>, query: Query, pieces: mpsc::Sender<Piece<S::Error>>) {
         let Query { aggregate, at, no_index, parts } = query;
         let threads = source.threads().max(1);
-        let reader = Self { source, aggregate, at, pieces, reads: Semaphore::new(threads) };
+        let reader =
+            Self { source, aggregate, at, no_index, pieces, reads: Semaphore::new(threads) };
         // Reads from indexes mostly wait for a check of the leadership. Groups take memory until they are sent.
         let grouped = reader.aggregate.index_queries().iter().find(|query| query.is_grouped());
         let groups = grouped.map_or(1, |query| query.groups_max());
         let at_once =
             if no_index { threads } else { (INDEX_GROUPS / groups).min(INDEX_READS).max(threads) };
-        let work = stream::iter(parts).map(|part| reader.read_part(part, no_index));
+        let work = stream::iter(parts).map(|part| reader.read_part(part));
         work.buffer_unordered(at_once).for_each(|()| std::future::ready(())).await;
     }
 
@@ -66,8 +68,8 @@ impl<S: RowSource> Reader<S> {
     }
 
     /// Reads what indexes have of a part. Returns the rest, whose rows have to be read, and why.
-    async fn read_index(&self, part: Part, no_index: bool) -> (Vec<Part>, Option<ScanReason>) {
-        let indexed = match no_index {
+    async fn read_index(&self, part: Part) -> (Vec<Part>, Option<ScanReason>) {
+        let indexed = match self.no_index {
             true => Ok(Err("a scan was requested")),
             false => self.ask_indexes(&part).await,
         };
@@ -97,8 +99,8 @@ impl<S: RowSource> Reader<S> {
     }
 
     /// Reads a part of one range: what an index has, and then the rows of the rest.
-    async fn read_part(&self, part: Part, no_index: bool) {
-        let (rest, why) = self.read_index(part, no_index).await;
+    async fn read_part(&self, part: Part) {
+        let (rest, why) = self.read_index(part).await;
         join_all(rest.into_iter().map(|part| self.read_all_rows(part, why))).await;
     }
 
@@ -108,7 +110,8 @@ impl<S: RowSource> Reader<S> {
         let spans = if self.aggregate.is_paged() {
             vec![span]
         } else {
-            self.source.divide(span, PARALLEL_BYTES).await
+            let cached_in = (!self.no_index && self.aggregate.columns().is_some()).then_some(range);
+            self.source.divide(cached_in, span, PARALLEL_BYTES).await
         };
         let reads =
             spans.into_iter().map(|span| self.read_piece(Part { range, version, span }, why));
@@ -157,10 +160,16 @@ impl<S: RowSource> Reader<S> {
         &self,
         part: Part,
     ) -> Result<(Folded, Option<KeyRange>), QueryError<S::Error>> {
-        let slice = Slice { part, at: self.at, aggregate: self.aggregate.clone() };
+        let slice =
+            Slice { part, at: self.at, no_index: self.no_index, aggregate: self.aggregate.clone() };
         let read = self.source.read_slice(slice, SLICE_TIMEOUT).await.map_err(QueryError::Read)?;
         let (folded, rest) = read.0.map_err(QueryError::Aggregate)?;
         metrics::counter!(names::SCANNED_ROWS).increment(folded.work.rows);
+        metrics::counter!(names::COLUMN_ROWS).increment(folded.work.cached_rows);
+        if let Some(miss) = folded.work.miss {
+            metrics::counter!(names::COLUMN_MISSES, "reason" => miss.describe().0)
+                .increment(folded.work.rows - folded.work.cached_rows);
+        }
         metrics::counter!(names::SCANNED_BYTES).increment(folded.work.bytes);
         Ok((folded, rest))
     }

@@ -3,6 +3,7 @@
 use crate::QueryError;
 use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
 use isotherm_aggregate::{Job, JobPartial};
+use isotherm_columns::Miss;
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;
@@ -16,7 +17,11 @@ pub type ScanReason = &'static str;
 pub struct Work {
     /// Visible rows that were read.
     pub rows: u64,
-    /// Bytes of their keys and values.
+    /// Those of them that came from cached columns.
+    pub cached_rows: u64,
+    /// Why the others did not.
+    pub miss: Option<Miss>,
+    /// Bytes of the keys and values of the others.
     pub bytes: u64,
     /// Time on the scan threads.
     pub took: Duration,
@@ -29,6 +34,8 @@ pub struct Work {
 impl AddAssign for Work {
     fn add_assign(&mut self, more: Self) {
         self.rows += more.rows;
+        self.cached_rows += more.cached_rows;
+        self.miss = more.miss.or(self.miss);
         self.bytes += more.bytes;
         self.took += more.took;
         self.indexed |= more.indexed;

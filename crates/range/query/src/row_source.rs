@@ -2,7 +2,7 @@
 
 use crate::{Part, ScanReason, Slice, SliceResult};
 use isotherm_aggregate::{Partial, Query};
-use isotherm_types::{KeyRange, Timestamp};
+use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
 
 /// What an index has of a part.
@@ -41,9 +41,13 @@ pub trait RowSource: Send + Sync + 'static {
     fn threads(&self) -> usize;
 
     /// Divides a large span, so that its parts can be read in parallel. Each part has about `part_bytes`, but
-    /// there are at most as many parts as threads.
-    fn divide(&self, span: KeyRange, part_bytes: u64)
-    -> impl Future<Output = Vec<KeyRange>> + Send;
+    /// there are at most as many parts as threads. `cached_in` is the range whose cached columns will be used.
+    fn divide(
+        &self,
+        cached_in: Option<RangeId>,
+        span: KeyRange,
+        part_bytes: u64,
+    ) -> impl Future<Output = Vec<KeyRange>> + Send;
 
     /// Reads a part from an index, as far as there is one.
     fn read_index(
@@ -54,8 +58,7 @@ pub trait RowSource: Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = Result<Result<Indexed, ScanReason>, Self::Error>> + Send;
 
-    /// Reads the first rows of a slice, in key order and at its timestamp. Each examined row, visible or not,
-    /// goes to [`Slice::fold`] until that breaks. Runs outside of the async threads, within a time budget
+    /// Reads the first rows of a slice, by [`Slice::read`]. Runs outside of the async threads, within a time budget
     /// that is spent at once when the returned future is dropped.
     fn read_slice(
         &self,

@@ -3,7 +3,9 @@
 use crate::results::{Folded, Work};
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Job, JobFold};
-use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
+use isotherm_columns::{Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
+use isotherm_plan::batch::Batch;
+use isotherm_types::{KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,99 +17,107 @@ pub struct Slice {
     /// Timestamp to read at.
     pub at: Timestamp,
     pub(crate) aggregate: Arc<Job>,
+    pub(crate) no_index: bool,
 }
 
 impl Slice {
-    /// Begins to fold the rows of this slice.
-    pub fn fold<'s, 'b>(&'s self, budget: &'s mut SliceBudget<'b>) -> SliceFold<'s, 'b> {
-        SliceFold {
-            span: &self.part.span,
-            fold: self.aggregate.fold(),
-            budget,
-            started: Instant::now(),
-            rows: 0,
-            bytes: 0,
-            error: None,
+    /// Whether it can use cached columns, or else why not.
+    pub fn takes_columns(&self) -> Result<(), Miss> {
+        if self.no_index {
+            Err(Miss::Bypassed)
+        } else {
+            self.aggregate.columns().map(drop).ok_or(Miss::NeedsRows)
         }
+    }
+
+    /// Folds the first rows until the budget is spent. With a `ticket` it uses cached columns and adds to them; if it
+    /// `verifies`, it compares them with the stored rows.
+    pub fn read<S: StoredRows>(
+        &self,
+        stored: &S,
+        ticket: Result<&Ticket, Miss>,
+        verifies: bool,
+        budget: &mut SliceBudget<'_>,
+    ) -> Result<(SliceResult, Outcome), S::Error> {
+        let (span, at, started) = (&self.part.span, self.at, Instant::now());
+        let mut fold =
+            SliceFold { fold: self.aggregate.fold(), budget, rows: 0, wants_more: Ok(true) };
+        let (rest, outcome) = match ticket.ok().zip(self.aggregate.columns()) {
+            Some((ticket, (fields, weight))) => {
+                let mut read = Read {
+                    ticket,
+                    stored,
+                    at,
+                    fields,
+                    weight,
+                    verifies,
+                    consumer: &mut fold,
+                    outcome: Outcome::default(),
+                };
+                (read.run(span.clone())?, read.outcome)
+            }
+            None => {
+                let mut outcome = Outcome { why: ticket.err(), ..Outcome::default() };
+                (
+                    outcome.scan(stored, span, at, &mut fold)?.and_then(|last| span.after(&last)),
+                    outcome,
+                )
+            }
+        };
+        let result = fold.wants_more.and_then(|_| fold.fold.finish()).map(|partial| {
+            let rest = rest.filter(|_| !partial.is_complete());
+            let end = rest.as_ref().map_or(span.end(), KeyRange::start);
+            let covered =
+                KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
+            let (rows, Outcome { bytes, cached_rows, why, .. }) = (fold.rows, &outcome);
+            let miss = why.filter(|_| rows > *cached_rows);
+            let work = Work {
+                rows,
+                bytes: *bytes,
+                cached_rows: *cached_rows,
+                miss,
+                took: started.elapsed(),
+                ..Work::default()
+            };
+            (Folded { covered, partial, work }, rest)
+        });
+        Ok((SliceResult(result), outcome))
     }
 }
 
-/// Folds rows in place, without a copy of them.
-pub struct SliceFold<'s, 'b> {
-    span: &'s KeyRange,
+struct SliceFold<'s, 'b> {
     fold: JobFold<'s>,
     budget: &'s mut SliceBudget<'b>,
-    started: Instant,
     rows: u64,
-    bytes: u64,
-    error: Option<AggregateError>,
+    /// The first error stays, although the rest of a chunk may follow it.
+    wants_more: Result<bool, AggregateError>,
 }
 
-impl SliceFold<'_, '_> {
-    /// Takes the next examined row. `value`: at the timestamp of the slice, `None` if the row is not visible.
-    /// `cost`: of examining the row, in units of one byte read. Breaks when the slice must end.
+impl Consumer for SliceFold<'_, '_> {
     #[inline]
-    pub fn see(&mut self, key: &[u8], value: Option<&[u8]>, cost: u64) -> ControlFlow<()> {
-        self.see_typed(key, value, ValueKind::String, None, cost)
-    }
-
-    /// As [`Self::see`], with the type and the deadline of the visible version.
-    #[inline]
-    pub fn see_typed(
-        &mut self,
-        key: &[u8],
-        value: Option<&[u8]>,
-        kind: ValueKind,
-        expires_at: Option<Timestamp>,
-        cost: u64,
-    ) -> ControlFlow<()> {
-        if let Some(value) = value {
+    fn row(&mut self, key: &[u8], version: Version<'_>) {
+        if self.wants_more.is_ok() {
             self.rows += 1;
-            self.bytes += (key.len() + value.len()) as u64;
-            let wants_more = self.fold.push(key, value, kind, expires_at);
-            if !matches!(wants_more, Ok(true)) {
-                self.error = wants_more.err();
-                return ControlFlow::Break(());
-            }
+            self.wants_more = self.fold.push(key, version.value, version.kind, version.expires_at);
         }
-        self.budget.spend(cost)
     }
 
-    /// The result of the slice, which ended with the row `last`. `None`: its whole span was read.
-    pub fn finish(self, last: Option<Key>) -> SliceResult {
-        let partial = match self.error.map_or_else(|| self.fold.finish(), Err) {
-            Ok(partial) => partial,
-            Err(error) => return SliceResult(Err(error)),
-        };
-        let (covered, rest) = match last.filter(|_| !partial.is_complete()) {
-            None => (self.span.clone(), None),
-            Some(last) => split_after(self.span, &last),
-        };
-        let (rows, bytes, took) = (self.rows, self.bytes, self.started.elapsed());
-        let work = Work { rows, bytes, took, ..Work::default() };
-        SliceResult(Ok((Folded { covered, partial, work }, rest)))
+    fn batch(&mut self, batch: &Batch) {
+        if self.wants_more.is_ok() {
+            self.rows += batch.visible_rows() as u64;
+            self.wants_more = self.fold.add_batch(batch).map(|()| true);
+        }
+    }
+
+    #[inline]
+    fn spend(&mut self, cost: u64) -> ControlFlow<()> {
+        if let Ok(true) = self.wants_more {
+            self.budget.spend(cost)
+        } else {
+            ControlFlow::Break(())
+        }
     }
 }
 
 /// What a slice has read, and the rest of its span.
 pub struct SliceResult(pub(crate) Result<(Folded, Option<KeyRange>), AggregateError>);
-
-impl SliceResult {
-    /// The work that was done; `None` if a row has no result under the query, which ends the query.
-    pub fn work(&self) -> Option<&Work> {
-        self.0.as_ref().ok().map(|(folded, _)| &folded.work)
-    }
-}
-
-/// Splits `span` after the key `last`; `None`: nothing is left.
-fn split_after(span: &KeyRange, last: &Key) -> (KeyRange, Option<KeyRange>) {
-    let next = KeyRange::point(last).end().clone();
-    match span.split_at(std::slice::from_ref(&next)) {
-        Some(mut parts) => {
-            let rest = parts.pop();
-            (parts.pop().unwrap_or_else(|| span.clone()), rest)
-        }
-        // `last` is the last possible key of the span.
-        None => (span.clone(), None),
-    }
-}

@@ -1,6 +1,6 @@
 //! What answered a statement.
 
-use isotherm_client::RangeWork;
+use isotherm_client::{ColumnWork, RangeWork};
 use isotherm_types::RangeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,6 +10,9 @@ use std::time::Duration;
 pub(crate) struct WorkDone {
     pub ranges: BTreeSet<RangeId>,
     pub rows: u64,
+    cached_rows: u64,
+    /// The other rows, by the reason.
+    uncached: BTreeMap<String, u64>,
     bytes: u64,
     took: Duration,
     indexed: BTreeSet<RangeId>,
@@ -18,7 +21,12 @@ pub(crate) struct WorkDone {
 }
 
 impl WorkDone {
-    pub fn add(&mut self, work: RangeWork) {
+    pub fn add(&mut self, (work, columns): (RangeWork, ColumnWork)) {
+        self.cached_rows += columns.rows;
+        if !columns.why_not.is_empty() {
+            *self.uncached.entry(columns.why_not).or_default() +=
+                work.rows.saturating_sub(columns.rows);
+        }
         self.ranges.insert(work.range);
         self.rows += work.rows;
         self.bytes += work.bytes;
@@ -37,6 +45,12 @@ impl WorkDone {
         let mut lines = vec![("index", share(&self.indexed))];
         lines.extend(
             self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
+        );
+        lines.push(("columns", format!("{} of {} rows", self.cached_rows, self.rows)));
+        lines.extend(
+            self.uncached
+                .iter()
+                .map(|(why, rows)| ("storage", format!("{rows} of {} rows: {why}", self.rows))),
         );
         lines.extend([
             ("rows read", self.rows.to_string()),

@@ -105,6 +105,8 @@ const TRANSACTION_RULES: &[Rule] = &[
     Rule { name: "settled-failures", switches: &[(Fault::UnsettledFailure, 1)] },
     Rule { name: "remembered-outcome", switches: &[(Fault::MissingRecordAborts, 1)] },
     Rule { name: "guard-deadline", switches: &[(Fault::CommitAfterExpiry, 1)] },
+    Rule { name: "column-changes", switches: &[(Fault::ColumnsMissChanges, 1)] },
+    Rule { name: "late-column-changes", switches: &[(Fault::ColumnsMissLateChanges, 1)] },
     Rule { name: "sweep-wait", switches: &[(Fault::SweepIgnoresIntents, 1)] },
 ];
 

@@ -229,6 +229,7 @@ impl World {
                 clear_damage: false,
                 tuning: NodeTuning {
                     block_cache_bytes: 4 << 20,
+                    column_chunk_rows: 4,
                     flush_interval_ms: FLUSH_INTERVAL.as_millis() as u64,
                     log_retain_bytes: if size.keeps_log { usual.log_retain_bytes } else { 0 },
                     log_file_bytes: 1 << 20,

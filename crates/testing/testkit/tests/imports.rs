@@ -20,9 +20,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Only the gateway imports it, so that programs link no parser.
     ("isotherm-sql", &["plan", "types"]),
     // Reads rows through a trait, which the range store implements.
-    ("isotherm-query", &["aggregate", "task", "types"]),
+    ("isotherm-query", &["aggregate", "columns", "plan", "task", "types"]),
     // Aggregates that follow changes, in memory only.
     ("isotherm-index", &["aggregate", "types"]),
+    ("isotherm-columns", &["plan", "types"]),
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["types"]),
     // Reads files, and does not know where the rows go.
@@ -38,13 +39,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-transport", &["net", "proto", "task", "types"]),
     ("isotherm-raft", &["codec", "storage", "task", "types"]),
     // Synchronous, so it has no tasks. Of `raft` it uses only types and their sizes.
-    ("isotherm-rangestate", &["codec", "index", "raft", "storage", "types", "values"]),
+    ("isotherm-rangestate", &["codec", "columns", "index", "raft", "storage", "types", "values"]),
     // Needs `proto` for what stores send each other. It sends through a trait, not through the transport.
     (
         "isotherm-rangestore",
         &[
             "aggregate",
             "codec",
+            "columns",
             "index",
             "proto",
             "query",

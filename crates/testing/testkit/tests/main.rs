@@ -12,6 +12,7 @@ mod clean_stop;
 mod clear_damage;
 mod client_transactions;
 mod clocks;
+mod columns;
 mod command;
 mod common;
 mod console;

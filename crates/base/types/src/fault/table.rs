@@ -155,6 +155,10 @@ faults! {
     ExpiryWithoutReread = EXPIRY_WITHOUT_REREAD;
     /// The build of an index omits rows that have expired but are not swept.
     BuildSkipsExpired = BUILD_SKIPS_EXPIRED;
+    /// Cached columns miss some changes of their rows.
+    ColumnsMissChanges = COLUMNS_MISS_CHANGES;
+    /// Cached columns miss a change whose timestamp is below one that they have.
+    ColumnsMissLateChanges = COLUMNS_MISS_LATE_CHANGES;
     /// Reads do not wait for intents.
     ReadIgnoresIntents = READ_IGNORES_INTENTS;
     /// A leader without a quorum coordinates, and only the home can free the keys of a refused Commit.

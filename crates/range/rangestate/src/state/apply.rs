@@ -7,6 +7,7 @@ use super::{ApplyRules, ChangeConsumer, ReplicaState, Step, Structural, Work, re
 use crate::command::{Body, Envelope, NotApplied, RangeReply};
 use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
+use isotherm_columns::ColumnCache;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::StoredMembership;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, RowBuffer, RowCount, StorageError};
@@ -42,6 +43,7 @@ impl ReplicaState {
         self.record_changes(rows.parts().0, !consumers.is_empty());
         let right_deadlines = right.as_ref().map(|right| right.deadlines.clone());
         let right_indexes = right.as_ref().map(|right| right.indexes.clone());
+        let right_columns = right.as_ref().map(|right| right.columns.clone());
         let right_locks = right.as_ref().map(|right| right.locks.clone());
         // Locked until the end, so that an intent vanishes only when readers can see its effect.
         let locks = self.needs_locks(&steps).then(|| self.locks.clone());
@@ -83,6 +85,7 @@ impl ReplicaState {
         self.end_entries(rows, consumers);
         if let Some(structural) = &structural {
             self.reshape_indexes(structural, right_indexes.as_deref());
+            self.reshape_columns(structural, right_columns.as_deref());
             self.reshape_locks(structural, table, right_locks.as_deref());
         }
         table.awaited.trim(self.applied.last_ts);
@@ -129,6 +132,20 @@ impl ReplicaState {
                 let right = right.expect("an absorbed range has a state");
                 indexes.absorb(&mut right.lock(), &self.descriptor.span);
             }
+        }
+    }
+
+    /// The same for the cached columns.
+    fn reshape_columns(&self, structural: &Structural, right: Option<&ColumnCache>) {
+        match structural {
+            Structural::Split(children) => {
+                for (child, state) in children.iter().rev() {
+                    self.columns.hand_over(child.span.start(), &state.columns);
+                }
+            }
+            Structural::Absorbed(absorbed) => right
+                .expect("an absorbed range has a state")
+                .hand_over(absorbed.span.start(), &self.columns),
         }
     }
 

@@ -24,10 +24,12 @@ impl ChangeConsumer for Vec<RowChange> {
 impl ReplicaState {
     /// Has `overlay` record changes only if there is an index or another consumer: recording slows every write.
     pub(super) fn record_changes(&self, overlay: &mut Overlay, has_consumers: bool) {
-        overlay.record_changes(has_consumers || !self.indexes.lock().is_empty());
+        overlay.record_changes(
+            has_consumers || !self.indexes.lock().is_empty() || !self.columns.is_empty(),
+        );
     }
 
-    /// Passes the recorded changes to `consumers` and to the indexes.
+    /// Passes the recorded changes to `consumers`, to the cached columns and to the indexes.
     pub(super) fn deliver_changes(
         &self,
         overlay: &mut Overlay,
@@ -40,6 +42,7 @@ impl ReplicaState {
         for consumer in consumers {
             consumer.consume(&changes);
         }
+        self.columns.apply(&changes);
         self.indexes.lock().apply(changes);
     }
 }

@@ -4,6 +4,7 @@ use super::members::membership_of;
 use super::{AppliedState, Deadlines, DedupRow, LargeResults, SessionMemory, Sessions, ValueSizes};
 use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
+use isotherm_columns::ColumnCache;
 use isotherm_index::RangeIndexes;
 use isotherm_raft::types::{StoredMembership, seed_log_id};
 use isotherm_storage::{DataBatch, DataEngine, LocalKey, StorageError};
@@ -29,6 +30,8 @@ pub struct ReplicaState {
     /// The indexes of the replica, which learn of every change of a row. Their definitions change only between two
     /// applies.
     pub indexes: Arc<Mutex<RangeIndexes>>,
+    /// The cached columns, which learn of every change too.
+    pub columns: Arc<ColumnCache>,
     /// The earliest deadlines of the rows.
     pub deadlines: Arc<Deadlines>,
     /// Whether the rows may have a large value.
@@ -80,6 +83,7 @@ impl ReplicaState {
             large_results: None,
             locks: Arc::default(),
             indexes,
+            columns: Arc::default(),
             deadlines: Arc::default(),
             value_sizes: Arc::default(),
         }
@@ -91,9 +95,14 @@ impl ReplicaState {
         let loaded = loaded.edit().table.replace(Table::default());
         let earliest = std::mem::replace(&mut other.deadlines, self.deadlines.clone()).earliest();
         self.value_sizes.include(&other.value_sizes);
-        *self =
-            Self { indexes: self.indexes.clone(), value_sizes: self.value_sizes.clone(), ..other };
+        *self = Self {
+            indexes: self.indexes.clone(),
+            columns: self.columns.clone(),
+            value_sizes: self.value_sizes.clone(),
+            ..other
+        };
         self.indexes.lock().reset(&self.descriptor.span);
+        self.columns.clear();
         self.deadlines.reset(earliest);
         // Last, so that no reader misses an intent and then uses the old indexes.
         self.locks.edit().table.replace(loaded);

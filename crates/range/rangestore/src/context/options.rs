@@ -97,6 +97,10 @@ pub struct StoreTuning {
     pub oracle_timeout: Duration,
     /// Memory of all indexes in bytes. Beyond that, the coldest ones are evicted.
     pub index_memory_bytes: usize,
+    /// Memory for cached columns, in bytes; 0: none are cached.
+    pub column_memory_bytes: usize,
+    /// Rows of a chunk of cached columns.
+    pub column_chunk_rows: usize,
     /// Every answer of an index is compared with the rows before it is given.
     pub verify_indexes: bool,
 }
@@ -135,6 +139,8 @@ impl Default for StoreTuning {
             hibernate_after: Duration::from_secs(5),
             oracle_timeout: Duration::from_secs(2),
             index_memory_bytes: 256 << 20,
+            column_memory_bytes: 256 << 20,
+            column_chunk_rows: 4096,
             verify_indexes: false,
         }
     }

@@ -10,7 +10,7 @@ use isotherm_raft::PeerSender;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
 use isotherm_storage::{DataEngine, LogEngine, StorageError};
-use isotherm_types::{ClusterVersion, NodeId, RaftTiming};
+use isotherm_types::{ClusterVersion, Fault, NodeId, RaftTiming};
 use parking_lot::RwLock;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -75,6 +75,8 @@ pub struct StoreContext {
     pub large_results: Arc<LargeResults>,
     /// Threads for long reads.
     pub scans: ScanPool,
+    /// The memory for the cached columns of all replicas.
+    pub columns: Arc<isotherm_columns::Budget>,
     /// Slots for outgoing snapshots.
     pub snapshots_out: Arc<Semaphore>,
     /// Rate of all outgoing snapshots together.
@@ -113,6 +115,7 @@ impl StoreContext {
     ) -> Arc<Self> {
         let StoreOptions { node, timing, tuning, .. } = options;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let faults = Faults::default();
         Arc::new(Self {
             node,
             timing,
@@ -120,6 +123,13 @@ impl StoreContext {
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
             lock_share: RwLock::default(),
+            columns: isotherm_columns::Budget::new(
+                tuning.column_memory_bytes,
+                tuning.column_chunk_rows,
+                [Fault::ColumnsMissChanges, Fault::ColumnsMissLateChanges]
+                    .into_iter()
+                    .find(|fault| faults.is_on(*fault)),
+            ),
             large_results: Arc::new(LargeResults::new(
                 tuning.large_result_bytes,
                 tuning.session_retention.as_millis() as u64,
@@ -143,7 +153,7 @@ impl StoreContext {
             claims: Claims::default(),
             scans: ScanPool::start(),
             events: Events::default(),
-            faults: Faults::default(),
+            faults,
             tasks,
             stop,
             damage: watch::Sender::new(None),

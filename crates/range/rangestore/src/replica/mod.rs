@@ -31,6 +31,7 @@
 mod apply;
 mod background;
 mod catch_up;
+mod columns;
 mod damage;
 mod disk_space;
 mod durable;
@@ -161,6 +162,8 @@ pub struct Replica {
     intents: Intents,
     expiry: Expiry,
     indexes: Indexes,
+    /// The cached columns of the applied state.
+    pub(crate) columns: Arc<isotherm_columns::ColumnCache>,
     snapshots: Snapshots,
     damage: Damage,
     gate: SplitGate,
@@ -200,6 +203,7 @@ impl Replica {
             lease: Lease::default(),
             intents: Intents::new(state.locks.clone()),
             expiry: Expiry::new(state.deadlines.clone()),
+            columns: state.columns.clone(),
             indexes: Indexes::new(state.indexes.clone()),
             snapshots: Snapshots::default(),
             damage: Damage::default(),

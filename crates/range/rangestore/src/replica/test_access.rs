@@ -31,7 +31,15 @@ impl Replica {
         let (key, row) = (Key::from_static(key.as_bytes()), Some(Key::from_static(b"1")));
         let ts = self.state.lock().applied.last_ts;
         let (old_kind, new_kind) = (ValueKind::String, ValueKind::String);
-        self.indexes().apply(vec![RowChange { key, ts, old: None, new: row, old_kind, new_kind }]);
+        self.indexes().apply(vec![RowChange {
+            expires_at: None,
+            key,
+            ts,
+            old: None,
+            new: row,
+            old_kind,
+            new_kind,
+        }]);
     }
 
     /// Applies another entry without content, as the newest consensus instance would.

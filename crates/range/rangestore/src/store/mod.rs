@@ -30,6 +30,7 @@ mod admin;
 mod admission;
 mod campaign;
 mod collect;
+mod columns;
 mod compaction_watch;
 mod coordinate;
 mod create;

@@ -5,6 +5,7 @@ use super::admin::RangeAdmin;
 use super::admission::Admission;
 use super::campaign::Campaigner;
 use super::collect::Collector;
+use super::columns::trim_columns;
 use super::compaction_watch::watch_compactions;
 use super::expiry::{Refiller, Sweeper};
 use super::find_replicas::{Found, find_replicas};
@@ -140,6 +141,7 @@ impl Store {
         self.spawn_until_stop("indexes", indexer.run());
         let verifier = verify_indexes(ctx.clone(), replicas.clone(), self.indexes.subscribe());
         self.spawn_until_stop("verification of indexes", verifier);
+        self.spawn_until_stop("cached columns", trim_columns(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("stall watch", StallWatch::new(ctx, replicas).run());
         // In a simulation RocksDB starts no compactions.
         if ctx.tuning.disk_reserve_bytes > 0 && !isotherm_task::is_simulated() {

@@ -134,7 +134,20 @@ impl RowSource for Store {
         self.ctx.scans.threads()
     }
 
-    async fn divide(&self, span: KeyRange, part_bytes: u64) -> Vec<KeyRange> {
+    async fn divide(
+        &self,
+        cached_in: Option<RangeId>,
+        span: KeyRange,
+        part_bytes: u64,
+    ) -> Vec<KeyRange> {
+        /// Fewer cached chunks are read in less time than it takes to hand them to another thread and to merge their groups.
+        const CHUNKS_MIN: usize = 64;
+        let replica = cached_in.and_then(|range| self.replicas.find(range).ok());
+        if let Some(cuts) =
+            replica.and_then(|replica| replica.columns.cuts(&span, self.threads(), CHUNKS_MIN))
+        {
+            return span.split_at(&cuts).unwrap_or_else(|| vec![span]);
+        }
         let (data, whole) = (self.ctx.data.clone(), span.clone());
         let threads = self.threads();
         let cut = move |_: &mut SliceBudget<'_>| {

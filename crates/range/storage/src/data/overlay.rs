@@ -334,6 +334,7 @@ impl Overlay {
             new: value.clone(),
             old_kind: old.as_ref().map_or(ValueKind::String, |old| old.value_kind),
             new_kind: value_kind,
+            expires_at,
         });
         let added = i64::from(value.is_some()) - i64::from(old.is_some());
         let kind = if value.is_some() { Kind::Value } else { Kind::Tombstone };

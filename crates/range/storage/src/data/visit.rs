@@ -21,6 +21,10 @@ pub struct Visited<'a> {
     pub kind: ValueKind,
     /// Deadline of that value.
     pub expires_at: Option<Timestamp>,
+    /// When the row was last written or deleted.
+    pub changed_at: Timestamp,
+    /// Value, type and deadline since then, expired or not; `None` after a delete.
+    pub newest: Option<(&'a [u8], ValueKind, Option<Timestamp>)>,
     /// Cost of examining the row, in units of one byte read.
     pub cost: u64,
 }
@@ -63,6 +67,9 @@ impl DataSnapshot {
         let mut unescaped = Vec::new();
         while let Some((encoded, bytes)) = live.item() {
             let row = RawRow::decode(bytes)?;
+            let changed_at = row.ts;
+            let newest =
+                (row.kind == Kind::Value).then_some((row.value, row.value_kind, row.expires_at));
             let visible =
                 |row: RawRow<'_>| row.kind == Kind::Value && !row.is_expired(expired_upto);
             let step = if row.ts <= at {
@@ -70,7 +77,15 @@ impl DataSnapshot {
                 let kind = row.value_kind;
                 let expires_at = value.and(row.expires_at);
                 let key = key::borrow(encoded, &mut unescaped)?;
-                see(Visited { key, value, kind, expires_at, cost: cost(bytes.len(), false) })
+                see(Visited {
+                    key,
+                    value,
+                    kind,
+                    expires_at,
+                    changed_at,
+                    newest,
+                    cost: cost(bytes.len(), false),
+                })
             } else {
                 let history = history.get_or_insert_with(|| {
                     self.raw.iterate_with(HISTORY, bounds(span), options(is_large))
@@ -81,7 +96,15 @@ impl DataSnapshot {
                 let expires_at = row.and_then(|row| row.expires_at);
                 let read = bytes.len() + value.map_or(0, <[u8]>::len);
                 let key = key::borrow(encoded, &mut unescaped)?;
-                see(Visited { key, value, kind, expires_at, cost: cost(read, true) })
+                see(Visited {
+                    key,
+                    value,
+                    kind,
+                    expires_at,
+                    changed_at,
+                    newest,
+                    cost: cost(read, true),
+                })
             };
             if step.is_break() {
                 return Ok(Some(Key::copy_from_slice(key::borrow(encoded, &mut unescaped)?)));

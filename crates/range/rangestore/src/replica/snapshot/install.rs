@@ -72,6 +72,7 @@ pub fn install(
     write_marker(ctx, replica.key(), Some(codec::encode(&marker)))?;
     // What waits in memory must not be written over the rows of the snapshot.
     replicas.iter().map(|absorbed| &absorbed.rows).chain([&replica.rows]).for_each(Rows::reset);
+    state.columns.clear();
     // A compaction of the old rows may not fit. But dropped files vanish from snapshots too, and an earlier leadership
     // may have left a read.
     if replica.expects_smaller_snapshot() && !ctx.data.has_snapshots() {

@@ -1,7 +1,7 @@
 //! Verifies the indexes of a node: it compares parts of them with the rows.
 //!
 //! Every second it reads up to 10,000 rows. Replica, index, span and timestamp are chosen at random. An index that
-//! differs is rebuilt.
+//! differs is rebuilt. It also compares one chunk of cached columns.
 
 use super::Definitions;
 use crate::context::StoreContext;
@@ -21,6 +21,7 @@ pub async fn verify_indexes(
     definitions: watch::Receiver<Definitions>,
 ) {
     while ctx.stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
+        verify_columns(&ctx, &replicas).await;
         // A rebuild would hide the fault from its negative control.
         if definitions.borrow().is_empty() || ctx.faults.is_on(Fault::BuildSkipsExpired) {
             continue;
@@ -32,5 +33,18 @@ pub async fn verify_indexes(
             // Such as a full queue of the scan threads.
             tracing::debug!(range_id = %replica.range, %error, "an index was not verified");
         }
+    }
+}
+
+async fn verify_columns(ctx: &StoreContext, replicas: &ReplicaTable) {
+    if ctx.columns.used() == 0 || ctx.columns.fault.is_some() {
+        return;
+    }
+    let mut cached = replicas.all();
+    cached.retain(|replica| !replica.columns.is_empty());
+    if let Some(replica) = fastrand::choice(&cached)
+        && let Err(error) = replica.verify_chunk().await
+    {
+        tracing::debug!(range_id = %replica.range, %error, "cached columns were not verified");
     }
 }

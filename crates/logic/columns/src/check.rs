@@ -1,0 +1,53 @@
+//! Compares a chunk with the stored rows.
+
+use crate::chunk::Chunk;
+use crate::source::StoredRows;
+use isotherm_plan::batch::{Batch, BatchBuilder, Field};
+use isotherm_types::{KeyRange, Timestamp};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::num::Wrapping;
+use std::ops::ControlFlow;
+
+/// Does not depend on the order of the rows.
+fn checksum(batch: &Batch) -> Wrapping<u64> {
+    let mut buffer = Vec::new();
+    let of_row = |row: u16| {
+        let mut hasher = DefaultHasher::new();
+        batch
+            .columns
+            .iter()
+            .for_each(|column| column.cell(row.into(), &mut buffer).hash(&mut hasher));
+        Wrapping(hasher.finish())
+    };
+    batch.visible().map(of_row).sum()
+}
+
+/// Whether `batches` have exactly the stored rows of `span`.
+pub(crate) fn are_equal<S: StoredRows>(
+    batches: &[Batch],
+    fields: &[Field],
+    stored: &S,
+    span: &KeyRange,
+    at: Timestamp,
+) -> Result<bool, S::Error> {
+    let (mut builder, mut expected) = (BatchBuilder::new(fields, 0), Wrapping(0));
+    let too_large = stored.visit(span, at, |row| {
+        match row.visible.map(|version| builder.push(row.key, version.value, version.kind)) {
+            Some(Err(_)) => return ControlFlow::Break(()),
+            Some(Ok(true)) => expected += checksum(&builder.take()),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(too_large.is_none()
+        && expected + checksum(&builder.take()) == batches.iter().map(checksum).sum())
+}
+
+impl Chunk {
+    /// Whether all its columns equal the rows of a snapshot of the same moment. `at` is not below [`Self::newest`].
+    pub fn equals<S: StoredRows>(&self, stored: &S, at: Timestamp) -> Result<bool, S::Error> {
+        let (fields, span) = (&self.base.segment.fields, &self.base.span);
+        self.batches(fields, at, span)
+            .map_or(Ok(true), |batches| are_equal(&batches, fields, stored, span, at))
+    }
+}

@@ -1,0 +1,37 @@
+//! Why rows do not come from cached columns.
+
+/// Why stored rows were read. [`Miss::describe`] explains each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Miss {
+    Off,
+    Bypassed,
+    NeedsRows,
+    NotYet,
+    OtherFields,
+    TooFew,
+    NoField,
+    NoMemory,
+    TooOld,
+    TooHeavy,
+    Wrong,
+}
+
+impl Miss {
+    /// Its label in metrics, and its text for a user.
+    pub fn describe(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Off => ("off", "the node has no memory for columns"),
+            Self::Bypassed => ("bypassed", "a scan was requested"),
+            Self::NeedsRows => ("needs_rows", "such a query needs the stored rows"),
+            Self::NotYet => ("not_yet", "the rows were not cached yet"),
+            Self::OtherFields => ("other_fields", "a field was not cached yet"),
+            Self::TooFew => ("too_few", "the rows are too few to be cached"),
+            Self::NoField => ("no_field", "only a query that reads a field caches rows"),
+            Self::NoMemory => ("no_memory", "the memory for columns is full"),
+            Self::TooOld => ("too_old", "the columns do not reach back to this time"),
+            Self::TooHeavy => ("too_heavy", "the values are too long for so many expressions"),
+            Self::Wrong => ("wrong", "the columns differed from the rows"),
+        }
+    }
+}

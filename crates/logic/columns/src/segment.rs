@@ -1,0 +1,228 @@
+//! Parsed rows: their keys, their deadlines, and some of their fields as columns.
+
+use crate::rows::Rows;
+use indexmap::IndexSet;
+use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Cells, Column, Field, Records, Step};
+use isotherm_types::{KeyRange, Timestamp, ValueKind};
+use std::sync::Arc;
+
+/// Most fields that a segment keeps, unless one query reads more.
+const FIELDS_MAX: usize = 64;
+/// Most bytes of the columns of a segment. Only paths that overlap can reach it.
+const BYTES_MAX: usize = 16 << 20;
+
+/// Rows in key order. It never changes.
+pub(crate) struct Segment {
+    /// The first is [`Field::Key`].
+    pub fields: Vec<Field>,
+    columns: Vec<Arc<Column>>,
+    /// The rows that expire, by their deadline.
+    deadlines: Vec<(Timestamp, u16)>,
+    mixture: Mixture,
+    /// The mean size of the rows that were first parsed.
+    pub row_bytes: usize,
+}
+
+/// What can make two spellings of a field differ.
+#[derive(Clone, Copy, Default)]
+struct Mixture {
+    has_strings: bool,
+    has_hashes: bool,
+    has_other_case: bool,
+}
+
+/// The form in which a field is kept, so that `price`, `"price"` and `json:price` can share a column.
+fn general(field: &Field) -> Field {
+    let any_case =
+        |step: &Step| step.name().map_or_else(|| step.clone(), |name| Step::AnyCase(name.to_vec()));
+    match field {
+        Field::Path(steps, _) => Field::Path(steps.iter().map(any_case).collect(), Records::All),
+        Field::Value => Field::StringValue,
+        other => other.clone(),
+    }
+}
+
+impl Mixture {
+    /// Whether `field` has the same cells as its [`general`] form.
+    fn allows_general(self, field: &Field) -> bool {
+        match field {
+            Field::Path(_, Records::All) => !self.has_other_case,
+            Field::Path(_, Records::Json) => !self.has_other_case && !self.has_hashes,
+            Field::Path(_, Records::Hashes) => !self.has_other_case && !self.has_strings,
+            _ => !self.has_hashes,
+        }
+    }
+}
+
+impl Segment {
+    /// Parses exactly these fields. `None` if they are too large.
+    pub fn parse(rows: &Rows, fields: impl IntoIterator<Item = Field>) -> Option<Self> {
+        let fields =
+            Vec::from_iter(IndexSet::<Field>::from_iter([Field::Key].into_iter().chain(fields)));
+        let (mut builder, mut deadlines, mut mixture) =
+            (BatchBuilder::new(&fields, 0), Vec::new(), Mixture::default());
+        for (at, (key, row)) in (0..).zip(rows.iter()) {
+            builder
+                .push(key, row.value, row.kind)
+                .ok()
+                .filter(|_| builder.size_bytes() <= BYTES_MAX)?;
+            deadlines.extend(row.expires_at.map(|deadline| (deadline, at)));
+            mixture.has_strings |= row.kind == ValueKind::String;
+            mixture.has_hashes |= row.kind == ValueKind::Hash;
+        }
+        mixture.has_other_case = builder.has_other_case();
+        deadlines.sort_unstable();
+        let row_bytes = rows.iter().map(|(key, row)| key.len() + row.value.len()).sum::<usize>()
+            / rows.count().max(1);
+        Some(Self { row_bytes, fields, columns: builder.take().columns, deadlines, mixture })
+    }
+
+    /// Parses the `needed` fields, then those that were `kept` so far, and `optional` ones that turn out to be compact.
+    pub fn parse_for(
+        rows: &Rows,
+        needed: &[Field],
+        kept: &[Field],
+        optional: &[Field],
+    ) -> Option<Self> {
+        let parse = |needed: Vec<Field>| {
+            let room = FIELDS_MAX.saturating_sub(needed.len());
+            let others = IndexSet::<&Field>::from_iter(
+                kept.iter().chain(optional).filter(|field| !needed.contains(field)),
+            );
+            let mut segment =
+                Self::parse(rows, needed.iter().chain(others.into_iter().take(room)).cloned())?;
+            let is_worthwhile = |(field, column): &(Field, Arc<Column>)| {
+                *field == Field::Key
+                    || needed.contains(field)
+                    || kept.contains(field)
+                    || !matches!(**column, Column::Cells(_))
+            };
+            (segment.fields, segment.columns) =
+                segment.fields.into_iter().zip(segment.columns).filter(is_worthwhile).unzip();
+            Some(segment)
+        };
+        parse(needed.iter().map(general).collect())
+            .filter(|segment| segment.columns_of(needed).is_some())
+            .or_else(|| parse(needed.to_vec()))
+    }
+
+    /// The `picked` rows of two segments with the same fields. Each is the number of a segment and a row of it. `None` if they are
+    /// too large, which the size of a dictionary does not show.
+    pub fn gather(sources: [&Self; 2], picked: &[(usize, usize)]) -> Option<Self> {
+        let (mut cells, mut buffer) = (Cells::default(), Vec::new());
+        let column = |at: usize| {
+            cells.clear();
+            for (source, row) in picked {
+                cells.push(sources[*source].columns[at].cell(*row, &mut buffer));
+                if cells.heap_bytes() > BYTES_MAX {
+                    return None;
+                }
+            }
+            Some(Arc::new(if at == 0 { Column::Cells(cells.clone()) } else { Column::of(&cells) }))
+        };
+        let columns = (0..sources[0].fields.len()).map(column).collect::<Option<_>>()?;
+        let by_row = sources.map(|source| {
+            let mut by_row = vec![None; source.rows()];
+            source
+                .deadlines
+                .iter()
+                .for_each(|(deadline, row)| by_row[usize::from(*row)] = Some(*deadline));
+            by_row
+        });
+        let mut deadlines: Vec<_> = (0..)
+            .zip(picked)
+            .filter_map(|(at, (source, row))| Some((by_row[*source][*row]?, at)))
+            .collect();
+        deadlines.sort_unstable();
+        let [a, b] = sources.map(|source| source.mixture);
+        let mixture = Mixture {
+            has_strings: a.has_strings | b.has_strings,
+            has_hashes: a.has_hashes | b.has_hashes,
+            has_other_case: a.has_other_case | b.has_other_case,
+        };
+        Some(Self {
+            fields: sources[0].fields.clone(),
+            columns,
+            deadlines,
+            mixture,
+            row_bytes: sources[0].row_bytes,
+        })
+    }
+
+    fn keys(&self) -> &Cells {
+        let Column::Cells(keys) = &*self.columns[0] else { unreachable!("keys are kept as cells") };
+        keys
+    }
+
+    pub fn rows(&self) -> usize {
+        self.keys().count()
+    }
+
+    pub fn key(&self, row: usize) -> &[u8] {
+        Cell::bytes(self.keys().get(row)).unwrap_or_default()
+    }
+
+    /// The number of rows before `key`.
+    fn rank(&self, key: &[u8]) -> usize {
+        let (mut low, mut high) = (0, self.rows());
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.key(middle) < key { low = middle + 1 } else { high = middle }
+        }
+        low
+    }
+
+    pub fn find(&self, key: &[u8]) -> Option<u16> {
+        let row = self.rank(key);
+        (row < self.rows() && self.key(row) == key).then_some(row as u16)
+    }
+
+    /// `None` if it lacks one of the fields.
+    pub fn columns_of(&self, fields: &[Field]) -> Option<Vec<Arc<Column>>> {
+        let position = |field: &Field| self.fields.iter().position(|own| own == field);
+        let column = |field: &Field| {
+            let at = position(field).or_else(|| {
+                position(&general(field)).filter(|_| self.mixture.allows_general(field))
+            })?;
+            Some(self.columns[at].clone())
+        };
+        fields.iter().map(column).collect()
+    }
+
+    /// The batch without the `hidden` rows, those that have expired by `at`, and those that are not `within` a span.
+    pub fn batch(
+        &self,
+        fields: &[Field],
+        at: Timestamp,
+        within: Option<&KeyRange>,
+        hidden: &[u16],
+    ) -> Option<Batch> {
+        let (columns, mut hidden) = (self.columns_of(fields)?, hidden.to_vec());
+        hidden.extend(
+            self.deadlines.iter().take_while(|(deadline, _)| *deadline <= at).map(|(_, row)| row),
+        );
+        if let Some(span) = within {
+            let end = if span.end().is_empty() { self.rows() } else { self.rank(span.end()) };
+            hidden
+                .extend((0..self.rank(span.start())).chain(end..self.rows()).map(|row| row as u16));
+        }
+        hidden.sort_unstable();
+        hidden.dedup();
+        Some(Batch { rows: self.rows(), columns, hidden })
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        let steps = self
+            .fields
+            .iter()
+            .flat_map(|field| if let Field::Path(steps, _) = field { &steps[..] } else { &[] });
+        let names: usize = steps
+            .map(|step| size_of::<Field>() + size_of::<Step>() + step.name().map_or(0, <[u8]>::len))
+            .sum();
+        let columns: usize = self.columns.iter().map(|column| column.size_bytes()).sum();
+        size_of::<Self>()
+            + names
+            + columns
+            + self.deadlines.capacity() * size_of::<(Timestamp, u16)>()
+    }
+}

@@ -1,0 +1,55 @@
+//! Where rows come from, and where they go.
+
+use isotherm_plan::batch::Batch;
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
+use std::ops::ControlFlow;
+
+/// What a row holds at some time.
+#[derive(Debug, Clone, Copy)]
+#[allow(missing_docs)]
+pub struct Version<'a> {
+    pub value: &'a [u8],
+    pub kind: ValueKind,
+    pub expires_at: Option<Timestamp>,
+}
+
+/// A key in a snapshot.
+#[derive(Debug, Clone, Copy)]
+pub struct StoredRow<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// Its version at the timestamp of the visit, unless that has expired.
+    pub visible: Option<Version<'a>>,
+    /// Its newest version, expired or not; `None` after a delete.
+    pub newest: Option<Version<'a>>,
+    /// When that was written or deleted.
+    pub changed_at: Timestamp,
+    /// Cost of examining it, in units of one byte read.
+    pub cost: u64,
+}
+
+/// A snapshot of rows.
+pub trait StoredRows {
+    /// Why it cannot be read.
+    type Error;
+
+    /// Calls `see` for the keys of `span` in order, deleted ones included. Returns the key at which it broke.
+    fn visit(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, Self::Error>;
+}
+
+/// Takes each visible row once, alone or in a batch, and in any order.
+pub trait Consumer {
+    /// Takes a row.
+    fn row(&mut self, key: &[u8], version: Version<'_>);
+
+    /// Takes the rows of a batch.
+    fn batch(&mut self, batch: &Batch);
+
+    /// Notes work, in units of one byte read. Breaks when the read should end.
+    fn spend(&mut self, cost: u64) -> ControlFlow<()>;
+}

@@ -1,0 +1,307 @@
+//! Random histories with tiny chunks: every read must give the rows that a scan of its snapshot gives.
+
+use crate::budget::IDLE_TICKS;
+use crate::{Budget, ColumnCache, Consumer, Outcome, Read, StoredRow, StoredRows, Ticket, Version};
+use fastrand::Rng;
+use isotherm_plan::batch::{Batch, BatchBuilder, Field, Records, Step};
+use isotherm_types::{Key, KeyRange, RowChange, Timestamp, ValueKind};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+const KEYS: u32 = 40;
+
+/// All changes of each key.
+#[derive(Clone, Default)]
+struct History(BTreeMap<Key, Vec<RowChange>>);
+
+fn version(change: &RowChange) -> Option<Version<'_>> {
+    Some(Version {
+        value: change.new.as_ref()?,
+        kind: change.new_kind,
+        expires_at: change.expires_at,
+    })
+}
+
+impl StoredRows for History {
+    type Error = Infallible;
+
+    fn visit(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, Infallible> {
+        let stopped = self.0.iter().filter(|(key, _)| span.contains(key)).find(|(key, changes)| {
+            let (then, last) =
+                (changes.iter().rfind(|change| change.ts <= at), &changes[changes.len() - 1]);
+            let visible = then
+                .and_then(version)
+                .filter(|row| row.expires_at.is_none_or(|deadline| deadline > at));
+            see(StoredRow { key, visible, newest: version(last), changed_at: last.ts, cost: 1 })
+                .is_break()
+        });
+        Ok(stopped.map(|(key, _)| key.clone()))
+    }
+}
+
+/// Collects rows as text, and lets something else happen whenever it gets some.
+struct Collector<'a> {
+    fields: &'a [Field],
+    rows: Vec<String>,
+    meanwhile: &'a mut dyn FnMut() -> ControlFlow<()>,
+}
+
+impl Consumer for Collector<'_> {
+    fn row(&mut self, key: &[u8], version: Version<'_>) {
+        let mut builder = BatchBuilder::new(self.fields, 0);
+        builder.push(key, version.value, version.kind).expect("a small row");
+        self.batch(&builder.take());
+    }
+
+    fn batch(&mut self, batch: &Batch) {
+        let text = |row: u16| {
+            batch
+                .columns
+                .iter()
+                .map(|column| format!("{:?}", column.cell(row.into(), &mut Vec::new())))
+                .collect::<String>()
+        };
+        self.rows.extend(batch.visible().map(text));
+        let _ = (self.meanwhile)();
+    }
+
+    fn spend(&mut self, _: u64) -> ControlFlow<()> {
+        (self.meanwhile)()
+    }
+}
+
+struct World {
+    rng: Rng,
+    history: History,
+    cache: Arc<ColumnCache>,
+    budget: Arc<Budget>,
+    now: u64,
+    /// The running reads, below whose timestamps their keys cannot change.
+    reads: Vec<(KeyRange, Timestamp)>,
+    is_quiet: bool,
+}
+
+fn key(number: u32) -> Key {
+    format!("{number:02}").into()
+}
+
+fn named(name: &str) -> Field {
+    Field::Path(vec![Step::AnyCase(name.into())], Records::All)
+}
+
+fn second(number: u64) -> Timestamp {
+    Timestamp::from_physical_ms(1000 * number)
+}
+
+impl World {
+    fn new(seed: u64, memory: usize, is_quiet: bool) -> Self {
+        let (history, cache, reads) = Default::default();
+        let mut world = Self {
+            rng: Rng::with_seed(seed),
+            history,
+            cache,
+            budget: Budget::new(memory, 8, None),
+            now: 20,
+            reads,
+            is_quiet,
+        };
+        (0..if is_quiet { KEYS } else { 5 }).for_each(|number| world.write(number));
+        world
+    }
+
+    /// Often below the timestamps of earlier changes.
+    fn change(&mut self, number: u32) -> RowChange {
+        let (key, rng) = (key(number), &mut self.rng);
+        let changes = self.history.0.entry(key.clone()).or_default();
+        let read =
+            self.reads.iter().filter(|(span, _)| span.contains(&key)).map(|(_, at)| at.next());
+        let ts = read
+            .chain(changes.last().map(|last| last.ts))
+            .fold(second(self.now - rng.u64(0..8)), Timestamp::max);
+        let (a, shape) =
+            (rng.u32(..).to_string(), if self.is_quiet { u8::MAX } else { rng.u8(..30) });
+        let (new, new_kind) = match shape {
+            0..6 => (None, ValueKind::String),
+            6 => (Some(isotherm_values::hash::encode([("a", a)])), ValueKind::Hash),
+            7 => (Some(format!(r#"{{"A":{a}}}"#).into()), ValueKind::String),
+            8 => (Some(a.into()), ValueKind::String),
+            _ => (Some(format!(r#"{{"a":{a},"b":"x","c":"t{a}"}}"#).into()), ValueKind::String),
+        };
+        let expires_at = (9..14).contains(&shape).then(|| second(self.now + rng.u64(1..9)));
+        changes.push(RowChange {
+            key,
+            ts,
+            old: None,
+            new,
+            old_kind: ValueKind::String,
+            new_kind,
+            expires_at,
+        });
+        changes[changes.len() - 1].clone()
+    }
+
+    fn write(&mut self, number: u32) {
+        let change = self.change(number);
+        self.cache.apply(&[change]);
+    }
+
+    fn step(&mut self) -> ControlFlow<()> {
+        let number = self.rng.u32(..KEYS);
+        match self.rng.u32(..600) {
+            _ if self.is_quiet => {}
+            0 => {
+                self.change(number);
+                self.cache.clear();
+            }
+            1..4 => {
+                let child = ColumnCache::default();
+                self.cache.hand_over(&key(number), &child);
+                child.apply(&[self.change(number)]);
+                child.hand_over(&key(number), &self.cache);
+            }
+            4..20 if self.reads.len() < 2 => drop(self.random_read()),
+            20..80 => self.now += 1,
+            80..280 => self.write(number),
+            280..320 => return ControlFlow::Break(()),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn random_read(&mut self) -> Outcome {
+        let exact = |records| Field::Path(vec![Step::Exact("a".into())], records);
+        let all = [
+            Field::Key,
+            named("a"),
+            named("b"),
+            named("c"),
+            exact(Records::All),
+            exact(Records::Json),
+            exact(Records::Hashes),
+            Field::Value,
+        ];
+        let fields: Vec<Field> = all.into_iter().filter(|_| self.rng.u8(..4) == 0).collect();
+        let span =
+            KeyRange::new(key(self.rng.u32(..KEYS)), key(self.rng.u32(..KEYS))).unwrap_or_default();
+        let at = second(self.now - self.rng.u64(..9) * self.rng.u64(..2));
+        self.read(&span, at, &fields)
+    }
+
+    fn read(&mut self, span: &KeyRange, at: Timestamp, fields: &[Field]) -> Outcome {
+        self.reads.push((span.clone(), at));
+        let (mut left, mut found, mut outcome) =
+            (Some(span.clone()), Vec::new(), Outcome::default());
+        while let Some(span) = left {
+            let ticket: &Ticket = &self.cache.ticket(&span, &self.budget);
+            let _ = self.step();
+            let stored = &self.history.clone();
+            let consumer = &mut Collector { fields, rows: found, meanwhile: &mut || self.step() };
+            let mut read =
+                Read { ticket, stored, at, fields, weight: 1, verifies: false, consumer, outcome };
+            let Ok(rest) = read.run(span);
+            (left, outcome) = (rest, read.outcome);
+            found = std::mem::take(&mut consumer.rows);
+        }
+        self.reads.pop();
+        let mut expected =
+            Collector { fields, rows: Vec::new(), meanwhile: &mut || ControlFlow::Continue(()) };
+        let Ok(_) = self.history.visit(span, at, |row| {
+            row.visible.inspect(|version| expected.row(row.key, *version));
+            ControlFlow::Continue(())
+        });
+        found.sort();
+        expected.rows.sort();
+        assert_eq!(found, expected.rows, "{fields:?} of {span:?} at {at}");
+        outcome
+    }
+
+    fn cached_rows(&mut self, field: &str) -> u32 {
+        self.read(&KeyRange::all(), second(self.now), &[named(field)]).cached_rows as u32
+    }
+}
+
+#[test]
+fn reads_equal_scans_beside_late_writes_expiry_splits_and_other_reads() {
+    let mut cached = 0;
+    for seed in 0..150 {
+        let memory = if seed % 4 == 0 { 8_000 } else { 1 << 20 };
+        let mut world = World::new(seed, memory, false);
+        for round in 0..60 {
+            cached += world.random_read().cached_rows;
+            assert!(
+                world
+                    .cache
+                    .any_chunk(round)
+                    .is_none_or(|chunk| chunk.equals(&world.history, chunk.newest()) == Ok(true))
+            );
+            assert!(world.budget.used() <= memory);
+        }
+        world.cache.clear();
+        assert_eq!(world.budget.used(), 0);
+    }
+    assert!(cached > 50_000, "only {cached} rows came from chunks");
+}
+
+#[test]
+fn first_read_caches_the_usual_fields_and_later_ones_add_theirs() {
+    let mut world = World::new(1, 1 << 20, true);
+    assert_eq!(
+        ["a", "b", "c", "c", "a"].map(|field| world.cached_rows(field)),
+        [0, KEYS, 0, KEYS, KEYS]
+    );
+}
+
+#[test]
+fn written_chunk_stays_only_while_it_is_read() {
+    let mut world = World::new(1, 1 << 20, true);
+    world.cached_rows("a");
+    for (writes, cached) in [(100, KEYS); 10].into_iter().chain([(300, KEYS - 8)]) {
+        (0..writes).for_each(|_| world.write(0));
+        assert_eq!(world.cached_rows("a"), cached);
+    }
+}
+
+#[test]
+fn part_of_a_large_table_stays_cached_until_it_is_idle() {
+    let mut world = World::new(1, 4_000, true);
+    let [_, part, again] = ["a"; 3].map(|field| world.cached_rows(field));
+    assert!(part > 0 && part < KEYS && again == part, "{part} {again}");
+    for tick in 1..=IDLE_TICKS {
+        assert_eq!(world.budget.tick(), tick == 1);
+        world.cache.drop_idle(&world.budget);
+        assert_eq!(world.cache.is_empty(), tick == IDLE_TICKS);
+    }
+}
+
+#[test]
+fn emptied_chunks_become_one() {
+    let mut world = World::new(1, 1 << 20, true);
+    world.cached_rows("a");
+    for changes in world.history.0.values_mut() {
+        changes.push(RowChange { new: None, ..changes[0].clone() });
+        world.cache.apply(&changes[1..]);
+    }
+    let chunks = [0; 4].map(|_| {
+        (0..IDLE_TICKS).for_each(|_| _ = world.budget.tick());
+        world.read(&KeyRange::all(), second(world.now), &[named("a")]).chunk_starts.len()
+    });
+    assert_eq!(chunks, [5, 0, 1, 1]);
+}
+
+#[test]
+fn check_finds_a_missed_change() {
+    let mut world = World::new(1, 1 << 20, true);
+    world.cached_rows("a");
+    world.change(0);
+    let is_equal = |chunk| {
+        world.cache.any_chunk(chunk).map(|chunk| chunk.equals(&world.history, second(world.now)))
+    };
+    assert_eq!([0, 1].map(is_equal), [Some(Ok(false)), Some(Ok(true))]);
+}

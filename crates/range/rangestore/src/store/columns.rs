@@ -1,0 +1,27 @@
+//! Frees the memory of cached columns that nobody reads.
+
+use super::replica_table::ReplicaTable;
+use crate::context::StoreContext;
+use crate::metrics as names;
+use std::sync::Arc;
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_secs(1);
+
+/// Drops idle chunks on followers, and everywhere while a query lacks room. Runs until the store stops.
+pub async fn trim_columns(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
+    while ctx.stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_some() {
+        let is_short = ctx.columns.tick();
+        let mut trimmed = if ctx.columns.used() == 0 { Vec::new() } else { replicas.all() };
+        trimmed.retain(|replica| !replica.columns.is_empty() && (is_short || !replica.may_lead()));
+        if !trimmed.is_empty() {
+            let budget = ctx.columns.clone();
+            // An error means that the process is ending.
+            let _ = isotherm_task::blocking(move || {
+                trimmed.iter().for_each(|replica| replica.columns.drop_idle(&budget))
+            })
+            .await;
+        }
+        metrics::gauge!(names::COLUMN_MEMORY_BYTES).set(ctx.columns.used() as f64);
+    }
+}
