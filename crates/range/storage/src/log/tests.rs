@@ -76,12 +76,20 @@ fn callback_may_drop_the_last_reference_to_the_log() {
     let tmp = tempfile::tempdir().unwrap();
     let log = Arc::new(open(tmp.path()));
     let (give, take) = mpsc::channel::<Arc<RocksLog>>();
-    log.submit(LogOp::Barrier { done: Box::new(move |_| drop(take.recv().unwrap())) });
+    thread_local!(static RUNNING: std::cell::Cell<Option<mpsc::Sender<()>>> = const { std::cell::Cell::new(None) });
+    let (running, ended) = mpsc::channel();
+    let done = Box::new(move |_| {
+        RUNNING.set(Some(running));
+        drop(take.recv().unwrap());
+    });
+    log.submit(LogOp::Barrier { done });
     let (sender, written) = mpsc::channel();
     let done = Box::new(move |result| sender.send(result).unwrap());
     log.submit(LogOp::Append { replica: replica(1), records: vec![record(1, "a")], done });
     give.send(log).unwrap();
     written.recv().unwrap().expect("what was queued is still written");
+    // Nobody joins the writer, and RocksDB aborts if it is closed while the process exits.
+    ended.recv().expect_err("the thread of the writer ends");
 }
 
 #[test]
