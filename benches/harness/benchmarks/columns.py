@@ -86,7 +86,7 @@ def budget_variants(run: Run, stack: ExitStack) -> Iterator[Variant]:
 
 
 def measure(run: Run) -> None:
-    if "--column-memory" not in output(run.binaries[CURRENT], "node", "--help"):
+    if "--column-memory-bytes" not in output(run.binaries[CURRENT], "node", "--help"):
         run.note("This binary has no column cache, so the ratios show only noise.")
     run.keeps_going = True
     parts = {"puts": put_variants, "budget": budget_variants}

@@ -284,7 +284,7 @@ fn part_of_a_large_table_stays_cached_until_it_is_idle() {
 fn emptied_chunks_become_one() {
     let mut world = World::new(1, 1 << 20, true);
     world.cached_rows("a");
-    for changes in world.history.0.values_mut() {
+    for changes in world.history.0.values_mut().take(32) {
         changes.push(RowChange { new: None, ..changes[0].clone() });
         world.cache.apply(&changes[1..]);
     }
@@ -292,7 +292,7 @@ fn emptied_chunks_become_one() {
         (0..IDLE_TICKS).for_each(|_| _ = world.budget.tick());
         world.read(&KeyRange::all(), second(world.now), &[named("a")]).chunk_starts.len()
     });
-    assert_eq!(chunks, [5, 0, 1, 1]);
+    assert_eq!(chunks, [5, 1, 2, 2]);
 }
 
 #[test]

@@ -118,7 +118,7 @@ async fn index_answers_only_if_it_reads_what_sql_reads(operator: &Operated, clie
     ] {
         indexed(client, TOTALS, "east 1 1.25; west 1 -2").await;
         let plan = explain().await;
-        assert!(plan.contains("index 1 of 1 ranges; rows read 0;"), "{plan}");
+        assert!(plan.contains("index 1 of 1 ranges; columns 0 of 0 rows; rows read 0;"), "{plan}");
 
         client.execute(unusual.clone(), None).await.unwrap();
         assert_eq!(answer(client, TOTALS).await, "east 2 6.25; west 1 -2", "{unusual:?}");
