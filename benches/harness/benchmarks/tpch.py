@@ -106,8 +106,9 @@ def restart(cluster: Cluster) -> None:
     """Returns when every range serves, so that no election counts as the time of a query."""
     cluster.down()
     cluster.up()
-    for part in cluster.run("range", "list"):
-        start = [f"--from={part['start']}"] if part.get("start") else []
+    # A bound can have a zero byte, which no argument can.
+    for part in cluster.run("range", "list", "--hex"):
+        start = ["--hex", f"--from={part['start']}"] if part.get("start") else []
         require(cluster.succeeds("scan", *start, "--limit", 1, "--timeout", "120s"), f"range {part['id']} is down")
 
 
