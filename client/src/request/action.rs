@@ -186,7 +186,15 @@ impl Action {
             Op::Value(value) => {
                 value.op.validate().map_err(|why| ClientError::new(ErrorKind::Invalid, why))?
             }
-            _ => {}
+            Op::Delete(_)
+            | Op::Incr(_)
+            | Op::CasRemove(_)
+            | Op::RemoveVersion(_)
+            | Op::SetExpiry(_)
+            | Op::Get(_)
+            | Op::Check(_)
+            | Op::Add(_)
+            | Op::Txn(_) => {}
         }
         match self.op.expiry() {
             Some(Expiry::AfterMs(0)) => invalid("the TTL is 0: give at least 1 ms"),

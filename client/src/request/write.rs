@@ -19,11 +19,11 @@ use crate::tracer::TracePart;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use isotherm_proto::Retry;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
     NumberedBatch, Transact, WriteBatch, range_request, range_response,
 };
+use isotherm_proto::{Retry, UNSUPPORTED};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, TRANSACTION_SEQ, Timestamp};
 use std::sync::Arc;
@@ -389,9 +389,7 @@ fn mark_indeterminate(error: ClientError, unknown: bool) -> ClientError {
 
 /// Adds what to do if a node does not know the request. Older nodes have no error code for that, only this text.
 fn with_upgrade_advice(mut error: ClientError) -> ClientError {
-    if error.kind == ErrorKind::Invalid
-        && error.message.contains("this version does not support the")
-    {
+    if error.kind == ErrorKind::Invalid && error.message.contains(UNSUPPORTED) {
         error.message = format!(
             "a node is too old for transactions and expiry ({}): upgrade all nodes, then run \
              `isotherm upgrade finalize`",

@@ -16,6 +16,9 @@ pub struct WireError(pub Box<pb::Error>);
 /// them.
 const DETAILS_BYTES_MAX: usize = 3 << 10;
 
+/// How a node begins its refusal of a request from a newer version. There is no code for that, so clients look for this text.
+pub const UNSUPPORTED: &str = "this version does not support the";
+
 /// How a caller may retry after an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {

@@ -13,7 +13,7 @@ pub mod sizes;
 
 pub use call_codec::CallCodec;
 pub use convert::ConvertError;
-pub use error::{Retry, WireError};
+pub use error::{Retry, UNSUPPORTED, WireError};
 
 #[allow(missing_docs, clippy::all, rust_2018_idioms)]
 mod generated {

@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 use isotherm_client::values::ValueOp;
-use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{self as pb, failed_guard, op_result, write_op};
+use isotherm_proto::{UNSUPPORTED, WireError};
 use isotherm_rangestate::ops::{self, Expected, Op};
 use isotherm_rangestate::txn::{GuardFailure, GuardReason, TxnStep};
 use isotherm_rangestore::{
@@ -155,7 +155,7 @@ fn checked_write(op: pb::WriteOp) -> Result<Op, RangeError> {
     use write_op::Kind;
     let pb::WriteOp { key, kind } = op;
     check_key(&key)?;
-    let unsupported = || invalid("this version does not support the kind of an operation");
+    let unsupported = || invalid(format!("{UNSUPPORTED} kind of an operation"));
     let check = |key, expected| Op::Check(ops::Check { key, expected });
     Ok(match kind.ok_or_else(unsupported)? {
         Kind::Put(value) => Op::Put(ops::Put { key, value: checked_value(value)?, expiry: None }),

@@ -14,6 +14,7 @@ use crate::service::write_groups::{WriteGroup, WriteGroups};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_gateway::Authorized;
+use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{RangeRequest, RangeResponse, range_request, range_response};
 use isotherm_rangestore::{
     HeldRequests, Op, PointRead, Progress, RangeError, Stage, StageTimer, WriteOutcome,
@@ -360,6 +361,6 @@ fn operation(
                 .boxed(),
             ))
         }
-        None => Err(RangeError::Invalid("this version does not support the request".into())),
+        None => Err(RangeError::Invalid(format!("{UNSUPPORTED} request"))),
     }
 }

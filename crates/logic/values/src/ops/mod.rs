@@ -34,6 +34,7 @@ pub use set_expiry::SetExpiry;
 pub use value::Value;
 
 use crate::{Change, Stored};
+use attempt::GuardReason;
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 use operation::Operation;
@@ -189,6 +190,25 @@ impl Op {
     /// Whether it is a guard, whose failure cancels its transaction.
     pub fn is_guard(&self) -> bool {
         matches!(self.conflict_class(), ConflictClass::Check | ConflictClass::Add(_))
+    }
+
+    /// Why it cancels its transaction if it meets `row`.
+    pub fn guard_failure(&self, row: Option<&Row>) -> Option<GuardReason> {
+        match self {
+            Self::Check(check) => check.failure(row),
+            Self::Add(add) => add.failure(row),
+            // No wildcard: a new guard that is forgotten here would always hold.
+            Self::Put(_)
+            | Self::Delete(_)
+            | Self::Cas(_)
+            | Self::Incr(_)
+            | Self::CasRemove(_)
+            | Self::RemoveVersion(_)
+            | Self::SetExpiry(_)
+            | Self::Get(_)
+            | Self::Value(_)
+            | Self::Txn(_) => None,
+        }
     }
 
     /// Whether it is a read or a check.

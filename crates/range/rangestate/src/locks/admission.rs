@@ -57,12 +57,7 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
     };
     let mut before = row.as_ref().and_then(|row| row.expires_at);
     for (at, TxnOp { number, op }) in ops.iter().enumerate() {
-        let failure = match op {
-            Op::Check(check) => check.failure(row.as_ref()),
-            Op::Add(add) => add.failure(row.as_ref()),
-            _ => None,
-        };
-        if let Some(reason) = failure {
+        if let Some(reason) = op.guard_failure(row.as_ref()) {
             return Verdict::Failed(GuardFailure { number: *number, reason });
         }
         if at == last {
