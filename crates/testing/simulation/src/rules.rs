@@ -43,6 +43,7 @@ impl Rule {
             HOME_QUORUM => Some(Shortage::HomeQuorum),
             FAILED_FIRST => Some(Shortage::ParticipantQuorum),
             ROOM_YIELD => Some(Shortage::IntentRoom),
+            DISK_BUDGET => Some(Shortage::DiskExpiry),
             _ => None,
         }
     }
@@ -55,6 +56,7 @@ const RECOVERY_FLOOR: &str = "recovery-floor";
 const HOME_QUORUM: &str = "home-quorum";
 const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
+const DISK_BUDGET: &str = "disk-budget";
 
 /// The rules that can be broken without `--transactions`.
 const RULES: &[Rule] = &[
@@ -94,6 +96,7 @@ const RULES: &[Rule] = &[
     Rule { name: HOME_QUORUM, switches: &[(Fault::IntentsNeedHome, 1)] },
     Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
     Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1)] },
+    Rule { name: DISK_BUDGET, switches: &[(Fault::NoDiskBudget, 1)] },
 ];
 
 /// The rules of transactions and expiry whose interleavings come about by chance.

@@ -155,6 +155,8 @@ faults! {
     ExpiryWithoutReread = EXPIRY_WITHOUT_REREAD;
     /// The build of an index omits rows that have expired but are not swept.
     BuildSkipsExpired = BUILD_SKIPS_EXPIRED;
+    /// Deletes, sweeps and compactions take disk space without a reservation.
+    NoDiskBudget = NO_DISK_BUDGET;
     /// Cached columns miss some changes of their rows.
     ColumnsMissChanges = COLUMNS_MISS_CHANGES;
     /// Cached columns miss a change whose timestamp is below one that they have.

@@ -5,6 +5,7 @@
 
 use super::StoreTuning;
 use isotherm_storage::{DataEngine, free_space};
+use isotherm_types::fault;
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -110,7 +111,11 @@ impl DiskBudget {
         Self {
             dir,
             data,
-            reserve: tuning.disk_reserve_bytes.min(UNLIMITED),
+            reserve: if fault!(NoDiskBudget) {
+                0
+            } else {
+                tuning.disk_reserve_bytes.min(UNLIMITED)
+            },
             account: Mutex::new(Account {
                 #[cfg(test)]
                 pretended: tuning.pretended_disk_bytes,

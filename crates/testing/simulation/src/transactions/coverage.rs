@@ -22,6 +22,7 @@ const MINIMUMS: &[(&str, u64)] = &[
     ("merge with intents or records", 1),
     ("installed snapshot", 4),
     ("wake of a replica", 4),
+    ("row from cached columns", 15),
     ("split", 6),
     ("merge", 6),
     ("move", 6),

@@ -81,6 +81,7 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
     for (name, metric) in [
         ("installed snapshot", "isotherm_snapshots_installed_total"),
         ("wake of a replica", "isotherm_replica_wakes_total"),
+        ("row from cached columns", "isotherm_column_rows_total"),
     ] {
         let lines = metrics.lines().filter(|line| line.starts_with(metric));
         let counts = lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<u64>().ok());
