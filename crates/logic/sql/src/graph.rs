@@ -23,11 +23,27 @@ pub(crate) enum Node {
     Aggregate(Function, NodeId),
 }
 
+/// What is known about the values of a node before any row is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// Some can be the unconverted values of a field.
+    Field,
+    /// All are times or null.
+    Time,
+    Other,
+}
+
+/// Whether `CASE` or `coalesce` can return its argument at this position.
+fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
+    op == Op::Coalesce || at % 2 == 1 || at + 1 == arguments.len()
+}
+
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: IndexSet<Node>,
-    /// For each node, whether it contains an aggregate, and its position in `shapes`.
-    traits: Vec<(bool, usize)>,
+    /// For each node, whether it contains an aggregate, its position in `shapes`, and its origin.
+    /// They are kept, because a walk would visit a shared node once for each path to it.
+    traits: Vec<(bool, usize, Origin)>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
     folding_cost: usize,
@@ -58,8 +74,35 @@ impl Graph {
             }
             other => (false, other.clone()),
         };
-        self.traits.push((has_aggregate, self.shapes.insert_full(shape).0));
+        let origin = self.origin(&node);
+        self.traits.push((has_aggregate, self.shapes.insert_full(shape).0, origin));
         self.nodes.insert_full(node).0
+    }
+
+    fn origin(&self, node: &Node) -> Origin {
+        match node {
+            Node::Field(_) => Origin::Field,
+            Node::Constant(Value::Time(_))
+            | Node::Call(
+                Op::CastDate | Op::CastTimestamp | Op::FromEpoch | Op::Shift(_) | Op::Truncate(_),
+                _,
+            ) => Origin::Time,
+            Node::Aggregate(Function::Min | Function::Max, argument) => self.traits[*argument].2,
+            Node::Call(op @ (Op::Case | Op::Coalesce), all) => all
+                .iter()
+                .enumerate()
+                .filter(|&(at, id)| {
+                    is_result(*op, all, at) && self.constant(*id) != Some(&Value::Null)
+                })
+                .map(|(_, id)| self.traits[*id].2)
+                .reduce(|a, b| match (a, b) {
+                    (Origin::Field, _) | (_, Origin::Field) => Origin::Field,
+                    (Origin::Time, Origin::Time) => Origin::Time,
+                    _ => Origin::Other,
+                })
+                .unwrap_or(Origin::Other),
+            _ => Origin::Other,
+        }
     }
 
     pub fn literal(&mut self, value: impl Into<Value>) -> NodeId {
@@ -80,11 +123,9 @@ impl Graph {
             ),
             (Op::Case | Op::Coalesce, _) => {
                 // Beside a time, a field is read as one. As text it would sort after all times.
-                let is_result =
-                    |at: usize| op == Op::Coalesce || at % 2 == 1 || at + 1 == arguments.len();
                 let has_time = arguments.iter().any(|id| self.is_time(*id));
                 let typed = |(at, id): (usize, &NodeId)| match self.node(*id) {
-                    Node::Field(_) if has_time && is_result(at) => {
+                    Node::Field(_) if has_time && is_result(op, arguments, at) => {
                         self.call(Op::Shift(Interval::default()), &[*id])
                     }
                     _ => *id,
@@ -109,19 +150,13 @@ impl Graph {
         if let Node::Constant(value) = self.node(id) { Some(value) } else { None }
     }
 
+    /// Whether the node is a field, or can pass on the value of one unchanged.
+    pub fn is_field(&self, id: NodeId) -> bool {
+        self.traits[id].2 == Origin::Field
+    }
+
     pub fn is_time(&self, id: NodeId) -> bool {
-        matches!(
-            self.node(id),
-            Node::Constant(Value::Time(_))
-                | Node::Call(
-                    Op::CastDate
-                        | Op::CastTimestamp
-                        | Op::FromEpoch
-                        | Op::Shift(_)
-                        | Op::Truncate(_),
-                    _
-                )
-        )
+        self.traits[id].2 == Origin::Time
     }
 
     pub fn has_aggregate(&self, id: NodeId) -> bool {

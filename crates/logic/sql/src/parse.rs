@@ -117,9 +117,11 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
         .tokenize_with_location()
         .map_err(|error| syntax(error.into()))?;
     tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
-    check_tokens(&tokens, parameters)?;
+    // A wrong first word is reported before this, because it explains the rest.
+    let checked = check_tokens(&tokens, parameters);
     let mut parser = Parser::new(&dialect).with_tokens_with_locations(tokens);
     let parsed = if parser.parse_one_of_keywords(&[Keyword::DESCRIBE, Keyword::DESC]).is_some() {
+        checked?;
         parser.parse_identifier().map(Parsed::Describe)
     } else {
         let mode = match parser.parse_keyword(Keyword::EXPLAIN) {
@@ -135,6 +137,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
                 word.value.to_uppercase()
             ));
         }
+        checked?;
         if !parser.peek_keyword(Keyword::SELECT) {
             return parser
                 .expected("SELECT, EXPLAIN or DESCRIBE", parser.peek_token())

@@ -5,14 +5,15 @@ use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId};
 use isotherm_plan::batch::Cell;
 use isotherm_plan::expr::{Comparison, Op};
-use isotherm_plan::value::{Time, Value};
-use sqlparser::ast::{self, Expr};
+use isotherm_plan::value::{Exact, Time, Value};
+use sqlparser::ast::{self, DataType, Expr};
 
-/// Such as `2026-2-1`, which as text would sort after December.
+/// Such as `2026-2-1`, `2026/02/01` or `2026-02-01 9:30`, which as text would not sort among ISO times.
 fn resembles_date(text: &[u8]) -> bool {
     let digits = |part: &[u8]| if part.iter().all(u8::is_ascii_digit) { part.len() } else { 0 };
+    let date = text.split(|byte| matches!(byte, b' ' | b'T' | b't')).next().unwrap_or_default();
     matches!(
-        Vec::from_iter(text.splitn(3, |byte| *byte == b'-').map(digits))[..],
+        Vec::from_iter(date.splitn(3, |byte| matches!(byte, b'-' | b'/')).map(digits))[..],
         [4, 1 | 2, 1 | 2]
     )
 }
@@ -44,25 +45,38 @@ impl Lowering {
         has_parameter: bool,
     ) -> Result<NodeId> {
         let at = usize::from(self.graph.constant(sides[1]).is_some());
-        if let Some(Value::Text(text)) = self.graph.constant(sides[at]) {
-            let other = self.graph.node(sides[1 - at]);
-            let is_field = matches!(other, Node::Field(_));
-            let is_time = self.graph.is_time(sides[1 - at]);
+        let other = sides[1 - at];
+        if *self.graph.node(other) == Node::Key
+            && matches!(self.graph.constant(sides[at]), Some(Value::Number(_)))
+        {
+            return refuse(
+                "_key is the whole key as text, not a number: include the prefix of the table, as in _key = 'orders/1'",
+            );
+        }
+        if let Some(Value::Text(text)) = self.graph.constant(sides[at]).cloned() {
+            let (is_field, is_time) = (self.graph.is_field(other), self.graph.is_time(other));
             let orders_field =
                 is_field && !matches!(comparison, Comparison::Equal | Comparison::NotEqual);
-            let typed = match (Time::parse(text), Cell::Plain(text).value()) {
+            let typed = match (Time::parse(&text), Cell::Plain(&text).value()) {
                 (Some(time), _) if is_field || is_time => Value::Time(time),
-                (None, _) if is_time || (orders_field && resembles_date(text)) => {
+                (None, _) if is_time || (orders_field && resembles_date(&text)) => {
                     return refuse(format!(
-                        "'{}' is no date or time: write '2026-03-01' or '2026-03-01 12:30'",
+                        "'{}' is no date or time: write '2026-03-01' or '2026-03-01 12:30', or compare bytes, as in day::TEXT > '2026/03/01'",
                         excerpt(text.escape_ascii())
                     ));
                 }
                 // The command and the Redis port can only send text.
                 (_, number @ Value::Number(_)) if orders_field && has_parameter => number,
+                // In a row, `007` is text, and so another value than the number 7.
+                (_, code @ Value::Text(_))
+                    if is_field && !orders_field && Exact::parse(&text).is_some() =>
+                {
+                    sides[1 - at] = self.cast(other, &DataType::Text)?;
+                    code
+                }
                 // A program must not fail because its user has typed nothing.
                 (_, Value::Null)
-                    if is_field
+                    if matches!(self.graph.node(other), Node::Field(_))
                         && comparison == Comparison::Equal
                         && !self.context.parameters.contains(&Value::text("")) =>
                 {
@@ -70,7 +84,7 @@ impl Lowering {
                         "a field never equals '', because empty text in a row is null: write IS NULL",
                     );
                 }
-                _ => Value::Text(text.clone()),
+                _ => Value::Text(text),
             };
             sides[at] = self.graph.literal(typed);
         }

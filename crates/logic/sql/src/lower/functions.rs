@@ -189,10 +189,13 @@ impl Lowering {
             ("ceiling", [number]) => return self.whole(number, Rounding::Ceiling),
             ("nullif", [value, other]) => {
                 let sides = [self.expr(value)?, self.expr(other)?];
-                let is_equal = [
-                    self.graph.call(Op::Compare(Comparison::Equal), &sides),
-                    self.graph.literal(Value::Bool(false)),
-                ];
+                // `nullif(x, '')` is a harmless habit, so it is not refused as `x = ''` is.
+                let is_equal = if self.graph.constant(sides[1]) == Some(&Value::text("")) {
+                    self.graph.call(Op::Compare(Comparison::Equal), &sides)
+                } else {
+                    self.equal(sides)?
+                };
+                let is_equal = [is_equal, self.graph.literal(Value::Bool(false))];
                 (
                     Op::Case,
                     vec![

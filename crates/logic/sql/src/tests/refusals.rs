@@ -12,6 +12,8 @@ fn unsupported_parts_are_named() {
     for (sql, expected) in [
         ("delete from t", "DELETE is not"),
         ("WITH u AS (VALUES (1)) SELECT 1", "WITH is not"),
+        ("WITH u AS (SELECT 1) SELECT 1", "WITH is not"),
+        ("EXPLAIN INSERT INTO t (SELECT 1)", "INSERT is not"),
         ("SELECT 1 FROM t JOIN u ON a = b", "JOIN"),
         ("SELECT 1 FROM t, u", "JOIN"),
         ("SELECT 1 FROM t WHERE a IN (SELECT 1)", "subquery"),
@@ -47,6 +49,13 @@ fn unsupported_parts_are_named() {
         ("SELECT a FROM t ORDER BY -1", "names no column"),
         ("SELECT a FROM t WHERE a > '2026-2-1'", "no date"),
         ("SELECT a FROM t WHERE date_trunc('month', a) = '2026-01'", "no date"),
+        ("SELECT 1 FROM t HAVING max(a) > '2026-2-1'", "no date"),
+        ("SELECT a FROM t WHERE TRY_CAST(a AS DATE) = '2026-01'", "no date"),
+        ("SELECT a FROM t WHERE a < '2026-01-05 9:30'", "no date"),
+        ("SELECT a FROM t WHERE a BETWEEN '2026-01-20T0:00' AND b", "no date"),
+        ("SELECT a FROM t WHERE a > '2026/01/10'", "day::TEXT"),
+        ("SELECT a FROM t WHERE 1 = _key", "whole key"),
+        ("SELECT a FROM t WHERE _key IN (1, 2)", "whole key"),
         ("SELECT $1", "number of parameters"),
         (
             "SELECT a\nFROM t WHERE ) b",

@@ -153,6 +153,35 @@ fn usual_spellings_mean_what_they_mean_elsewhere() {
     assert_eq!(statement.span(), Some(&KeyRange::prefix(b"a_b/c")));
 }
 
+#[test]
+fn constants_are_typed_beside_whatever_passes_on_a_field() {
+    let table = Table::of([
+        r#"{"seen":"2026-01-05T09:00:00Z","p":"9.50","code":"007","day":"2026/01/05"}"#,
+        r#"{"seen":"2026-01-05T13:00:00Z","p":"100.00","code":7,"day":"2026/01/20"}"#,
+    ]);
+    for (condition, expected) in [
+        ("coalesce(seen, day) < '2026-01-05 12:30'", "t/0"),
+        ("CASE WHEN p > 0 THEN seen END < '2026-01-05 12:30'", "t/0"),
+        ("TRUE GROUP BY _key HAVING max(seen) < '2026-01-05 12:30'", "t/0"),
+        ("CASE WHEN p > 10 THEN seen::DATE ELSE 'never' END = 'never'", "t/0"),
+        ("coalesce(nullif(day, ''), '') = '' OR day = '2026/01/05'", "t/0"),
+        ("day::TEXT > '2026/01/10'", "t/1"),
+        ("code = '007'", "t/0"),
+        ("code <> '007'", "t/1"),
+        ("coalesce(code, 0) IN ('007', '008')", "t/0"),
+        ("nullif(code, '007') IS NULL", "t/0"),
+        ("code = '7.0'", "t/1"),
+    ] {
+        let sql = format!("SELECT _key FROM t WHERE {condition}");
+        assert_eq!(table.ask(&sql).as_deref(), Ok(expected), "{sql}");
+    }
+    let context = Context { parameters: ["20"].map(Value::text).into(), ..Context::default() };
+    assert_eq!(
+        table.run("SELECT p FROM t WHERE coalesce(p, 0) > $1", context, WHOLE).as_deref(),
+        Ok("100.00")
+    );
+}
+
 fn column() -> impl Strategy<Value = Vec<String>> {
     let patterns = [
         "[0-3]",

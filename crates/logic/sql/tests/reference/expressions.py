@@ -75,7 +75,9 @@ class Expressions(ABC):
             case Kind.NUMBER:
                 return literal_of(tables.any_scale(random) if self.chance(0.5) else tables.number(random, 1, 0), kind)
             case Kind.TEXT:
-                return literal_of(self.pick(tables.word(random), *tables.REGIONS), kind)
+                # Beside a field, a constant that resembles a date would be read as one, or refused.
+                text = self.pick(tables.word(random), *tables.REGIONS)
+                return literal_of(text.replace("-02-29", "-Feb-29"), kind)
             case Kind.BOOLEAN:
                 return literal_of(self.chance(0.5), kind)
             case _:

@@ -71,6 +71,7 @@ CASES = [
 ALIKE = [
     # A field is read as a time beside a time, or beside text that spells one.
     ("n FROM t WHERE seen < '2024-01-01 09:00:00'", "1, 2"),
+    ("n FROM t WHERE coalesce(seen, seen) < '2024-01-01 09:00:00'", "1, 2"),
     ("count(DISTINCT coalesce(due, DATE '2024-01-31')) FROM t", "1"),
     ("min(coalesce(due, DATE '2099-01-01')) FROM t", "2024-01-31"),
     ("min(CASE WHEN n = 1 THEN due ELSE DATE '2099-01-01' END) FROM t", "2024-01-31"),
