@@ -200,12 +200,12 @@ mod tests {
 
     /// Results with `groups` groups, in parts of about 1,000 bytes.
     fn results(query: &Query, groups: u32) -> Results<RangeError> {
-        let mut fold = query.aggregate.fold();
+        let mut fold = query.aggregate.fold(Default::default());
         (0..groups).for_each(|n| {
             assert!(fold.push(format!("{n:09}").as_bytes(), b"", ValueKind::String, None).unwrap())
         });
         Results {
-            partial: fold.finish().unwrap().split(1_000, &query.aggregate).unwrap().into(),
+            partial: fold.pause().unwrap().finish().split(1_000, &query.aggregate).unwrap().into(),
             covered: vec![KeyRange::all()],
             refusals: HashMap::new(),
             work: HashMap::new(),

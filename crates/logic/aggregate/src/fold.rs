@@ -9,9 +9,6 @@ use isotherm_plan::expr::{Evaluation, Input, Integers, Vector};
 use isotherm_plan::value::Value;
 use isotherm_types::{Timestamp, ValueKind};
 
-/// Rows after which the growth of the `distinct` sketch is measured.
-const MEASURE_EVERY: u64 = 1024;
-
 /// Folds rows into a [`Partial`], one after the other.
 pub struct Fold<'q> {
     query: &'q Query,
@@ -186,12 +183,9 @@ impl<'q> Fold<'q> {
             }
         }
         if let (Some(distinct), Some(part)) = (&mut group.distinct, part) {
-            let is_due = group.rows.is_multiple_of(MEASURE_EVERY);
-            let before = if is_due { distinct.size_bytes() } else { 0 };
+            let before = distinct.size_bytes();
             distinct::add(distinct, number.as_ref(), &query.values.source, part, query.rules);
-            if is_due {
-                grown += distinct.size_bytes().saturating_sub(before);
-            }
+            grown += distinct.size_bytes().saturating_sub(before);
         }
         if grown > 0 {
             self.partial.grew(grown)?;

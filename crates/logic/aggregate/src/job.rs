@@ -41,6 +41,18 @@ pub enum JobFold<'j> {
     Select(&'j Plan, Box<BatchBuilder>, Box<plan::Fold>),
 }
 
+/// A fold between two slices of rows. Continuing it saves creating its groups again, and merging them.
+#[derive(Default)]
+pub enum PausedFold {
+    /// Without rows, under any job.
+    #[default]
+    Empty,
+    /// Of [`Job::Totals`].
+    Totals(Partial),
+    /// Of [`Job::Select`].
+    Select(Box<plan::Fold>),
+}
+
 fn lift<T>(result: plan::Result<T>) -> Result<T> {
     result.map_err(AggregateError::of_plan)
 }
@@ -90,11 +102,19 @@ impl Job {
             .then_some((fields, weight))
     }
 
-    /// A fold without rows.
-    pub fn fold(&self) -> JobFold<'_> {
+    /// Continues a fold of this job.
+    pub fn fold(&self, paused: PausedFold) -> JobFold<'_> {
         match self {
-            Self::Totals(query) => JobFold::Totals(Fold::new(query).into()),
-            Self::Select(plan, _) => JobFold::Select(plan, plan.builder().into(), Box::default()),
+            Self::Totals(query) => {
+                let mut fold = Box::new(Fold::new(query));
+                fold.partial = paused.finish().into_totals();
+                JobFold::Totals(fold)
+            }
+            Self::Select(plan, _) => {
+                let fold =
+                    if let PausedFold::Select(fold) = paused { fold } else { Box::default() };
+                JobFold::Select(plan, plan.builder().into(), fold)
+            }
         }
     }
 }
@@ -128,12 +148,38 @@ impl JobFold<'_> {
         }
     }
 
-    /// The partial of all added rows.
-    pub fn finish(self) -> Result<JobPartial> {
+    /// Evaluates the rows that wait for a batch.
+    pub fn pause(self) -> Result<PausedFold> {
         match self {
-            Self::Totals(mut fold) => fold.flush().map(|()| JobPartial::Totals(fold.finish())),
-            Self::Select(plan, mut pending, mut fold) => lift(fold.add(plan, &pending.take()))
-                .map(|()| JobPartial::Select(fold.finish().into())),
+            Self::Totals(mut fold) => fold.flush().map(|()| PausedFold::Totals(fold.finish())),
+            Self::Select(plan, mut pending, mut fold) => {
+                lift(fold.add(plan, &pending.take())).map(|()| PausedFold::Select(fold))
+            }
+        }
+    }
+}
+
+impl PausedFold {
+    /// Whether it also stands for all rows with higher keys.
+    pub fn is_complete(&self) -> bool {
+        matches!(self, Self::Select(fold) if fold.has_page())
+    }
+
+    /// See [`Partial::size_bytes`].
+    pub fn size_bytes(&self) -> usize {
+        match self {
+            Self::Empty => 0,
+            Self::Totals(partial) => partial.size_bytes(),
+            Self::Select(fold) => fold.size_bytes(),
+        }
+    }
+
+    /// The partial of all added rows.
+    pub fn finish(self) -> JobPartial {
+        match self {
+            Self::Empty => JobPartial::Empty,
+            Self::Totals(partial) => JobPartial::Totals(partial),
+            Self::Select(fold) => JobPartial::Select(fold.finish().into()),
         }
     }
 }
@@ -156,11 +202,6 @@ impl JobPartial {
             Self::Totals(partial) => partial.groups() == 0,
             Self::Select(partial) => partial.is_empty(),
         }
-    }
-
-    /// Whether it also stands for all rows with higher keys.
-    pub fn is_complete(&self) -> bool {
-        matches!(self, Self::Select(partial) if partial.is_complete())
     }
 
     /// See [`Partial::size_bytes`].

@@ -79,7 +79,7 @@ pub use fold::Fold;
 pub use function::{Function, Functions};
 pub use group_by::GroupBy;
 #[doc(hidden)]
-pub use job::{Job, JobFold, JobPartial};
+pub use job::{Job, JobFold, JobPartial, PausedFold};
 pub use json_path::JsonPath;
 pub use live::{Item, LiveAggregate, LiveResults, Undone};
 pub use partial::Partial;

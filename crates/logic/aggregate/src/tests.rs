@@ -118,6 +118,15 @@ fn binary_and_json_values_are_numbers() {
     assert_eq!(figures("sum", "json-f64:a.n", &rows), "sum=15.1 skipped=2");
 }
 
+/// Messages are cut by this size.
+#[test]
+fn growth_of_sketches_counts_toward_the_size_of_a_partial() {
+    let values: Vec<String> = (0..1_000).map(|v| v.to_string()).collect();
+    let query = query("distinct", "text", "", "");
+    let partial = fold(&query, values.iter().map(|v| ("k", v.as_str())));
+    assert!(partial.size_bytes() >= partial.encode(&query).unwrap().len());
+}
+
 #[test]
 fn quantiles_and_distinct_are_within_their_error() {
     let values: Vec<String> = (1..=20_000).map(|v| v.to_string()).collect();

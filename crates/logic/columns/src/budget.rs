@@ -3,16 +3,21 @@
 //! Evicting the least recently used chunk would give a repeated scan of a larger table no hit at all. So what is cached stays,
 //! and makes room only after it was idle for a while.
 
-use isotherm_plan::batch::ROWS_MAX;
+use isotherm_plan::batch::{Field, ROWS_MAX};
 use isotherm_types::Fault;
-use std::sync::Arc;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, Weak};
 
 /// No chunk is begun within the last of so many parts of the memory, which is left to tails.
 const PARTS: usize = 8;
+const SHARED_LISTS: usize = 16;
 /// After so many ticks without a read a chunk is idle.
 pub(crate) const IDLE_TICKS: u64 = 60;
+/// After so many it is not worth keeping up with writes.
+pub(crate) const ABANDONED_TICKS: u64 = 15 * IDLE_TICKS;
 
 /// The limits of all caches of a node.
 #[derive(Debug, Default)]
@@ -26,6 +31,8 @@ pub struct Budget {
     refused: AtomicUsize,
     is_short: AtomicBool,
     ticks: AtomicU64,
+    /// The lists of fields that were shared last.
+    fields: Mutex<VecDeque<Weak<[Field]>>>,
 }
 
 /// Memory that is returned when this is dropped.
@@ -57,6 +64,19 @@ impl Budget {
             self.refused.store(0, Relaxed);
         }
         self.is_short.swap(false, Relaxed)
+    }
+
+    /// Replaces a list of fields by an equal one that is in use. A read looks up its fields in every chunk, and each name
+    /// of each copy would be a miss in the processor's cache.
+    pub(crate) fn share(&self, fields: &mut Arc<[Field]>) {
+        let mut recent = self.fields.lock();
+        match recent.iter().filter_map(Weak::upgrade).find(|known| known == fields) {
+            Some(known) => *fields = known,
+            None => {
+                recent.truncate(SHARED_LISTS - 1);
+                recent.push_front(Arc::downgrade(fields));
+            }
+        }
     }
 
     pub(crate) fn now(&self) -> u64 {

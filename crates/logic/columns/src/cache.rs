@@ -1,8 +1,9 @@
 //! The chunks of one replica. Its lock is held only for moments, because apply waits for it.
 
-use crate::budget::{Budget, IDLE_TICKS};
+use crate::budget::{ABANDONED_TICKS, Budget, IDLE_TICKS};
 use crate::chunk::{Base, Chunk};
 use crate::tail::{Change, Tail};
+use isotherm_plan::batch::Field;
 use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -19,16 +20,10 @@ pub struct ColumnCache(Mutex<State>);
 #[derive(Default)]
 struct State {
     /// Disjoint, by their first key.
-    slots: BTreeMap<Key, Slot>,
+    chunks: BTreeMap<Key, Chunk>,
     /// By the number of their ticket. They end whenever rows change in another way than by apply.
     watches: BTreeMap<u64, Watch>,
     tickets: u64,
-}
-
-struct Slot {
-    chunk: Chunk,
-    /// The tick of the last read.
-    used_at: u64,
 }
 
 /// Collects what the snapshot of a read may lack, for the tails of the chunks that it builds.
@@ -54,14 +49,12 @@ pub(crate) enum Found {
     Gap { span: KeyRange, has_neighbour: bool },
 }
 
-impl Slot {
-    /// Only for negative controls.
-    fn misses(&self, change: &RowChange) -> bool {
-        match self.chunk.base.budget().fault {
-            Some(Fault::ColumnsMissChanges) => change.ts.physical_ms().is_multiple_of(8),
-            Some(Fault::ColumnsMissLateChanges) => change.ts < self.chunk.newest(),
-            _ => false,
-        }
+/// Only for negative controls.
+fn misses(chunk: &Chunk, change: &RowChange) -> bool {
+    match chunk.base.budget().fault {
+        Some(Fault::ColumnsMissChanges) => change.ts.physical_ms().is_multiple_of(8),
+        Some(Fault::ColumnsMissLateChanges) => change.ts < chunk.newest(),
+        _ => false,
     }
 }
 
@@ -71,30 +64,27 @@ impl State {
         span: &'a KeyRange,
     ) -> impl DoubleEndedIterator<Item = &'a Arc<Base>> {
         let first = self
-            .slots
+            .chunks
             .range::<Key, _>(..=span.start())
             .next_back()
             .map_or(span.start(), |(start, _)| start);
         let end = if span.end().is_empty() { Unbounded } else { Excluded(span.end()) };
-        self.slots
+        self.chunks
             .range::<Key, _>((Included(first), end))
-            .map(|(_, slot)| &slot.chunk.base)
+            .map(|(_, chunk)| &chunk.base)
             .filter(|base| base.span.overlaps(span))
     }
 
-    fn slot_of(&mut self, key: &Key) -> Option<&mut Slot> {
-        let (_, slot) = self.slots.range_mut::<Key, _>(..=key).next_back()?;
-        slot.chunk.base.span.is_before_end(key).then_some(slot)
+    fn chunk_of(&mut self, key: &Key) -> Option<&mut Chunk> {
+        let (_, chunk) = self.chunks.range_mut::<Key, _>(..=key).next_back()?;
+        chunk.base.span.is_before_end(key).then_some(chunk)
     }
 
     fn insert(&mut self, base: Arc<Base>, changes: &Tail) {
         let tail: Tail =
             changes.changes().iter().filter(|change| base.span.contains(change.key())).collect();
         if tail.weight() < base.tail_max() {
-            self.slots.insert(
-                base.span.start().clone(),
-                Slot { used_at: base.budget().now(), chunk: Chunk { base, tail } },
-            );
+            self.chunks.insert(base.span.start().clone(), Chunk { base, tail });
         }
     }
 
@@ -107,12 +97,12 @@ impl State {
         for watch in self.watches.values_mut().filter(|watch| watch.span.contains(&change.key)) {
             watch.changes.take_if(|tail| !append(tail, &watch.budget, WATCHED_MAX));
         }
-        if let Some(Slot { chunk: Chunk { base, tail }, .. }) =
-            self.slot_of(&change.key).filter(|slot| !slot.misses(change))
+        if let Some(Chunk { base, tail }) =
+            self.chunk_of(&change.key).filter(|chunk| !misses(chunk, change))
             && !append(tail, base.budget(), base.tail_max())
         {
             let start = base.span.start().clone();
-            self.slots.remove(&start);
+            self.chunks.remove(&start);
         }
     }
 }
@@ -121,7 +111,16 @@ impl ColumnCache {
     /// Whether it needs no changes.
     pub fn is_empty(&self) -> bool {
         let state = self.0.lock();
-        state.slots.is_empty() && state.watches.values().all(|watch| watch.changes.is_none())
+        state.chunks.is_empty() && state.watches.values().all(|watch| watch.changes.is_none())
+    }
+
+    /// Whether its chunks have at least so many rows.
+    pub fn has_rows(&self, least: usize) -> bool {
+        let mut rows = 0;
+        self.0.lock().chunks.values().any(|chunk| {
+            rows += chunk.base.segment.rows();
+            rows >= least
+        })
     }
 
     /// Takes the changes of applied entries, before any read can see them in the rows.
@@ -139,44 +138,61 @@ impl ColumnCache {
     pub fn hand_over(&self, start: &Key, owner: &Self) {
         let mut taken = self.take_from(start);
         drop(owner.take_from(start));
-        owner.0.lock().slots.append(&mut taken);
+        owner.0.lock().chunks.append(&mut taken);
     }
 
-    fn take_from(&self, start: &Key) -> BTreeMap<Key, Slot> {
+    fn take_from(&self, start: &Key) -> BTreeMap<Key, Chunk> {
         let mut state = self.0.lock();
         state.watches.clear();
-        let taken = state.slots.split_off(start);
-        if state.slot_of(start).is_some() {
-            state.slots.pop_last();
+        let taken = state.chunks.split_off(start);
+        if state.chunk_of(start).is_some() {
+            state.chunks.pop_last();
         }
         taken
     }
 
-    /// Drops the chunks that were not read for a minute.
-    pub fn drop_idle(&self, budget: &Budget) {
+    /// Drops the chunks that have served no read for a minute.
+    pub fn drop_idle(&self) {
+        self.drop_if(|chunk| chunk.base.unused_ticks() >= IDLE_TICKS);
+    }
+
+    /// Drops the chunks that are written but have served no read for a long time, so that writers stop paying for them.
+    pub fn drop_abandoned(&self) {
+        self.drop_if(|chunk| {
+            chunk.tail.weight() > 0 && chunk.base.unused_ticks() >= ABANDONED_TICKS
+        });
+    }
+
+    fn drop_if(&self, is_dropped: impl Fn(&Chunk) -> bool) {
         // Freed after the lock is released.
-        let _idle: Vec<_> = self
-            .0
-            .lock()
-            .slots
-            .extract_if(.., |_, slot| slot.used_at + IDLE_TICKS <= budget.now())
-            .collect();
+        let _dropped: Vec<_> =
+            self.0.lock().chunks.extract_if(.., |_, chunk| is_dropped(chunk)).collect();
     }
 
     /// One of the chunks, chosen by a random number.
     pub fn any_chunk(&self, random: usize) -> Option<Chunk> {
         let state = self.0.lock();
-        state
-            .slots
-            .values()
-            .nth(random.checked_rem(state.slots.len())?)
-            .map(|slot| slot.chunk.clone())
+        state.chunks.values().nth(random.checked_rem(state.chunks.len())?).cloned()
     }
 
-    /// Keys that divide `span` into at most `parts` parts of at least `chunks_min` chunks. `None` unless it is cached, but for few gaps.
-    pub fn cuts(&self, span: &KeyRange, parts: usize, chunks_min: usize) -> Option<Vec<Key>> {
+    /// Keys that divide `span` into at most `parts` parts of at least `chunks_min` chunks. `None` if a read of `fields` at `at`
+    /// will mostly scan.
+    pub fn cuts(
+        &self,
+        span: &KeyRange,
+        (fields, at): (&[Field], Timestamp),
+        parts: usize,
+        chunks_min: usize,
+    ) -> Option<Vec<Key>> {
         let state = self.0.lock();
-        let all: Vec<&KeyRange> = state.overlapping(span).map(|base| &base.span).collect();
+        let bases: Vec<&Arc<Base>> = state.overlapping(span).collect();
+        // One stands for all, because they were mostly built by the same read.
+        bases
+            .get(bases.len() / 2)
+            .filter(|base| base.valid_from <= at)?
+            .segment
+            .columns_of(fields)?;
+        let all: Vec<&KeyRange> = bases.iter().map(|base| &base.span).collect();
         let gaps = all.windows(2).filter(|pair| pair[0].end() != pair[1].start()).count();
         KeyRange::new(all.first()?.start().clone(), all.last()?.end().clone())
             .ok()
@@ -216,15 +232,14 @@ impl Ticket {
         if !state.watches.contains_key(&self.number) {
             return Found::Gap { span: span.clone(), has_neighbour: false };
         }
-        if let Some(slot) = state.slot_of(span.start()) {
-            slot.used_at = self.budget.now();
-            return Found::Chunk(slot.chunk.clone());
+        if let Some(chunk) = state.chunk_of(span.start()) {
+            return Found::Chunk(chunk.clone());
         }
         let before = state
-            .slots
+            .chunks
             .range::<Key, _>(..span.start())
             .next_back()
-            .map(|(_, slot)| slot.chunk.base.span.end());
+            .map(|(_, chunk)| chunk.base.span.end());
         let next = state.overlapping(span).next().map(|base| base.span.start());
         let gap = KeyRange::new(span.start().clone(), next.unwrap_or(span.end()).clone())
             .expect("no chunk has the start");
@@ -239,28 +254,28 @@ impl Ticket {
         if let Some(changes) = watch.and_then(|watch| watch.changes.clone())
             && replaced.iter().all(|old| base.span.covers(&old.span))
         {
-            replaced.iter().for_each(|old| drop(state.slots.remove(old.span.start())));
+            replaced.iter().for_each(|old| drop(state.chunks.remove(old.span.start())));
             state.insert(base, &changes);
         }
     }
 
     pub(crate) fn remove(&self, start: &Key) {
-        let _slot = self.cache.0.lock().slots.remove(start);
+        let _chunk = self.cache.0.lock().chunks.remove(start);
     }
 
     /// Merges the changes up to `until` into a chunk. Without memory for that, the chunk is dropped.
     pub(crate) fn merge(&self, chunk: &Chunk, until: Timestamp) {
         let (bases, start) = (chunk.merged(until).unwrap_or_default(), chunk.base.span.start());
         let mut state = self.cache.0.lock();
-        let Some(slot) =
-            state.slots.get(start).filter(|slot| Arc::ptr_eq(&slot.chunk.base, &chunk.base))
+        let Some(current) =
+            state.chunks.get(start).filter(|current| Arc::ptr_eq(&current.base, &chunk.base))
         else {
             return;
         };
         // What has arrived during the merge stays, whatever its timestamp.
-        let (seen, arrived) = slot.chunk.tail.changes().split_at(chunk.tail.changes().len());
+        let (seen, arrived) = current.tail.changes().split_at(chunk.tail.changes().len());
         let left = seen.iter().filter(|change| change.ts > until).chain(arrived).collect();
-        state.slots.remove(start);
+        state.chunks.remove(start);
         bases.into_iter().for_each(|base| state.insert(base, &left));
     }
 }

@@ -8,6 +8,8 @@ use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Changes stay in the tail for so long if they can, so that slow queries and reads of the recent past can use the chunk.
 const RECENT_MS: u64 = 5000;
@@ -27,6 +29,8 @@ pub(crate) struct Base {
     charge: Charge,
     /// The tick at which it was built.
     built_at: u64,
+    /// The last tick at which it has served a read. One that passes it by and scans does not count.
+    used_at: AtomicU64,
 }
 
 /// The effect of the first changes of a tail, for the timestamps between two of them.
@@ -49,7 +53,7 @@ impl Base {
     pub fn new(
         span: KeyRange,
         valid_from: Timestamp,
-        segment: Segment,
+        mut segment: Segment,
         budget: &Arc<Budget>,
     ) -> Option<Arc<Self>> {
         // The bounds can be parts of a request.
@@ -59,6 +63,7 @@ impl Base {
         let charge = budget.charge(
             2 * size_of::<Self>() + span.start().len() + span.end().len() + segment.size_bytes(),
         )?;
+        budget.share(&mut segment.fields);
         Some(Arc::new(Self {
             span,
             valid_from,
@@ -66,11 +71,20 @@ impl Base {
             delta: Mutex::default(),
             charge,
             built_at: budget.now(),
+            used_at: budget.now().into(),
         }))
     }
 
     pub fn budget(&self) -> &Arc<Budget> {
         &self.charge.budget
+    }
+
+    pub fn note_use(&self) {
+        self.used_at.store(self.budget().now(), Relaxed);
+    }
+
+    pub fn unused_ticks(&self) -> u64 {
+        self.budget().now().saturating_sub(self.used_at.load(Relaxed))
     }
 
     /// Whether it should be joined with its neighbours, if it has so many `rows` left. A new one would come out the same.
@@ -121,17 +135,15 @@ impl Chunk {
             return known;
         }
         let (keys, rows) = self.tail.until(at);
+        let kept = known.as_ref().map_or(&[][..], |delta| &delta.segment.fields);
+        let mut segment = Segment::parse_for(&rows, fields, kept, &[])?;
+        self.base.budget().share(&mut segment.fields);
         let delta = Arc::new(Delta {
             changes,
             times: self.times().filter(|ts| *ts <= at).max().unwrap_or_default()
                 ..self.times().filter(|ts| *ts > at).min().unwrap_or(Timestamp::MAX),
             replaced: keys.iter().filter_map(|key| self.base.segment.find(key)).collect(),
-            segment: Segment::parse_for(
-                &rows,
-                fields,
-                known.as_ref().map_or(&[], |delta| &delta.segment.fields),
-                &[],
-            )?,
+            segment,
         });
         let charge = self.base.budget().charge(
             size_of::<Delta>() + size_of_val(&delta.replaced[..]) + delta.segment.size_bytes(),

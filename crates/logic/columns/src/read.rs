@@ -132,6 +132,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             self.outcome.has_mismatch = true;
             return self.scan(&part, Miss::Wrong);
         }
+        chunk.base.note_use();
         for batch in &batches {
             self.outcome.cached_rows += batch.visible_rows() as u64;
             self.consumer.batch(batch);
@@ -179,7 +180,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     ) -> Result<Reached, S::Error> {
         let (mut filling, mut start, ticket) =
             (Filling::default(), span.start().clone(), self.ticket);
-        let stopped = self.stored.visit(span, self.at, |row| {
+        let stopped = self.stored.visit_once(span, self.at, |row| {
             if filling.is_full(ticket.budget.chunk_rows) {
                 let end = Key::copy_from_slice(row.key);
                 self.finish_chunk(

@@ -14,7 +14,7 @@ const BYTES_MAX: usize = 16 << 20;
 /// Rows in key order. It never changes.
 pub(crate) struct Segment {
     /// The first is [`Field::Key`].
-    pub fields: Vec<Field>,
+    pub fields: Arc<[Field]>,
     columns: Vec<Arc<Column>>,
     /// The rows that expire, by their deadline.
     deadlines: Vec<(Timestamp, u16)>,
@@ -40,6 +40,19 @@ fn general(field: &Field) -> Field {
         Field::Value => Field::StringValue,
         other => other.clone(),
     }
+}
+
+/// Whether `wanted` names the same member as the [`general`] field `kept`, if all rows spell it as `kept` does.
+fn is_same_member(wanted: &Field, kept: &Field) -> bool {
+    let (Field::Path(wanted, _), Field::Path(kept, Records::All)) = (wanted, kept) else {
+        return general(wanted) == *kept;
+    };
+    let is_same = |steps: (&Step, &Step)| match steps {
+        (Step::AnyCase(wanted), Step::AnyCase(kept)) => wanted.eq_ignore_ascii_case(kept),
+        (Step::Exact(wanted), Step::AnyCase(kept)) => wanted == kept,
+        (wanted, kept) => wanted == kept,
+    };
+    wanted.len() == kept.len() && wanted.iter().zip(kept).all(is_same)
 }
 
 impl Mixture {
@@ -74,7 +87,13 @@ impl Segment {
         deadlines.sort_unstable();
         let row_bytes = rows.iter().map(|(key, row)| key.len() + row.value.len()).sum::<usize>()
             / rows.count().max(1);
-        Some(Self { row_bytes, fields, columns: builder.take().columns, deadlines, mixture })
+        Some(Self {
+            row_bytes,
+            fields: fields.into(),
+            columns: builder.take().columns,
+            deadlines,
+            mixture,
+        })
     }
 
     /// Parses the `needed` fields, then those that were `kept` so far, and `optional` ones that turn out to be compact.
@@ -89,7 +108,7 @@ impl Segment {
             let others = IndexSet::<&Field>::from_iter(
                 kept.iter().chain(optional).filter(|field| !needed.contains(field)),
             );
-            let mut segment =
+            let segment =
                 Self::parse(rows, needed.iter().chain(others.into_iter().take(room)).cloned())?;
             let is_worthwhile = |(field, column): &(Field, Arc<Column>)| {
                 *field == Field::Key
@@ -97,11 +116,19 @@ impl Segment {
                     || kept.contains(field)
                     || !matches!(**column, Column::Cells(_))
             };
-            (segment.fields, segment.columns) =
-                segment.fields.into_iter().zip(segment.columns).filter(is_worthwhile).unzip();
-            Some(segment)
+            let (fields, columns): (Vec<_>, _) =
+                segment.fields.iter().cloned().zip(segment.columns).filter(is_worthwhile).unzip();
+            Some(Self { fields: fields.into(), columns, ..segment })
         };
-        parse(needed.iter().map(general).collect())
+        // In the case that the rows have, so that `price` and `"Price"` share a column.
+        let spelled = |field: &Field| {
+            kept.iter()
+                .chain(optional)
+                .find(|own| is_same_member(field, own))
+                .cloned()
+                .unwrap_or_else(|| general(field))
+        };
+        parse(needed.iter().map(spelled).collect())
             .filter(|segment| segment.columns_of(needed).is_some())
             .or_else(|| parse(needed.to_vec()))
     }
@@ -179,10 +206,12 @@ impl Segment {
 
     /// `None` if it lacks one of the fields.
     pub fn columns_of(&self, fields: &[Field]) -> Option<Vec<Arc<Column>>> {
-        let position = |field: &Field| self.fields.iter().position(|own| own == field);
         let column = |field: &Field| {
-            let at = position(field).or_else(|| {
-                position(&general(field)).filter(|_| self.mixture.allows_general(field))
+            let at = self.fields.iter().position(|own| own == field).or_else(|| {
+                self.fields
+                    .iter()
+                    .position(|own| is_same_member(field, own))
+                    .filter(|_| self.mixture.allows_general(field))
             })?;
             Some(self.columns[at].clone())
         };

@@ -40,6 +40,16 @@ pub trait StoredRows {
         at: Timestamp,
         see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, Self::Error>;
+
+    /// The same for rows that become chunks, which no other cache needs to keep.
+    fn visit_once(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, Self::Error> {
+        self.visit(span, at, see)
+    }
 }
 
 /// Takes each visible row once, alone or in a batch, and in any order.

@@ -1,6 +1,6 @@
 //! Random histories with tiny chunks: every read must give the rows that a scan of its snapshot gives.
 
-use crate::budget::IDLE_TICKS;
+use crate::budget::{ABANDONED_TICKS, IDLE_TICKS};
 use crate::{Budget, ColumnCache, Consumer, Outcome, Read, StoredRow, StoredRows, Ticket, Version};
 use fastrand::Rng;
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Records, Step};
@@ -180,7 +180,10 @@ impl World {
         let all = [
             Field::Key,
             named("a"),
+            named("A"),
             named("b"),
+            named("B"),
+            Field::Path(vec![Step::Exact("B".into())], Records::All),
             named("c"),
             exact(Records::All),
             exact(Records::Json),
@@ -259,6 +262,47 @@ fn first_read_caches_the_usual_fields_and_later_ones_add_theirs() {
 }
 
 #[test]
+fn name_in_another_case_uses_the_same_column() {
+    let mut world = World::new(1, 1 << 20, true);
+    assert_eq!(["A", "B", "a", "b"].map(|field| world.cached_rows(field)), [0, KEYS, KEYS, KEYS]);
+}
+
+#[test]
+fn chunks_that_reads_pass_by_become_idle() {
+    let mut world = World::new(1, 1 << 20, true);
+    world.cached_rows("a");
+    for tick in 1..=IDLE_TICKS {
+        assert_eq!(world.read(&KeyRange::all(), second(1), &[named("a")]).cached_rows, 0);
+        world.budget.tick();
+        world.cache.drop_idle();
+        assert_eq!(world.cache.is_empty(), tick == IDLE_TICKS);
+    }
+}
+
+#[test]
+fn only_written_chunks_are_abandoned() {
+    let mut world = World::new(1, 1 << 20, true);
+    world.cached_rows("a");
+    world.write(0);
+    for (ticks, cached) in [(ABANDONED_TICKS - 1, KEYS), (ABANDONED_TICKS, KEYS - 8)] {
+        (0..ticks).for_each(|_| _ = world.budget.tick());
+        world.cache.drop_abandoned();
+        assert_eq!(world.cached_rows("a"), cached);
+    }
+}
+
+#[test]
+fn span_is_cut_by_chunks_only_if_they_can_serve_the_read() {
+    let mut world = World::new(1, 1 << 20, true);
+    world.cached_rows("a");
+    let cuts = |field, at| world.cache.cuts(&KeyRange::all(), (&[named(field)], second(at)), 2, 2);
+    assert_eq!(
+        [cuts("a", world.now), cuts("c", world.now), cuts("a", 1)],
+        [Some(vec![key(16)]), None, None]
+    );
+}
+
+#[test]
 fn written_chunk_stays_only_while_it_is_read() {
     let mut world = World::new(1, 1 << 20, true);
     world.cached_rows("a");
@@ -275,7 +319,7 @@ fn part_of_a_large_table_stays_cached_until_it_is_idle() {
     assert!(part > 0 && part < KEYS && again == part, "{part} {again}");
     for tick in 1..=IDLE_TICKS {
         assert_eq!(world.budget.tick(), tick == 1);
-        world.cache.drop_idle(&world.budget);
+        world.cache.drop_idle();
         assert_eq!(world.cache.is_empty(), tick == IDLE_TICKS);
     }
 }

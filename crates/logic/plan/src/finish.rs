@@ -69,7 +69,7 @@ impl Finish {
             findings.add_invalid(condition, invalid.len() as u64);
         }
         for id in BTreeSet::from_iter(self.ranking.order.iter().map(|(id, _)| *id)) {
-            findings.add_invalid(id, rows.vector(id)?.invalid(rows.rows()));
+            findings.add_invalid(id, rows.invalid(id)?);
         }
         best.add(&self.ranking, &mut rows)
     }

@@ -2,7 +2,7 @@
 
 use crate::batch::{Batch, Cell, Field};
 use crate::error::Result;
-use crate::expr::{Evaluation, Expr, ExprId, Input};
+use crate::expr::{Evaluation, ExprId, Input};
 use crate::partial::{Page, Partial};
 use crate::plan::{Plan, Sink};
 use crate::sink::{GroupFinder, encode_row};
@@ -26,6 +26,11 @@ impl Fold {
     /// Whether further rows would be ignored.
     pub fn is_complete(&self) -> bool {
         self.is_complete
+    }
+
+    /// Whether it has rows of a page, which should be sent before more are read.
+    pub fn has_page(&self) -> bool {
+        self.page.last_key.is_some()
     }
 
     /// Memory in bytes.
@@ -58,10 +63,7 @@ impl Fold {
             return Ok(());
         }
         for id in BTreeSet::from_iter(plan.deciding()) {
-            // A key is never invalid, and as the last part of an order it is rarely needed.
-            if !matches!(plan.program.0[id], Expr::Key { .. }) {
-                findings.add_invalid(id, rows.vector(id)?.invalid(rows.rows()));
-            }
+            findings.add_invalid(id, rows.invalid(id)?);
         }
         match &plan.sink {
             Sink::Groups { keys, aggregates } => {

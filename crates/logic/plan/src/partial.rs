@@ -96,11 +96,6 @@ impl Partial {
         self.findings.rows == 0 && self.groups.count() + self.best.count() + self.pages.len() == 0
     }
 
-    /// Whether rows with higher keys cannot change it.
-    pub fn is_complete(&self) -> bool {
-        self.pages.last_key_value().is_some_and(|(_, page)| page.last_key.is_some())
-    }
-
     /// Adds the partial of other rows.
     pub fn merge(&mut self, other: Self, plan: &Plan) -> Result<()> {
         self.findings.merge(other.findings);

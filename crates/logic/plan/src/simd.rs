@@ -24,3 +24,36 @@ pub(crate) fn pairwise<T: Copy, R: Copy + Default, F: Fn(T, T) -> R>(
     }
     results
 }
+
+/// Like [`map`] for the items at ascending `rows`. Where a condition accepts nearly all rows, most of them lie in runs.
+#[multiversion(targets("x86_64+avx2"))]
+pub(crate) fn gather<T: Copy, R: Copy + Default, F: Fn(T) -> R>(
+    items: &[T],
+    rows: &[u16],
+    function: F,
+) -> Vec<R> {
+    const RUN: usize = 16;
+    let mut results = vec![R::default(); rows.len()];
+    for (results, rows) in results.chunks_mut(RUN).zip(rows.chunks(RUN)) {
+        if let (Some(results), Some(rows)) =
+            (results.first_chunk_mut::<RUN>(), rows.first_chunk::<RUN>())
+            && usize::from(rows[RUN - 1] - rows[0]) == RUN - 1
+            && let Some(run) = items[usize::from(rows[0])..].first_chunk::<RUN>().copied()
+        {
+            for at in 0..RUN {
+                results[at] = function(run[at]);
+            }
+            continue;
+        }
+        for (result, row) in results.iter_mut().zip(rows) {
+            *result = function(items[usize::from(*row)]);
+        }
+    }
+    results
+}
+
+/// `if holds { yes } else { no }`. Of captured variables the compiler would choose an address, and that is not vectorized.
+#[inline(always)]
+pub(crate) fn choose(holds: bool, yes: u8, no: u8) -> u8 {
+    no ^ ((yes ^ no) & u8::from(holds).wrapping_neg())
+}

@@ -31,6 +31,8 @@ struct Memory {
     slice_time: Duration,
     /// After so many slices the range is on another node.
     slices_max: usize,
+    /// The slice with this number fails after it has read its rows.
+    failing_slice: Option<usize>,
     /// One permit per slice that may begin.
     gate: Semaphore,
     begun: AtomicUsize,
@@ -47,6 +49,7 @@ impl Memory {
             is_visible: |_| true,
             slice_time: Duration::ZERO,
             slices_max: usize::MAX,
+            failing_slice: None,
             gate: Semaphore::new(Semaphore::MAX_PERMITS),
             begun: AtomicUsize::new(0),
             ended,
@@ -100,7 +103,12 @@ impl RowSource for Memory {
         2
     }
 
-    async fn divide(&self, _: Option<RangeId>, span: KeyRange, _part_bytes: u64) -> Vec<KeyRange> {
+    async fn divide(
+        &self,
+        _: Option<crate::ColumnRead<'_>>,
+        span: KeyRange,
+        _part_bytes: u64,
+    ) -> Vec<KeyRange> {
         vec![span]
     }
 
@@ -116,7 +124,8 @@ impl RowSource for Memory {
 
     async fn read_slice(&self, slice: Slice, _timeout: Duration) -> Result<SliceResult, Moved> {
         self.gate.acquire().await.unwrap().forget();
-        if self.begun.fetch_add(1, Ordering::SeqCst) >= self.slices_max {
+        let number = self.begun.fetch_add(1, Ordering::SeqCst);
+        if number >= self.slices_max {
             return Err(Moved);
         }
         let (rows, is_visible, time) = (0..self.rows, self.is_visible, self.slice_time);
@@ -130,7 +139,8 @@ impl RowSource for Memory {
             let _ = ended.send(stored.examined.get() as _);
             let _ = done.send(read);
         });
-        Ok(result.await.unwrap())
+        let read = result.await.unwrap();
+        if self.failing_slice == Some(number) { Err(Moved) } else { Ok(read) }
     }
 }
 
@@ -213,6 +223,58 @@ async fn part_that_moves_away_is_refused_after_the_span_that_was_read() {
     let refusals: Vec<_> = results.iter().flat_map(|results| &results.refusals).collect();
     assert_eq!(refusals, [(&RANGE, &QueryError::Read(Moved))]);
     assert!(caller.errors.lock().unwrap().is_empty());
+}
+
+/// Ranges share a fold, so a slice that fails late takes the rows of others with it.
+#[tokio::test]
+async fn results_have_exactly_the_rows_of_their_spans_whichever_slice_fails() {
+    for failing_slice in (0..20).map(Some).chain([None]) {
+        let (memory, _slices) = Memory::new(4_000);
+        let executor = Executor::new(Arc::new(Memory { failing_slice, ..memory }));
+        let part = |at: u32| Part {
+            range: RangeId(at.into()),
+            version: 1,
+            span: KeyRange::new(key(400 * at), key(400 * at + 400)).unwrap(),
+        };
+        let caller = Caller::new();
+        executor.run(Query { parts: (0..10).map(part).collect(), ..count() }, &caller).await;
+        let covered = caller.covered();
+        let rows = covered
+            .iter()
+            .map(|span| (0..4_000).filter(|row| span.contains(&key(*row))).count() as u64);
+        assert_eq!(caller.rows(), rows.sum::<u64>(), "{failing_slice:?}");
+        assert!(covered.is_sorted_by(|a, b| a.end() <= b.start()), "{covered:?}");
+        assert_eq!(caller.rows() == 4_000, failing_slice.is_none());
+    }
+}
+
+#[tokio::test]
+async fn range_that_hangs_holds_back_no_finished_one() {
+    // With two parts a lane stays idle, and with four each is lent to a slice that waits.
+    for (parts, finished) in [(2, 1), (4, 2)] {
+        let (memory, _slices) = Memory::new(40);
+        let executor = Executor::new(Arc::new(Memory { gate: Semaphore::new(finished), ..memory }));
+        let part = |at: u32| Part {
+            range: RangeId(at.into()),
+            version: 1,
+            span: KeyRange::new(key(10 * at), key(10 * at + 10)).unwrap(),
+        };
+        let caller = Caller::new();
+        let leave = async {
+            while caller.rows() < 10 * finished as u64 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            caller.is_gone.send_replace(true);
+        };
+        let run = async {
+            tokio::join!(
+                executor.run(Query { parts: (0..parts).map(part).collect(), ..count() }, &caller),
+                leave
+            )
+        };
+        tokio::time::timeout(SOON, run).await.unwrap();
+        assert_eq!(caller.covered().len(), finished);
+    }
 }
 
 #[tokio::test]

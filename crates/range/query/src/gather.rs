@@ -1,7 +1,7 @@
 //! Sends results: pieces that are complete at about the same time are merged into one.
 
 use crate::limits::{GATHER, PIECES_BYTES_MAX};
-use crate::results::{Folded, Merged, Piece};
+use crate::results::{Covered, ENTRY_BYTES, Merged, Piece};
 use crate::{QueryError, ResultSink, Results};
 use isotherm_aggregate::Job;
 use std::sync::Arc;
@@ -55,11 +55,11 @@ async fn gather<E: Send + 'static>(
 
 /// Approximate size of a piece in memory, which is an upper bound of its encoded size.
 fn size_bytes<E>(piece: &Piece<E>, sink: &impl ResultSink<E>) -> usize {
-    64 + match &piece.result {
-        Ok(Folded { covered, partial, .. }) => {
-            covered.start().len() + covered.end().len() + partial.size_bytes()
+    match piece {
+        Piece::Folded(covered, partial) => {
+            covered.iter().map(Covered::size_bytes).sum::<usize>() + partial.size_bytes()
         }
-        Err(error) => sink.refusal_bytes(error),
+        Piece::Refused(_, error) => ENTRY_BYTES + sink.refusal_bytes(error),
     }
 }
 

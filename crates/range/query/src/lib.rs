@@ -6,6 +6,7 @@
 //! | `executor.rs`, `admission.rs` | [`Executor`]: how many queries run, and how many wait |
 //! | `reader.rs` | reads the parts of a [`Query`] slice by slice, large ones in parallel |
 //! | `slice.rs`, `slice_budget.rs` | [`Slice`]: folds rows until a time budget is spent |
+//! | `lane.rs` | the fold that one thread continues until it is sent |
 //! | `results.rs`, `gather.rs` | merges what is complete at about the same time |
 //! | `row_source.rs` | [`RowSource`]: where the rows come from; the range store implements it |
 //! | `result_sink.rs` | [`ResultSink`]: where the results go; the gRPC layer implements it |
@@ -23,6 +24,7 @@ mod executor;
 #[cfg(test)]
 mod executor_tests;
 mod gather;
+mod lane;
 mod limits;
 mod query;
 mod reader;
@@ -39,6 +41,6 @@ pub use executor::Executor;
 pub use query::{Part, Query};
 pub use result_sink::ResultSink;
 pub use results::{Results, ScanReason, Work};
-pub use row_source::{Indexed, RowSource};
+pub use row_source::{ColumnRead, Indexed, RowSource};
 pub use slice::{Slice, SliceResult};
 pub use slice_budget::SliceBudget;

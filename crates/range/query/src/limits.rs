@@ -21,8 +21,10 @@ pub const PARALLEL_BYTES: u64 = 8 << 20;
 
 /// A partial result is sent at least this often, …
 pub const SEND_EVERY: Duration = Duration::from_millis(500);
-/// … and when its groups take this much memory.
+/// … when its groups take this much memory, …
 pub const PIECE_BYTES: usize = 4 << 20;
+/// … and when its spans take this much of a message.
+pub const PIECE_SPANS_BYTES: usize = 8 << 10;
 /// Most pieces that wait to be sent; reading stops at this limit.
 pub const PIECES_WAITING_MAX: usize = 4;
 

@@ -1,19 +1,20 @@
 //! Reads the parts of a query slice by slice.
 
 use crate::gather::blocking;
-use crate::limits::{
-    INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, PIECE_BYTES, SEND_EVERY, SLICE_TIMEOUT,
-};
+use crate::lane::Lane;
+use crate::limits::{INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, SEND_EVERY, SLICE_TIMEOUT};
 use crate::metrics as names;
-use crate::results::{Folded, Piece, Work};
-use crate::{Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
+use crate::results::{Covered, Piece, Work};
+use crate::{ColumnRead, Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
 use futures::future::join_all;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_types::{KeyRange, Timestamp};
+use parking_lot::Mutex;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Instant;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::time::timeout;
 
 /// Reads one query and gives its results to a channel. Stops when the channel is closed.
 pub struct Reader<S: RowSource> {
@@ -24,6 +25,8 @@ pub struct Reader<S: RowSource> {
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
     reads: Semaphore,
+    /// The lanes that no read is using.
+    idle: Mutex<Vec<Lane>>,
 }
 
 impl<S: RowSource> Reader<S> {
@@ -31,15 +34,36 @@ impl<S: RowSource> Reader<S> {
     pub async fn read_all(source: Arc<S>, query: Query, pieces: mpsc::Sender<Piece<S::Error>>) {
         let Query { aggregate, at, no_index, parts } = query;
         let threads = source.threads().max(1);
-        let reader =
-            Self { source, aggregate, at, no_index, pieces, reads: Semaphore::new(threads) };
+        let reader = Self {
+            source,
+            aggregate,
+            at,
+            no_index,
+            pieces,
+            reads: Semaphore::new(threads),
+            idle: Mutex::default(),
+        };
         // Reads from indexes mostly wait for a check of the leadership. Groups take memory until they are sent.
         let grouped = reader.aggregate.index_queries().iter().find(|query| query.is_grouped());
         let groups = grouped.map_or(1, |query| query.groups_max());
         let at_once =
             if no_index { threads } else { (INDEX_GROUPS / groups).min(INDEX_READS).max(threads) };
         let work = stream::iter(parts).map(|part| reader.read_part(part));
-        work.buffer_unordered(at_once).for_each(|()| std::future::ready(())).await;
+        let done = Notify::new();
+        let reading = work.buffer_unordered(at_once).for_each(|()| std::future::ready(()));
+        tokio::join!(reading.map(|()| done.notify_one()), reader.send_idle_lanes(&done));
+    }
+
+    /// Sends them when reading is `done`, and before that often enough that a range which hangs holds back no others.
+    async fn send_idle_lanes(&self, done: &Notify) {
+        let mut is_done = false;
+        while !is_done {
+            is_done = timeout(SEND_EVERY, done.notified()).await.is_ok();
+            let lanes = std::mem::take(&mut *self.idle.lock());
+            for mut lane in lanes {
+                self.send(&mut lane).await;
+            }
+        }
     }
 
     /// The first answer of an index to a query that the job can use.
@@ -78,8 +102,7 @@ impl<S: RowSource> Reader<S> {
             Ok(Err(why)) => Indexed { known: Vec::new(), rest: vec![span], why: Some(why) },
             Ok(Ok(indexed)) => indexed,
             Err(error) => {
-                let result = Err(error);
-                let _ = self.pieces.send(Piece { range, result }).await;
+                let _ = self.pieces.send(Piece::Refused(range, error)).await;
                 return (Vec::new(), None);
             }
         };
@@ -88,10 +111,14 @@ impl<S: RowSource> Reader<S> {
             (false, true) => metrics::counter!(names::PARTS, "by" => "index").increment(1),
             (false, false) => metrics::counter!(names::PARTS, "by" => "edge").increment(1),
         }
-        for (covered, partial) in known {
+        for (span, partial) in known {
             let work = Work { indexed: true, ..Work::default() };
-            let folded = Folded { covered, partial, work };
-            if self.pieces.send(Piece { range, result: Ok(folded) }).await.is_err() {
+            if self
+                .pieces
+                .send(Piece::Folded(vec![Covered { range, span, work }], partial))
+                .await
+                .is_err()
+            {
                 return (Vec::new(), None);
             }
         }
@@ -110,8 +137,9 @@ impl<S: RowSource> Reader<S> {
         let spans = if self.aggregate.is_paged() {
             vec![span]
         } else {
-            let cached_in = (!self.no_index && self.aggregate.columns().is_some()).then_some(range);
-            self.source.divide(cached_in, span, PARALLEL_BYTES).await
+            let columns = self.aggregate.columns().filter(|_| !self.no_index);
+            let cached = columns.map(|(fields, _)| ColumnRead { range, fields, at: self.at });
+            self.source.divide(cached, span, PARALLEL_BYTES).await
         };
         let reads =
             spans.into_iter().map(|span| self.read_piece(Part { range, version, span }, why));
@@ -122,72 +150,88 @@ impl<S: RowSource> Reader<S> {
     async fn read_piece(&self, piece: Part, why: Option<ScanReason>) {
         let Ok(_permit) = self.reads.acquire().await else { return };
         let Part { range, version, span } = piece;
-        let mut left = Some(span);
-        let mut sum: Option<Folded> = None;
-        let mut since = Instant::now();
+        let mut lane = self.idle.lock().pop().unwrap_or_default();
+        let (mut left, mut continues) = (Some(span), false);
         while let Some(span) = left.take() {
-            let extended = match self.read_slice(Part { range, version, span }).await {
-                Ok((mut folded, rest)) => {
-                    left = rest;
-                    folded.work.why = why;
-                    self.extend(&mut sum, folded).await
-                }
-                Err(error) => Err(error),
-            };
-            let bytes = sum.as_ref().map_or(0, |sum| sum.partial.size_bytes());
-            let is_due = left.is_none() || since.elapsed() >= SEND_EVERY || bytes >= PIECE_BYTES;
-            // The rows that were read before an error are still sent.
-            if (is_due || extended.is_err())
-                && let Some(folded) = sum.take()
-            {
-                since = Instant::now();
-                if self.pieces.send(Piece { range, result: Ok(folded) }).await.is_err() {
-                    return;
-                }
-            }
-            if let Err(error) = extended {
-                let _ = self.pieces.send(Piece { range, result: Err(error) }).await;
-                return;
+            let (work, rest) =
+                match self.read_slice(Part { range, version, span: span.clone() }, &mut lane).await
+                {
+                    Ok(read) => read,
+                    Err(error) => {
+                        // The rows that were read before an error are still sent.
+                        self.send(&mut lane).await;
+                        let _ = self.pieces.send(Piece::Refused(range, error)).await;
+                        return;
+                    }
+                };
+            let end = rest.as_ref().map_or(span.end(), KeyRange::start);
+            let span =
+                KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
+            lane.cover(Covered { range, span, work: Work { why, ..work } }, continues);
+            (left, continues) = (rest, true);
+            // A page has only neighbours.
+            if lane.is_due() || (left.is_none() && self.aggregate.is_paged()) {
+                self.send(&mut lane).await;
             }
             if self.pieces.is_closed() {
                 return;
             }
         }
+        self.idle.lock().push(lane);
     }
 
-    /// Reads the first slice of a part; returns its result and the rest of the span.
+    async fn send(&self, lane: &mut Lane) {
+        if let Some(piece) = lane.take() {
+            // If the caller is gone, the channel stays closed.
+            let _ = self.pieces.send(piece).await;
+        }
+    }
+
+    /// Adds the first slice of a part to the fold of `lane`; returns its work and the rest of the span.
     async fn read_slice(
         &self,
         part: Part,
-    ) -> Result<(Folded, Option<KeyRange>), QueryError<S::Error>> {
-        let slice =
-            Slice { part, at: self.at, no_index: self.no_index, aggregate: self.aggregate.clone() };
-        let read = self.source.read_slice(slice, SLICE_TIMEOUT).await.map_err(QueryError::Read)?;
-        let (folded, rest) = read.0.map_err(QueryError::Aggregate)?;
-        metrics::counter!(names::SCANNED_ROWS).increment(folded.work.rows);
-        metrics::counter!(names::COLUMN_ROWS).increment(folded.work.cached_rows);
-        if let Some(miss) = folded.work.miss {
-            metrics::counter!(names::COLUMN_MISSES, "reason" => miss.describe().0)
-                .increment(folded.work.rows - folded.work.cached_rows);
-        }
-        metrics::counter!(names::SCANNED_BYTES).increment(folded.work.bytes);
-        Ok((folded, rest))
-    }
-
-    /// Merges a slice into the sum of the slices before it.
-    async fn extend(
-        &self,
-        sum: &mut Option<Folded>,
-        next: Folded,
-    ) -> Result<(), QueryError<S::Error>> {
-        let Some(mut before) = sum.take() else {
-            *sum = Some(next);
-            return Ok(());
+        lane: &mut Lane,
+    ) -> Result<(Work, Option<KeyRange>), QueryError<S::Error>> {
+        let lent = Arc::new(Mutex::new(Some(std::mem::take(&mut lane.fold))));
+        let slice = Slice {
+            part,
+            at: self.at,
+            no_index: self.no_index,
+            aggregate: self.aggregate.clone(),
+            fold: lent.clone(),
         };
-        let aggregate = self.aggregate.clone();
-        let is_large = next.partial.is_slow_to_merge();
-        let merge = move || before.extend::<S::Error>(next, &aggregate).map(|()| before);
-        *sum = Some(if is_large { blocking(merge).await? } else { merge()? });
-        Ok(())
+        let mut reading = pin!(self.source.read_slice(slice, SLICE_TIMEOUT));
+        let read = match timeout(SEND_EVERY, &mut reading).await {
+            Ok(read) => read,
+            Err(_) => {
+                // If it still waits for its range, it begins with an empty fold, and the earlier rows need not wait.
+                let untouched = lent.lock().as_mut().map(std::mem::take);
+                let send_earlier = async {
+                    if let Some(fold) = untouched {
+                        lane.fold = fold;
+                        self.send(lane).await;
+                    }
+                };
+                tokio::join!(reading, send_earlier).0
+            }
+        };
+        let read = read.map_err(QueryError::Read);
+        let (fold, work, rest) = read
+            .and_then(|read| read.0.map_err(QueryError::Aggregate))
+            .inspect_err(|_| match lent.lock().take() {
+                Some(untouched) => lane.fold = untouched,
+                // It may have rows of the failed slice. The caller asks again for the spans that stay open.
+                None => *lane = Lane::default(),
+            })?;
+        lane.fold = fold;
+        metrics::counter!(names::SCANNED_ROWS).increment(work.rows);
+        metrics::counter!(names::COLUMN_ROWS).increment(work.cached_rows);
+        if let Some(miss) = work.miss {
+            metrics::counter!(names::COLUMN_MISSES, "reason" => miss.describe().0)
+                .increment(work.rows - work.cached_rows);
+        }
+        metrics::counter!(names::SCANNED_BYTES).increment(work.bytes);
+        Ok((work, rest))
     }
 }

@@ -43,27 +43,28 @@ impl AddAssign for Work {
     }
 }
 
-/// The partial aggregate over the rows of `covered`.
-pub(crate) struct Folded {
-    pub covered: KeyRange,
-    pub partial: JobPartial,
+/// A span whose rows are complete in a partial.
+pub(crate) struct Covered {
+    pub range: RangeId,
+    pub span: KeyRange,
     pub work: Work,
 }
 
-impl Folded {
-    /// Adds the result of the span that follows.
-    pub fn extend<E>(&mut self, next: Self, aggregate: &Job) -> Result<(), QueryError<E>> {
-        let covered = KeyRange::new(self.covered.start().clone(), next.covered.end().clone());
-        self.covered = covered.map_err(|e| QueryError::Internal(e.to_string()))?;
-        self.work += next.work;
-        self.partial.merge(next.partial, aggregate).map_err(QueryError::Aggregate)
+/// What a span or a refusal takes in a message beside its keys and texts.
+pub(crate) const ENTRY_BYTES: usize = 64;
+
+impl Covered {
+    pub fn size_bytes(&self) -> usize {
+        ENTRY_BYTES + self.span.start().len() + self.span.end().len()
     }
 }
 
-/// The result of a part of a range, or the reason why the rest of it was refused.
-pub(crate) struct Piece<E> {
-    pub range: RangeId,
-    pub result: Result<Folded, QueryError<E>>,
+/// A result of the reader.
+pub(crate) enum Piece<E> {
+    /// The partial aggregate over the rows of some spans.
+    Folded(Vec<Covered>, JobPartial),
+    /// Why the rest of a part of a range was not read.
+    Refused(RangeId, QueryError<E>),
 }
 
 /// Results that are sent together.
@@ -94,21 +95,21 @@ impl<E> Merged<E> {
 
     /// Whether adding `piece` can take too long for an async thread.
     pub fn is_slow_to_add(&self, piece: &Piece<E>) -> bool {
-        piece.result.as_ref().is_ok_and(|folded| {
-            folded.partial.size_bytes().max(self.partial.size_bytes()) > INLINE_BYTES_MAX
-        })
+        matches!(piece, Piece::Folded(_, partial) if partial.size_bytes().max(self.partial.size_bytes()) > INLINE_BYTES_MAX)
     }
 
     /// Adds a piece.
     pub fn add(mut self, piece: Piece<E>, aggregate: &Job) -> Result<Self, QueryError<E>> {
-        match piece.result {
-            Ok(folded) => {
-                self.partial.merge(folded.partial, aggregate).map_err(QueryError::Aggregate)?;
-                self.covered.push(folded.covered);
-                *self.work.entry(piece.range).or_default() += folded.work;
+        match piece {
+            Piece::Folded(covered, partial) => {
+                self.partial.merge(partial, aggregate).map_err(QueryError::Aggregate)?;
+                for Covered { range, span, work } in covered {
+                    self.covered.push(span);
+                    *self.work.entry(range).or_default() += work;
+                }
             }
-            Err(error) => {
-                self.refusals.insert(piece.range, error);
+            Piece::Refused(range, error) => {
+                self.refusals.insert(range, error);
             }
         }
         Ok(self)

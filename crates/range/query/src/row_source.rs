@@ -2,6 +2,7 @@
 
 use crate::{Part, ScanReason, Slice, SliceResult};
 use isotherm_aggregate::{Partial, Query};
+use isotherm_plan::batch::Field;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
 
@@ -32,6 +33,16 @@ impl Indexed {
     }
 }
 
+/// What a query would take from cached columns.
+pub struct ColumnRead<'a> {
+    /// The range that may have them.
+    pub range: RangeId,
+    /// The columns.
+    pub fields: &'a [Field],
+    /// Timestamp to read at.
+    pub at: Timestamp,
+}
+
 /// The ranges that can be read on this node.
 pub trait RowSource: Send + Sync + 'static {
     /// Why a part of a range cannot be read here.
@@ -41,10 +52,10 @@ pub trait RowSource: Send + Sync + 'static {
     fn threads(&self) -> usize;
 
     /// Divides a large span, so that its parts can be read in parallel. Each part has about `part_bytes`, but
-    /// there are at most as many parts as threads. `cached_in` is the range whose cached columns will be used.
+    /// there are at most as many parts as threads. Rows that are `cached` are read much faster.
     fn divide(
         &self,
-        cached_in: Option<RangeId>,
+        cached: Option<ColumnRead<'_>>,
         span: KeyRange,
         part_bytes: u64,
     ) -> impl Future<Output = Vec<KeyRange>> + Send;

@@ -1,11 +1,12 @@
 //! One slice of a part: its first rows, as many as a time budget allows.
 
-use crate::results::{Folded, Work};
+use crate::results::Work;
 use crate::{Part, SliceBudget};
-use isotherm_aggregate::{AggregateError, Job, JobFold};
+use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
 use isotherm_columns::{Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
 use isotherm_plan::batch::Batch;
 use isotherm_types::{KeyRange, Timestamp};
+use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -18,6 +19,8 @@ pub struct Slice {
     pub at: Timestamp,
     pub(crate) aggregate: Arc<Job>,
     pub(crate) no_index: bool,
+    /// The fold to continue. It stays here if the slice is refused before a row is read.
+    pub(crate) fold: Arc<Mutex<Option<PausedFold>>>,
 }
 
 impl Slice {
@@ -40,8 +43,10 @@ impl Slice {
         budget: &mut SliceBudget<'_>,
     ) -> Result<(SliceResult, Outcome), S::Error> {
         let (span, at, started) = (&self.part.span, self.at, Instant::now());
+        // It is gone only if the caller has stopped waiting.
+        let paused = self.fold.lock().take().unwrap_or_default();
         let mut fold =
-            SliceFold { fold: self.aggregate.fold(), budget, rows: 0, wants_more: Ok(true) };
+            SliceFold { fold: self.aggregate.fold(paused), budget, rows: 0, wants_more: Ok(true) };
         let (rest, outcome) = match ticket.ok().zip(self.aggregate.columns()) {
             Some((ticket, (fields, weight))) => {
                 let mut read = Read {
@@ -64,11 +69,8 @@ impl Slice {
                 )
             }
         };
-        let result = fold.wants_more.and_then(|_| fold.fold.finish()).map(|partial| {
-            let rest = rest.filter(|_| !partial.is_complete());
-            let end = rest.as_ref().map_or(span.end(), KeyRange::start);
-            let covered =
-                KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
+        let result = fold.wants_more.and_then(|_| fold.fold.pause()).map(|paused| {
+            let rest = rest.filter(|_| !paused.is_complete());
             let (rows, Outcome { bytes, cached_rows, why, .. }) = (fold.rows, &outcome);
             let miss = why.filter(|_| rows > *cached_rows);
             let work = Work {
@@ -79,7 +81,7 @@ impl Slice {
                 took: started.elapsed(),
                 ..Work::default()
             };
-            (Folded { covered, partial, work }, rest)
+            (paused, work, rest)
         });
         Ok((SliceResult(result), outcome))
     }
@@ -119,5 +121,5 @@ impl Consumer for SliceFold<'_, '_> {
     }
 }
 
-/// What a slice has read, and the rest of its span.
-pub struct SliceResult(pub(crate) Result<(Folded, Option<KeyRange>), AggregateError>);
+/// The fold after a slice, its work, and the rest of its span.
+pub struct SliceResult(pub(crate) Result<(PausedFold, Work, Option<KeyRange>), AggregateError>);

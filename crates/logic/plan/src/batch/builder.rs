@@ -33,7 +33,8 @@ impl Batch {
     /// Most expressions that a batch of [`ROWS_MAX`] rows [suits](Self::suits).
     pub const EXPRESSIONS_MAX: usize = 256;
 
-    /// Whether so many expressions can be computed of a batch that was not built for them, in bounded memory and time.
+    /// Whether so many expressions can be computed of a batch that was not built for them, in bounded memory and time. It
+    /// may have no more text than a builder would give it, or a query could reach the limit on work only when it is cached.
     pub fn suits(&self, expressions: usize) -> bool {
         let text_bytes = |column: &Arc<Column>| match &**column {
             Column::Integers(_) => 0,
@@ -44,7 +45,7 @@ impl Batch {
             Column::Cells(cells) => cells.heap_bytes(),
         };
         expressions <= Self::EXPRESSIONS_MAX
-            && self.columns.iter().map(text_bytes).sum::<usize>() * expressions.max(8) <= 2 * BYTES
+            && self.columns.iter().map(text_bytes).sum::<usize>() * expressions.max(8) <= BYTES
     }
 
     /// Number of rows that count.
@@ -147,7 +148,7 @@ impl BatchBuilder {
                     "the columns of one row are too large together: read fewer of them",
                 ));
             }
-            cells.push(cell);
+            cells.push_part(cell, value);
         }
         self.rows += 1;
         Ok(self.rows >= self.rows_max || self.bytes >= self.bytes_max)

@@ -69,12 +69,33 @@ impl Cells {
     /// Appends a cell. All of them together must stay below 1 GiB.
     #[inline]
     pub fn push(&mut self, cell: Cell<'_>) {
+        self.bytes.extend_from_slice(cell.bytes().unwrap_or_default());
+        self.end(cell);
+    }
+
+    /// The same for a cell that is a part of `value`. Copying a fixed number of bytes takes two instructions instead of a call.
+    #[inline]
+    pub(super) fn push_part(&mut self, cell: Cell<'_>, value: &[u8]) {
+        let bytes = cell.bytes().unwrap_or_default();
+        let rest = value.get(bytes.as_ptr().addr().wrapping_sub(value.as_ptr().addr())..);
+        match rest.and_then(<[u8]>::first_chunk::<16>) {
+            Some(more) if bytes.len() <= more.len() => {
+                let end = self.bytes.len() + bytes.len();
+                self.bytes.extend_from_slice(more);
+                self.bytes.truncate(end);
+                self.end(cell);
+            }
+            _ => self.push(cell),
+        }
+    }
+
+    #[inline]
+    fn end(&mut self, cell: Cell<'_>) {
         let variant = match cell {
             Cell::Missing => 0,
             Cell::Json(_) => 1,
             Cell::Plain(_) => 2,
         };
-        self.bytes.extend_from_slice(cell.bytes().unwrap_or_default());
         self.ends.push(
             u32::try_from(self.bytes.len() << 2).expect("a batch is limited in bytes") | variant,
         );

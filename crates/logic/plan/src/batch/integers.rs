@@ -161,12 +161,12 @@ impl IntegerColumn {
         self.spellings.len() == 1
     }
 
-    /// The integers of `rows`, or of all.
+    /// The integers of ascending `rows`, or of all.
     pub(crate) fn integers(&self, rows: Option<&[u16]>) -> Vec<i64> {
         let min = self.min;
         each_width!(&self.offsets, offsets => match rows {
             None => simd::map(offsets, move |offset| min.wrapping_add(offset as i64)),
-            Some(rows) => rows.iter().map(|row| min.wrapping_add(offsets[usize::from(*row)] as i64)).collect(),
+            Some(rows) => simd::gather(offsets, rows, move |offset| min.wrapping_add(offset as i64)),
         })
     }
 
@@ -174,9 +174,7 @@ impl IntegerColumn {
     pub(crate) fn nulls(&self, rows: Option<&[u16]>) -> Option<Vec<bool>> {
         self.has_nulls.then(|| match rows {
             None => self.spellings.iter().map(|spelling| *spelling >= FIRST_NULL).collect(),
-            Some(rows) => {
-                rows.iter().map(|row| self.spellings[usize::from(*row)] >= FIRST_NULL).collect()
-            }
+            Some(rows) => simd::gather(&self.spellings, rows, |spelling| spelling >= FIRST_NULL),
         })
     }
 
@@ -185,7 +183,7 @@ impl IntegerColumn {
         let (start, width) =
             (range.start().abs_diff(self.min), range.end().abs_diff(*range.start()));
         each_width!(&self.offsets, offsets => {
-            simd::map(offsets, move |offset| if offset.wrapping_sub(start as _) <= width as _ { inside } else { outside })
+            simd::map(offsets, move |offset| simd::choose(offset.wrapping_sub(start as _) <= width as _, inside, outside))
         })
     }
 

@@ -4,9 +4,10 @@ use super::loops;
 use super::op::Op;
 use super::program::{Expr, ExprId, Program};
 use super::vector::{Integers, Vector, truth};
-use crate::batch::{Batch, Cell, Column, Meaning};
+use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::value::Value;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 /// Most bytes of texts and long numbers that the operations on one batch may pass over, and so may produce.
@@ -48,6 +49,7 @@ impl<'a> Evaluation<'a> {
         let mut invalid = Vec::new();
         match *holds {
             Vector::Constant(Value::Bool(true)) if hidden.is_empty() => {}
+            Vector::Constant(Value::Bool(true)) => this.retain(without(hidden, this.rows() as u16)),
             Vector::Constant(Value::Bool(false)) => this.retain(Vec::new()),
             _ => {
                 let mut truths = holds.truths(this.rows()).into_owned();
@@ -109,6 +111,36 @@ impl<'a> Evaluation<'a> {
         Ok(self.known[id].insert(vector).clone())
     }
 
+    /// For how many selected rows an expression is invalid.
+    pub(crate) fn invalid(&mut self, id: ExprId) -> Result<u64> {
+        // These never are. As later parts of an order, their values are rarely needed.
+        if matches!(self.program.0[id], Expr::Key { .. }) || self.integer_column(id).is_some() {
+            return Ok(0);
+        }
+        Ok(self.vector(id)?.invalid(self.rows()))
+    }
+
+    /// The column, if the expression is just that and has integers.
+    pub(crate) fn integer_column(&self, id: ExprId) -> Option<&'a IntegerColumn> {
+        let (Expr::Column(column), Input::Batch(batch)) = (&self.program.0[id], self.input) else {
+            return None;
+        };
+        let Column::Integers(column) = &*batch.columns[*column] else { return None };
+        Some(column)
+    }
+
+    /// Keeps the selected rows whose integer in `column` is within `range`, which is not empty and lies within its bounds.
+    pub(crate) fn retain_within(&mut self, column: &IntegerColumn, range: RangeInclusive<i64>) {
+        let mut found = positions(&column.classify(range, truth::TRUE, truth::FALSE), truth::TRUE);
+        if let Some(selection) = &self.selection {
+            found = found
+                .iter()
+                .filter_map(|row| Some(selection.binary_search(row).ok()? as u16))
+                .collect();
+        }
+        self.retain(found);
+    }
+
     fn charge(&mut self, bytes: usize) -> Result<()> {
         self.work += bytes;
         if self.work > WORK_MAX {
@@ -155,18 +187,9 @@ impl<'a> Evaluation<'a> {
 
     /// A comparison of a whole column with a constant, which needs no vector of the column.
     fn compare_in_place(&self, op: Op, arguments: &[ExprId]) -> Option<Vector> {
-        let (Op::Compare(comparison), Input::Batch(batch), None) =
-            (op, self.input, &self.selection)
-        else {
-            return None;
-        };
-        let [Expr::Column(column), Expr::Constant(constant)] =
-            [0, 1].map(|at| &self.program.0[arguments[at]])
-        else {
-            return None;
-        };
-        let Column::Integers(column) = &*batch.columns[*column] else { return None };
-        loops::compare_column(column, comparison, constant)
+        let (Op::Compare(comparison), None) = (op, &self.selection) else { return None };
+        let Expr::Constant(constant) = &self.program.0[arguments[1]] else { return None };
+        loops::compare_column(self.integer_column(arguments[0])?, comparison, constant)
     }
 
     fn call(&mut self, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {
@@ -234,25 +257,49 @@ impl<'a> Evaluation<'a> {
     }
 }
 
-/// The positions of `wanted`. Runs of eight equal results are taken at once, and the others without a branch.
+/// The first `rows` positions, without the ascending `hidden` ones.
+fn without(hidden: &[u16], rows: u16) -> Vec<u16> {
+    let (mut kept, mut start) = (Vec::with_capacity(rows.into()), 0);
+    for end in hidden.iter().copied().chain([rows]) {
+        kept.extend(start..end);
+        start = end + 1;
+    }
+    kept
+}
+
+/// For each byte, the positions of its set bits, and their number.
+static OFFSETS: [([u16; 8], usize); 256] = {
+    let (mut table, mut at) = ([([0; 8], 0); 256], 0);
+    while at < 256 * 8 {
+        let (byte, bit) = (at / 8, at % 8);
+        if byte >> bit & 1 == 1 {
+            table[byte].0[table[byte].1] = bit as u16;
+            table[byte].1 += 1;
+        }
+        at += 1;
+    }
+    table
+};
+
+/// The positions of `wanted`, which is one bit. It takes eight at once, without a branch that the data could mislead.
 fn positions(truths: &[u8], wanted: u8) -> Vec<u16> {
     let (mut found, mut count) = (vec![0_u16; truths.len()], 0);
     let all = u64::from_le_bytes([wanted; 8]);
-    for (run, first) in truths.chunks(8).zip((0_u16..).step_by(8)) {
-        match run.first_chunk().map(|run| u64::from_le_bytes(*run) & all) {
-            Some(0) => {}
-            Some(bits) if bits == all => {
-                found[count..count + 8]
-                    .copy_from_slice(&[0, 1, 2, 3, 4, 5, 6, 7].map(|at| first | at));
-                count += 8;
-            }
-            _ => {
-                for (at, bits) in run.iter().enumerate() {
-                    found[count] = first | at as u16;
-                    count += usize::from(*bits == wanted);
-                }
-            }
+    let (runs, rest) = truths.as_chunks();
+    for (run, first) in runs.iter().zip((0_u16..).step_by(8)) {
+        let ones = (u64::from_le_bytes(*run) & all) >> wanted.trailing_zeros();
+        // The product has one bit of each byte in its highest byte.
+        let (offsets, hits) = &OFFSETS[(ones.wrapping_mul(0x0102_0408_1020_4080) >> 56) as usize];
+        let next: &mut [u16; 8] =
+            found[count..].first_chunk_mut().expect("no more were found than passed");
+        for at in 0..8 {
+            next[at] = first | offsets[at];
         }
+        count = count.wrapping_add(*hits);
+    }
+    for (at, bits) in (8 * runs.len()..).zip(rest) {
+        found[count] = at as u16;
+        count += usize::from(*bits == wanted);
     }
     found.truncate(count);
     found

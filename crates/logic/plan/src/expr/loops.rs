@@ -57,13 +57,14 @@ fn with_nulls(mut truths: Vec<u8>, nulls: Option<&[bool]>) -> Vector {
 }
 
 fn connect(arguments: &[&Vector], rows: usize, decisive: u8, neutral: u8) -> Vector {
-    let mut result = vec![neutral; rows];
-    for argument in arguments {
-        result = pairwise(&result, &argument.truths(rows), move |a, b| {
-            if (a | b) & decisive != 0 { decisive } else { ((a | b) & truth::INVALID) | (a & b) }
-        });
+    let mut result =
+        arguments.first().map_or_else(|| vec![neutral; rows].into(), |first| first.truths(rows));
+    for argument in arguments.iter().skip(1) {
+        result = Cow::Owned(pairwise(&result, &argument.truths(rows), move |a, b| {
+            simd::choose((a | b) & decisive != 0, decisive, ((a | b) & truth::INVALID) | (a & b))
+        }));
     }
-    Vector::Truths(result)
+    Vector::Truths(result.into_owned())
 }
 
 /// The integers within `bounds` that a comparison with `constant` singles out, and whether it holds for them or for the others.
@@ -171,14 +172,8 @@ fn compare(comparison: Comparison, a: &Integers, b: &Integers) -> Option<Vector>
     let [a, b] = if a.meaning == b.meaning { [a, b].map(Cow::Borrowed) } else { aligned(a, b)? };
     let [less, equal, greater] =
         [-1, 0, 1].map(|sign: i8| truth_bits(comparison.holds(sign.cmp(&0))));
-    let truths = pairwise(&a.values, &b.values, |a, b| {
-        if a < b {
-            less
-        } else if a == b {
-            equal
-        } else {
-            greater
-        }
+    let truths = pairwise(&a.values, &b.values, move |a, b| {
+        simd::choose(a < b, less, simd::choose(a == b, equal, greater))
     });
     Some(with_nulls(truths, either_null(&a, &b).as_deref()))
 }

@@ -1,6 +1,7 @@
 //! The values of one expression for some rows.
 
 use crate::batch::{Cell, Column, IntegerColumn, Meaning};
+use crate::simd;
 use crate::value::Value;
 
 /// Truth values as bits, so that `AND` and `OR` are bitwise operations.
@@ -40,7 +41,7 @@ pub struct Integers {
 }
 
 impl Integers {
-    /// Those of `rows`, or of all rows.
+    /// Those of ascending `rows`, or of all rows.
     pub fn of(column: &IntegerColumn, rows: Option<&[u16]>) -> Self {
         Self {
             meaning: column.meaning(),
@@ -83,7 +84,7 @@ pub(super) fn truth_of(value: &Value) -> u8 {
 }
 
 impl Vector {
-    /// A function of the cells of `rows`, or of all rows. Where cells repeat, it runs once for each different one.
+    /// A function of the cells of ascending `rows`, or of all rows. Where cells repeat, it runs once for each different one.
     pub fn of_cells(
         column: &Column,
         rows: Option<&[u16]>,
@@ -98,7 +99,7 @@ impl Vector {
             }
             (Column::Dictionary { codes, entries }, Some(rows)) if entries.count() < rows.len() => {
                 return Self::Coded(
-                    rows.iter().map(|row| codes[usize::from(*row)]).collect(),
+                    simd::gather(codes, rows, |code| code),
                     entries.iter().map(read).collect(),
                 );
             }

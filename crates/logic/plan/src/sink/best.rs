@@ -1,12 +1,13 @@
 //! The first rows in some order. The best of a table are among the best of its parts, so only those are sent.
 
 use super::limits::{MEMORY_MAX, check_row};
-use crate::batch::Meaning;
+use crate::batch::{IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::expr::{Evaluation, ExprId, Vector};
 use crate::value::tuple::{self, Direction};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 /// Memory of a row in the tree, beside its bytes.
@@ -78,6 +79,32 @@ impl Best {
         Ok(())
     }
 
+    /// The integers of a first key that can be among the best; `None` if there are none.
+    fn admitted(
+        &self,
+        column: &IntegerColumn,
+        direction: Direction,
+        limit: u64,
+    ) -> Option<RangeInclusive<i64>> {
+        let mut start = Vec::new();
+        let mut admits = |integer| {
+            start.clear();
+            tuple::push_key(&column.meaning().value(integer), direction, &mut start);
+            self.admits(&start, limit)
+        };
+        let (min, max) = column.bounds();
+        let (best, worst) = if direction.descending { (max, min) } else { (min, max) };
+        if !admits(best) {
+            return None;
+        }
+        let (mut inside, mut outside) = (if admits(worst) { worst } else { best }, worst);
+        while inside.abs_diff(outside) > 1 {
+            let middle = inside.midpoint(outside);
+            if admits(middle) { inside = middle } else { outside = middle }
+        }
+        Some(best.min(inside)..=best.max(inside))
+    }
+
     /// The rows that their first key does not rule out.
     fn candidates(
         &self,
@@ -125,8 +152,17 @@ impl Best {
     /// Adds the selected rows. Further keys and the outputs are computed only for candidates.
     pub fn add(&mut self, ranking: &Ranking, rows: &mut Evaluation<'_>) -> Result<()> {
         let (first, direction) = ranking.order[0];
-        let first = rows.vector(first)?;
-        rows.retain(self.candidates(&first, direction, rows.rows(), ranking.limit));
+        if let Some(column) = rows.integer_column(first).filter(|column| !column.has_nulls()) {
+            match self.admitted(column, direction, ranking.limit) {
+                None => return Ok(()),
+                Some(range) if (*range.start(), *range.end()) == column.bounds() => {}
+                Some(range) => rows.retain_within(column, range),
+            }
+        }
+        if (self.count() + rows.rows()) as u64 > ranking.limit {
+            let first = rows.vector(first)?;
+            rows.retain(self.candidates(&first, direction, rows.rows(), ranking.limit));
+        }
         if rows.rows() == 0 {
             return Ok(());
         }

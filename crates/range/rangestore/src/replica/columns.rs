@@ -13,34 +13,34 @@ use std::sync::Arc;
 
 /// A span with more bytes on disk is read without filling the block cache.
 const LARGE_BYTES: u64 = 64 << 20;
+/// The same if its rows become chunks. Those of a smaller span may be too few for that.
+const LARGE_CACHED_BYTES: u64 = 1 << 20;
 
 /// A snapshot that notes what is read of it, for the load of the range.
 pub(super) struct Stored<'a> {
     snapshot: &'a DataSnapshot,
     /// All that is still to be read.
     span: &'a KeyRange,
-    is_large: OnceCell<bool>,
+    /// Its size on disk.
+    bytes: OnceCell<u64>,
     /// The number of examined rows, and a sample of the visible ones.
     pub examined: RefCell<(u64, ScannedRows)>,
 }
 
 impl<'a> Stored<'a> {
     pub fn new(snapshot: &'a DataSnapshot, span: &'a KeyRange) -> Self {
-        Self { snapshot, span, is_large: OnceCell::new(), examined: RefCell::default() }
+        Self { snapshot, span, bytes: OnceCell::new(), examined: RefCell::default() }
     }
-}
 
-impl StoredRows for Stored<'_> {
-    type Error = StorageError;
-
-    fn visit(
+    fn read(
         &self,
         span: &KeyRange,
         at: Timestamp,
+        large_bytes: u64,
         mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, StorageError> {
         let is_large =
-            *self.is_large.get_or_init(|| self.snapshot.approximate_size(self.span) > LARGE_BYTES);
+            *self.bytes.get_or_init(|| self.snapshot.approximate_size(self.span)) > large_bytes;
         let (examined, seen) = &mut *self.examined.borrow_mut();
         self.snapshot.visit(
             span,
@@ -58,6 +58,28 @@ impl StoredRows for Stored<'_> {
                 see(StoredRow { key, visible, newest, changed_at, cost })
             },
         )
+    }
+}
+
+impl StoredRows for Stored<'_> {
+    type Error = StorageError;
+
+    fn visit(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, StorageError> {
+        self.read(span, at, LARGE_BYTES, see)
+    }
+
+    fn visit_once(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, StorageError> {
+        self.read(span, at, LARGE_CACHED_BYTES, see)
     }
 }
 
@@ -93,5 +115,69 @@ impl Replica {
             "cached columns differ from the rows: they are dropped, and earlier totals may have been wrong; report this"
         );
         self.columns.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::{Cluster, put};
+    use isotherm_columns::{Consumer, Outcome, Read};
+    use isotherm_plan::batch::{Batch, Field};
+    use isotherm_types::{RowChange, ValueKind};
+
+    struct Ignore;
+
+    impl Consumer for Ignore {
+        fn row(&mut self, _: &[u8], _: Version<'_>) {}
+        fn batch(&mut self, _: &Batch) {}
+        fn spend(&mut self, _: u64) -> ControlFlow<()> {
+            ControlFlow::Continue(())
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn chunk_that_differs_from_the_rows_is_found_and_dropped() {
+        let cluster =
+            Cluster::start(1, StoreTuning { column_chunk_rows: 100, ..StoreTuning::default() })
+                .await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        cluster.write((0..100).map(|n| put(&format!("{n:05}"), "1")).collect()).await;
+        let replica = cluster.store(1).replica(range.id).unwrap();
+        let (all, at) = (KeyRange::all(), replica.lock_state().applied.last_ts);
+        let ticket = &replica.columns.ticket(&all, &replica.ctx.columns);
+        let snapshot = replica.rows.snapshot().unwrap();
+        let (stored, fields, outcome) =
+            (&Stored::new(&snapshot, &all), &[Field::Value], Outcome::default());
+        Read {
+            ticket,
+            stored,
+            at,
+            fields,
+            weight: 1,
+            verifies: false,
+            consumer: &mut Ignore,
+            outcome,
+        }
+        .run(all.clone())
+        .unwrap();
+        assert_eq!(replica.verify_chunk().await.unwrap(), Some(true));
+
+        let (key, old_kind, new_kind) = ("00007".into(), ValueKind::String, ValueKind::String);
+        replica.columns.apply(&[RowChange {
+            key,
+            ts: at,
+            old: None,
+            new: None,
+            old_kind,
+            new_kind,
+            expires_at: None,
+        }]);
+        cluster.wait_for("the sampler to drop the chunk", || replica.columns.is_empty()).await;
+        drop(snapshot);
+        cluster.stop().await;
     }
 }

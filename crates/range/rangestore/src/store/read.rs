@@ -4,7 +4,9 @@ use super::Store;
 use crate::context::{Progress, RangeError, Wait};
 use crate::replica::{Page, PageRead, PointRead, Replica};
 use crate::stage_timer::StageTimer;
-use isotherm_query::{Indexed, Part, RowSource, ScanReason, Slice, SliceBudget, SliceResult};
+use isotherm_query::{
+    ColumnRead, Indexed, Part, RowSource, ScanReason, Slice, SliceBudget, SliceResult,
+};
 use isotherm_storage::Row;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::{Duration, Instant};
@@ -136,15 +138,16 @@ impl RowSource for Store {
 
     async fn divide(
         &self,
-        cached_in: Option<RangeId>,
+        cached: Option<ColumnRead<'_>>,
         span: KeyRange,
         part_bytes: u64,
     ) -> Vec<KeyRange> {
         /// Fewer cached chunks are read in less time than it takes to hand them to another thread and to merge their groups.
         const CHUNKS_MIN: usize = 64;
-        let replica = cached_in.and_then(|range| self.replicas.find(range).ok());
-        if let Some(cuts) =
-            replica.and_then(|replica| replica.columns.cuts(&span, self.threads(), CHUNKS_MIN))
+        if let Some(ColumnRead { range, fields, at }) = cached
+            && let Ok(replica) = self.replicas.find(range)
+            && let Some(cuts) =
+                replica.columns.cuts(&span, (fields, at), self.threads(), CHUNKS_MIN)
         {
             return span.split_at(&cuts).unwrap_or_else(|| vec![span]);
         }

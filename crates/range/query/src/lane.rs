@@ -1,0 +1,55 @@
+//! The unsent result of one scan thread. It continues from slice to slice and from range to range, because a fold of its own
+//! for each would create all groups again.
+
+use crate::limits::{PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY};
+use crate::results::{Covered, Piece};
+use isotherm_aggregate::PausedFold;
+use isotherm_types::KeyRange;
+use std::time::Instant;
+
+/// A fold, and the spans whose rows it has.
+pub struct Lane {
+    pub fold: PausedFold,
+    covered: Vec<Covered>,
+    covered_bytes: usize,
+    since: Instant,
+}
+
+impl Default for Lane {
+    fn default() -> Self {
+        Self {
+            fold: PausedFold::Empty,
+            covered: Vec::new(),
+            covered_bytes: 0,
+            since: Instant::now(),
+        }
+    }
+}
+
+impl Lane {
+    /// Notes that the fold now has the rows of a further span. If it `continues` the previous one, they are reported as one.
+    pub fn cover(&mut self, mut next: Covered, continues: bool) {
+        if let Some(last) = self.covered.pop_if(|_| continues) {
+            self.covered_bytes -= last.size_bytes();
+            next.span = KeyRange::new(last.span.start().clone(), next.span.end().clone())
+                .expect("it follows the last one");
+            let work = std::mem::replace(&mut next.work, last.work);
+            next.work += work;
+        }
+        self.covered_bytes += next.size_bytes();
+        self.covered.push(next);
+    }
+
+    /// Whether it is old or large enough to be sent.
+    pub fn is_due(&self) -> bool {
+        self.since.elapsed() >= SEND_EVERY
+            || self.fold.size_bytes() >= PIECE_BYTES
+            || self.covered_bytes >= PIECE_SPANS_BYTES
+    }
+
+    /// Its result, if it has any. It then begins anew.
+    pub fn take<E>(&mut self) -> Option<Piece<E>> {
+        let Self { fold, covered, .. } = std::mem::take(self);
+        (!covered.is_empty()).then(|| Piece::Folded(covered, fold.finish()))
+    }
+}
