@@ -70,6 +70,7 @@ pub struct Loads {
 struct Reported {
     term: u64,
     cores: f64,
+    has_columns: bool,
     at: Instant,
 }
 
@@ -145,7 +146,8 @@ impl Loads {
     fn has_changed(&self, load: &RangeLoadRates) -> bool {
         let Some(known) = self.reported.get(&load.range) else { return true };
         let change = (load.slow.cores - known.cores).abs();
-        known.term != load.term || change > CHANGE_CORES.max(CHANGE_SHARE * known.cores)
+        (known.term, known.has_columns) != (load.term, load.has_columns)
+            || change > CHANGE_CORES.max(CHANGE_SHARE * known.cores)
     }
 
     /// Remembers the reports of a heartbeat that the meta service acknowledged.
@@ -153,7 +155,7 @@ impl Loads {
         let at = Instant::now();
         for load in measured.loads {
             let cores = load.slow.map_or(0.0, |slow| slow.cores);
-            let reported = Reported { term: load.term, cores, at };
+            let reported = Reported { term: load.term, cores, has_columns: load.has_columns, at };
             self.reported.insert(RangeId(load.range_id), reported);
         }
     }
@@ -226,6 +228,7 @@ fn report(
         term: load.term,
         middle,
         cost: Some(load.cost.into()),
+        has_columns: load.has_columns,
         ..measured.into()
     }
 }

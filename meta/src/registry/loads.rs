@@ -19,6 +19,8 @@ const KEY_BYTES: usize = 64;
 pub struct Load {
     pub load: RangeLoad,
     pub cost: RangeCost,
+    /// Whether the leader has many rows as cached columns.
+    pub has_columns: bool,
     /// A key in the middle of the rows, if the range is large.
     pub middle: Option<Key>,
 }
@@ -45,6 +47,7 @@ impl Load {
         Self {
             load,
             cost: RangeCost::default(),
+            has_columns: false,
             middle: Some(middle).filter(fits).map(|key| Key::copy_from_slice(&key)),
         }
     }

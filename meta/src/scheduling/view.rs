@@ -173,6 +173,7 @@ impl Views {
             live: health.live,
             load: load.map(|reported| reported.load.clone()).unwrap_or_default(),
             cost: load.map(|reported| reported.cost).unwrap_or_default(),
+            has_columns: load.is_some_and(|reported| reported.has_columns),
             is_automatic: known.state.is_automatic(d.id),
             middle: load.and_then(|reported| reported.middle.clone()),
             may_split: reports.nodes.have_applied(d, states),

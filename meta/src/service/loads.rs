@@ -11,7 +11,11 @@ pub(super) fn received(mut message: pb::RangeLoad) -> (RangeId, u64, Load) {
     let middle = std::mem::take(&mut message.middle);
     let cost = RangeCost::from(message.cost.take().unwrap_or_default());
     let cost = cost.map(|figure| if figure.is_finite() { figure.max(0.0) } else { 0.0 });
-    (range, term, Load { cost, ..Load::received(message.into(), middle) })
+    (
+        range,
+        term,
+        Load { cost, has_columns: message.has_columns, ..Load::received(message.into(), middle) },
+    )
 }
 
 /// The pool that a node reported, unless its figures are impossible.

@@ -7,8 +7,6 @@ use crate::round::SchedulingRound;
 use crate::{Liveness, RangeCost};
 use std::collections::BTreeMap;
 
-/// A resource with this utilization limits the throughput.
-pub(crate) const SATURATED: f64 = 0.8;
 /// Below this utilization, the clients or the disks limit the throughput.
 pub(crate) const BUSY: f64 = 0.5;
 /// Cores that the writes of one range can use on its leader: most of that work is sequential.

@@ -4,6 +4,7 @@
 use crate::format::Seconds;
 use crate::history::SMOOTHING_MS;
 pub(crate) use crate::history::{RangeHistory, threshold};
+use crate::settings::SATURATED;
 use crate::trials::Trials;
 use crate::{Action, ClusterView, PendingMove, RangeView, Rule, Settings};
 use isotherm_types::{Key, NodeId, RangeId};
@@ -50,6 +51,8 @@ pub(crate) struct Memory {
     first_view_ms: Option<u64>,
     aligning: HashMap<RangeId, u64>,
     overloaded_since: HashMap<NodeId, u64>,
+    /// Since when each node uses nearly all of its capacity.
+    node_saturated_since: HashMap<NodeId, u64>,
     /// Index of the range at which the next search for badly placed replicas starts.
     pub cursor: usize,
     pub trials: Trials,
@@ -93,6 +96,11 @@ impl Memory {
             self.overloaded_since.remove(&node);
             0
         }
+    }
+
+    /// For how many milliseconds `node` has used nearly all of its capacity.
+    pub fn saturated_ms(&self, node: NodeId, now_ms: u64) -> u64 {
+        self.node_saturated_since.get(&node).map_or(0, |since| now_ms.saturating_sub(*since))
     }
 
     /// Keeps other rules from moving replicas of `range` while they move to the nodes of its neighbour.
@@ -152,6 +160,10 @@ impl Memory {
         let is_warming_up = now < first_view.saturating_add(settings.cooldown_ms);
         let elapsed = self.last_ms.map(|last| now.saturating_sub(last));
         let smoothing = elapsed.map_or(1.0, |ms| 1.0 - (-(ms as f64) / SMOOTHING_MS).exp());
+        let saturated =
+            view.nodes.values().filter(|node| node.load_cores >= SATURATED * node.capacity_cores);
+        self.node_saturated_since =
+            saturated.map(|node| (node.id, now - self.saturated_ms(node.id, now))).collect();
         let mut ordered = HashMap::new();
         for range in &view.ranges {
             let id = range.descriptor.id;

@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, HashMap};
 pub(crate) const NO_NODE: u32 = u32::MAX;
 /// Each rule explains at most this many ranges per round for which nothing is done.
 const DECLINED_MAX: usize = 64;
+/// A node that is saturated for so long gives up leaders with cached columns too. Filling columns mostly takes less time.
+const COLUMNS_YIELD_MS: u64 = 30_000;
 
 /// The state of one scheduling round.
 pub(crate) struct SchedulingRound<'a> {
@@ -223,6 +225,23 @@ impl<'a> SchedulingRound<'a> {
     /// Whether the replicas of range `i` are moving to the nodes of a neighbour, to merge with it.
     pub fn is_aligning(&self, i: usize) -> bool {
         self.memory.is_aligning(self.id(i), self.view.now_ms)
+    }
+
+    /// Whether range `i` was cold for long enough to be merged. A split restarts that time.
+    pub fn is_cold(&self, i: usize) -> bool {
+        let since = self.history(i).and_then(|history| history.cold_since_ms);
+        since.is_some_and(|since| {
+            self.view.now_ms.saturating_sub(since) >= self.settings.merge_after_ms
+        })
+    }
+
+    /// Whether range `i` keeps its leader although another one would balance better. A new leader has to scan the rows
+    /// before queries are fast again, and the load of that scan would cause the next transfer.
+    pub fn keeps_columns(&self, i: usize) -> bool {
+        self.range(i).has_columns
+            && !self.is_cold(i)
+            && self.memory.saturated_ms(self.node_id(self.leaders[i]), self.view.now_ms)
+                < COLUMNS_YIELD_MS
     }
 
     /// Whether decisions about range `i` are reported.

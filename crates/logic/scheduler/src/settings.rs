@@ -3,6 +3,9 @@
 use isotherm_types::settings;
 use std::collections::BTreeMap;
 
+/// A resource with this utilization limits the throughput.
+pub(crate) const SATURATED: f64 = 0.8;
+
 /// Limits that the rules apply; they come from the cluster settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {

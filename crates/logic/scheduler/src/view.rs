@@ -78,6 +78,8 @@ pub struct RangeView {
     pub load: RangeLoad,
     /// What the leader spends its CPU on.
     pub cost: RangeCost,
+    /// Whether the leader has many rows as cached columns, which another one would have to scan.
+    pub has_columns: bool,
     /// Whether the cluster chose the first key of the range, and not an operator.
     pub is_automatic: bool,
     /// Approximate size on disk.

@@ -118,7 +118,7 @@ fn transfer_leader(
 ) {
     let (now, cores, has) = (round.view.now_ms, round.cores[i], round.nodes[from as usize].leaders);
     let history = round.history(i);
-    if history.is_some_and(|history| history.is_cooling_down(now)) {
+    if history.is_some_and(|history| history.is_cooling_down(now)) || round.keeps_columns(i) {
         return;
     }
 
@@ -210,6 +210,7 @@ fn move_away(
         || !round.is_fully_live(i)
         || round.is_sending_enough(i)
         || round.is_aligning(i)
+        || (round.leaders[i] == from && round.keeps_columns(i))
     {
         return false;
     }

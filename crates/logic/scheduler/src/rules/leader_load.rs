@@ -162,6 +162,11 @@ fn why_it_stays(
     if !round.is_free[i] {
         return format!("{head}; {}", round.why_not_free(i));
     }
+    if round.keeps_columns(i) {
+        return format!(
+            "{head}; it keeps its leader, which has cached its columns and is not saturated"
+        );
+    }
     let history = round.history(i);
     if let Some(at) = history
         .filter(|history| history.has_new_leader(now, round.settings))

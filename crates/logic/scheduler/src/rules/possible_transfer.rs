@@ -47,7 +47,7 @@ pub(super) fn min_cores(
 pub(super) fn offer(round: &SchedulingRound<'_>, i: usize, from: u32) -> Option<PossibleTransfer> {
     let now = round.view.now_ms;
     let history = round.history(i)?;
-    if !round.is_free[i] || history.has_new_leader(now, round.settings) {
+    if !round.is_free[i] || history.has_new_leader(now, round.settings) || round.keeps_columns(i) {
         return None;
     }
     let (cores, source) = (round.cores[i], &round.nodes[from as usize]);

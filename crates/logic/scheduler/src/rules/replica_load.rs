@@ -61,6 +61,7 @@ fn consider(round: &mut SchedulingRound<'_>, i: usize, from: u32, mean: f64, ban
         || !round.is_free[i]
         || !round.is_fully_live(i)
         || round.is_aligning(i)
+        || round.keeps_columns(i)
     {
         return;
     }

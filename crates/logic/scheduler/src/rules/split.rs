@@ -15,12 +15,13 @@
 //! *Appends* load the end of a range wherever it is split: the growing end is split off once, which
 //! relieves the rest, and is then left alone. *One hot key* gets its own range, which is then left alone.
 
-use crate::cost_model::{CostModel, Placed, SATURATED};
+use crate::cost_model::{CostModel, Placed};
 use crate::format::{Bytes, Gain, Percent, Seconds};
 use crate::memory::{Piece, threshold};
 use crate::round::{SchedulingRound, describe_move};
 use crate::rules::split_keys::{self, Cut};
 use crate::rules::{split_targets, trial};
+use crate::settings::SATURATED;
 use crate::trials::{Phase, Target, Trial};
 use crate::{Action, Intent, RangeView, Rule};
 use isotherm_types::Key;

@@ -67,7 +67,9 @@ fn full_candidates(
     let min_cores = min_cores(round, of, ranges, mean, band);
     let now = round.view.now_ms;
     let may_go = |i: usize| {
-        round.history(i).filter(|p| round.is_free[i] && !p.has_new_leader(now, round.settings))
+        round.history(i).filter(|p| {
+            round.is_free[i] && !round.keeps_columns(i) && !p.has_new_leader(now, round.settings)
+        })
     };
     let small =
         ranges.iter().map(|&i| i as usize).filter(|&i| is_small(round, i, of, min_cores, band));

@@ -84,6 +84,7 @@ fn merged([left, right]: &[Placed; 2], is_right_larger: bool) -> Placed {
 }
 
 fn obstacle(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<&'static str> {
+    let loses_columns = round.leaders[left] != round.leaders[right] && round.keeps_columns(right);
     let (left, right, settings) = (round.range(left), round.range(right), round.settings);
     let boundary = right.descriptor.span.start();
     if round.memory.trials.protects(boundary, round.view.now_ms, settings.merge_after_ms) {
@@ -92,6 +93,8 @@ fn obstacle(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<&'
         Some("their boundary counts as an operator's, and stays while they are warm")
     } else if left.size_bytes.saturating_add(right.size_bytes) >= settings.split_bytes / 2 {
         Some("together they would soon be split for their size")
+    } else if loses_columns {
+        Some("the right one would lose the leader that has cached its columns")
     } else {
         None
     }

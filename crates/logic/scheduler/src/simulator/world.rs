@@ -91,6 +91,7 @@ impl Setup {
                 descriptor: Arc::new(descriptor),
                 load: RangeLoad::default(),
                 cost: RangeCost::default(),
+                has_columns: false,
                 is_automatic: true,
                 size_bytes: self.bytes,
                 may_split: true,

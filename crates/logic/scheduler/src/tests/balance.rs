@@ -39,6 +39,26 @@ fn leaders_of_hot_ranges_are_transferred_to_cool_nodes() {
 }
 
 #[test]
+fn leaders_with_cached_columns_stay_until_their_node_is_saturated_for_long() {
+    let mut world = led([&[0.2, 0.2, 0.2, 0.2, 0.0, 0.0], &[0.05], &[0.05]]);
+    (1..=6).for_each(|id| world.get(id).has_columns = true);
+    for (load_cores, wait_ms, has_transfer) in [
+        (0.7, 0, false),
+        (0.7, 40_000, false),
+        (0.9, 1_000, false),
+        (0.9, 29_000, false),
+        (0.9, 1_000, true),
+    ] {
+        world.node(1).load_cores = load_cores;
+        world.wait(wait_ms);
+        let decisions = world.scheduler.decide(&world.view);
+        let is_transfer =
+            |decision: &crate::Decision| matches!(decision.action, Some(Action::Transfer { .. }));
+        assert_eq!(decisions.iter().any(is_transfer), has_transfer, "{decisions:?}");
+    }
+}
+
+#[test]
 fn a_quiet_node_gets_no_leaders() {
     let mut world = led([&[0.2, 0.2, 0.2], &[0.05], &[0.05]]);
     world.node(2).is_quiet = true;

@@ -227,6 +227,17 @@ fn warm_merges_keep_the_boundaries_of_an_operator() {
 }
 
 #[test]
+fn warm_merges_give_no_cached_columns_to_another_leader() {
+    let mut run = start(shared(8, 1), writers(64));
+    run.view.ranges.iter_mut().for_each(|range| range.has_columns = true);
+    let mut leaders: Vec<_> = run.view.ranges.iter().map(|range| range.leader).collect();
+    run.run(60_000);
+    leaders.dedup();
+    assert_eq!(Vec::from_iter(run.view.ranges.iter().map(|range| range.leader)), leaders);
+    expect_explained(&run, &["has cached its columns"]);
+}
+
+#[test]
 fn warm_ranges_stay_under_sequential_writes_or_reads_or_if_merges_are_off() {
     let sequential = ClosedLoop { machine_cores: 0.4, ..writers(1) };
     for (load, cold_cores) in [(sequential, 0.01), (readers(), 0.01), (writers(64), 0.0)] {

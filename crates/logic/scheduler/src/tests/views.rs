@@ -129,6 +129,7 @@ fn range() -> impl Strategy<Value = Part> {
                     write_cores: slow.appends,
                     read_cores: fast.cores,
                 },
+                has_columns: weight.is_multiple_of(5),
                 is_automatic: weight.is_multiple_of(2),
                 size_bytes,
                 may_split,

@@ -92,6 +92,7 @@ impl World {
             descriptor: Arc::new(descriptor),
             load: RangeLoad::default(),
             cost: RangeCost::default(),
+            has_columns: false,
             is_automatic: true,
             size_bytes: 1 << 20,
             may_split: true,

@@ -16,6 +16,8 @@ const FAST: Duration = Duration::from_secs(1);
 const SLOW: Duration = Duration::from_secs(10);
 /// A range with less CPU than this is idle.
 const IDLE_CORES: f64 = 1e-5;
+/// Fewer cached rows are scanned again in some tens of milliseconds.
+const MANY_CACHED_ROWS: usize = 20_000;
 
 /// The weight of the last `elapsed` in a moving average.
 fn weight(elapsed: Duration, constant: Duration) -> f64 {
@@ -48,6 +50,8 @@ pub struct RangeLoadRates {
     pub slow: Rates,
     /// What its CPU is spent on.
     pub cost: RangeCost,
+    /// Whether many of its rows are cached as columns.
+    pub has_columns: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -145,7 +149,15 @@ impl LoadMeter {
             averages.cost =
                 averages.cost.zip(cost, |old, new| old + (new - old) * weight(elapsed, FAST));
             let cost = averages.cost.map(|average| average / weight(age, FAST).max(0.02));
-            loads.push(RangeLoadRates { range: replica.range, term, fast, slow, cost });
+            let has_columns = replica.columns.has_rows(MANY_CACHED_ROWS);
+            loads.push(RangeLoadRates {
+                range: replica.range,
+                term,
+                fast,
+                slow,
+                cost,
+                has_columns,
+            });
         }
         loads
     }
