@@ -60,6 +60,7 @@ load aggregate "${totals[@]}" --presplit 16 --keys 200000 --clients 1 --seconds 
 load put --prefix row/ --numbers --clients 64 --seconds 5
 load aggregate "${totals[@]}" --no-load --clients 2 --seconds 8
 load aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1 --seconds 3
+scripts/record-sql.sh "$BIN"
 "$BIN" backup create "$SCRATCH/backup" --prefix row/ >/dev/null
 "$BIN" restore "$SCRATCH/backup" --into restored/ >/dev/null
 load put --prefix wide/ --presplit 64 --clients 256 --seconds 6
