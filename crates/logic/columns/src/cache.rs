@@ -114,13 +114,18 @@ impl ColumnCache {
         state.chunks.is_empty() && state.watches.values().all(|watch| watch.changes.is_none())
     }
 
-    /// Whether its chunks have at least so many rows.
-    pub fn has_rows(&self, least: usize) -> bool {
+    /// Whether the chunks that queries still use have at least so many rows.
+    pub fn has_used_rows(&self, least: usize) -> bool {
         let mut rows = 0;
-        self.0.lock().chunks.values().any(|chunk| {
-            rows += chunk.base.segment.rows();
-            rows >= least
-        })
+        self.0
+            .lock()
+            .chunks
+            .values()
+            .filter(|chunk| chunk.base.unused_ticks() < ABANDONED_TICKS)
+            .any(|chunk| {
+                rows += chunk.base.segment.rows();
+                rows >= least
+            })
     }
 
     /// Takes the changes of applied entries, before any read can see them in the rows.

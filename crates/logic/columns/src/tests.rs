@@ -286,6 +286,7 @@ fn only_written_chunks_are_abandoned() {
     world.write(0);
     for (ticks, cached) in [(ABANDONED_TICKS - 1, KEYS), (ABANDONED_TICKS, KEYS - 8)] {
         (0..ticks).for_each(|_| _ = world.budget.tick());
+        assert_eq!(world.cache.has_used_rows(KEYS as usize), cached == KEYS);
         world.cache.drop_abandoned();
         assert_eq!(world.cached_rows("a"), cached);
     }

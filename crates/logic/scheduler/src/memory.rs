@@ -6,7 +6,9 @@ use crate::history::SMOOTHING_MS;
 pub(crate) use crate::history::{RangeHistory, threshold};
 use crate::settings::SATURATED;
 use crate::trials::Trials;
-use crate::{Action, ClusterView, PendingMove, RangeView, Rule, Settings};
+use crate::{
+    Action, ClusterView, CpuPool, Liveness, NodeView, PendingMove, RangeView, Rule, Settings,
+};
 use isotherm_types::{Key, NodeId, RangeId};
 use std::collections::{BTreeMap, HashMap};
 
@@ -51,7 +53,7 @@ pub(crate) struct Memory {
     first_view_ms: Option<u64>,
     aligning: HashMap<RangeId, u64>,
     overloaded_since: HashMap<NodeId, u64>,
-    /// Since when each node uses nearly all of its capacity.
+    /// Since when each node [`is_saturated`].
     node_saturated_since: HashMap<NodeId, u64>,
     /// Index of the range at which the next search for badly placed replicas starts.
     pub cursor: usize,
@@ -60,6 +62,19 @@ pub(crate) struct Memory {
     pub saturated_since: HashMap<RangeId, u64>,
     /// Since when a gain is predicted for the merge of two warm ranges, each with its version.
     pub thin_since: HashMap<[(RangeId, u64); 2], u64>,
+}
+
+/// Whether `node` lacks CPU that another node might have. A machine or a quota that all of them share does not count.
+fn is_saturated(node: &NodeView, view: &ClusterView) -> bool {
+    let is_own_limit = |pool: CpuPool| {
+        let is_outside = |other: &NodeView| {
+            other.liveness == Liveness::Up
+                && [other.machine, other.quota].iter().flatten().all(|own| own.id != pool.id)
+        };
+        pool.busy_cores >= SATURATED * pool.cores && view.nodes.values().any(is_outside)
+    };
+    node.load_cores >= SATURATED * node.capacity_cores
+        || [node.machine, node.quota].into_iter().flatten().any(is_own_limit)
 }
 
 impl Memory {
@@ -98,7 +113,7 @@ impl Memory {
         }
     }
 
-    /// For how many milliseconds `node` has used nearly all of its capacity.
+    /// For how many milliseconds `node` has been saturated.
     pub fn saturated_ms(&self, node: NodeId, now_ms: u64) -> u64 {
         self.node_saturated_since.get(&node).map_or(0, |since| now_ms.saturating_sub(*since))
     }
@@ -160,8 +175,7 @@ impl Memory {
         let is_warming_up = now < first_view.saturating_add(settings.cooldown_ms);
         let elapsed = self.last_ms.map(|last| now.saturating_sub(last));
         let smoothing = elapsed.map_or(1.0, |ms| 1.0 - (-(ms as f64) / SMOOTHING_MS).exp());
-        let saturated =
-            view.nodes.values().filter(|node| node.load_cores >= SATURATED * node.capacity_cores);
+        let saturated = view.nodes.values().filter(|node| is_saturated(node, view));
         self.node_saturated_since =
             saturated.map(|node| (node.id, now - self.saturated_ms(node.id, now))).collect();
         let mut ordered = HashMap::new();

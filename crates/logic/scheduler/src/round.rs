@@ -19,6 +19,10 @@ const DECLINED_MAX: usize = 64;
 /// A node that is saturated for so long gives up leaders with cached columns too. Filling columns mostly takes less time.
 const COLUMNS_YIELD_MS: u64 = 30_000;
 
+/// Explains [`SchedulingRound::keeps_columns`].
+pub(crate) const KEEPS_COLUMNS: &str =
+    "it keeps its leader, which has cached its columns and is not saturated";
+
 /// The state of one scheduling round.
 pub(crate) struct SchedulingRound<'a> {
     pub view: &'a ClusterView,
@@ -227,19 +231,10 @@ impl<'a> SchedulingRound<'a> {
         self.memory.is_aligning(self.id(i), self.view.now_ms)
     }
 
-    /// Whether range `i` was cold for long enough to be merged. A split restarts that time.
-    pub fn is_cold(&self, i: usize) -> bool {
-        let since = self.history(i).and_then(|history| history.cold_since_ms);
-        since.is_some_and(|since| {
-            self.view.now_ms.saturating_sub(since) >= self.settings.merge_after_ms
-        })
-    }
-
     /// Whether range `i` keeps its leader although another one would balance better. A new leader has to scan the rows
     /// before queries are fast again, and the load of that scan would cause the next transfer.
     pub fn keeps_columns(&self, i: usize) -> bool {
         self.range(i).has_columns
-            && !self.is_cold(i)
             && self.memory.saturated_ms(self.node_id(self.leaders[i]), self.view.now_ms)
                 < COLUMNS_YIELD_MS
     }

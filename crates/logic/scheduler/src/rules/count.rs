@@ -5,7 +5,7 @@
 
 use crate::destination::Spread;
 use crate::node_state::NodeState;
-use crate::round::{NO_NODE, SchedulingRound};
+use crate::round::{KEEPS_COLUMNS, NO_NODE, SchedulingRound};
 use crate::{Action, Rule};
 
 /// Number of ranges without a target, per node and per round, after which the search ends: each search
@@ -118,8 +118,13 @@ fn transfer_leader(
 ) {
     let (now, cores, has) = (round.view.now_ms, round.cores[i], round.nodes[from as usize].leaders);
     let history = round.history(i);
-    if history.is_some_and(|history| history.is_cooling_down(now)) || round.keeps_columns(i) {
+    if history.is_some_and(|history| history.is_cooling_down(now)) {
         return;
+    }
+    if round.keeps_columns(i) {
+        return round.decline(i, Rule::Count, |round| {
+            format!("{} leads {has} ranges; {KEEPS_COLUMNS}", round.node_id(from))
+        });
     }
 
     let fits = |n: &u32| {

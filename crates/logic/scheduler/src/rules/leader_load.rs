@@ -10,7 +10,7 @@
 //! of load already. Then those nodes make room first ([`super::swap`]).
 
 use crate::format::{Percent, Seconds};
-use crate::round::SchedulingRound;
+use crate::round::{KEEPS_COLUMNS, SchedulingRound};
 use crate::rules::possible_transfer::{CONSIDERED_MAX, PossibleTransfer, min_cores, offer};
 use crate::rules::swap::make_room;
 use crate::{Action, Rule};
@@ -107,7 +107,8 @@ fn relieve(
     {
         return true;
     }
-    let offers = ranges.iter().take(CONSIDERED_MAX).filter_map(|&i| offer(round, i as usize, from));
+    let movable = ranges.iter().filter(|&&i| !round.keeps_columns(i as usize));
+    let offers = movable.take(CONSIDERED_MAX).filter_map(|&i| offer(round, i as usize, from));
     let gap = |offer: &PossibleTransfer| load - round.nodes[offer.to as usize].load();
     let helps = |offer: &PossibleTransfer| (offer.source - offer.target).abs() <= 0.75 * gap(offer);
     let worst = |offer: &PossibleTransfer| offer.source.max(offer.target);
@@ -163,9 +164,7 @@ fn why_it_stays(
         return format!("{head}; {}", round.why_not_free(i));
     }
     if round.keeps_columns(i) {
-        return format!(
-            "{head}; it keeps its leader, which has cached its columns and is not saturated"
-        );
+        return format!("{head}; {KEEPS_COLUMNS}");
     }
     let history = round.history(i);
     if let Some(at) = history

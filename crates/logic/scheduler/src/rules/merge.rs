@@ -19,7 +19,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     while i + 1 < round.view.ranges.len() {
         let (left, right) = (i, i + 1);
         i += 1;
-        if !round.is_cold(left) || !round.is_cold(right) {
+        if !is_cold(round, left) || !is_cold(round, right) {
             continue;
         }
         let together = round.range(left).size_bytes.saturating_add(round.range(right).size_bytes);
@@ -99,6 +99,13 @@ fn decline(
     reason: impl FnOnce(&SchedulingRound<'_>) -> String,
 ) {
     round.decline(left, Rule::Merge, reason);
+}
+
+/// Whether range `i` was cold for long enough. A split restarts that time.
+fn is_cold(round: &SchedulingRound<'_>, i: usize) -> bool {
+    let (now, after) = (round.view.now_ms, round.settings.merge_after_ms);
+    let since = round.history(i).and_then(|history| history.cold_since_ms);
+    since.is_some_and(|since| now.saturating_sub(since) >= after)
 }
 
 fn obstacle(round: &SchedulingRound<'_>, i: usize) -> Option<String> {

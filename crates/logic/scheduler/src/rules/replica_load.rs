@@ -41,7 +41,8 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         if round.focus.is_none() && !round.nodes.iter().any(is_target) {
             break;
         }
-        let ranges = std::mem::take(&mut led[from as usize]);
+        let mut ranges = std::mem::take(&mut led[from as usize]);
+        ranges.retain(|&i| !round.keeps_columns(i as usize));
         for i in ranges.into_iter().take(CONSIDERED_MAX) {
             let load = round.nodes[from as usize].load();
             if load <= mean + band {
@@ -61,7 +62,6 @@ fn consider(round: &mut SchedulingRound<'_>, i: usize, from: u32, mean: f64, ban
         || !round.is_free[i]
         || !round.is_fully_live(i)
         || round.is_aligning(i)
-        || round.keeps_columns(i)
     {
         return;
     }

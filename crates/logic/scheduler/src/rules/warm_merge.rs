@@ -84,7 +84,10 @@ fn merged([left, right]: &[Placed; 2], is_right_larger: bool) -> Placed {
 }
 
 fn obstacle(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<&'static str> {
-    let loses_columns = round.leaders[left] != round.leaders[right] && round.keeps_columns(right);
+    // The left leader leads the result, unless its replica has to move to the nodes of the right range.
+    let leader = round.leaders[left];
+    let loses_columns = (leader != round.leaders[right] && round.keeps_columns(right))
+        || (!round.members(right).contains(&leader) && round.keeps_columns(left));
     let (left, right, settings) = (round.range(left), round.range(right), round.settings);
     let boundary = right.descriptor.span.start();
     if round.memory.trials.protects(boundary, round.view.now_ms, settings.merge_after_ms) {
@@ -94,7 +97,7 @@ fn obstacle(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<&'
     } else if left.size_bytes.saturating_add(right.size_bytes) >= settings.split_bytes / 2 {
         Some("together they would soon be split for their size")
     } else if loses_columns {
-        Some("the right one would lose the leader that has cached its columns")
+        Some("one would lose the leader that has cached its columns")
     } else {
         None
     }

@@ -59,6 +59,21 @@ fn leaders_with_cached_columns_stay_until_their_node_is_saturated_for_long() {
 }
 
 #[test]
+fn saturated_machine_costs_cached_columns_only_if_there_is_another_one() {
+    for machines in [[7, 7, 7], [7, 7, 8]] {
+        let mut world = led([&[0.2, 0.2, 0.2], &[0.05], &[0.05]]);
+        for (id, machine) in (1..).zip(machines) {
+            world.get(id).has_columns = true;
+            world.node(id).machine =
+                Some(crate::CpuPool { id: machine, cores: 1.0, busy_cores: 0.9 });
+        }
+        assert!(world.decided_by(Rule::LeaderLoad).contains("has cached its columns"));
+        world.wait(30_000);
+        assert_eq!(world.decided_by(Rule::LeaderLoad).contains("hand r1"), machines[2] == 8);
+    }
+}
+
+#[test]
 fn a_quiet_node_gets_no_leaders() {
     let mut world = led([&[0.2, 0.2, 0.2], &[0.05], &[0.05]]);
     world.node(2).is_quiet = true;

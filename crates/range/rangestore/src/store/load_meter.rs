@@ -50,7 +50,7 @@ pub struct RangeLoadRates {
     pub slow: Rates,
     /// What its CPU is spent on.
     pub cost: RangeCost,
-    /// Whether many of its rows are cached as columns.
+    /// Whether queries use many of its rows as cached columns.
     pub has_columns: bool,
 }
 
@@ -64,12 +64,23 @@ struct RangeAverages {
     fast: Rates,
     slow: Rates,
     cost: RangeCost,
+    /// An idle range is still measured then, so that the end of that is reported.
+    has_columns: bool,
 }
 
 impl RangeAverages {
     fn new(was_leader: bool, version: u64, since: Instant) -> Self {
         let (counted, fast, slow) = <(Counted, Rates, Rates)>::default();
-        Self { counted, was_leader, version, since, fast, slow, cost: RangeCost::default() }
+        Self {
+            counted,
+            was_leader,
+            version,
+            since,
+            fast,
+            slow,
+            cost: RangeCost::default(),
+            has_columns: false,
+        }
     }
 }
 
@@ -103,7 +114,7 @@ impl LoadMeter {
             let counted = replica.load().counted();
             let averages = self.averages.get(&replica.range);
             let delta = counted.since(&averages.map(|k| k.counted).unwrap_or_default());
-            let was_hot = averages.is_some_and(|k| k.slow.cores > IDLE_CORES);
+            let was_hot = averages.is_some_and(|k| k.slow.cores > IDLE_CORES || k.has_columns);
             if delta == Counted::default() && !was_hot {
                 replica.load().sampler.expire();
                 continue;
@@ -149,7 +160,8 @@ impl LoadMeter {
             averages.cost =
                 averages.cost.zip(cost, |old, new| old + (new - old) * weight(elapsed, FAST));
             let cost = averages.cost.map(|average| average / weight(age, FAST).max(0.02));
-            let has_columns = replica.columns.has_rows(MANY_CACHED_ROWS);
+            let has_columns = replica.columns.has_used_rows(MANY_CACHED_ROWS);
+            averages.has_columns = has_columns;
             loads.push(RangeLoadRates {
                 range: replica.range,
                 term,
