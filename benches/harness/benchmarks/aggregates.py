@@ -29,7 +29,8 @@ def variants(run: Run, binary: Path) -> Iterator[Variant]:
         }
 
     def beside() -> Figures:
-        readers = loads.start(cluster, "aggregate", *rows.ALL, "--no-load", "--clients", 100, *loads.UNTIL_INTERRUPTED)
+        flags = ("--no-index", "--no-load", "--clients", 100, *loads.UNTIL_INTERRUPTED)
+        readers = loads.start(cluster, "aggregate", *rows.ALL, *flags)
         figures, scans = alone(), loads.interrupt(readers, may_be_busy=True)
         return figures | {"totals/s": scans["ops_per_s"], "totals refused": scans["errors"]}
 

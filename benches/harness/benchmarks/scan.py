@@ -1,4 +1,4 @@
-"""The CPU time of a total without an index.
+"""The CPU time of a total by a scan.
 
 Isotherm computes `count,sum,min,max` over 12 ranges. The RocksDB iterator only visits the rows of one node, which is the
 lower bound. One etcd member sends all rows to a client, whose CPU time does not count.
@@ -22,7 +22,7 @@ def variants(run: Run, binary: Path) -> Iterator[Variant]:
 
     def total() -> Figures:
         before = cluster.cpu_seconds()
-        load = rows.totals(cluster, run.seconds(2), *rows.ALL)
+        load = rows.totals(cluster, run.seconds(2), "--no-index", *rows.ALL)
         return {FIGURE: load["ops"] * data.count / (cluster.cpu_seconds() - before)}
 
     def iterate() -> Json:
