@@ -33,7 +33,10 @@ def literal_of(cell: tables.Cell, kind: Kind) -> Term:
         return Term(f"({cell:f})" if cell < 0 else f"{cell:f}", kind, len(whole), len(places), width)
     if cell is None or kind is Kind.BOOLEAN:
         return Term("NULL" if cell is None else str(cell).upper(), kind)
-    return Term(quoted(cell) if kind is Kind.TEXT else f"{kind.name} {quoted(cell)}", kind)
+    if kind is Kind.TEXT:
+        # Beside a field, a constant that resembles a date would be read as one, or refused.
+        return Term(quoted(cell).replace("-02-29", "-Feb-29"), kind)
+    return Term(f"{kind.name} {quoted(cell)}", kind)
 
 
 class Expressions(ABC):
@@ -75,9 +78,7 @@ class Expressions(ABC):
             case Kind.NUMBER:
                 return literal_of(tables.any_scale(random) if self.chance(0.5) else tables.number(random, 1, 0), kind)
             case Kind.TEXT:
-                # Beside a field, a constant that resembles a date would be read as one, or refused.
-                text = self.pick(tables.word(random), *tables.REGIONS)
-                return literal_of(text.replace("-02-29", "-Feb-29"), kind)
+                return literal_of(self.pick(tables.word(random), *tables.REGIONS), kind)
             case Kind.BOOLEAN:
                 return literal_of(self.chance(0.5), kind)
             case _:

@@ -50,6 +50,7 @@ CASES = [
     ("n FROM t ORDER BY seen", "2, 1", "1, 2"),
     # Dates stay dates, and times are ISO 8601 in UTC.
     ("date_trunc('month', DATE '2024-01-31')", "2024-01-01", "2024-01-01 00:00:00"),
+    ("count(*) FROM t WHERE zip > '2023-02-29'", REFUSED, "1"),
     ("DATE '2024-01-31' + INTERVAL '1' month", "2024-02-29", "2024-02-29 00:00:00"),
     ("count(DISTINCT coalesce(due::DATE, TIMESTAMP '2024-01-31')) FROM t", "2", "1"),
     ("DATE '2024-01-31' - INTERVAL '1' day (3)", "2024-01-30", REFUSED),
