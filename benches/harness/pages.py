@@ -199,7 +199,9 @@ def sql_comparison(result: Result) -> str:
     lead = (
         f"These queries are [one run](benches/RESULTS.md#tpch) over TPC-H's `lineitem` at scale factor "
         f"{result.parameters['BENCH_SCALE']}, at {built(result)}.\n"
-        "Ratios are of times, so lower is faster. The peers have no writers, and the first queries have fewer rounds."
+        "The rows are JSON records without an index, and leaders [cache their columns](docs/book/programming/columns.md).\n"
+        "Ratios are of times, so lower is faster. The updates share the cores with the queries, while the peers have no\n"
+        "writers. The first queries have fewer rounds."
     )
     return f"{lead}\n\n{table(rows.values())}"
 
