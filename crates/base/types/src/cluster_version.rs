@@ -60,6 +60,10 @@ impl ClusterVersion {
     pub const VALUE_OPS: Self = Self::CATALOG;
     /// Apply limits what one key or request can take from the others of its range.
     pub const CONTAINMENT: Self = Self(10);
+    /// The increments of Redis commands can have bounds, and share the queue of their key with the adds of transactions.
+    pub const BOUNDED_INCREMENTS: Self = Self::CONTAINMENT;
+    /// Nodes send each other scripts in their request streams, several at a time.
+    pub const STREAMED_SCRIPTS: Self = Self::CONTAINMENT;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(11);

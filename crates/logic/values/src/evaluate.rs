@@ -74,6 +74,14 @@ impl ValueOp {
             Self::HashDelete(fields) => hash_ops::delete(row, &fields),
             Self::HashIncr { field, by } => hash_ops::incr(row, &field, by),
             Self::HashIncrFloat { field, by } => hash_ops::incr_float(row, &field, &by),
+            Self::Add { by, min, max, expiry } => {
+                let sum = string_ops::sum_within(row, by, min, max)?;
+                let kept = row.and_then(|row| row.expires_at);
+                let expires_at = kept.or_else(|| expiry.map(|expiry| expiry.deadline(now)));
+                let new =
+                    Stored { value: sum.to_string().into(), kind: ValueKind::String, expires_at };
+                Ok((replace(row, new, now)?, ValueResult::Integer(sum)))
+            }
         }
     }
 }

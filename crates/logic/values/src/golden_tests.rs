@@ -46,6 +46,10 @@ pub(crate) fn ops() -> Vec<(ValueOp, Vec<u8>)> {
         (ValueOp::HashDelete(vec![b("f")]), vec![1, 22, 1, 1, b'f']),
         (ValueOp::HashIncr { field: b("f"), by: 2 }, vec![1, 23, 1, b'f', 4]),
         (ValueOp::HashIncrFloat { field: b("f"), by: b("1") }, vec![1, 24, 1, b'f', 1, b'1']),
+        (
+            ValueOp::Add { by: -1, min: Some(0), max: None, expiry: Some(Expiry::AfterMs(7)) },
+            vec![1, 25, 1, 1, 0, 0, 1, 0, 7],
+        ),
     ]
 }
 
@@ -70,6 +74,8 @@ pub(crate) fn results() -> Vec<(ValueResult, Vec<u8>)> {
         ValueError::HashTooLarge,
         ValueError::ResultTooLarge,
         ValueError::MalformedHash,
+        ValueError::BelowMin,
+        ValueError::AboveMax,
     ];
     results.extend(
         (0_u8..).zip(errors).map(|(n, error)| (ValueResult::Refused(error), vec![1, 5, n])),

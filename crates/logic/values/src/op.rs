@@ -136,6 +136,18 @@ pub enum ValueOp {
         /// Text of the increment.
         by: Bytes,
     },
+    /// Adds to an integer, unless the sum would break a bound. Returns the sum. Unlike [`ValueOp::Incr`], it shares the
+    /// queue of its key with the adds of transactions.
+    Add {
+        /// The increment.
+        by: i64,
+        /// The smallest allowed sum.
+        min: Option<i64>,
+        /// The largest allowed sum.
+        max: Option<i64>,
+        /// The deadline for a row that has none.
+        expiry: Option<Expiry>,
+    },
 }
 
 impl ValueOp {
@@ -199,6 +211,7 @@ impl ValueOp {
             | Self::GetExpire(Deadline::Set(expiry))
             | Self::Expire { expiry, .. } => Some(*expiry),
             Self::Replace(row) => row.expires_at.map(Expiry::At),
+            Self::Add { expiry, .. } => *expiry,
             _ => None,
         }
     }
@@ -213,6 +226,7 @@ impl ValueOp {
             | Self::Replace(Stored { value, .. }) => value.len(),
             Self::HashFieldLength(field) | Self::HashIncr { field, .. } => field.len(),
             Self::HashIncrFloat { field, by } => field.len() + by.len(),
+            Self::Add { .. } => 3 * size_of::<i64>(),
             Self::HashGet(fields) | Self::HashDelete(fields) => {
                 fields.iter().map(|field| ITEM_BYTES + field.len()).sum()
             }
@@ -240,7 +254,7 @@ impl ValueOp {
     pub fn written_bytes_max(&self) -> usize {
         match self {
             Self::Set { value, .. } | Self::Replace(Stored { value, .. }) => value.len(),
-            Self::Incr(_) => INTEGER_BYTES_MAX,
+            Self::Incr(_) | Self::Add { .. } => INTEGER_BYTES_MAX,
             Self::IncrFloat(_) => FLOAT_BYTES_MAX,
             Self::Append(_)
             | Self::SetRange { .. }
@@ -294,6 +308,7 @@ impl ValueOp {
             Self::HashDelete(_) => "hash_delete",
             Self::HashIncr { .. } => "hash_incr",
             Self::HashIncrFloat { .. } => "hash_incr_float",
+            Self::Add { .. } => "bounded_incr",
         }
     }
 

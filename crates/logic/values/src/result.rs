@@ -83,4 +83,10 @@ pub enum ValueError {
     /// The type of a value is hash, but its bytes do not encode one.
     #[error("value is not a valid encoding of a hash")]
     MalformedHash,
+    /// The sum would be too small.
+    #[error("the sum would be below the minimum")]
+    BelowMin,
+    /// The sum would be too large.
+    #[error("the sum would be above the maximum")]
+    AboveMax,
 }

@@ -56,6 +56,19 @@ pub(crate) fn incr(row: Option<&Stored>, by: i64) -> Outcome {
     Ok((updated(row, ValueKind::String, sum.to_string().into()), ValueResult::Integer(sum)))
 }
 
+pub(crate) fn sum_within(
+    row: Option<&Stored>,
+    by: i64,
+    min: Option<i64>,
+    max: Option<i64>,
+) -> Result<i64, ValueError> {
+    match integer::add(string_of(row)?, by, ValueError::NotAnInteger)? {
+        sum if min.is_some_and(|min| sum < min) => Err(ValueError::BelowMin),
+        sum if max.is_some_and(|max| sum > max) => Err(ValueError::AboveMax),
+        sum => Ok(sum),
+    }
+}
+
 pub(crate) fn incr_float(row: Option<&Stored>, by: &[u8]) -> Outcome {
     let sum = float::add(string_of(row)?, by, ValueError::NotAFloat)?;
     Ok((updated(row, ValueKind::String, sum.clone()), ValueResult::Value(sum)))

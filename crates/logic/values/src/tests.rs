@@ -214,6 +214,19 @@ fn fields_are_incremented_in_their_place() {
 }
 
 #[test]
+fn bounded_increment_respects_both_bounds_and_sets_only_a_missing_deadline() {
+    let add = |by| ValueOp::Add { by, min: Some(0), max: Some(5), expiry: Some(at(3000)) };
+    writes(None, add(5), until(3000, string("5")), Integer(5));
+    let three = until(2000, string("3"));
+    writes(Some(&three), add(-3), until(2000, string("0")), Integer(0));
+    keeps(Some(&three), add(-4), Refused(Error::BelowMin));
+    keeps(Some(&three), add(3), Refused(Error::AboveMax));
+    keeps(Some(&three), add(i64::MAX), Refused(Error::Overflow));
+    keeps(None, add(-1), Refused(Error::BelowMin));
+    keeps(Some(&string("03")), add(1), Refused(Error::NotAnInteger));
+}
+
+#[test]
 fn operation_for_another_type_is_refused() {
     let map = hash_row(&[("f", "1")]);
     for op in [

@@ -73,6 +73,7 @@ impl ValueOp {
             | Self::Append(_)
             | Self::SetRange { .. }
             | Self::Incr(_)
+            | Self::Add { .. }
             | Self::Replace(_) => 0,
         }
     }

@@ -60,11 +60,18 @@ impl Operation for Value {
     const READS_ROW: bool = true;
 
     fn since(&self) -> ClusterVersion {
-        ClusterVersion::VALUE_OPS
+        match *self.op {
+            ValueOp::Add { .. } => ClusterVersion::BOUNDED_INCREMENTS,
+            _ => ClusterVersion::VALUE_OPS,
+        }
     }
 
     fn conflict_class(&self) -> ConflictClass {
-        if self.op.is_read_only() { ConflictClass::Read } else { ConflictClass::Write }
+        match *self.op {
+            ValueOp::Add { by, .. } => ConflictClass::Increment(by),
+            _ if self.op.is_read_only() => ConflictClass::Read,
+            _ => ConflictClass::Write,
+        }
     }
 
     fn weight(&self) -> Weight {
@@ -114,7 +121,9 @@ impl Operation for Value {
             | ValueOp::IncrFloat(value)
             | ValueOp::HashIncrFloat { by: value, .. }
             | ValueOp::Replace(Stored { value, .. }) => Some(value.clone()),
-            ValueOp::Incr(by) | ValueOp::HashIncr { by, .. } => Some(by.to_string().into()),
+            ValueOp::Incr(by) | ValueOp::HashIncr { by, .. } | ValueOp::Add { by, .. } => {
+                Some(by.to_string().into())
+            }
             _ => None,
         };
         Dump { kind: self.op.name(), value }

@@ -77,17 +77,19 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
 /// Admits `ops` if the lowest and the highest value that the counter can reach respect the bounds of every add.
 fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &Access) -> Verdict {
     let Some(value) = counter_value(row).map(i128::from) else { return Verdict::Blocked };
-    let (low, high) = (value + queue.access.down, value + queue.access.up);
+    let (mut low, mut high) = (value + queue.access.down, value + queue.access.up);
     let (Ok(lowest), Ok(highest)) =
         (i64::try_from(low + access.down), i64::try_from(high + access.up))
     else {
         return Verdict::Blocked;
     };
-    let ((mut min, mut max), mut own) = (queue.bounds(), 0_i128);
+    let (mut min, mut max) = queue.bounds();
     for TxnOp { number, op } in ops {
-        own += amount(op);
+        // The increment of a Redis command can be refused, and then adds nothing.
+        let (most, least) = (amount(op), if matches!(op, Op::Value(_)) { 0 } else { amount(op) });
+        (low, high) = (low + most.min(least), high + most.max(least));
         let Op::Add(add) = op else { continue };
-        if let Some(reason) = add.broken_bound(low + own, high + own) {
+        if let Some(reason) = add.broken_bound(low, high) {
             return Verdict::Failed(GuardFailure { number: *number, reason });
         }
         min = min.max(add.min.unwrap_or(i64::MIN));
