@@ -22,7 +22,7 @@ use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
 use isotherm_transport::{Incarnations, MetaLink, Peers};
 use isotherm_types::limits::{DAMAGED_RANGES_MAX, WAITING_RANGES_MAX};
-use isotherm_types::settings::{RANGE_HIBERNATE_AFTER, READ_CONFIRM, ReadConfirm};
+use isotherm_types::settings::{RANGE_HIBERNATE_AFTER, READ_CONFIRM, ReadConfirm, SPLIT_HOT_CORES};
 use isotherm_types::{
     ClusterId, ClusterVersion, Incarnation, NodeId, RangeDescriptor, RangeId, Timestamp,
 };
@@ -249,6 +249,9 @@ impl Heartbeat {
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.
     fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
         self.store.set_read_quorum(READ_CONFIRM.get(settings) == ReadConfirm::Quorum);
+        if let Some(cores) = SPLIT_HOT_CORES.get(settings).or(SPLIT_HOT_CORES.default_value()) {
+            self.store.set_hot_cores(cores);
+        }
         if let Some(idle) = RANGE_HIBERNATE_AFTER.given(settings) {
             self.store.set_hibernate_after(idle);
         }

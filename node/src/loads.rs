@@ -111,6 +111,7 @@ impl Loads {
         }
         let capacity_cores = self.capacity.1;
         let hot = HOT_CORES * capacity_cores.min(1.0);
+        self.meter.capacity_cores = capacity_cores;
         let loads = self.meter.measure(store, cores);
         let [machine, quota] = self.pools.measure();
         let mut measured =

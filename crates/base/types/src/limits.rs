@@ -12,6 +12,10 @@ pub const HASH_BYTES_MAX: usize = 128 * 1024;
 pub const GET_MANY_KEYS_MAX: usize = 1000;
 /// Most bytes of values in the response to it. A single value may exceed it.
 pub const GET_MANY_BYTES_MAX: usize = 1024 * 1024;
+/// Most keys that a client reads from one range with one request.
+pub const READ_KEYS_MAX: usize = 512;
+/// Most keys of one range that are marked as hot.
+pub const HOT_KEYS_MAX: usize = 8;
 /// Most bytes in the response of the public API to a batch for current values (of failed conditions) and error texts.
 pub const OUTCOMES_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Longest error text about one write of a batch, in bytes.

@@ -49,6 +49,17 @@ pub struct KeySample {
     pub is_scanned: bool,
 }
 
+/// A key with so many reads that clients share them through all nodes.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HotKey {
+    /// The key.
+    pub key: Key,
+    /// Its demand: the reads per second of all clients.
+    pub reads: f64,
+    /// The requests per second with which the leader answers them.
+    pub requests: f64,
+}
+
 /// The load of a range as its leader reports it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct RangeLoad {

@@ -146,6 +146,8 @@ catalogue! {
             "Requests that could not wait for a transaction or a timestamp, by reason";
         Counter TRANSACTION_YIELDS = "isotherm_transaction_yields_total",
             "Steps of transactions that gave way to an older transaction";
+        Counter KEY_RESERVATIONS = "isotherm_key_reservations_total",
+            "Times that the writes of a key were held for a script or a Redis transaction that kept conflicting with them";
         Gauge TRANSACTION_INTENTS = "isotherm_transaction_intents",
             "Intents in the ranges that the node leads";
         Gauge TRANSACTION_RECORDS = "isotherm_transaction_records",
@@ -160,6 +162,10 @@ catalogue! {
             "Requests refused when they arrived, by reason";
         Counter ANSWERS_REFUSED = "isotherm_answers_refused_total",
             "Responses dropped for lack of memory";
+        Counter READS_SHARED = "isotherm_reads_shared_total",
+            "Reads that this node answered as a leader, beyond one for each request that they shared";
+        Counter READS_RELAYED = "isotherm_reads_relayed_total",
+            "Requests for a hot key that this node took from clients, in place of its leader";
         Gauge REQUEST_BYTES = "isotherm_request_bytes",
             "Memory used by requests and their responses";
         Gauge REQUEST_LIMIT_BYTES = "isotherm_request_limit_bytes",

@@ -217,6 +217,8 @@ faults! {
         found by excluded_node_is_refused_on_open_and_new_links;
     /// A client keeps its route to a leader that goes on refusing writes.
     KeepRefusingLeaders = KEEP_REFUSING_LEADERS;
+    /// A read joins a shared request that was sent already.
+    JoinSentRead = JOIN_SENT_READ;
 
     // Indexes, only in unit tests
 

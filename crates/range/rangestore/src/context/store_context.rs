@@ -14,7 +14,7 @@ use isotherm_types::{ClusterVersion, Fault, NodeId, RaftTiming};
 use parking_lot::RwLock;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -101,6 +101,8 @@ pub struct StoreContext {
     disk_room: RwLock<DiskRoom>,
     /// The cluster setting; `tuning.read_quorum` can only make it stricter.
     pub read_quorum: AtomicBool,
+    /// The bits of the cores beyond which the reads of one key make it hot.
+    pub hot_cores: AtomicU64,
 }
 
 impl StoreContext {
@@ -160,6 +162,7 @@ impl StoreContext {
             cluster_version: AtomicU16::new(ClusterVersion::FIRST.0),
             disk_room: RwLock::default(),
             read_quorum: AtomicBool::new(false),
+            hot_cores: AtomicU64::new(f64::INFINITY.to_bits()),
         })
     }
 

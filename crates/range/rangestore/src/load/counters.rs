@@ -1,6 +1,6 @@
 //! Counters that the read and write paths update.
 
-use super::{Sampler, ScannedRows};
+use super::{Demand, Sampler, ScannedRows};
 use isotherm_types::Key;
 use isotherm_types::load::RangeCost;
 use parking_lot::Mutex;
@@ -42,6 +42,8 @@ pub struct LoadCounters {
     highest: Mutex<Key>,
     /// Sample of the keys.
     pub sampler: Sampler,
+    /// The readers of each key.
+    pub demand: Demand,
 }
 
 impl Default for LoadCounters {
@@ -59,6 +61,7 @@ impl Default for LoadCounters {
             bytes: AtomicU64::default(),
             highest: Mutex::default(),
             sampler: Sampler::default(),
+            demand: Demand::default(),
         }
     }
 }

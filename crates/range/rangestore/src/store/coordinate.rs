@@ -1,10 +1,10 @@
-//! Whether this node is the one to coordinate a transaction.
+//! What a transaction asks of a leader before it begins: to coordinate it, or to reserve a key for it.
 
 use super::Store;
-use crate::context::RangeError;
-use crate::replica::Replica;
+use crate::context::{RangeError, Wait};
+use crate::replica::{PointRead, Replica};
 use isotherm_rangestate::ops::Op;
-use isotherm_types::{ClusterVersion, Fault, RangeId};
+use isotherm_types::{ClusterVersion, Fault, Key, RangeId};
 use std::time::{Duration, Instant};
 
 impl Store {
@@ -49,5 +49,24 @@ impl Store {
             return Err(RangeError::Unavailable(format!("no quorum of {range} responds")));
         };
         confirmed.map(|_| timeout.saturating_sub(began.elapsed()))
+    }
+
+    /// Holds later writes of `key` until a transaction checks it, or for `hold`. Returns when the earlier ones are applied, so
+    /// that the key stays as it is at the next timestamp.
+    pub async fn reserve(
+        &self,
+        (range, version): (RangeId, u64),
+        key: Key,
+        hold: Duration,
+        timeout: Duration,
+    ) -> Result<(), RangeError> {
+        let (replica, began) = (self.replicas.find(range)?, Instant::now());
+        // A follower has no writes to hold, and the read redirects.
+        if replica.leadership().is_some() {
+            let reserved = tokio::time::timeout(timeout / 2, replica.reserve(&key, hold)).await;
+            reserved.map_err(|_| Wait::Transaction.error())?;
+        }
+        let left = timeout.saturating_sub(began.elapsed());
+        self.read(range, version, PointRead { key, at: None }, left).await.map(drop)
     }
 }

@@ -7,7 +7,7 @@
 use super::Store;
 use crate::load::Counted;
 use isotherm_types::RangeId;
-use isotherm_types::load::{RangeCost, Rates};
+use isotherm_types::load::{HotKey, RangeCost, Rates};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
@@ -18,6 +18,9 @@ const SLOW: Duration = Duration::from_secs(10);
 const IDLE_CORES: f64 = 1e-5;
 /// Fewer cached rows are scanned again in some tens of milliseconds.
 const MANY_CACHED_ROWS: usize = 20_000;
+/// Bounds of the CPU seconds of a read that comes alone on its connection. The measured figure can be far off, because it is a
+/// share of all that the process does.
+const READ_SECONDS: (f64, f64) = (25e-6, 100e-6);
 
 /// The weight of the last `elapsed` in a moving average.
 fn weight(elapsed: Duration, constant: Duration) -> f64 {
@@ -37,6 +40,11 @@ fn since_start(average: Rates, age: Duration, constant: Duration) -> Rates {
     average.map(|average| average / share.max(0.02))
 }
 
+/// The cores that one read per second takes, if `cores_per_unit` is the share of one read in the last `elapsed`.
+fn cores_per_read(cores_per_unit: f64, elapsed: Duration) -> f64 {
+    (cores_per_unit * elapsed.as_secs_f64()).clamp(READ_SECONDS.0, READ_SECONDS.1)
+}
+
 /// Load of one range that this node leads.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RangeLoadRates {
@@ -52,6 +60,8 @@ pub struct RangeLoadRates {
     pub cost: RangeCost,
     /// Whether queries use many of its rows as cached columns.
     pub has_columns: bool,
+    /// The keys that clients read through all nodes, the one with the highest demand first.
+    pub hot_keys: Vec<HotKey>,
 }
 
 #[derive(Debug, Clone)]
@@ -89,11 +99,13 @@ impl RangeAverages {
 pub struct LoadMeter {
     measured: Instant,
     averages: HashMap<RangeId, RangeAverages>,
+    /// The CPU that the process may use, in cores.
+    pub capacity_cores: f64,
 }
 
 impl Default for LoadMeter {
     fn default() -> Self {
-        Self { measured: Instant::now(), averages: HashMap::new() }
+        Self { measured: Instant::now(), averages: HashMap::new(), capacity_cores: 1.0 }
     }
 }
 
@@ -114,9 +126,12 @@ impl LoadMeter {
             let counted = replica.load().counted();
             let averages = self.averages.get(&replica.range);
             let delta = counted.since(&averages.map(|k| k.counted).unwrap_or_default());
-            let was_hot = averages.is_some_and(|k| k.slow.cores > IDLE_CORES || k.has_columns);
+            let was_hot = averages.is_some_and(|k| k.slow.cores > IDLE_CORES || k.has_columns)
+                || !replica.load().demand.hot_keys().is_empty();
             if delta == Counted::default() && !was_hot {
                 replica.load().sampler.expire();
+                // Otherwise the next burst would count as spread over the whole idle time.
+                replica.load().demand.measure(now, f64::INFINITY);
                 continue;
             }
             let leading_term = replica.leadership().map(|leadership| leadership.term);
@@ -129,6 +144,8 @@ impl LoadMeter {
         if self.averages.len() > replicas.len() {
             self.averages.retain(|range, _| store.replica(*range).is_some());
         }
+        let hot_cores = store.hot_cores() * self.capacity_cores.min(1.0);
+        let hot_reads = hot_cores / cores_per_read(cores_per_unit, elapsed);
         let mut loads = Vec::new();
         for (replica, counted, delta, units, leading_term) in busy {
             let version = replica.descriptor().epoch.version;
@@ -152,6 +169,7 @@ impl LoadMeter {
             approach(&mut averages.fast, rates, elapsed, FAST);
             approach(&mut averages.slow, rates, elapsed, SLOW);
             replica.load().sampler.set_rate(rates.writes + per_second(delta.reads + delta.offered));
+            replica.load().demand.measure(now, hot_reads);
             let Some(term) = leading_term else { continue };
             let age = now.saturating_duration_since(averages.since);
             let fast = since_start(averages.fast, age, FAST);
@@ -169,6 +187,7 @@ impl LoadMeter {
                 slow,
                 cost,
                 has_columns,
+                hot_keys: replica.load().demand.hot_keys().to_vec(),
             });
         }
         loads

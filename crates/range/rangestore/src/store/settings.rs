@@ -27,6 +27,15 @@ impl Store {
         self.ctx.read_quorum.store(read_quorum, Ordering::Relaxed);
     }
 
+    /// Sets the CPU time, in cores, beyond which the reads of one key make it hot.
+    pub fn set_hot_cores(&self, cores: f64) {
+        self.ctx.hot_cores.store(cores.to_bits(), Ordering::Relaxed);
+    }
+
+    pub(super) fn hot_cores(&self) -> f64 {
+        f64::from_bits(self.ctx.hot_cores.load(Ordering::Relaxed))
+    }
+
     /// No read is served while it is closed.
     pub fn pause_gate(&self) -> &PauseGate {
         &self.ctx.clock.pause_gate

@@ -3,8 +3,9 @@
 use super::Store;
 use crate::replica::{ReplicaStatus, StatusVersion};
 use isotherm_index::IndexStatus;
-use isotherm_types::load::KeySample;
-use isotherm_types::{ClusterVersion, KeyRange, RangeId};
+use isotherm_types::load::{HotKey, KeySample};
+use isotherm_types::{ClusterVersion, Key, KeyRange, RangeId};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 /// A snapshot of the replicas of a store.
@@ -88,5 +89,16 @@ impl Store {
     /// A sample of the keys of `range` that were used in the last seconds, weighted by cost.
     pub fn sampled_keys(&self, range: RangeId) -> Vec<KeySample> {
         self.replica(range).map(|replica| replica.load().sampler.sample()).unwrap_or_default()
+    }
+
+    /// Counts answered `requests` for keys of `range`, each with the number of its readers. Returns the hot keys of the range.
+    pub fn note_demand<'a>(
+        &self,
+        range: RangeId,
+        requests: impl Iterator<Item = (&'a Key, u32)>,
+    ) -> Arc<Vec<HotKey>> {
+        let Some(replica) = self.replica(range) else { return Arc::default() };
+        replica.load().demand.note(requests);
+        replica.load().demand.hot_keys()
     }
 }

@@ -11,6 +11,7 @@
 //! | `proposal.rs` | requests to the proposer, and queueing them |
 //! | `writes.rs` | client writes: one entry for many |
 //! | `parking.rs`, `queued.rs` | writes that a transaction blocks; results of those that are queued behind one |
+//! | `reservations.rs` | writes that are held for an optimistic transaction |
 //! | `waiting.rs` | moves on the reads and writes that wait for transactions |
 //! | `changes.rs` | splits, steps of a merge, raises and checksums: one entry each |
 //! | `limits.rs` | checks before an entry is proposed |
@@ -26,6 +27,7 @@ mod parking;
 mod parking_tests;
 mod proposal;
 mod queued;
+mod reservations;
 mod waiting;
 mod writes;
 
@@ -43,6 +45,7 @@ use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply, Write
 use isotherm_types::{ClusterVersion, Fault, Timestamp};
 use parking::Parking;
 use parking_lot::Mutex;
+use reservations::Reservations;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -71,6 +74,7 @@ pub struct Proposals {
     sender: tokio::sync::mpsc::Sender<Proposal>,
     in_flight: Arc<InflightEntries>,
     parking: Mutex<Parking>,
+    reservations: Reservations,
     /// The last leadership under which a proposal of this replica was applied, and so all entries that it inherited.
     applied_leadership: Mutex<Option<CommittedLeaderId>>,
 }
@@ -78,8 +82,8 @@ pub struct Proposals {
 impl Proposals {
     pub fn new(capacity: usize) -> (Self, ProposalQueue) {
         let (sender, queue) = tokio::sync::mpsc::channel(capacity);
-        let (in_flight, parking, applied_leadership) = Default::default();
-        (Self { sender, in_flight, parking, applied_leadership }, queue)
+        let (in_flight, parking, reservations, applied_leadership) = Default::default();
+        (Self { sender, in_flight, parking, reservations, applied_leadership }, queue)
     }
 
     /// Number of writes that a transaction blocks.

@@ -7,7 +7,7 @@ use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
 use isotherm_rangestate::command::{Body, Split, WriteOutcome, WriteRequest};
 use isotherm_rangestate::txn::TxnStep;
-use isotherm_types::{ClusterVersion, RangeDescriptor};
+use isotherm_types::{ClusterVersion, Key, RangeDescriptor};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::error::TrySendError;
@@ -147,6 +147,11 @@ impl Replica {
         };
         let result = results?.pop().ok_or(RangeError::Indeterminate)?;
         result.finish().await
+    }
+
+    /// Holds later writes of `key` until a transaction checks it, or for `hold`.
+    pub(crate) async fn reserve(&self, key: &Key, hold: Duration) {
+        self.proposals.reservations.reserve(key, hold).await;
     }
 
     /// Queues a parked write again.

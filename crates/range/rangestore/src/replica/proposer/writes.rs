@@ -6,7 +6,7 @@ use super::parking::no_room;
 use super::proposal::{Response, Sent, WriteGroup, WriteResults};
 use super::queued;
 use super::{Applied, Proposal, Proposer};
-use crate::context::{Progress, RangeError};
+use crate::context::{Progress, RangeError, Wait};
 use crate::replica::Replica;
 use crate::replica::intents::end_of_wait;
 use crate::stage_timer::{Stage, StageTimer};
@@ -18,6 +18,7 @@ use isotherm_types::{Key, RangeDescriptor};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use tokio::time::timeout_at;
 use tracing::Instrument;
 
 /// Numbered writes and new transactions are refused while a range remembers this many times the results that it may. This can
@@ -151,7 +152,15 @@ impl Proposer {
     fn add(&mut self, group: WriteGroup, descriptor: &RangeDescriptor, batch: &mut Batch) -> bool {
         let sent = Sent { version: group.version, deadline: group.deadline, ticket: group.ticket };
         let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
+        let may_be_reserved =
+            sent.ticket.is_none() && self.replica.proposals.reservations.are_any();
         for (position, request) in group.requests.into_iter().enumerate() {
+            if may_be_reserved
+                && let Some(turn) = self.replica.proposals.reservations.hold(&request)
+            {
+                waiter.others.push((position, propose_later(&self.replica, request, sent, turn)));
+                continue;
+            }
             match self.check_write(&request, descriptor) {
                 Ok(()) if self.replica.lacks_memory_for(&request) => {
                     waiter.others.push((position, no_room(&request)));
@@ -253,6 +262,26 @@ fn park(
         replica.proposals.parking.lock().park(request, sent, conflict, end_of_wait(sent.deadline));
     replica.intents.activate();
     parked
+}
+
+/// Queues a write again when the reservation of its key has ended. No other one begins until it has its result.
+fn propose_later<T: Send>(
+    replica: &Arc<Replica>,
+    request: WriteRequest,
+    sent: Sent,
+    turn: impl Future<Output = T> + Send + 'static,
+) -> Progress<WriteOutcome> {
+    let replica = replica.clone();
+    Progress::Waiting(Box::pin(async move {
+        let turn = timeout_at(end_of_wait(sent.deadline).into(), turn).await;
+        let turn = turn.map_err(|_| Wait::Transaction.error())?;
+        let results = replica.queue_writes(sent.version, vec![request], sent.deadline, None)?;
+        let Ok(Ok(results)) = timeout_at(sent.deadline.into(), results).await else {
+            return Err(RangeError::Indeterminate);
+        };
+        drop(turn);
+        results?.pop().ok_or(RangeError::Indeterminate)?.finish().await
+    }))
 }
 
 fn refuse_all(error: &RangeError, waiters: Vec<Waiter>) {
