@@ -6,11 +6,14 @@
 use crate::call_error::{CallError, NoResponse};
 use crate::local_node::LocalNode;
 use crate::node_link::{NodeLink, Reply, Via};
+use crate::recent_rows::RecentRows;
+use crate::relays::Relays;
 use crate::retry::{Attempts, Budget, Next};
 use crate::route::Route;
 use crate::router::Router;
 use crate::session::Session;
 use crate::shared_lookup::SharedLookup;
+use crate::shared_reads::SharedReads;
 use crate::tracer::TracePart;
 use crate::{ClientError, ClientOptions, ErrorKind};
 use futures::StreamExt;
@@ -54,6 +57,9 @@ pub(crate) struct Connection {
     pub budget: Budget,
     /// The node in whose process this client runs, if any.
     pub local: OnceLock<Arc<dyn LocalNode>>,
+    pub shared_reads: Arc<SharedReads>,
+    pub relays: Relays,
+    pub recent_rows: RecentRows,
     links: Mutex<BTreeMap<(NodeId, Traffic), Arc<NodeLink>>>,
     /// Nodes that did not respond, and the time of the last failure.
     silent: Mutex<HashMap<NodeId, Instant>>,
@@ -67,11 +73,12 @@ pub(crate) struct Connection {
 }
 
 /// What a stream carries. Queues, flow control and a node's limit of operations are per stream; if steps shared one with
-/// transactions, those could fill it while they wait for steps.
+/// transactions, those could fill it while they wait for steps. Scripts wait for transactions in the same way.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Traffic {
     Requests,
     Steps,
+    Scripts,
 }
 
 /// The error of one attempt.
@@ -95,6 +102,9 @@ impl Connection {
             meta,
             budget: Budget::new(),
             local: OnceLock::new(),
+            shared_reads: Arc::default(),
+            relays: Relays::default(),
+            recent_rows: RecentRows::default(),
             links: Mutex::default(),
             silent: Mutex::default(),
             troubles: Mutex::default(),
@@ -183,6 +193,7 @@ impl Connection {
     fn link(&self, node: NodeId, body: &range_request::Body) -> Result<Arc<NodeLink>, String> {
         let traffic = match body {
             range_request::Body::Step(_) => Traffic::Steps,
+            range_request::Body::Scripts(_) => Traffic::Scripts,
             _ => Traffic::Requests,
         };
         let mut links = self.links.lock();
@@ -240,6 +251,20 @@ impl Connection {
         Ok(RangeServiceClient::new(self.channel(node).await?)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
+    }
+
+    /// Sends one request that concerns no range of `node`, and so says nothing about routes.
+    pub async fn call(
+        &self,
+        node: NodeId,
+        timeout: Duration,
+        body: range_request::Body,
+    ) -> Result<range_response::Body, CallError> {
+        let link = self.link(node, &body).map_err(NoResponse::new)?;
+        match link.send(0, 0, timeout, false, body).await?.body {
+            range_response::Body::Error(error) => Err(WireError::from(error).into()),
+            body => Ok(body),
+        }
     }
 
     /// Sends one request to the presumed leader of `route`, and updates the route from the result.
@@ -367,22 +392,29 @@ impl Connection {
 
     /// All nodes in random order, those that did not respond recently last.
     async fn shuffled_nodes(&self) -> Result<Vec<NodeId>, ClientError> {
-        let mut nodes = self.router.nodes();
+        let mut nodes = self.shuffle(self.router.nodes());
         if nodes.is_empty() {
             self.router.get_ranges(None, 0, 1).await?;
-            nodes = self.router.nodes();
-        }
-        fastrand::shuffle(&mut nodes);
-        {
-            let mut silent = self.silent.lock();
-            silent.retain(|_, since| since.elapsed() < SILENT_FOR);
-            nodes.sort_by_key(|node| silent.contains_key(node));
+            nodes = self.shuffle(self.router.nodes());
         }
         if nodes.is_empty() {
             let message = "the cluster has no nodes yet";
             return Err(ClientError::new(ErrorKind::Unavailable, message));
         }
         Ok(nodes)
+    }
+
+    fn shuffle(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
+        fastrand::shuffle(&mut nodes);
+        let mut silent = self.silent.lock();
+        silent.retain(|_, since| since.elapsed() < SILENT_FOR);
+        nodes.sort_by_key(|node| silent.contains_key(node));
+        nodes
+    }
+
+    /// A random one of the known nodes, if possible one that responds.
+    pub fn any_node(&self) -> Option<NodeId> {
+        self.shuffle(self.router.nodes()).first().copied()
     }
 
     /// Records why a node did not respond; `None`: it responded.
@@ -414,7 +446,8 @@ impl Connection {
         all
     }
 
-    fn note_silence(&self, node: NodeId, is_silent: bool) {
+    /// Records whether `node` is to be tried after all others.
+    pub fn note_silence(&self, node: NodeId, is_silent: bool) {
         let mut silent = self.silent.lock();
         if is_silent {
             silent.insert(node, Instant::now());
@@ -478,9 +511,17 @@ impl Connection {
         }
     }
 
-    /// A current timestamp, from any node.
+    /// A current timestamp, from the own node or else from any other.
     pub fn fetch_timestamp(&self) -> BoxFuture<'_, Result<Timestamp, ClientError>> {
-        Box::pin(async { Ok(self.timestamp_of_any_node("no timestamp", &[]).await?.1) })
+        Box::pin(async {
+            if let Some(local) = self.local.get()
+                && let Ok(Some(ts)) = tokio::time::timeout(NEXT_AFTER, local.timestamp()).await
+            {
+                self.observe_ts(ts);
+                return Ok(ts);
+            }
+            Ok(Box::pin(self.timestamp_of_any_node("no timestamp", &[])).await?.1)
+        })
     }
 
     async fn timestamp_of_any_node(

@@ -35,6 +35,9 @@
 //! | `local_node` | the node in whose process a client runs |
 //! | `session` | identities of writes, for deduplication |
 //! | `shared_lookup` | lookups shared by concurrent callers |
+//! | `shared_reads` | requests shared by concurrent reads of a key |
+//! | `relays` | the node through which a hot key is read |
+//! | `recent_rows` | rows for reads that accept staleness |
 //! | `retry` | pauses between attempts, and the retry budget |
 //! | `tracer` | where the time of an operation goes |
 
@@ -51,12 +54,15 @@ mod local_node;
 mod node_link;
 mod node_routes;
 mod options;
+mod recent_rows;
+mod relays;
 mod request;
 mod retry;
 mod route;
 mod router;
 mod session;
 mod shared_lookup;
+mod shared_reads;
 mod size_limit;
 mod tracer;
 
@@ -97,7 +103,7 @@ pub use request::{
     TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
 #[doc(hidden)]
-pub use request::{PlanReader, PlanResult};
+pub use request::{PlanReader, PlanResult, RowReader};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
 

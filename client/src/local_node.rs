@@ -1,8 +1,9 @@
 //! The node in whose process a client runs.
 
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_proto::internal::{RangeRequests, RangeResponses};
-use isotherm_types::NodeId;
+use isotherm_types::{NodeId, Timestamp};
 use tonic::Status;
 
 /// A node that a client reaches without a socket. For the client inside of a node; not a stable API.
@@ -10,6 +11,11 @@ use tonic::Status;
 pub trait LocalNode: Send + Sync {
     /// The id of the node.
     fn id(&self) -> NodeId;
+
+    /// A timestamp that was requested after this call began; `None` if the node cannot get one.
+    fn timestamp(&self) -> BoxFuture<'static, Option<Timestamp>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// Opens a request stream, as `RangeService.Stream` does. After an error no request was read.
     fn stream(

@@ -4,15 +4,20 @@ use super::types::{Entry, Row};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};
 use crate::limits::check_key;
-use crate::retry::Next;
+use crate::relays::HotRead;
+use crate::retry::{Attempts, Next};
+use crate::shared_reads::{Group, Readers, Role};
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_proto::Retry;
 use isotherm_proto::internal::{PointResult, ReadPoint, range_request, range_response};
-use isotherm_types::{Key, Timestamp, ValueKind};
+use isotherm_types::{Key, NodeId, Timestamp, ValueKind};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::timeout_at;
 
 impl Client {
-    /// The newest value of `key`.
+    /// The newest value of `key`. Concurrent reads of one key share requests, and stay linearizable.
     pub async fn get(&self, key: impl Into<Key>) -> Result<Option<Row>, ClientError> {
         Ok(self.read(key.into(), None).await?.map(Entry::into_row))
     }
@@ -43,6 +48,37 @@ impl Client {
         Box::pin(self.read_row(key, at))
     }
 
+    /// A value of `key` that was the newest at most `max_staleness` ago. Unlike every other read this is not linearizable: it
+    /// can miss a write that has been acknowledged, also one of this client. The client keeps up to 16 MiB of such values.
+    pub async fn get_recent(
+        &self,
+        key: impl Into<Key>,
+        max_staleness: Duration,
+    ) -> Result<Option<Entry>, ClientError> {
+        let (key, recent, now) = (key.into(), &self.connection.recent_rows, Instant::now());
+        check_key(&key)?;
+        let is_recent = |(at, _): &(Instant, _)| now.saturating_duration_since(*at) < max_staleness;
+        if let Some((_, found)) = recent.get(&key).filter(is_recent) {
+            return row(&self.connection, found);
+        }
+        let found = self.read_for(key.clone(), 1, self.connection.timeout()).await?;
+        recent.insert(&key, now, &found);
+        row(&self.connection, found)
+    }
+
+    /// Reads the newest value of a valid `key` for so many `readers`. For the relay inside of a node; not a stable API.
+    #[doc(hidden)]
+    pub fn read_for(
+        &self,
+        key: Key,
+        readers: u32,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<PointResult, ClientError>> {
+        Box::pin(
+            self.read_shared(key, Readers { count: readers, deadline: Instant::now() + timeout }),
+        )
+    }
+
     async fn read_row(
         &self,
         key: Key,
@@ -51,32 +87,134 @@ impl Client {
         check_key(&key)?;
         check_at(at)?;
         let connection = &self.connection;
-        let mut attempts = self.attempts();
-        loop {
-            let (error, next) = match connection.locate(&attempts, &key).await {
-                Ok(route) => {
-                    let read = ReadPoint {
-                        key: key.clone(),
-                        at: at.map(Timestamp::get),
-                        ..ReadPoint::default()
-                    };
-                    let body = range_request::Body::Read(read);
-                    match connection.attempt(&route, &attempts, body).await {
-                        Ok(range_response::Body::Read(found)) => return row(connection, found),
-                        Ok(_) => return Err(unexpected_response()),
-                        Err(failed) => retry_read(failed)?,
-                    }
-                }
-                Err(error) => retry_routing(error)?,
-            };
-            if !attempts.again(next).await {
-                return Err(error);
+        // The stages of a shared request would not be those of a traced read.
+        let found = if at.is_some() || self.tracer.is_some() {
+            let read = ReadPoint { key, at: at.map(Timestamp::get), ..ReadPoint::default() };
+            ask_leader(connection, &read, self.attempts()).await
+        } else {
+            let deadline = Instant::now() + connection.timeout();
+            self.read_shared(key, Readers { count: 1, deadline }).await
+        };
+        row(connection, found?)
+    }
+
+    async fn read_shared(&self, key: Key, readers: Readers) -> Result<PointResult, ClientError> {
+        let connection = &self.connection;
+        connection.meta.refresh_members_soon();
+        let mut outcome = match connection.shared_reads.join(key, readers) {
+            Role::Alone(request) => {
+                let result = read_newest(connection, &request.key, readers, None).await;
+                request.finish(&result);
+                return result;
             }
+            Role::Shared(outcome, group) => {
+                if let Some(group) = group {
+                    // In a task, because the request must go on when the reader that began it is gone.
+                    tokio::spawn(send_group(connection.clone(), group));
+                }
+                outcome
+            }
+        };
+        let ended = timeout_at(readers.deadline.into(), outcome.wait_for(Option::is_some)).await;
+        ended.ok().and_then(|ended| ended.ok()?.clone()).unwrap_or_else(|| {
+            Err(ClientError::new(ErrorKind::Unavailable, "no response within the time limit"))
+        })
+    }
+}
+
+/// Sends the request of `group`, and gives up when its last reader has.
+async fn send_group(connection: Arc<Connection>, mut group: Group) {
+    let (mut readers, known) = group.close().await;
+    // A little earlier than the readers give up, so that they learn why it has failed.
+    readers.deadline -= readers.deadline.saturating_duration_since(Instant::now()) / 50;
+    tokio::select! {
+        biased;
+        result = read_newest(&connection, &group.request.key, readers, known) => {
+            group.request.finish(&result);
+            group.outcome.send_replace(Some(result));
+        }
+        () = group.outcome.closed() => {}
+    }
+}
+
+/// Asks the relay of `key` if it has one, and otherwise its leader. They need not send the value of `known` again.
+async fn read_newest(
+    connection: &Connection,
+    key: &Key,
+    readers: Readers,
+    known: Option<PointResult>,
+) -> Result<PointResult, ClientError> {
+    let read = ReadPoint {
+        key: key.clone(),
+        readers: if readers.count > 1 { readers.count } else { 0 },
+        known_ts: known.as_ref().map_or(0, |row| row.ts),
+        known_index: known.as_ref().map_or(0, |row| row.index),
+        ..ReadPoint::default()
+    };
+    let (began, mut relayed) = (Instant::now(), None);
+    if let Some((node, patience)) = connection.relays.relay_of(key, began) {
+        let patience = patience.min(readers.deadline.saturating_duration_since(began) / 2);
+        relayed = Box::pin(ask_relay(connection, node, &read, patience)).await;
+    }
+    let mut found = match relayed {
+        Some(found) => found,
+        None => ask_leader(connection, &read, connection.attempts_until(readers.deadline)).await?,
+    };
+    // A node is a relay itself, and always asks the leader.
+    if found.demand > 0 && connection.local.get().is_none() {
+        let now = Instant::now();
+        let hot = HotRead { demand: found.demand, readers: readers.count, latency: now - began };
+        connection.relays.note_hot(key, hot, now, || connection.any_node());
+    }
+    if std::mem::take(&mut found.is_unchanged) {
+        found.value = known.ok_or_else(unexpected_response)?.value;
+    }
+    Ok(found)
+}
+
+/// `None`: the leader has to be asked. An error of a relay says nothing about routes, or about the key.
+async fn ask_relay(
+    connection: &Connection,
+    node: NodeId,
+    read: &ReadPoint,
+    patience: Duration,
+) -> Option<PointResult> {
+    let body = range_request::Body::Read(ReadPoint { relay: true, ..read.clone() });
+    if let Ok(range_response::Body::Read(found)) = connection.call(node, patience, body).await {
+        return Some(found);
+    }
+    connection.note_silence(node, true);
+    connection.relays.note_failure(&read.key, Instant::now());
+    None
+}
+
+async fn ask_leader(
+    connection: &Connection,
+    read: &ReadPoint,
+    mut attempts: Attempts<'_>,
+) -> Result<PointResult, ClientError> {
+    loop {
+        let (error, next) = match connection.locate(&attempts, &read.key).await {
+            Ok(route) => {
+                let body = range_request::Body::Read(read.clone());
+                match connection.attempt(&route, &attempts, body).await {
+                    Ok(range_response::Body::Read(found)) => return Ok(found),
+                    Ok(_) => return Err(unexpected_response()),
+                    Err(failed) => retry_read(failed)?,
+                }
+            }
+            Err(error) => retry_routing(error)?,
+        };
+        if !attempts.again(next).await {
+            return Err(error);
         }
     }
 }
 
-fn row(connection: &Connection, found: PointResult) -> Result<Option<Entry>, ClientError> {
+pub(super) fn row(
+    connection: &Connection,
+    found: PointResult,
+) -> Result<Option<Entry>, ClientError> {
     let ts = Timestamp(found.ts);
     connection.observe_ts(ts);
     let expires_at = found.expires_at.map(Timestamp);

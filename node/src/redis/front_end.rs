@@ -2,9 +2,10 @@
 
 use super::host::{Learned, NodeHost};
 use crate::high_water::HighWaterRecord;
+use bytes::Bytes;
 use isotherm_client::Client;
 use isotherm_gateway::{Gateway, RequestMemory};
-use isotherm_redis::RedisServer;
+use isotherm_redis::{RedisServer, Topic};
 use isotherm_storage::Identity;
 use isotherm_transport::Peers;
 use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS};
@@ -60,6 +61,11 @@ impl FrontEnd {
     /// How many scripts the setting has refused lately.
     pub fn scripts_refused(&self) -> u64 {
         self.server.get().map_or(0, RedisServer::scripts_refused)
+    }
+
+    /// Runs the scripts that another node has forwarded, and returns the response. `None`: this node is starting.
+    pub async fn run_scripts(&self, scripts: Bytes) -> Option<Bytes> {
+        Some(self.server()?.answer(Topic::Script, scripts).await)
     }
 
     /// The server; `None` until the settings are known.

@@ -125,6 +125,14 @@ impl Host for NodeHost {
                     "the request is too large to be forwarded".to_owned(),
                 ));
             }
+            if topic == Topic::Script && self.cluster_version() >= ClusterVersion::STREAMED_SCRIPTS
+            {
+                return self.client.send_scripts(node, body, timeout).await.map_err(|error| {
+                    let kind =
+                        if error.is_definite() { CallError::NotSent } else { CallError::Unknown };
+                    kind(error.message)
+                });
+            }
             let channel = self.channel_to(node).map_err(CallError::NotSent)?;
             let mut peer = RedisServiceClient::new(channel)
                 .max_decoding_message_size(limits::MESSAGE_BYTES_MAX);

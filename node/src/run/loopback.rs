@@ -4,11 +4,12 @@
 
 use crate::service::{RangeRpc, Ready};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_client::LocalNode;
 use isotherm_proto::internal::{RangeRequests, RangeResponses};
 use isotherm_transport::Principal;
-use isotherm_types::NodeId;
+use isotherm_types::{NodeId, Timestamp};
 use std::sync::{Arc, OnceLock, Weak};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -31,6 +32,11 @@ impl Loopback {
 impl LocalNode for Loopback {
     fn id(&self) -> NodeId {
         self.id
+    }
+
+    fn timestamp(&self) -> BoxFuture<'static, Option<Timestamp>> {
+        let asked = self.ready.upgrade().and_then(|ready| Some(ready.get()?.oracle.timestamp()));
+        Box::pin(async move { asked?.await.ok() })
     }
 
     fn stream(

@@ -155,6 +155,8 @@ impl Services {
             incarnations: self.incarnations.clone(),
             queries: Arc::new(Executor::new(store.clone())),
             transactions,
+            relay: self.client.clone(),
+            redis: self.redis.clone(),
             copies: PieceCopies::new(self.client.clone(), process.config.tuning.backup_page_bytes),
             stream_idle: self.stream_idle,
             memory: self.memory.clone(),

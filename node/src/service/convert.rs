@@ -295,6 +295,16 @@ pub(super) fn point_read(read: pb::ReadPoint) -> Result<PointRead, RangeError> {
     Ok(PointRead { key: read.key, at: read.at.map(Timestamp) })
 }
 
+pub(super) fn point_reads(read: pb::ReadPoints) -> Result<Vec<PointRead>, RangeError> {
+    let (n, max) = (read.keys.len(), limits::READ_KEYS_MAX);
+    if !(1..=max).contains(&n) {
+        return Err(invalid(format!("a read has {n} keys: 1 to {max} are allowed")));
+    }
+    read.keys.iter().try_for_each(check_key)?;
+    let at = Some(Timestamp(read.at));
+    Ok(read.keys.into_iter().map(|key| PointRead { key, at }).collect())
+}
+
 pub(super) fn point_result(row: Option<Row>) -> pb::PointResult {
     match row {
         Some(row) => pb::PointResult {
@@ -304,6 +314,7 @@ pub(super) fn point_result(row: Option<Row>) -> pb::PointResult {
             index: row.index,
             expires_at: row.expires_at.map(Timestamp::get),
             kind: row.kind.as_byte().into(),
+            ..pb::PointResult::default()
         },
         None => pb::PointResult::default(),
     }

@@ -2,7 +2,7 @@
 
 use super::aggregate::{self, AggregateSink};
 use super::convert::{check_key, invalid, status};
-use super::range_stream;
+use super::range_stream::{self, Served};
 use super::ready::Ready;
 use crate::message_budget::MessageBudget;
 use futures::stream::BoxStream;
@@ -46,19 +46,9 @@ impl RangeRpc {
         requests: BoxStream<'static, Result<pb::RangeRequests, Status>>,
     ) -> Result<ResponseStream<pb::RangeResponses>, Status> {
         let ready = self.ready()?;
-        let (store, memory) = (ready.store.clone(), ready.memory.stream());
         let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
-        let (transactions, cluster) = (ready.transactions.clone(), ready.cluster);
-        tokio::spawn(range_stream::serve(
-            store,
-            transactions,
-            memory,
-            sender,
-            cluster,
-            requests,
-            outbound,
-        ));
+        tokio::spawn(range_stream::serve(Served::new(ready, sender), requests, outbound));
         Ok(responses)
     }
 }

@@ -2,6 +2,8 @@
 
 use super::backup::PieceCopies;
 use super::transactions::Transactions;
+use crate::redis::FrontEnd;
+use isotherm_client::Client;
 use isotherm_gateway::{RequestMemory, StreamLimits};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
@@ -31,6 +33,10 @@ pub struct Ready {
     pub queries: Arc<Executor<Store>>,
     /// Coordinates transactions, and admits their steps.
     pub transactions: Arc<Transactions>,
+    /// Reads hot keys from their leaders, for the clients that have chosen this node.
+    pub relay: Client,
+    /// Runs the scripts that other nodes forward.
+    pub redis: Arc<FrontEnd>,
     /// Copies pieces of backups.
     pub copies: PieceCopies,
     /// A response stream from which the client reads nothing for this long is ended.

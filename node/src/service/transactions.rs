@@ -110,12 +110,16 @@ pub(super) fn is_node(sender: &Principal) -> bool {
     sender.peer().is_none_or(|peer| peer.role == Role::Node)
 }
 
-/// Refuses a step unless a node sent it: a step can name any commit timestamp.
+/// Refuses what only nodes may send. A step can name any commit timestamp, a reservation holds up the writes of others, and a
+/// forwarded script names the rights of its sender.
 pub(super) fn check_sender(request: &RangeRequest, sender: &Principal) -> Result<(), RangeError> {
-    if !is_step(request) || is_node(sender) {
-        return Ok(());
-    }
-    let why = "only nodes may send the steps of a transaction";
+    let why = match request.body {
+        _ if is_node(sender) => return Ok(()),
+        Some(range_request::Body::Step(_)) => "only nodes may send the steps of a transaction",
+        Some(range_request::Body::Reserve(_)) => "only nodes may reserve a key",
+        Some(range_request::Body::Scripts(_)) => "only nodes may forward scripts",
+        _ => return Ok(()),
+    };
     metrics::counter!(names::REQUESTS_REFUSED, "reason" => "rights").increment(1);
     sender.audit(AuditKind::Refusal, &[("why", why)]);
     Err(RangeError::Condition(why.to_owned()))
@@ -128,12 +132,14 @@ mod tests {
 
     #[test]
     fn only_nodes_may_send_steps() {
-        let body = Some(range_request::Body::Step("step".into()));
-        let step = RangeRequest { body, ..RangeRequest::default() };
-        let may = [Role::Client, Role::Admin, Role::Node].map(|role| {
-            let peer = Peer { role, name: "sender".into(), grants: None };
-            check_sender(&step, &Principal::new(peer, ([127, 0, 0, 1], 1).into())).is_ok()
-        });
-        assert_eq!(may, [false, false, true]);
+        use range_request::Body::{Reserve, Scripts, Step};
+        for body in [Step("step".into()), Reserve(Default::default()), Scripts("scripts".into())] {
+            let request = RangeRequest { body: Some(body), ..RangeRequest::default() };
+            let may = [Role::Client, Role::Admin, Role::Node].map(|role| {
+                let peer = Peer { role, name: "sender".into(), grants: None };
+                check_sender(&request, &Principal::new(peer, ([127, 0, 0, 1], 1).into())).is_ok()
+            });
+            assert_eq!(may, [false, false, true], "{request:?}");
+        }
     }
 }

@@ -93,7 +93,7 @@ pub fn done(received: &Received, ts: u64) -> Reply {
 
 pub fn found(value: &'static str, ts: u64) -> Reply {
     let value = value.as_bytes().into();
-    let result = pb::PointResult { found: true, value, ts, index: 0, expires_at: None, kind: 0 };
+    let result = pb::PointResult { found: true, value, ts, ..Default::default() };
     Reply::Body(range_response::Body::Read(result))
 }
 

@@ -7,7 +7,7 @@ use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, BULK_OPS_MAX, FILTER_BYTES_MAX, GATHERED_BYTES_MAX,
     INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX,
     PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX,
-    QUERY_TEXT_BYTES_MAX, RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX,
+    QUERY_TEXT_BYTES_MAX, RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, READ_KEYS_MAX,
     REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX,
     SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
 };
@@ -30,6 +30,27 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.internal.v1.ReadPoint.key", Bytes(KEY_BYTES_MAX), "node/src/service/convert.rs"),
     ("isotherm.internal.v1.PointResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
+    (
+        "isotherm.internal.v1.ReadPoints.keys",
+        Texts(READ_KEYS_MAX, KEY_BYTES_MAX),
+        "node/src/service/convert.rs",
+    ),
+    (
+        "isotherm.internal.v1.PointResults.rows",
+        Cut(VALUE_BYTES_MAX),
+        "node/src/service/range_stream/reads.rs",
+    ),
+    ("isotherm.internal.v1.Reserve.key", Bytes(KEY_BYTES_MAX), "node/src/service/convert.rs"),
+    (
+        "isotherm.internal.v1.RangeRequest.scripts",
+        Bytes(REQUEST_BYTES_MAX),
+        "crates/serve/redis/src/script/message.rs",
+    ),
+    (
+        "isotherm.internal.v1.RangeResponse.scripts",
+        Bytes(RANGE_RESPONSE_BYTES_MAX),
+        "node/src/service/range_stream/mod.rs",
+    ),
     (
         "isotherm.internal.v1.PageResult.rows",
         Items(SCAN_PAGE_KEYS_MAX as usize),

@@ -5,11 +5,12 @@
 
 use crate::error::GatewayError;
 use crate::metrics as names;
-use crate::request::{Access, Get, KeyUse, Transact, UsesData};
+use crate::request::{Access, Get, GetMany, KeyUse, Transact, UsesData};
 use isotherm_client::Action;
 use isotherm_net::{AuditKind, Grant, Policy, Role};
 use isotherm_transport::Principal;
 use isotherm_types::{Key, KeyRange, Timestamp};
+use std::time::Duration;
 
 /// Keys are shown with at most so many bytes.
 const SHOWN_BYTES_MAX: usize = 128;
@@ -99,9 +100,14 @@ impl Authorized<KeyUse> {
         &self.0.key
     }
 
-    /// A read of the key, which the right to write includes.
-    pub fn read(&self, at: Option<Timestamp>) -> Authorized<Get> {
-        Authorized(Get { key: self.0.key.clone(), at })
+    /// A read of the newest value of the key, which the right to write includes.
+    pub fn read(&self) -> Authorized<Get> {
+        Authorized(Get { key: self.0.key.clone(), at: None, max_staleness: Duration::ZERO })
+    }
+
+    /// A read of the keys of `uses`.
+    pub fn read_all(uses: &[&Self], at: Option<Timestamp>) -> Authorized<GetMany> {
+        Authorized(GetMany { keys: uses.iter().map(|used| used.key().clone()).collect(), at })
     }
 
     /// Fails unless `action` stays within this use.

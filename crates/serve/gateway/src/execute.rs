@@ -7,20 +7,19 @@
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::request::{
-    Batch, CreateIndex, DropIndex, Get, GetMany, GetTtl, Hold, ListIndexes, Now, Release, SetTtl,
-    Transact, WriteOne, with_ttl,
+    Batch, CreateIndex, DropIndex, Get, GetMany, GetTtl, Hold, ListIndexes, Now, Release, Reserve,
+    SetTtl, Transact, WriteOne, with_ttl,
 };
 use crate::responses::{ResponseStream, StreamLimits, response_channel};
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
 use crate::write_kind::{Kind, other_result, written};
-use futures::stream::{self, StreamExt};
 use isotherm_aggregate::Query;
 use isotherm_client::{
     Action, ActionResult, AggregateOptions, Client, ClientError, Entry, ErrorKind, Holding, Index,
-    RangeIndex, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
+    RangeIndex, RowReader, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
 };
+use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
-use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -34,8 +33,6 @@ const BYTES_AHEAD: usize = 2 << 20;
 const MEMORY_BYTES: usize = 256 << 20;
 /// Memory for the values that front ends have requested ahead, each counted with the largest size.
 const READ_AHEAD_BYTES: usize = 256 << 20;
-/// Keys of one `GetMany` that are read at the same time.
-const MANY_AT_ONCE: usize = 4;
 /// Memory reserved for one `GetMany`, and the time limit for getting it.
 const MANY_MEMORY: u32 = 1 << 20 << 2;
 const MANY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,6 +54,7 @@ pub struct Gateway {
     pub(crate) client: Client,
     /// `MEMORY_BYTES` permits, one per byte.
     pub(crate) memory: Arc<Semaphore>,
+    /// One permit for each request that a read of several keys has in flight beyond its first.
     reads_ahead: Arc<Semaphore>,
     idle: Duration,
 }
@@ -93,15 +91,25 @@ impl Gateway {
             .map_err(|_| GatewayError::busy("too many large reads on this node: try again later"))
     }
 
-    /// One permit for each read that a request of a front end has in flight beyond its first.
-    pub fn reads_ahead(&self) -> &Semaphore {
-        &self.reads_ahead
-    }
-
     /// The row of a key, if it has one.
     pub async fn get(&self, request: Authorized<Get>) -> Result<Option<Entry>, GatewayError> {
-        let Get { key, at } = request.into_inner();
-        Ok(self.client.get_entry(key, at).await?)
+        match request.into_inner() {
+            Get { key, at, max_staleness: Duration::ZERO } => {
+                Ok(self.client.get_entry(key, at).await?)
+            }
+            Get { key, at: None, max_staleness } => {
+                Ok(self.client.get_recent(key, max_staleness).await?)
+            }
+            Get { .. } => Err(GatewayError::invalid(
+                "a read at a timestamp cannot be stale: leave out `at` or `max_staleness_ms`",
+            )),
+        }
+    }
+
+    /// Reads any number of keys at one timestamp, as far as the caller takes their rows.
+    pub fn read_rows(&self, request: Authorized<GetMany>) -> RowReader {
+        let GetMany { keys, at } = request.into_inner();
+        self.client.read_rows(keys, at, Some(self.reads_ahead.clone()))
     }
 
     /// The timestamp of the read, and the rows of as many of the first keys as fit into a response. `bytes_of` is the size of
@@ -118,7 +126,16 @@ impl Gateway {
             Some(at) => at,
             None => self.client.timestamp().await?,
         };
-        Ok((at, get_many(&self.client, keys, at, bytes_of).await?))
+        let mut rows = self.client.read_rows(keys, Some(at), Some(self.reads_ahead.clone()));
+        let (mut values, mut bytes) = (Vec::new(), 0);
+        while let Some(value) = rows.next().await? {
+            bytes += bytes_of(&value);
+            if bytes > GET_MANY_BYTES_MAX && !values.is_empty() {
+                break;
+            }
+            values.push(value);
+        }
+        Ok((at, values))
     }
 
     /// The result is of the kind of the write. A refused increment is an error.
@@ -163,13 +180,35 @@ impl Gateway {
         if skip_results {
             options = options.without_results();
         }
-        // One value is no more than a `Get` returns. Transfers read none, and so do not wait here.
-        let reads = actions.iter().filter(|action| action.is_read_only()).count();
-        let _memory = match reads > 1 && !skip_results {
-            true => Some(self.reserve(limits::OUTCOMES_BYTES_MAX as u32).await?),
-            false => None,
-        };
+        let _memory = if skip_results { None } else { self.reserve_results(&actions).await? };
         Ok(self.client.transact_with(actions, options).await?)
+    }
+
+    /// As [`Self::transact`] with results and without an id, but writes within one range travel as an ordinary batch.
+    pub async fn apply_together(
+        &self,
+        request: Authorized<Transact>,
+    ) -> Result<TransactOutcome, GatewayError> {
+        let actions = request.into_inner().actions;
+        let _memory = self.reserve_results(&actions).await?;
+        Ok(self.client.apply_together(actions).await?)
+    }
+
+    /// One value is no more than a `Get` returns. Transfers read none, and so do not wait here.
+    async fn reserve_results(
+        &self,
+        actions: &[Action],
+    ) -> Result<Option<SemaphorePermit<'_>>, GatewayError> {
+        if actions.iter().filter(|action| action.is_read_only()).count() <= 1 {
+            return Ok(None);
+        }
+        self.reserve(limits::OUTCOMES_BYTES_MAX as u32).await.map(Some)
+    }
+
+    /// Returns when the writes of the key that came earlier are applied.
+    pub async fn reserve_key(&self, request: Authorized<Reserve>) -> Result<(), GatewayError> {
+        let Reserve { key, hold } = request.into_inner();
+        Ok(self.client.reserve(key, hold).await?)
     }
 
     /// When a key expires.
@@ -295,25 +334,4 @@ pub(crate) fn check_bounds(start: &[u8], end: &[u8]) -> Result<(), GatewayError>
 
 pub(crate) fn check_query(options: &AggregateOptions) -> Result<(), GatewayError> {
     Query::parse(&options.query).map(drop).map_err(|e| GatewayError::invalid(e.to_string()))
-}
-
-/// The values of `keys`, from the first up to the byte limit of a response.
-async fn get_many(
-    client: &Client,
-    keys: Vec<Key>,
-    at: Timestamp,
-    bytes_of: fn(&Option<Entry>) -> usize,
-) -> Result<Vec<Option<Entry>>, ClientError> {
-    let read = |key: Key| async move { client.get_entry(key, Some(at)).await };
-    let mut read = stream::iter(keys).map(read).buffered(MANY_AT_ONCE);
-    let (mut values, mut bytes) = (Vec::new(), 0);
-    while let Some(row) = read.next().await {
-        let value = row?;
-        bytes += bytes_of(&value);
-        if bytes > GET_MANY_BYTES_MAX && !values.is_empty() {
-            break;
-        }
-        values.push(value);
-    }
-    Ok(values)
 }

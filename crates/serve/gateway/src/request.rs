@@ -36,6 +36,8 @@ pub struct Get {
     pub key: Key,
     /// `None`: the newest value.
     pub at: Option<Timestamp>,
+    /// For how long a newer value may have existed. Zero for a linearizable read, and for one at a timestamp.
+    pub max_staleness: Duration,
 }
 
 impl UsesData for Get {
@@ -131,6 +133,21 @@ pub struct KeyUse {
 impl UsesData for Vec<KeyUse> {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
         self.iter().map(|used| (used.access, KeyRange::point(&used.key))).collect()
+    }
+}
+
+/// Holds later writes of a key until a transaction checks it.
+#[derive(Debug)]
+pub struct Reserve {
+    /// The key.
+    pub key: Key,
+    /// The longest time for which they are held.
+    pub hold: Duration,
+}
+
+impl UsesData for Reserve {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Write, KeyRange::point(&self.key))]
     }
 }
 

@@ -155,7 +155,7 @@ async fn too_many_aggregate_functions_are_refused_without_delaying_reads() {
     let mut longest = Duration::ZERO;
     while asked.iter().any(|asked| !asked.is_finished()) {
         let started = Instant::now();
-        grpc.clone().get(GetRequest { key: "k".into(), at: None }).await.unwrap();
+        grpc.clone().get(GetRequest { key: "k".into(), ..Default::default() }).await.unwrap();
         longest = longest.max(started.elapsed());
     }
     for asked in asked {

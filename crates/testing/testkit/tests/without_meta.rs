@@ -205,7 +205,7 @@ async fn nodes_restarted_without_meta_elect_leaders_and_serve_reads() {
         let address = cluster.process(*node).spec().listen;
         let mut grpc = KvClient::new(channel(address).await.unwrap());
         for key in IDLE {
-            let get = GetRequest { key: key.into(), at: None };
+            let get = GetRequest { key: key.into(), ..Default::default() };
             let got = grpc.get(get).await.unwrap().into_inner();
             assert!(got.found && got.value == "idle", "{key} by {node}");
         }
@@ -232,7 +232,8 @@ async fn without_meta_a_new_client_is_told_how_to_read() {
     cluster.kill(&[META]).unwrap();
     read_idle(&connected).await;
     let mut grpc = KvClient::new(channel(&node.address).await.unwrap());
-    let got = grpc.get(GetRequest { key: "a".into(), at: None }).await.unwrap().into_inner();
+    let got =
+        grpc.get(GetRequest { key: "a".into(), ..Default::default() }).await.unwrap().into_inner();
     assert_eq!(got.value, "idle");
     let new = client(&cluster);
     new.learn_node(node.id, &node.address);

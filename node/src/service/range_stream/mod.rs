@@ -14,14 +14,17 @@
 //! the result that the range has recorded.
 
 mod dispatch;
+mod reads;
 
 use super::convert::wire_error;
-use super::ready::other_cluster;
+use super::ready::{Ready, other_cluster};
 use super::transactions::{Transactions, is_node, is_step};
 use crate::metrics as names;
+use crate::redis::FrontEnd;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
 use futures::{FutureExt, StreamExt};
+use isotherm_client::Client;
 use isotherm_gateway::BUSY_PAUSE;
 use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::WireError;
@@ -39,7 +42,7 @@ use tonic::Status;
 
 /// Approximate memory of an operation, in addition to its request.
 const OPERATION_BYTES: usize = 512;
-/// Approximate additional memory of each write of a numbered batch.
+/// Approximate additional memory of each write of a numbered batch, and of each key of a read of several.
 const NUMBER_BYTES: usize = 128;
 /// Responses up to this size are covered by `OPERATION_BYTES`.
 const RESPONSE_BYTES_FREE: usize = 512;
@@ -59,12 +62,39 @@ struct Completed {
     rest: Vec<Operation>,
 }
 
+/// What all operations of one stream use.
+pub struct Served {
+    store: Arc<Store>,
+    transactions: Arc<Transactions>,
+    relay: Client,
+    relayed: metrics::Counter,
+    redis: Arc<FrontEnd>,
+    cluster: ClusterId,
+    sender: Principal,
+    /// The budget of this stream.
+    memory: ByteBudget,
+}
+
+impl Served {
+    /// For a new stream of `sender`.
+    pub fn new(ready: &Ready, sender: Principal) -> Arc<Self> {
+        Arc::new(Self {
+            store: ready.store.clone(),
+            transactions: ready.transactions.clone(),
+            relay: ready.relay.clone(),
+            relayed: metrics::counter!(names::READS_RELAYED),
+            redis: ready.redis.clone(),
+            cluster: ready.cluster,
+            sender,
+            memory: ready.memory.stream(),
+        })
+    }
+}
+
 /// State shared by the operations of one message.
 #[derive(Clone)]
 struct Context {
-    store: Arc<Store>,
-    /// The budget of this stream.
-    memory: ByteBudget,
+    stream: Arc<Served>,
     /// The memory of the message, released with its last operation.
     message: Arc<BytesHeld>,
 }
@@ -85,7 +115,7 @@ impl Context {
         if bytes <= free {
             return Completed { responses, held: None, rest: Vec::new() };
         }
-        let held = self.memory.try_take(bytes);
+        let held = self.stream.memory.try_take(bytes);
         if held.is_some() {
             return Completed { responses, held, rest: Vec::new() };
         }
@@ -169,14 +199,11 @@ fn busy() -> RangeError {
 
 /// Serves one stream until the client closes it.
 pub async fn serve(
-    store: Arc<Store>,
-    transactions: Arc<Transactions>,
-    memory: ByteBudget,
-    sender: Principal,
-    cluster: ClusterId,
+    stream: Arc<Served>,
     mut inbound: BoxStream<'static, Result<RangeRequests, Status>>,
     outbound: ResponseSender<RangeResponses>,
 ) {
+    let Served { cluster, sender, memory, .. } = &*stream;
     let mut running = Running {
         operations: FuturesUnordered::new(),
         unanswered: 0,
@@ -189,9 +216,9 @@ pub async fn serve(
                 Ok(Some(message)) => {
                     let refused = match message.cluster_id {
                         other if other != 0 && other != cluster.get() => {
-                            refuse_all(message, &other_cluster(cluster, ClusterId(other)))
+                            refuse_all(message, &other_cluster(*cluster, ClusterId(other)))
                         }
-                        _ => start(&store, &transactions, &memory, &sender, message, &mut running),
+                        _ => start(&stream, message, &mut running),
                     };
                     if refused.is_empty() {
                         continue;
@@ -260,18 +287,17 @@ fn refuse_all(message: RangeRequests, error: &WireError) -> Vec<RangeResponse> {
 
 /// Starts the operations of a message; returns the responses to requests that are refused at once.
 fn start(
-    store: &Arc<Store>,
-    transactions: &Arc<Transactions>,
-    memory: &ByteBudget,
-    sender: &Principal,
+    stream: &Arc<Served>,
     message: RangeRequests,
     running: &mut Running,
 ) -> Vec<RangeResponse> {
+    let Served { store, transactions, sender, memory, .. } = &**stream;
     if !message.requests.iter().all(is_bulk) {
         store.note_foreground();
     }
     let numbered = message.requests.iter().map(|request| match &request.body {
         Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len(),
+        Some(range_request::Body::ReadMany(read)) => read.keys.len(),
         _ => 0,
     });
     let bytes = message.encoded_len()
@@ -285,9 +311,8 @@ fn start(
         let refused = message.requests.into_iter().map(|request| response(request.id, Err(busy())));
         return refused.collect();
     };
-    let (store, memory) = (store.clone(), memory.clone());
-    let context = Context { store, memory, message: Arc::new(held) };
-    dispatch::start_all(&context, transactions, sender, message.requests, are_steps, running)
+    let context = Context { stream: stream.clone(), message: Arc::new(held) };
+    dispatch::start_all(&context, message.requests, are_steps, running)
 }
 
 fn is_bulk(request: &RangeRequest) -> bool {

@@ -30,6 +30,9 @@ impl UsesData for internal::RangeRequest {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
         let ops = match &self.body {
             Some(Body::Read(read)) => return vec![(Access::Read, KeyRange::point(&read.key))],
+            Some(Body::ReadMany(read)) if !read.keys.is_empty() => {
+                return read.keys.iter().map(|key| (Access::Read, KeyRange::point(key))).collect();
+            }
             Some(Body::Scan(read)) => return vec![read_of(read.span.as_ref())],
             Some(Body::Write(batch)) => &batch.ops[..],
             Some(Body::NumberedWrite(numbered)) => {
@@ -38,8 +41,9 @@ impl UsesData for internal::RangeRequest {
             Some(Body::Transact(transact)) => {
                 transact.batch.as_ref().map_or(&[][..], |batch| &batch.ops)
             }
-            // The node refuses a step from every sender but another node.
-            Some(Body::Step(_)) | None => &[],
+            // The node refuses these from every sender but another node.
+            Some(Body::Step(_) | Body::Reserve(_) | Body::Scripts(_)) => &[],
+            Some(Body::ReadMany(_)) | None => &[],
         };
         match ops {
             [] => vec![(Access::Write, KeyRange::all())],

@@ -33,7 +33,10 @@ impl Kv for KvGateway {
     type QueryStream = ResponseStream<pb::QueryResponse, Status>;
 
     async fn get(&self, r: Request<pb::GetRequest>) -> Reply<pb::GetResponse> {
-        let request = authorize(r, |r| Ok(Get { key: r.key, at: r.at.map(Timestamp) }))?;
+        let request = authorize(r, |r| {
+            let max_staleness = Duration::from_millis(r.max_staleness_ms.into());
+            Ok(Get { key: r.key, at: r.at.map(Timestamp), max_staleness })
+        })?;
         Ok(Response::new(get_response(self.0.get(request).await?)))
     }
 

@@ -50,7 +50,7 @@ pub(super) fn unknown_subcommand(parent: &str, name: &[u8]) -> Reply {
     ))
 }
 
-pub(super) fn refusal(error: ValueError) -> Reply {
+pub(crate) fn refusal(error: ValueError) -> Reply {
     Reply::error(match error {
         ValueError::WrongKind => {
             "WRONGTYPE Operation against a key holding the wrong kind of value"
@@ -62,6 +62,9 @@ pub(super) fn refusal(error: ValueError) -> Reply {
         ValueError::FieldNotAnInteger => "ERR hash value is not an integer",
         ValueError::FieldNotAFloat => "ERR hash value is not a float",
         ValueError::ValueTooLarge => "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
+        ValueError::BelowMin | ValueError::AboveMax => {
+            return Reply::error(format!("BOUND {error}"));
+        }
         other => return Reply::error(format!("ERR {other}")),
     })
 }

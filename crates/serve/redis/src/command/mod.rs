@@ -35,6 +35,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use errors::refusal;
 pub use parsed::{Command, Data, Eval, Script, SessionCommand, Source, Span};
 pub use shape::Shape;
 pub use spec::Spec;

@@ -16,6 +16,8 @@ const DRAWS_MAX: u64 = 10_000;
 pub enum Shape {
     /// The result as it is.
     Plain,
+    /// The same, but in a `MULTI` block a refusal cancels the block.
+    Guard,
     /// `OK`, or null if the condition of the write did not hold.
     Written,
     /// Always `OK`.
@@ -90,7 +92,7 @@ impl Shape {
             }
         }
         match (self, results.as_slice()) {
-            (Self::Plain, [_]) => results.pop().map_or(Reply::Null, plain),
+            (Self::Plain | Self::Guard, [_]) => results.pop().map_or(Reply::Null, plain),
             (Self::Written, [ValueResult::Integer(0)]) => Reply::Null,
             (Self::Written, [ValueResult::Integer(_)]) | (Self::Done, [_, ..]) => Reply::ok(),
             (Self::Sum, all) => Reply::Integer(all.iter().map(number).sum()),

@@ -164,6 +164,27 @@ pub(super) fn decrement(args: &[Bytes]) -> Parsed {
     }
 }
 
+pub(super) fn add(args: &[Bytes]) -> Parsed {
+    let (by, mut min, mut max, mut expiry) = (integer(&args[2])?, None, None, None);
+    for option in args[3..].chunks(2) {
+        let is_repeated = match option {
+            [name, bound] if is(name, "min") => min.replace(integer(bound)?).is_some(),
+            [name, bound] if is(name, "max") => max.replace(integer(bound)?).is_some(),
+            [name, time] if is(name, "px") => {
+                expiry.replace(Unit::Ms.positive(&args[0], time)?).is_some()
+            }
+            _ => return Err(bad_syntax()),
+        };
+        if is_repeated {
+            return Err(bad_syntax());
+        }
+    }
+    if min.zip(max).is_some_and(|(min, max)| min > max) {
+        return Err(Reply::error("ERR the minimum is above the maximum"));
+    }
+    on_key(args, ValueOp::Add { by, min, max, expiry }, Shape::Guard)
+}
+
 pub(super) fn increment_float(args: &[Bytes]) -> Parsed {
     match check_float(&args[2]) {
         Err(ValueError::NotAFloat) => refuse(args, ValueError::NotAFloat),

@@ -179,6 +179,13 @@ fn string_commands() -> Vec<Spec> {
             .key(Keys::At(1), "RW access update")
             .doc("key amount", "Adds a number that can have a fraction.")
             .parser(strings::increment_float),
+        Spec::new("iso.add", -3, "write denyoom fast @write @string @fast")
+            .key(Keys::At(1), "RW access update")
+            .doc(
+                "key amount [MIN minimum] [MAX maximum] [PX milliseconds]",
+                "Adds an integer to a counter, unless the sum would break a bound.",
+            )
+            .parser(strings::add),
     ]
 }
 

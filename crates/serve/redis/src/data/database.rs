@@ -5,7 +5,8 @@ use super::limits::{KEYS_MAX, check_size};
 use crate::host::Host;
 use crate::resp::Reply;
 use bytes::Bytes;
-use isotherm_gateway::request::{Access, Get, KeyUse, Now};
+use isotherm_client::RowReader;
+use isotherm_gateway::request::{Access, GetMany, KeyUse, Now};
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_transport::Principal;
 use isotherm_types::limits::KEY_BYTES_MAX;
@@ -46,10 +47,22 @@ impl Database {
         self.gateway.timestamp(request).await
     }
 
-    /// Waits until `row` can be read. The sender sees nothing of it, so this is neither checked nor audited.
+    /// Whether the sender may read `row`.
+    pub fn may_read(&self, row: &[u8]) -> bool {
+        self.sender
+            .grants()
+            .is_none_or(|grants| grants.iter().any(|grant| row.starts_with(&grant.prefix)))
+    }
+
+    /// Whether the sender may write all rows that begin with `prefix`.
+    pub fn may_write(&self, prefix: &[u8]) -> bool {
+        may_write(&self.sender, prefix)
+    }
+
+    /// Waits until `row` can be read.
     pub async fn probe(&self, row: Key, at: Option<Timestamp>) -> Result<(), GatewayError> {
-        let request = Authorized::new(Get { key: row, at }, &Principal::default())?;
-        self.gateway.get(request).await.map(drop)
+        peek(&self.gateway, vec![row], at)?.next().await?;
+        Ok(())
     }
 
     pub(super) fn uses<'a>(
@@ -67,4 +80,20 @@ impl Database {
         let all = Authorized::new(uses, &self.sender).map_err(|error| error_reply(error, false))?;
         Ok(all.split().collect())
     }
+}
+
+/// Whether `sender` may write all rows that begin with `prefix`.
+pub fn may_write(sender: &Principal, prefix: &[u8]) -> bool {
+    sender.grants().is_none_or(|grants| {
+        grants.iter().any(|grant| grant.may_write && prefix.starts_with(&grant.prefix))
+    })
+}
+
+/// Reads `rows` of which no client sees anything until a permit allows it. So this is neither checked nor audited.
+pub(super) fn peek(
+    gateway: &Gateway,
+    rows: Vec<Key>,
+    at: Option<Timestamp>,
+) -> Result<RowReader, GatewayError> {
+    Ok(gateway.read_rows(Authorized::new(GetMany { keys: rows, at }, &Principal::default())?))
 }

@@ -1,29 +1,28 @@
 //! Optimistic transactions, for commands in which one row decides about another.
 //!
-//! A draft reads each of its rows at one timestamp and changes copies. It commits their final states, with a guard for
-//! every row that it read.
+//! A draft reads rows at one timestamp and changes copies. It commits their final states, with a guard for every row that it
+//! has used. A row that it only overwrites is not read, and cannot conflict.
 
-use super::database::{Database, Permit};
-use super::error::{error_reply, failure};
-use super::limits::{KEYS_MAX, TIMEOUT, check_read_bytes, check_size, check_time};
-use super::plan::Plan;
-use super::read::{Fetched, fetch_all, value_bytes};
+use super::contention::Conflict;
+use super::database::{Database, Permit, peek};
+use super::error::error_reply;
+use super::limits::{KEYS_MAX, check_read_bytes, check_size, check_time};
+use super::plan::{Ops, Plan};
+use super::read::{Fetched, Rows, value_bytes};
 use super::watch::{Watched, unchanged};
-use super::write::transact;
+use super::write::{add_actions, reply, unexpected_outcome};
 use crate::resp::Reply;
 use bytes::Bytes;
-use futures::StreamExt;
-use isotherm_client::{Action, ErrorKind};
+use isotherm_client::{Action, TransactOutcome};
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};
 use isotherm_values::{Change, Stored, ValueOp};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-/// Longest pause after a conflict, in milliseconds.
-const PAUSE_MS_MAX: u64 = 64;
+/// No further row is read ahead once those have so many bytes.
+const PREFETCHED_BYTES: usize = 2 << 20;
 
 /// New states of rows; `None`: deleted.
 type Writes = BTreeMap<Key, (Permit, Option<Stored>)>;
@@ -34,14 +33,18 @@ pub struct Draft {
     at: Timestamp,
     started: Instant,
     /// In the order of their first use, so that the range of the first key coordinates.
-    reads: Vec<Fetched>,
+    reads: Vec<(Permit, Fetched)>,
     positions: BTreeMap<Key, usize>,
+    /// Rows that were read ahead, and that no command has used yet.
+    prefetched: BTreeMap<Key, Fetched>,
     writes: Writes,
     size: Size,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Size {
+    reads: usize,
+    /// Those that were read, and those that were only written.
     rows: usize,
     read_bytes: usize,
     /// Of the guards and the writes.
@@ -64,6 +67,7 @@ impl Draft {
             started: Instant::now(),
             reads: Vec::new(),
             positions: BTreeMap::new(),
+            prefetched: BTreeMap::new(),
             writes: Writes::new(),
             size: Size::default(),
         })
@@ -78,7 +82,7 @@ impl Draft {
     /// programs do not expect the rest of their transaction to be committed after one.
     pub async fn run_plan(&mut self, plan: &Plan) -> Result<Reply, Reply> {
         let before = self.size;
-        let loaded = self.load(plan.permits()).await;
+        let loaded = self.load(plan.reads()).await;
         let reply = loaded.and_then(|()| {
             let mut changes = Writes::new();
             let reply = self.evaluate(plan, &mut changes)?;
@@ -93,12 +97,35 @@ impl Draft {
     /// Whether the watched rows are unchanged. The commit then depends on that.
     pub async fn watch(&mut self, watched: &Watched) -> Result<bool, Reply> {
         self.load(watched.permits()).await.map_err(write_error)?;
-        Ok(self.reads.iter().all(|fetched| watched.agrees_with(fetched)))
+        Ok(self.reads.iter().all(|(permit, fetched)| watched.agrees_with(permit, fetched)))
     }
 
     /// Whether commands can use `row` without waiting for its range.
-    pub fn has_read(&self, row: &Key) -> bool {
+    pub fn has_row(&self, row: &Key) -> bool {
         self.positions.contains_key(row)
+            || self.writes.contains_key(row)
+            || self.prefetched.contains_key(row)
+    }
+
+    /// Reads the first of `rows` together, before commands ask for them one by one. If it fails or is dropped, the draft keeps
+    /// those that have arrived.
+    pub async fn prefetch(
+        &mut self,
+        rows: impl IntoIterator<Item = Key>,
+    ) -> Result<(), GatewayError> {
+        let mut new = BTreeSet::new();
+        let rows = rows.into_iter().filter(|row| !self.has_row(row) && new.insert(row.clone()));
+        let rows: Vec<Key> = rows.take(TRANSACTION_KEYS_MAX / 2).collect();
+        let (mut reader, mut bytes) = (peek(&self.gateway, rows.clone(), Some(self.at))?, 0);
+        for row in rows {
+            let fetched = Fetched::new(&self.gateway, &row, reader.next().await?.flatten())?;
+            bytes += value_bytes(fetched.row.as_ref());
+            self.prefetched.insert(row, fetched);
+            if bytes >= PREFETCHED_BYTES {
+                break;
+            }
+        }
+        Ok(())
     }
 
     pub fn savepoint(&self) -> Savepoint {
@@ -129,17 +156,33 @@ impl Draft {
         written.map(|(key, (_, row))| (key.slice(prefix.len()..), row.is_some())).collect()
     }
 
-    /// `false`: a row has changed since it was read, and nothing was written.
-    pub async fn commit(self) -> Result<bool, Reply> {
-        if self.writes.is_empty() {
-            return Ok(true);
+    /// Commits it together with the `others`, which use none of its rows and are evaluated by their ranges. Returns their replies.
+    /// After a conflict nothing was written.
+    pub async fn commit(mut self, others: &[&Ops]) -> Result<Result<Vec<Reply>, Conflict>, Reply> {
+        if self.writes.is_empty() && others.is_empty() {
+            return Ok(Ok(Vec::new()));
         }
-        let actions = self.actions().map_err(write_error)?;
-        Ok(transact(&self.gateway, actions, true).await.map_err(write_error)?.is_some())
+        self.prefetched.clear();
+        let mut actions = self.actions().map_err(write_error)?;
+        let own = actions.len();
+        for command in others {
+            add_actions(&mut actions, command, false).map_err(write_error)?;
+        }
+        let committed = self.gateway.transact(Authorized::join(actions, others.is_empty())).await;
+        match committed.map_err(write_error)? {
+            TransactOutcome::Committed { results, .. } => {
+                let mut results = results.into_iter().skip(own);
+                Ok(Ok(others.iter().map(|command| reply(command, &mut results)).collect()))
+            }
+            TransactOutcome::GuardFailed(failed) => {
+                Ok(Err(Conflict { row: failed.key, took: self.started.elapsed() }))
+            }
+            _ => Err(write_error(unexpected_outcome())),
+        }
     }
 
     fn actions(&self) -> Result<Vec<Authorized<Action>>, GatewayError> {
-        let guards = self.reads.iter().map(|read| unchanged(&read.permit, read.written_at));
+        let guards = self.reads.iter().map(|(permit, read)| unchanged(permit, read.written_at));
         let writes = self.writes.iter().map(|(key, (permit, row))| {
             let op = row.clone().map_or(ValueOp::Delete, ValueOp::Replace);
             permit.allow(Action::value_op(key.clone(), op))
@@ -151,39 +194,54 @@ impl Draft {
         check_time(self.started)?;
         let mut new = BTreeSet::new();
         permits.retain(|permit| {
-            !self.positions.contains_key(permit.key()) && new.insert(permit.key().clone())
+            let key = permit.key();
+            !self.positions.contains_key(key)
+                && !self.writes.contains_key(key)
+                && new.insert(key.clone())
         });
-        if permits.is_empty() {
+        check_size(self.size.rows + permits.len(), KEYS_MAX, "keys read at once")?;
+        let mut missing = Vec::new();
+        for permit in permits {
+            match self.prefetched.remove(permit.key()) {
+                Some(fetched) => self.add_read(permit, fetched)?,
+                None => missing.push(permit),
+            }
+        }
+        if missing.is_empty() {
             return Ok(());
         }
-        check_size(self.size.rows + permits.len(), KEYS_MAX, "keys read at once")?;
-        let mut rows = fetch_all(&self.gateway, permits, Some(self.at));
-        while let Some(fetched) = rows.next().await {
-            let fetched = fetched?;
-            let key = fetched.permit.key().clone();
-            self.size.rows += 1;
-            self.size.read_bytes += key.len() + value_bytes(fetched.row.as_ref());
-            self.size.commit_bytes += key.len() + size_of::<Timestamp>();
-            self.positions.insert(key, self.reads.len());
-            self.reads.push(fetched);
-            check_read_bytes(self.size.read_bytes)?;
+        let gateway = self.gateway.clone();
+        let mut rows = Rows::new(&gateway, missing, Some(self.at));
+        while let Some((permit, fetched)) = rows.next().await? {
+            self.add_read(permit, fetched)?;
         }
         Ok(())
     }
 
+    fn add_read(&mut self, permit: &Permit, fetched: Fetched) -> Result<(), GatewayError> {
+        let key = permit.key();
+        self.size.reads += 1;
+        self.size.rows += 1;
+        self.size.read_bytes += key.len() + value_bytes(fetched.row.as_ref());
+        self.size.commit_bytes += key.len() + size_of::<Timestamp>();
+        self.positions.insert(key.clone(), self.reads.len());
+        self.reads.push((permit.clone(), fetched));
+        check_read_bytes(self.size.read_bytes)
+    }
+
     fn truncate(&mut self, size: Size) {
-        for read in self.reads.drain(size.rows..) {
-            self.positions.remove(read.permit.key());
+        for (permit, _) in self.reads.drain(size.reads..) {
+            self.positions.remove(permit.key());
         }
         self.size = size;
     }
 
-    /// The state of a loaded row after `changes`.
+    /// The state of a row after `changes`. One that was not loaded is about to be overwritten, and counts as absent.
     fn row<'a>(&'a self, permit: &Permit, changes: &'a Writes) -> Option<&'a Stored> {
         let key = permit.key();
         match changes.get(key).or_else(|| self.writes.get(key)) {
             Some((_, row)) => row.as_ref(),
-            None => self.reads[self.positions[key]].row.as_ref(),
+            None => self.reads[*self.positions.get(key)?].1.row.as_ref(),
         }
     }
 
@@ -236,15 +294,17 @@ impl Draft {
         if changes.is_empty() && self.writes.is_empty() {
             return Ok(());
         }
-        let mut bytes = self.size.commit_bytes;
+        let Size { mut rows, commit_bytes: mut bytes, .. } = self.size;
         for (key, (_, row)) in &changes {
+            rows +=
+                usize::from(!self.positions.contains_key(key) && !self.writes.contains_key(key));
             bytes += key.len() + value_bytes(row.as_ref());
             bytes -=
                 self.writes.get(key).map_or(0, |(_, old)| key.len() + value_bytes(old.as_ref()));
         }
-        check_size(self.size.rows, TRANSACTION_KEYS_MAX, "keys in a transaction")?;
+        check_size(rows, TRANSACTION_KEYS_MAX, "keys in a transaction")?;
         check_size(bytes, TRANSACTION_BYTES_MAX, "bytes in a transaction")?;
-        self.size.commit_bytes = bytes;
+        (self.size.rows, self.size.commit_bytes) = (rows, bytes);
         self.writes.extend(changes);
         Ok(())
     }
@@ -256,27 +316,4 @@ fn set(changes: &mut Writes, permit: &Permit, row: Option<Stored>) {
 
 fn write_error(error: GatewayError) -> Reply {
     error_reply(error, true)
-}
-
-/// Paces the drafts of one transaction.
-pub struct Retries {
-    started: Instant,
-    pause_ms: u64,
-}
-
-impl Retries {
-    pub fn start() -> Self {
-        Self { started: Instant::now(), pause_ms: 1 }
-    }
-
-    /// Waits after a conflict; fails if the time is up.
-    pub async fn pause(&mut self) -> Result<(), Reply> {
-        if self.started.elapsed() >= TIMEOUT {
-            let why = "other clients kept changing its keys; send it again";
-            return Err(write_error(failure(ErrorKind::Busy, why)));
-        }
-        sleep(Duration::from_millis(fastrand::u64(..=self.pause_ms))).await;
-        self.pause_ms = PAUSE_MS_MAX.min(2 * self.pause_ms);
-        Ok(())
-    }
 }

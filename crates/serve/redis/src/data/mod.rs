@@ -9,9 +9,11 @@
 //! | `watch` | rows that must not change |
 //! | `bulk` | many sets and deletes, merged by key |
 //! | `write` | operations that their ranges evaluate |
+//! | `contention` | pauses and reservations after conflicts |
 //! | `draft` | optimistic transactions, which this node evaluates |
 
 mod bulk;
+mod contention;
 mod database;
 mod draft;
 mod error;
@@ -23,11 +25,12 @@ mod watch;
 mod write;
 
 pub use bulk::Bulk;
-pub use database::Database;
-pub use draft::{Draft, Retries};
+pub use contention::{Conflict, Contention};
+pub use database::{Database, may_write};
+pub use draft::Draft;
 pub use error::{error_reply, is_not_applied, is_too_large, kind_of};
 pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};
 pub use watch::Watched;
-pub use write::{write_all, write_bulk, write_one};
+pub use write::{Written, write_block, write_bulk, write_group, write_one};

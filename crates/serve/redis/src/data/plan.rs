@@ -10,11 +10,14 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_gateway::Authorized;
 use isotherm_gateway::request::{Access, KeyUse};
+use isotherm_types::{ClusterVersion, Expiry, Key};
 use isotherm_values::ValueOp;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// Up to this many keys, the memory of a command is not reserved separately from that of its request.
 const FEW_KEYS: usize = 64;
+const ADD_NEEDS_UPGRADE: &str =
+    "ERR ISO.ADD needs a newer cluster version: run `isotherm upgrade finalize`";
 
 /// An authorized command.
 pub enum Plan {
@@ -58,11 +61,29 @@ impl Plan {
             .map_err(|error| error_reply(error, false))
     }
 
-    pub(super) fn permits(&self) -> Vec<&Permit> {
+    /// The rows on whose state its effect or its reply depends. It overwrites the others.
+    pub(super) fn reads(&self) -> Vec<&Permit> {
         match self {
-            Self::Ops(ops) => ops.rows.iter().map(|(permit, _)| permit).collect(),
+            Self::Ops(ops) => {
+                ops.rows.iter().filter(|(_, op)| !is_blind(op)).map(|(permit, _)| permit).collect()
+            }
+            Self::Rename { from, only_new: false, .. } => vec![from],
             Self::Rename { from, to, .. } => vec![from, to],
             Self::SetAllIfAbsent(pairs) => pairs.iter().map(|(permit, _)| permit).collect(),
+        }
+    }
+
+    /// The keys of the rows that a draft has to read for it.
+    pub fn read_rows(&self) -> impl Iterator<Item = &Key> {
+        self.reads().into_iter().map(Permit::key)
+    }
+
+    /// The keys of all its rows.
+    pub fn rows(&self) -> Vec<&Key> {
+        match self {
+            Self::Ops(ops) => ops.rows.iter().map(|(permit, _)| permit.key()).collect(),
+            Self::Rename { from, to, .. } => vec![from.key(), to.key()],
+            Self::SetAllIfAbsent(pairs) => pairs.iter().map(|(permit, _)| permit.key()).collect(),
         }
     }
 }
@@ -71,9 +92,19 @@ impl Ops {
     /// As [`Plan::new`].
     pub fn new(
         database: &Database,
-        ops: Vec<(Bytes, ValueOp)>,
+        mut ops: Vec<(Bytes, ValueOp)>,
         shape: Shape,
     ) -> Result<Self, Reply> {
+        if let [(_, op @ (ValueOp::Incr(_) | ValueOp::Add { .. }))] = &mut ops[..] {
+            match (&*op, database.host.cluster_version() >= ClusterVersion::BOUNDED_INCREMENTS) {
+                // It has the same results, and does not wait for the transactions that add to its key.
+                (&ValueOp::Incr(by), true) => {
+                    *op = ValueOp::Add { by, min: None, max: None, expiry: None }
+                }
+                (ValueOp::Add { .. }, false) => return Err(Reply::error(ADD_NEEDS_UPGRADE)),
+                _ => {}
+            }
+        }
         let permits = database.permits(uses_of_ops(database, &ops)?)?;
         ops.iter().try_for_each(|(_, op)| check_deadline(&*database.host, op))?;
         let bytes = permits.iter().map(|permit| permit.key().len() + KEY_OVERHEAD_BYTES);
@@ -94,6 +125,15 @@ impl Ops {
         self.shape.is_costly()
     }
 
+    /// Whether its refusal cancels a `MULTI` block.
+    pub fn is_guard(&self) -> bool {
+        matches!(self.shape, Shape::Guard)
+    }
+
+    pub fn first_row(&self) -> &Key {
+        self.rows[0].0.key()
+    }
+
     pub fn count(&self) -> usize {
         self.rows.len()
     }
@@ -107,6 +147,14 @@ impl Ops {
     pub fn large_results(&self) -> usize {
         self.rows.iter().filter(|(_, op)| op.may_return_value()).count()
     }
+}
+
+/// Whether neither the effect nor the result of `op` depends on its row. A deadline in Unix time can have passed, and then deletes
+/// only a row that exists.
+fn is_blind(op: &ValueOp) -> bool {
+    matches!(op, ValueOp::Set { .. })
+        && op.overwrites()
+        && !matches!(op.expiry(), Some(Expiry::At(_)))
 }
 
 fn has_write<K>(ops: &[(K, ValueOp)]) -> bool {

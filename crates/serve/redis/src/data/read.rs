@@ -7,18 +7,14 @@ use super::limits::{
 };
 use super::plan::Ops;
 use crate::resp::Reply;
-use futures::stream::{self, BoxStream, StreamExt};
-use isotherm_client::{Entry, ErrorKind};
+use isotherm_client::{Entry, ErrorKind, RowReader};
 use isotherm_gateway::{Gateway, GatewayError};
-use isotherm_types::{Timestamp, ValueKind};
-use isotherm_values::Stored;
+use isotherm_types::{Key, Timestamp, ValueKind};
+use isotherm_values::{Stored, ValueOp};
 use std::collections::HashMap;
-use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-/// Rows that one connection reads at the same time.
-const ROWS_AT_ONCE: usize = 16;
 /// A group of a pipeline ends once its replies keep this many bytes.
 const GROUP_BYTES: usize = 4 << 20;
 /// Other tasks get a turn after a command on a hash of this size, because it visits every field.
@@ -26,11 +22,23 @@ const LARGE_HASH_BYTES: usize = 4 << 10;
 
 /// What a read found.
 pub(super) struct Fetched {
-    pub permit: Permit,
     pub row: Option<Stored>,
     /// `None`: the row is absent.
     pub written_at: Option<Timestamp>,
     _memory: OwnedSemaphorePermit,
+}
+
+impl Fetched {
+    pub(super) fn new(
+        gateway: &Gateway,
+        key: &Key,
+        entry: Option<Entry>,
+    ) -> Result<Self, GatewayError> {
+        let (written_at, row) = (entry.as_ref().map(|entry| entry.ts), entry.map(stored));
+        let memory =
+            gateway.try_reserve(KEY_OVERHEAD_BYTES + key.len() + value_bytes(row.as_ref()))?;
+        Ok(Self { row, written_at, _memory: memory })
+    }
 }
 
 pub(super) fn value_bytes(row: Option<&Stored>) -> usize {
@@ -41,57 +49,44 @@ fn stored(entry: Entry) -> Stored {
     Stored { value: entry.value, kind: entry.kind, expires_at: entry.expires_at }
 }
 
-/// The rows of `permits`, in their order. All values count against the limit of a command, also those that it does not
-/// return: a range reads and sends only whole rows.
-pub(super) fn fetch_all<'a>(
+/// The rows of permits, in their order and at one timestamp. All values count against the limit of a command, also those that it
+/// does not return: a range reads and sends only whole rows.
+pub(super) struct Rows<'a> {
     gateway: &'a Gateway,
-    permits: Vec<&'a Permit>,
-    at: Option<Timestamp>,
-) -> BoxStream<'a, Result<Fetched, GatewayError>> {
-    let (started, own) = (Instant::now(), Arc::new(Semaphore::new(1)));
-    let reads =
-        stream::iter(permits).map(move |permit| fetch(gateway, permit, at, started, own.clone()));
-    let mut bytes = 0;
-    let counted = reads.buffered(ROWS_AT_ONCE).map(move |fetched| {
-        let fetched = fetched?;
-        bytes += value_bytes(fetched.row.as_ref());
-        check_size(bytes, FETCHED_BYTES_MAX, "bytes read at once").map(|()| fetched)
-    });
-    counted.boxed()
-}
-
-/// A command always has room of its `own` for one read, or those that wait for an unavailable range would stop all others.
-async fn room_for_value<'a>(own: &'a Semaphore, shared: &'a Semaphore) -> SemaphorePermit<'a> {
-    let room = tokio::select! {
-        biased;
-        room = own.acquire() => room,
-        room = shared.acquire() => room,
-    };
-    room.expect("they are never closed")
-}
-
-async fn fetch(
-    gateway: &Gateway,
-    permit: &Permit,
-    at: Option<Timestamp>,
+    permits: std::vec::IntoIter<&'a Permit>,
+    reader: RowReader,
     started: Instant,
-    own: Arc<Semaphore>,
-) -> Result<Fetched, GatewayError> {
-    let _room = room_for_value(&own, gateway.reads_ahead()).await;
-    check_time(started)?;
-    let entry = gateway.get(permit.read(at)).await?;
-    let written_at = entry.as_ref().map(|entry| entry.ts);
-    let row = entry.map(stored);
-    let memory =
-        gateway.try_reserve(KEY_OVERHEAD_BYTES + permit.key().len() + value_bytes(row.as_ref()))?;
-    Ok(Fetched { permit: permit.clone(), row, written_at, _memory: memory })
+    bytes: usize,
+}
+
+impl<'a> Rows<'a> {
+    /// `at`: `None` is now.
+    pub(super) fn new(
+        gateway: &'a Gateway,
+        permits: Vec<&'a Permit>,
+        at: Option<Timestamp>,
+    ) -> Self {
+        let reader = gateway.read_rows(Permit::read_all(&permits, at));
+        Self { gateway, permits: permits.into_iter(), reader, started: Instant::now(), bytes: 0 }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<(&'a Permit, Fetched)>, GatewayError> {
+        check_time(self.started)?;
+        let Some((entry, permit)) = self.reader.next().await?.zip(self.permits.next()) else {
+            return Ok(None);
+        };
+        let fetched = Fetched::new(self.gateway, permit.key(), entry)?;
+        self.bytes += value_bytes(fetched.row.as_ref());
+        check_size(self.bytes, FETCHED_BYTES_MAX, "bytes read at once")?;
+        Ok(Some((permit, fetched)))
+    }
 }
 
 /// Runs a command by itself.
 pub async fn read_one(database: &Database, command: &Ops) -> Reply {
     let reply = match command.rows.as_slice() {
         [(permit, op)] if !op.needs_time() => {
-            database.gateway.get(permit.read(None)).await.map(|entry| {
+            database.gateway.get(permit.read()).await.map(|entry| {
                 let (_, result) = op.clone().evaluate(entry.map(stored).as_ref(), Timestamp::ZERO);
                 command.shape.reply(vec![result])
             })
@@ -102,9 +97,7 @@ pub async fn read_one(database: &Database, command: &Ops) -> Reply {
 }
 
 async fn read_at_snapshot(database: &Database, command: &Ops) -> Result<Reply, GatewayError> {
-    let at = database.now().await?;
-    let mut snapshot = Snapshot::new(&database.gateway, &[command], at);
-    snapshot.reply(command).await
+    Snapshot::now(database, &[command]).await?.reply(command).await
 }
 
 /// The replies of all `commands` at `at`.
@@ -113,7 +106,7 @@ pub async fn read_all(
     commands: &[&Ops],
     at: Timestamp,
 ) -> Result<Vec<Reply>, GatewayError> {
-    let mut snapshot = Snapshot::new(gateway, commands, at);
+    let mut snapshot = Snapshot::new(gateway, commands, Some(at));
     let mut replies = Vec::with_capacity(commands.len());
     for command in commands {
         replies.push(snapshot.reply(command).await?);
@@ -121,38 +114,37 @@ pub async fn read_all(
     Ok(replies)
 }
 
-/// The replies of the first of `commands`. There may be none. Unavailable data fails all that remain, because each
-/// could wait as long again.
-pub async fn read_group(database: &Database, commands: &[&Ops]) -> Vec<Reply> {
-    let at = match database.now().await {
-        Ok(at) => at,
-        Err(error) => return vec![error_reply(error, false); commands.len()],
+/// The replies of the first of `commands`. There may be none. If data is unavailable, also the error for all that remain,
+/// because each could wait as long again.
+pub async fn read_group(database: &Database, commands: &[&Ops]) -> (Vec<Reply>, Option<Reply>) {
+    let mut snapshot = match Snapshot::now(database, commands).await {
+        Ok(snapshot) => snapshot,
+        Err(error) => return (Vec::new(), Some(error_reply(error, false))),
     };
-    let mut snapshot = Snapshot::new(&database.gateway, commands, at);
     let mut replies = Vec::with_capacity(commands.len());
     for command in commands {
         match snapshot.reply(command).await {
             Ok(reply) => replies.push(reply),
             Err(error) => {
                 // Any other error can be due to the size or the age of the group.
-                if matches!(kind_of(&error), Some(ErrorKind::Unavailable | ErrorKind::Unreachable))
-                {
-                    replies.resize(commands.len(), error_reply(error, false));
-                }
-                break;
+                let is_final = matches!(
+                    kind_of(&error),
+                    Some(ErrorKind::Unavailable | ErrorKind::Unreachable)
+                );
+                return (replies, is_final.then(|| error_reply(error, false)));
             }
         }
         if snapshot.bytes >= GROUP_BYTES {
             break;
         }
     }
-    replies
+    (replies, None)
 }
 
 /// Reads the rows of commands ahead of their evaluation, each only once.
 struct Snapshot<'a> {
     /// In the order of their first use, as is `slots`.
-    rows: BoxStream<'a, Result<Fetched, GatewayError>>,
+    rows: Rows<'a>,
     slots: Vec<Slot>,
     /// The slot of each remaining operation.
     order: std::vec::IntoIter<usize>,
@@ -173,7 +165,16 @@ struct Slot {
 }
 
 impl<'a> Snapshot<'a> {
-    fn new(gateway: &'a Gateway, commands: &[&'a Ops], at: Timestamp) -> Self {
+    /// Commands on one row need no timestamp, so they share their read with those of other connections.
+    async fn now(database: &'a Database, commands: &[&'a Ops]) -> Result<Self, GatewayError> {
+        let first = commands[0].rows[0].0.key();
+        let is_alone = |(permit, op): &(Permit, ValueOp)| permit.key() == first && !op.needs_time();
+        let is_one_row = commands.iter().all(|command| command.rows.iter().all(is_alone));
+        let at = if is_one_row { None } else { Some(database.now().await?) };
+        Ok(Self::new(&database.gateway, commands, at))
+    }
+
+    fn new(gateway: &'a Gateway, commands: &[&'a Ops], at: Option<Timestamp>) -> Self {
         let count = commands.iter().map(|command| command.count()).sum();
         let mut positions: HashMap<&[u8], usize> = HashMap::with_capacity(count);
         let (mut permits, mut slots, mut order) =
@@ -187,12 +188,12 @@ impl<'a> Snapshot<'a> {
             slots[position].users += 1;
             order.push(position);
         }
-        let rows = fetch_all(gateway, permits, Some(at));
+        let rows = Rows::new(gateway, permits, at);
         Self {
             rows,
             slots,
             order: order.into_iter(),
-            at,
+            at: at.unwrap_or(Timestamp::ZERO),
             started: Instant::now(),
             bytes: 0,
             kept_bytes: 0,
@@ -210,7 +211,7 @@ impl<'a> Snapshot<'a> {
                     self.kept_bytes -= value_bytes(fetched.row.as_ref());
                     fetched
                 }
-                None => self.rows.next().await.expect("each slot has a row")?,
+                None => self.rows.next().await?.expect("each slot has a row").1,
             };
             let row = fetched.row.as_ref();
             results.push(op.clone().evaluate(row, self.at).1);
@@ -238,19 +239,5 @@ impl<'a> Snapshot<'a> {
         self.bytes = self.bytes.max(before + reply.size_bytes());
         check_read_bytes(self.bytes)?;
         Ok(reply)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt;
-
-    #[test]
-    fn reading_ahead_is_bounded_and_stops_no_other_command() {
-        let [first, second, shared] = [1, 1, 1].map(Semaphore::new);
-        let reads = [&first, &first, &first, &second, &second]
-            .map(|own| room_for_value(own, &shared).now_or_never());
-        assert_eq!(reads.each_ref().map(Option::is_some), [true, true, false, true, false]);
     }
 }

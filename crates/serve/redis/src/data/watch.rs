@@ -3,10 +3,9 @@
 use super::database::{Database, Permit};
 use super::error::error_reply;
 use super::limits::{KEY_OVERHEAD_BYTES, check_size};
-use super::read::{Fetched, fetch_all};
+use super::read::{Fetched, Rows};
 use crate::resp::Reply;
 use bytes::Bytes;
-use futures::StreamExt;
 use isotherm_client::Action;
 use isotherm_gateway::request::Access;
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
@@ -27,16 +26,21 @@ impl Watched {
         new.retain(|&permit| !self.0.contains_key(permit.key()) && seen.insert(&permit.key()[..]));
         check_size(self.0.len() + new.len(), TRANSACTION_KEYS_MAX, "watched keys")
             .map_err(|error| error_reply(error, false))?;
-        let mut rows = fetch_all(&database.gateway, new, None);
-        while let Some(fetched) = rows.next().await {
-            let fetched = fetched.map_err(|error| error_reply(error, false))?;
-            self.0.insert(fetched.permit.key().clone(), (fetched.permit, fetched.written_at));
+        let mut rows = Rows::new(&database.gateway, new, None);
+        while let Some((permit, fetched)) =
+            rows.next().await.map_err(|error| error_reply(error, false))?
+        {
+            self.0.insert(permit.key().clone(), (permit.clone(), fetched.written_at));
         }
         Ok(())
     }
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub fn contains(&self, row: &Key) -> bool {
+        self.0.contains_key(row)
     }
 
     /// Its approximate memory.
@@ -46,17 +50,17 @@ impl Watched {
 
     /// Whether all rows are unchanged at `at`.
     pub async fn holds_at(&self, gateway: &Gateway, at: Timestamp) -> Result<bool, GatewayError> {
-        let mut rows = fetch_all(gateway, self.permits(), Some(at));
-        while let Some(fetched) = rows.next().await {
-            if !self.agrees_with(&fetched?) {
+        let mut rows = Rows::new(gateway, self.permits(), Some(at));
+        while let Some((permit, fetched)) = rows.next().await? {
+            if !self.agrees_with(permit, &fetched) {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    pub(super) fn agrees_with(&self, fetched: &Fetched) -> bool {
-        self.0.get(fetched.permit.key()).is_none_or(|(_, ts)| *ts == fetched.written_at)
+    pub(super) fn agrees_with(&self, permit: &Permit, fetched: &Fetched) -> bool {
+        self.0.get(permit.key()).is_none_or(|(_, ts)| *ts == fetched.written_at)
     }
 
     pub(super) fn permits(&self) -> Vec<&Permit> {

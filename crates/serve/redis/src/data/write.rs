@@ -6,12 +6,13 @@ use super::error::{error_reply, failure, is_too_large};
 use super::limits::check_time;
 use super::plan::Ops;
 use super::watch::Watched;
+use crate::command::refusal;
 use crate::resp::Reply;
-use isotherm_client::{Action, ActionResult, ErrorKind, TransactOutcome};
+use isotherm_client::{Action, ActionResult, ErrorKind, GuardReason, TransactOutcome, WriteResult};
 use isotherm_gateway::{Authorized, Gateway, GatewayError};
 use isotherm_types::Expiry;
 use isotherm_types::limits::{TRANSACTION_KEYS_MAX, TTL_MS_MAX};
-use isotherm_values::{Deadline, Presence, ValueOp, ValueResult};
+use isotherm_values::{Deadline, Presence, ValueError, ValueOp, ValueResult};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -31,22 +32,85 @@ pub async fn write_one(gateway: &Gateway, command: &Ops) -> Reply {
     }
 }
 
-/// Runs `commands` as one transaction. `None`: a watched row has changed.
-pub async fn write_all(
+/// How commands have ended that were sent together.
+pub enum Written {
+    /// With the reply of each.
+    All(Vec<Reply>),
+    /// A watched row has changed, and nothing was written.
+    Changed,
+    /// The guard at this position among the commands was refused with this error, and nothing was written.
+    Cancelled(usize, Reply),
+}
+
+/// Runs the `commands` of one block as one transaction.
+pub async fn write_block(
     gateway: &Gateway,
     commands: &[&Ops],
     watched: &Watched,
-) -> Result<Option<Vec<Reply>>, GatewayError> {
+) -> Result<Written, GatewayError> {
     let mut actions = watched.guards()?;
     let guards = actions.len();
     for command in commands {
-        for row in &command.rows {
-            actions.push(action(row)?);
-        }
+        add_actions(&mut actions, command, true)?;
     }
-    let Some(results) = transact(gateway, actions, false).await? else { return Ok(None) };
-    let mut results = results.into_iter().skip(guards);
-    Ok(Some(commands.iter().map(|command| reply(command, &mut results)).collect()))
+    written(gateway.transact(Authorized::join(actions, false)).await?, guards, commands)
+}
+
+/// Runs the `commands` of a pipeline together. Each comes with whether it is inside of a block.
+pub async fn write_group(
+    gateway: &Gateway,
+    commands: &[(&Ops, bool)],
+) -> Result<Written, GatewayError> {
+    let mut actions = Vec::with_capacity(commands.len());
+    for (command, is_in_block) in commands {
+        add_actions(&mut actions, command, *is_in_block)?;
+    }
+    let outcome = gateway.apply_together(Authorized::join(actions, false)).await?;
+    written(outcome, 0, &commands.iter().map(|(command, _)| *command).collect::<Vec<_>>())
+}
+
+pub(super) fn add_actions(
+    actions: &mut Vec<Authorized<Action>>,
+    command: &Ops,
+    is_in_block: bool,
+) -> Result<(), GatewayError> {
+    for row in &command.rows {
+        actions.push(if is_in_block && command.is_guard() { guard(row)? } else { action(row)? });
+    }
+    Ok(())
+}
+
+/// Interprets the `outcome` of the checks of so many `watched` rows, followed by the actions of `commands`.
+fn written(
+    outcome: TransactOutcome,
+    watched: usize,
+    commands: &[&Ops],
+) -> Result<Written, GatewayError> {
+    let failed = match outcome {
+        TransactOutcome::Committed { results, .. } => {
+            let mut results = results.into_iter().skip(watched);
+            return Ok(Written::All(
+                commands.iter().map(|command| reply(command, &mut results)).collect(),
+            ));
+        }
+        TransactOutcome::GuardFailed(failed) if failed.position < watched => {
+            return Ok(Written::Changed);
+        }
+        TransactOutcome::GuardFailed(failed) => failed,
+        _ => return Err(unexpected_outcome()),
+    };
+    let mut end = watched;
+    let position = commands.iter().position(|command| {
+        end += command.count();
+        failed.position < end
+    });
+    let error = match failed.reason {
+        GuardReason::BelowMin => ValueError::BelowMin,
+        GuardReason::AboveMax => ValueError::AboveMax,
+        GuardReason::Overflow => ValueError::Overflow,
+        _ => ValueError::NotAnInteger,
+    };
+    Ok(Written::Cancelled(position.ok_or_else(unexpected_outcome)?, refusal(error)))
 }
 
 /// Runs `commands`, of which `bulk` was made, as one transaction.
@@ -65,7 +129,7 @@ async fn apply_bulk(gateway: &Gateway, bulk: Bulk<'_>) -> Result<Vec<ActionResul
 }
 
 /// `None`: a guard has failed.
-pub(super) async fn transact(
+async fn transact(
     gateway: &Gateway,
     actions: Vec<Authorized<Action>>,
     skip_results: bool,
@@ -130,11 +194,26 @@ fn action((permit, op): &(Permit, ValueOp)) -> Result<Authorized<Action>, Gatewa
     })
 }
 
+/// A bounded increment as the add of a transaction, which cancels that if it fails.
+fn guard(row @ (permit, op): &(Permit, ValueOp)) -> Result<Authorized<Action>, GatewayError> {
+    let &ValueOp::Add { by, min, max, expiry } = op else { return action(row) };
+    let add = Action::add(permit.key().clone(), by);
+    let add = max.into_iter().fold(min.into_iter().fold(add, Action::min), Action::max);
+    permit.allow(match expiry {
+        Some(Expiry::AfterMs(ms)) => add.ttl(Duration::from_millis(ms)),
+        Some(Expiry::At(at)) => add.expires_at(at),
+        None => add,
+    })
+}
+
 /// Takes the results of `command`, also if one of them is lost.
-fn reply(command: &Ops, results: &mut impl Iterator<Item = ActionResult>) -> Reply {
+pub(super) fn reply(command: &Ops, results: &mut impl Iterator<Item = ActionResult>) -> Reply {
     let known =
         command.rows.iter().zip(results).filter_map(|((_, op), result)| match (op, result) {
             (_, ActionResult::Value(result)) => Some(result),
+            (_, ActionResult::Written(WriteResult::Incremented(sum))) => {
+                Some(ValueResult::Integer(sum.value))
+            }
             (ValueOp::Set { only_if: Presence::Any, get: false, .. }, _) => {
                 Some(ValueResult::Integer(1))
             }
@@ -142,13 +221,16 @@ fn reply(command: &Ops, results: &mut impl Iterator<Item = ActionResult>) -> Rep
         });
     let known: Vec<ValueResult> = known.collect();
     if known.len() < command.count() {
-        return Reply::error(
-            "ERR the write was applied, but this result was too large to keep: read the key",
-        );
+        return Reply::error(match command.writes() {
+            true => {
+                "ERR the write was applied, but this result was too large to keep: read the key"
+            }
+            false => "ERR this result was too large to keep: read the key again",
+        });
     }
     command.shape.reply(known)
 }
 
-fn unexpected_outcome() -> GatewayError {
+pub(super) fn unexpected_outcome() -> GatewayError {
     failure(ErrorKind::Indeterminate, "the transaction has an unexpected outcome")
 }

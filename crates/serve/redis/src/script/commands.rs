@@ -106,6 +106,5 @@ async fn run(draft: &mut Draft, database: &Database, command: Command) -> Result
 
 /// The draft of a group also has the keys that other users have written.
 fn may_read(database: &Database, key: &[u8]) -> bool {
-    let Some(grants) = database.sender.grants() else { return true };
-    database.row_key(key).is_ok_and(|row| grants.iter().any(|grant| row.starts_with(&grant.prefix)))
+    database.row_key(key).is_ok_and(|row| database.may_read(&row))
 }

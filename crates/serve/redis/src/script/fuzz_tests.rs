@@ -19,6 +19,6 @@ fn any_pattern_is_matched_or_refused() {
         let call = Call { source, args: vec![Bytes::copy_from_slice(pattern)], ..Call::default() };
         let time = Duration::from_millis(20);
         // Any reply will do: the matcher must neither panic nor hang.
-        let _ = run(&call, time, Instant::now() + time, &mut |_| Ok(Reply::Null));
+        let _ = run(&None, &call, time, Instant::now() + time, &mut |_| Ok(Reply::Null));
     });
 }

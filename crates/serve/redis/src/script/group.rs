@@ -1,13 +1,12 @@
 //! Commits the scripts that wait for one key together. One by one they would conflict with each other, and each
 //! would wait for a round of replication.
 
-use super::rights::may_write;
-use super::sandbox::{self, COPY_BYTES_MAX, CPU_TIME_MAX};
-use super::shares::{Pool, Quotas, Share, User};
+use super::sandbox::{self, COPY_BYTES_MAX, CPU_TIME_MAX, Call};
+use super::shares::{Pool, Quotas, Share, User, user_of};
 use super::stalls::{PATIENCE, Run, Stall, Stalls};
-use super::task::{Task, first_row};
+use super::task::{Task, declared_rows, first_row};
 use super::threads::{Threads, busy, not_applied};
-use crate::data::{Draft, TIMEOUT};
+use crate::data::{Conflict, Contention, Database, Draft, TIMEOUT};
 use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_gateway::Gateway;
@@ -18,38 +17,53 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
-use tokio::time::{sleep, timeout, timeout_at};
+use tokio::time::{timeout, timeout_at};
 
 /// Size of the scripts in all queues of a node. One queue gets half of it.
 const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Groups that hold a draft and replies.
+/// Groups that are evaluated or wait for a thread. Before and after that, their rows and replies count as memory.
 const GROUPS_MAX: usize = 32;
 /// After this time a group takes no further script, so that the earlier ones get their replies.
 const GROUP_TIME: Duration = Duration::from_millis(50);
-const CONFLICT_PAUSE_MS_MAX: u64 = 50;
-/// How long after an answer of its range the scripts of a key are queued without asking it first.
-const AVAILABLE_FOR: Duration = Duration::from_millis(250);
+/// Most rows that a group reads before it takes a thread.
+const PREFETCHED_MAX: usize = 64;
 
-/// A script in a queue.
+/// Scripts of one connection in a queue. The first gets a reply. The others run after it and in their order, as far as they can
+/// share its commit.
 struct Job {
-    task: Arc<Task>,
+    tasks: Vec<Arc<Task>>,
     /// See [`Run::start`].
     granted: Duration,
-    /// Most scripts in its group; conflicts lower it.
+    /// Most jobs in its group; conflicts lower it.
     group_max: usize,
-    outcome: oneshot::Sender<Result<Reply, Stall>>,
+    outcome: oneshot::Sender<Result<Vec<Reply>, Stall>>,
     _memory: (Share, Option<OwnedSemaphorePermit>),
 }
 
 impl Job {
-    fn answer(self, reply: Reply) {
-        self.end(Ok(reply));
+    fn first(&self) -> &Arc<Task> {
+        &self.tasks[0]
     }
 
-    fn end(self, outcome: Result<Reply, Stall>) {
+    /// Ends it before any script has had an effect.
+    fn refuse(self, error: Reply) {
+        self.end(Ok(vec![error]));
+    }
+
+    fn end(self, outcome: Result<Vec<Reply>, Stall>) {
         // The client may be gone.
         let _ = self.outcome.send(outcome);
     }
+}
+
+/// Jobs that wait for their commit, with the replies of the scripts that have run.
+type Done = Vec<(Job, Vec<Reply>)>;
+
+/// Why a script has no reply.
+enum Interruption {
+    Stalled(Stall),
+    /// With whether it was a command that has failed.
+    Failed(Reply, bool),
 }
 
 /// Which scripts share a queue.
@@ -68,17 +82,10 @@ struct Turns {
     last: User,
 }
 
-/// The scripts of one key that its task has not taken yet.
-struct Queue {
-    jobs: VecDeque<Job>,
-    /// When the range of the key last answered.
-    available_at: Instant,
-}
-
 /// The queues of a node.
 pub(super) struct Groups {
-    /// A key is listed as long as a task serves it.
-    waiting: Mutex<HashMap<QueueKey, Queue>>,
+    /// The scripts that the task of each key has not taken yet. A key is listed as long as a task serves it.
+    waiting: Mutex<HashMap<QueueKey, VecDeque<Job>>>,
     memory: Pool,
     queue_memory: Quotas<QueueKey>,
     running: Pool,
@@ -98,74 +105,66 @@ impl Groups {
         })
     }
 
-    /// Runs a script on this node, and returns its reply once its writes are durable.
-    pub(super) async fn run(self: &Arc<Self>, task: Arc<Task>) -> Result<Reply, Reply> {
+    /// Runs the first of `calls` on this node, and in their order as many of the others as can share its commit. Returns their
+    /// replies once their writes are durable.
+    pub(super) async fn run(self: &Arc<Self>, database: &Database, calls: Vec<Call>) -> Vec<Reply> {
         let confirmed_by = Instant::now() + TIMEOUT;
-        let key = first_row(&task.database, &task.call).map(|row| {
-            let only_reads = task.call.read_only || !may_write(&task.database.sender, &row);
-            QueueKey { row, reader: only_reads.then(|| task.user.clone()) }
+        let key = first_row(database, &calls[0]).map(|row| {
+            let only_reads = calls.iter().all(|call| call.read_only) || !database.may_write(&row);
+            QueueKey { row, reader: only_reads.then(|| user_of(database)) }
         });
-        if let Some(key) = key.as_ref().filter(|key| !self.is_available(key)) {
-            self.stalls.wait_for_first_row(&task, key.row.clone(), None).await?;
-            self.note_available(key);
-        }
+        let tasks: Vec<_> =
+            calls.into_iter().map(|call| Task::new(database.clone(), call)).collect();
         let mut granted = Duration::ZERO;
         loop {
-            let _memory = self.reserve(key.as_ref(), &task).ok_or_else(busy)?;
+            let Some(_memory) = self.reserve(key.as_ref(), &tasks) else { return vec![busy()] };
             let (outcome, ended) = oneshot::channel();
-            let job = Job { task: task.clone(), granted, group_max: usize::MAX, outcome, _memory };
+            let job =
+                Job { tasks: tasks.clone(), granted, group_max: usize::MAX, outcome, _memory };
             self.enqueue(key.clone(), job);
-            let outcome = timeout_at(confirmed_by.into(), ended)
-                .await
-                .map_err(|_| outcome_unknown("it was not confirmed in time"))?
-                .map_err(|_| outcome_unknown("its group was interrupted"))?;
-            match outcome {
-                Ok(reply) => return Ok(reply),
-                Err(stall) => granted = self.stalls.wait_out(&task, stall).await?,
-            }
+            let reason = match timeout_at(confirmed_by.into(), ended).await {
+                Ok(Ok(Ok(replies))) => return replies,
+                Ok(Ok(Err(stall))) => {
+                    match self.stalls.wait_out(&tasks[0], stall).await {
+                        Ok(longer) => granted = longer,
+                        Err(error) => return vec![error],
+                    }
+                    continue;
+                }
+                Ok(Err(_)) => "its group was interrupted",
+                Err(_) => "it was not confirmed in time",
+            };
+            return vec![outcome_unknown(reason); tasks.len()];
         }
     }
 
     fn reserve(
         &self,
         key: Option<&QueueKey>,
-        task: &Task,
+        tasks: &[Arc<Task>],
     ) -> Option<(Share, Option<OwnedSemaphorePermit>)> {
-        let bytes = task.size_bytes();
+        let bytes = tasks.iter().map(|task| task.size_bytes()).sum();
         let of_queue = match key {
             Some(key) => Some(self.queue_memory.try_take(key, bytes)?),
             None => None,
         };
-        Some((self.memory.try_take(&task.user, bytes)?, of_queue))
+        Some((self.memory.try_take(&tasks[0].user, bytes)?, of_queue))
     }
 
     /// Whether scripts wait for a thread, or have arrived for `key`.
     fn is_awaited(&self, key: Option<&QueueKey>) -> bool {
         self.threads.are_wanted()
             || key.is_some_and(|key| {
-                self.waiting.lock().get(key).is_some_and(|queue| !queue.jobs.is_empty())
+                self.waiting.lock().get(key).is_some_and(|jobs| !jobs.is_empty())
             })
-    }
-
-    fn is_available(&self, key: &QueueKey) -> bool {
-        self.waiting
-            .lock()
-            .get(key)
-            .is_some_and(|queue| queue.available_at.elapsed() < AVAILABLE_FOR)
-    }
-
-    fn note_available(&self, key: &QueueKey) {
-        if let Some(queue) = self.waiting.lock().get_mut(key) {
-            queue.available_at = Instant::now();
-        }
     }
 
     fn enqueue(self: &Arc<Self>, key: Option<QueueKey>, job: Job) {
         if let Some(key) = &key {
             match self.waiting.lock().entry(key.clone()) {
-                Entry::Occupied(mut queue) => return queue.get_mut().jobs.push_back(job),
+                Entry::Occupied(mut queue) => return queue.get_mut().push_back(job),
                 Entry::Vacant(free) => {
-                    free.insert(Queue { jobs: VecDeque::new(), available_at: Instant::now() });
+                    free.insert(VecDeque::new());
                 }
             }
         }
@@ -175,22 +174,24 @@ impl Groups {
 
     async fn serve(self: Arc<Self>, key: Option<QueueKey>, first: Job) {
         let mut turns = Turns { jobs: VecDeque::from([first]), last: None };
-        let mut conflicts = 0_u64;
+        let mut contention = Contention::default();
         while !turns.jobs.is_empty() {
             match self.attempt(key.as_ref(), &mut turns).await {
-                Ok(true) => conflicts = 0,
-                Ok(false) => {
-                    conflicts += 1;
-                    let pause = fastrand::u64(..=(2 * conflicts).min(CONFLICT_PAUSE_MS_MAX));
-                    sleep(Duration::from_millis(pause)).await;
+                Ok(None) => contention = Contention::default(),
+                Ok(Some(conflict)) => {
+                    let mut senders = turns.jobs.iter().map(|job| &job.first().database);
+                    let writer = senders.clone().find(|sender| sender.may_write(&conflict.row));
+                    if let Some(sender) = writer.or_else(|| senders.next()) {
+                        contention.resolve(sender, conflict).await;
+                    }
                 }
-                Err(error) => turns.jobs.drain(..).for_each(|job| job.answer(error.clone())),
+                Err(error) => turns.jobs.drain(..).for_each(|job| job.refuse(error.clone())),
             }
             if let Some(key) = &key {
                 self.refill(key, &mut turns.jobs);
             }
             // Users take turns, so that a script does not wait for all slow ones of another user.
-            turns.jobs.make_contiguous().sort_by_key(|job| job.task.user == turns.last);
+            turns.jobs.make_contiguous().sort_by_key(|job| job.first().user == turns.last);
         }
     }
 
@@ -198,40 +199,46 @@ impl Groups {
     fn refill(&self, key: &QueueKey, jobs: &mut VecDeque<Job>) {
         let mut waiting = self.waiting.lock();
         if let Some(arrived) = waiting.get_mut(key) {
-            jobs.append(&mut arrived.jobs);
+            jobs.append(arrived);
         }
         if jobs.is_empty() {
             waiting.remove(key);
         }
     }
 
-    /// Runs and commits the first scripts, and leaves those without an answer. `false`: there was a conflict.
+    /// Runs and commits the first scripts, and leaves those without an answer.
     ///
     /// No script may join later: the snapshot has to include every write that was confirmed before it was sent.
     async fn attempt(
         self: &Arc<Self>,
         key: Option<&QueueKey>,
         turns: &mut Turns,
-    ) -> Result<bool, Reply> {
-        let Some(first) = turns.jobs.front().map(|job| job.task.clone()) else { return Ok(true) };
+    ) -> Result<Option<Conflict>, Reply> {
+        let Some(first) = turns.jobs.front().map(|job| job.first().clone()) else {
+            return Ok(None);
+        };
         turns.last.clone_from(&first.user);
+        let mut draft = Draft::begin(&first.database).await?;
+        if let Some(key) = key {
+            self.prefetch(&mut draft, &key.row, &mut turns.jobs).await;
+        }
+        if turns.jobs.is_empty() {
+            return Ok(None);
+        }
         let place = self.running.take_one(&first.user);
-        let Some(running) = self.wait_or_pass(key, turns, place).await else { return Ok(true) };
+        let running = self.wait_or_pass(key, turns, place).await;
         let now = Instant::now();
         for job in std::mem::take(&mut turns.jobs) {
-            if job.task.deadline <= now {
-                job.answer(not_applied("its keys or the node were busy; send it again later"));
+            if job.first().deadline <= now {
+                job.refuse(not_applied("its keys or the node were busy; send it again later"));
             } else {
                 turns.jobs.push_back(job);
             }
         }
-        if turns.jobs.is_empty() {
-            return Ok(true);
-        }
-        let mut draft = Draft::begin(&first.database).await?;
+        let Some(running) = running.filter(|_| !turns.jobs.is_empty()) else { return Ok(None) };
         let thread = self.threads.reserve(&first.user);
         let Some(thread) = self.wait_or_pass(key, turns, thread).await.transpose()? else {
-            return Ok(true);
+            return Ok(None);
         };
         let (mut left, runtime) = (std::mem::take(turns), Handle::current());
         let (groups, queue) = (self.clone(), key.cloned());
@@ -241,19 +248,37 @@ impl Groups {
         };
         let (draft, done, left) = thread.run(work).await?;
         *turns = left;
-        if let Some(key) = key.filter(|key| draft.has_read(&key.row)) {
-            self.note_available(key);
-        }
-        let reply_bytes = done.iter().map(|(_, reply)| reply.size_bytes()).sum();
+        let reply_bytes = done.iter().flat_map(|(_, replies)| replies).map(Reply::size_bytes).sum();
         match commit(draft, &first.database.gateway, reply_bytes, running).await {
-            Ok(true) => done.into_iter().for_each(|(job, reply)| job.answer(reply)),
-            Ok(false) => {
+            Ok(None) => done.into_iter().for_each(|(job, replies)| job.end(Ok(replies))),
+            Ok(Some(conflict)) => {
                 requeue(done, &mut turns.jobs);
-                return Ok(false);
+                return Ok(Some(conflict));
             }
-            Err(error) => done.into_iter().for_each(|(job, _)| job.answer(error.clone())),
+            Err(error) => {
+                done.into_iter()
+                    .for_each(|(job, replies)| job.end(Ok(vec![error.clone(); replies.len()])));
+            }
         }
-        Ok(true)
+        Ok(None)
+    }
+
+    /// Reads the rows that the scripts declare, while they hold no thread. If their first `row` does not arrive, they leave the queue
+    /// to wait for it. After any other failure, the command that needs the row meets it again.
+    async fn prefetch(&self, draft: &mut Draft, row: &Bytes, jobs: &mut VecDeque<Job>) {
+        let tasks = jobs.iter().flat_map(|job| &job.tasks);
+        let others = tasks.flat_map(|task| {
+            declared_rows(&task.database, task.call.keys.get(1..).unwrap_or_default())
+        });
+        // One script with an unavailable key would otherwise hold up its whole queue each time.
+        let count = if self.stalls.is_outage() { 1 } else { PREFETCHED_MAX };
+        let rows: Vec<_> = std::iter::once(row.clone()).chain(others).take(count).collect();
+        let patience = jobs.iter().map(|job| job.granted).fold(PATIENCE, Duration::max);
+        let patience =
+            patience.min(jobs[0].first().deadline.saturating_duration_since(Instant::now()));
+        if timeout(patience, draft.prefetch(rows)).await.is_err() && !draft.has_row(row) {
+            jobs.drain(..).for_each(|job| job.end(Err(Stall::at_first_row(patience))));
+        }
     }
 
     /// Waits for a `share` of the user whose turn it is. `None`: that user's backlog on other keys would hold up
@@ -278,9 +303,8 @@ impl Groups {
     fn should_pass(&self, key: Option<&QueueKey>, turns: &Turns) -> bool {
         let has_quota = |user: &User| self.running.has_quota(user) && self.threads.has_quota(user);
         let waiting = self.waiting.lock();
-        let arrived =
-            key.and_then(|key| waiting.get(key)).into_iter().flat_map(|queue| &queue.jobs);
-        let mut users = turns.jobs.iter().chain(arrived).map(|job| &job.task.user);
+        let arrived = key.and_then(|key| waiting.get(key)).into_iter().flatten();
+        let mut users = turns.jobs.iter().chain(arrived).map(|job| &job.first().user);
         !has_quota(&turns.last) && users.any(|user| *user != turns.last && has_quota(user))
     }
 
@@ -291,76 +315,96 @@ impl Groups {
         key: Option<&QueueKey>,
         draft: &mut Draft,
         Turns { jobs, last }: &mut Turns,
-    ) -> Vec<(Job, Reply)> {
-        let (started, mut done, mut bytes) = (Instant::now(), Vec::new(), 0);
-        let mut group_max = usize::MAX;
-        while let Some(job) = jobs.pop_front_if(|job| done.len() < group_max.min(job.group_max)) {
+    ) -> Done {
+        let (started, mut done, mut bytes) = (Instant::now(), Done::new(), 0);
+        let (mut group_max, mut is_full) = (usize::MAX, false);
+        while !is_full
+            && let Some(job) = jobs.pop_front_if(|job| done.len() < group_max.min(job.group_max))
+        {
             group_max = group_max.min(job.group_max);
-            last.clone_from(&job.task.user);
-            let (task, savepoint) = (&job.task, draft.savepoint());
-            let (mut command_failed, mut stalled) = (false, None);
-            let run = Run::start(job.granted);
-            let is_in_the_way = || !done.is_empty() || !jobs.is_empty() || self.is_awaited(key);
-            let outcome = sandbox::run(&task.call, CPU_TIME_MAX, task.deadline, &mut |words| {
-                runtime
-                    .block_on(self.stalls.execute(draft, task, words, run, is_in_the_way))
-                    .unwrap_or_else(|stall| stall.interrupt(&mut stalled))
-                    .inspect_err(|_| command_failed = true)
-            });
-            if outcome.is_err() {
-                draft.rollback(savepoint);
-            }
-            match (outcome, stalled) {
-                (Ok(reply), _) => {
-                    bytes += reply.size_bytes();
-                    done.push((job, reply));
+            last.clone_from(&job.first().user);
+            let (mut replies, mut interruption) = (Vec::new(), None);
+            for task in &job.tasks {
+                let has_others = !(replies.is_empty() && done.is_empty() && jobs.is_empty());
+                match self.run_script(runtime, draft, task, job.granted, || {
+                    has_others || self.is_awaited(key)
+                }) {
+                    Ok(reply) => {
+                        bytes += reply.size_bytes();
+                        replies.push(reply);
+                    }
+                    Err(why) => interruption = Some(why),
                 }
-                (Err(_), Some(stall)) => job.end(Err(stall)),
+                is_full = draft.is_half_full()
+                    || bytes > COPY_BYTES_MAX
+                    || started.elapsed() > GROUP_TIME;
+                if is_full || interruption.is_some() {
+                    break;
+                }
+            }
+            // A later script of a job meets its interruption again when it is the first.
+            match interruption.filter(|_| replies.is_empty()) {
+                None => done.push((job, replies)),
+                Some(Interruption::Stalled(stall)) => job.end(Err(stall)),
                 // It may fit into a transaction that it does not have to share.
-                (Err(_), None) if command_failed && !done.is_empty() => {
+                Some(Interruption::Failed(_, true)) if !done.is_empty() => {
                     jobs.push_front(job);
                     break;
                 }
-                (Err(error), None) => job.answer(error),
-            }
-            if draft.is_half_full() || bytes > COPY_BYTES_MAX || started.elapsed() > GROUP_TIME {
-                break;
+                Some(Interruption::Failed(error, _)) => job.refuse(error),
             }
         }
         done
     }
+
+    /// Runs one script on this thread. After `Err` it has left nothing in `draft`.
+    fn run_script(
+        &self,
+        runtime: &Handle,
+        draft: &mut Draft,
+        task: &Task,
+        granted: Duration,
+        is_in_the_way: impl Fn() -> bool,
+    ) -> Result<Reply, Interruption> {
+        let (savepoint, run) = (draft.savepoint(), Run::start(granted));
+        let (mut command_failed, mut stalled) = (false, None);
+        let outcome =
+            sandbox::run(&task.user, &task.call, CPU_TIME_MAX, task.deadline, &mut |words| {
+                runtime
+                    .block_on(self.stalls.execute(draft, task, words, run, &is_in_the_way))
+                    .unwrap_or_else(|stall| stall.interrupt(&mut stalled))
+                    .inspect_err(|_| command_failed = true)
+            });
+        outcome.map_err(|error| {
+            draft.rollback(savepoint);
+            stalled.map_or(Interruption::Failed(error, command_failed), Interruption::Stalled)
+        })
+    }
 }
 
-/// A slow commit trades its place among the `running` groups for the memory that it really holds. Otherwise the groups
-/// of a range that can be read but not written would take all places.
+/// A commit trades its place among the `running` groups for the memory that it holds. So the scripts of many keys share log
+/// entries, and the groups of a range that can be read but not written take no places.
 async fn commit(
     draft: Draft,
     gateway: &Gateway,
     reply_bytes: usize,
     running: Share,
-) -> Result<bool, Reply> {
-    let bytes = draft.commit_bytes() + reply_bytes;
-    let mut committed = std::pin::pin!(draft.commit());
-    if let Ok(outcome) = timeout(PATIENCE, &mut committed).await {
-        return outcome;
-    }
-    let memory = gateway.try_reserve(bytes).ok();
-    if memory.is_some() {
-        drop(running);
-    }
-    committed.await
+) -> Result<Option<Conflict>, Reply> {
+    let _held = gateway.try_reserve(draft.commit_bytes() + reply_bytes).map_err(|_| running);
+    Ok(draft.commit(&[]).await?.err())
 }
 
 /// Queues the scripts of a group again after a conflict. One that keeps conflicting on a key of its own must not
 /// take the others with it, so they go to the back, and in halves unless they are all alike.
-fn requeue(done: Vec<(Job, Reply)>, jobs: &mut VecDeque<Job>) {
+fn requeue(done: Done, jobs: &mut VecDeque<Job>) {
     let half = done.len().div_ceil(2);
-    let differ = done.iter().zip(done.iter().skip(1)).any(|((a, _), (b, _))| {
-        a.task.call.keys != b.task.call.keys || a.task.call.source != b.task.call.source
-    });
+    let calls = done.iter().flat_map(|(job, _)| &job.tasks).map(|task| &task.call);
+    let differ =
+        calls.clone().zip(calls.skip(1)).any(|(a, b)| a.keys != b.keys || a.source != b.source);
     for (mut job, _) in done {
         if differ {
             job.group_max = half;
+            job.tasks.truncate(job.tasks.len().div_ceil(2));
         }
         jobs.push_back(job);
     }

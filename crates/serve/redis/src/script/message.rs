@@ -7,6 +7,7 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_net::{Grant, Peer, Role};
 use isotherm_transport::Principal;
+use isotherm_types::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -17,13 +18,15 @@ pub(super) struct Messages;
 isotherm_codec::records! {
     _RECORDS of Messages:
     Request = FORWARDED_BYTES_MAX + 1024, "a script, its input and the rights of its sender";
-    Response = 2 * COPY_BYTES_MAX, "a reply, or an error with its place in the script";
+    Response = 3 * COPY_BYTES_MAX, "replies until they exceed the size of one, or an error with its place in the script";
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Request {
     /// Has the source and the prefix, so that the cache and the settings of the other node do not matter.
     Run { sender: Option<Sender>, number: u8, prefix: Bytes, call: Call },
+    /// The same for scripts that are to run in this order, as far as they can share a commit. From cluster version 10.
+    RunAll { sender: Option<Sender>, number: u8, prefix: Bytes, calls: Vec<Call> },
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -31,21 +34,25 @@ pub(super) enum Response {
     /// The node has not run the script, and will not.
     Declined,
     Done(Reply),
+    /// The replies of the first scripts, at least one. The others have not run, and will not.
+    DoneAll(Vec<Reply>),
 }
 
 impl Request {
-    /// `None` if it would be too large.
-    pub(super) fn new(database: &Database, call: &Call) -> Option<Self> {
-        let sender = Sender::of(&database.sender);
-        let bytes = call.size_bytes()
-            + database.prefix.len()
+    /// For `calls`, or only for the first if the other node may be older. `None` if it would be too large.
+    pub(super) fn new(database: &Database, calls: &[Call]) -> Option<Self> {
+        let (sender, number, prefix) =
+            (Sender::of(&database.sender), database.number, database.prefix.clone());
+        let bytes = calls.iter().map(Call::size_bytes).sum::<usize>()
+            + prefix.len()
             + sender.as_ref().map_or(0, Sender::size_bytes);
-        (bytes <= FORWARDED_BYTES_MAX).then(|| Self::Run {
-            sender,
-            number: database.number,
-            prefix: database.prefix.clone(),
-            call: call.clone(),
-        })
+        if bytes > FORWARDED_BYTES_MAX {
+            None
+        } else if database.host.cluster_version() < ClusterVersion::STREAMED_SCRIPTS {
+            Some(Self::Run { sender, number, prefix, call: calls.first()?.clone() })
+        } else {
+            Some(Self::RunAll { sender, number, prefix, calls: calls.to_vec() })
+        }
     }
 }
 
@@ -108,7 +115,8 @@ mod tests {
     #[test]
     fn a_forwarded_script_keeps_the_rights_of_its_sender() {
         for (peer, bytes) in [None, Some(Vec::new()), reader()].map(request) {
-            let Request::Run { sender, .. } = decode::<Request, Messages>(&bytes).unwrap();
+            let (Request::Run { sender, .. } | Request::RunAll { sender, .. }) =
+                decode::<Request, Messages>(&bytes).unwrap();
             assert_eq!(sender.unwrap().into_principal().peer(), Some(&peer));
         }
     }
@@ -119,6 +127,14 @@ mod tests {
         assert_eq!(hex::encode(request(reader()).1), expected.replace(' ', ""));
         assert_eq!(encode(&Response::Declined), [1, 0]);
         assert_eq!(encode(&Response::Done(Reply::Integer(1))), [1, 1, 2, 2]);
+        assert_eq!(encode(&Response::DoneAll(vec![Reply::Integer(1)])), [1, 2, 1, 2, 2]);
+        let all = Request::RunAll {
+            sender: None,
+            number: 2,
+            prefix: "p".into(),
+            calls: vec![Call::default()],
+        };
+        assert_eq!(encode(&all), [1, 1, 0, 2, 1, b'p', 1, 0, 0, 0, 0]);
         let errors = [Reply::NotApplied, Reply::Unconfirmed].map(|error| error("e".into()));
         let encoded = errors.map(|error| hex::encode(encode(&Response::Done(error))));
         assert_eq!(encoded, ["01010c0165", "01010d0165"]);

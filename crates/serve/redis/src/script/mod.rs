@@ -10,7 +10,7 @@
 //! | `commands` | executes `redis.call` |
 //! | `stalls` | takes a script that waits for a row off its thread |
 //! | `group` | commits the scripts of one key together |
-//! | `message` | forwards a script to the leader of that key |
+//! | `message` | forwards scripts to the leader of that key |
 //! | `cache` | sources for `EVALSHA` |
 
 mod cache;
@@ -53,8 +53,14 @@ use threads::{Threads, not_applied};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{timeout, timeout_at};
 
+pub use task::declared_rows;
+
 /// Time to find the leader, and again for the way there and back.
 const FORWARD_TIME: Duration = Duration::from_millis(400);
+
+/// Most scripts of a connection that travel and run together, and their size beyond that of the first.
+const CHAIN_MAX: usize = 256;
+const CHAIN_BYTES_MAX: usize = 512 << 10;
 
 /// `Err`: the script is unknown or does not compile. As in Redis, the rest of its `MULTI` still runs.
 type Checked<T> = Result<T, Reply>;
@@ -92,10 +98,43 @@ impl Scripts {
     }
 
     /// Executes a command, and commits what it writes.
-    pub async fn run(&self, database: &Database, script: Script) -> Reply {
-        let reply = self.execute(None, database, script).await.unwrap_or_else(identity);
-        count_failure(&reply);
-        reply
+    pub async fn run(&self, database: &Database, script: &Script) -> Reply {
+        self.run_chain(database, &[script]).await.swap_remove(0)
+    }
+
+    /// Executes the first of `scripts`, and in their order as many of the others as can share its commit. Returns their replies.
+    /// They should have the same first key.
+    pub async fn run_chain(&self, database: &Database, scripts: &[&Script]) -> Vec<Reply> {
+        let replies = match self.prepare(database, scripts[0]).await {
+            Ok(Ok(first)) => {
+                self.run_calls(database, self.chain(database, first, &scripts[1..]).await).await
+            }
+            Ok(Err(reply)) | Err(reply) => vec![reply],
+        };
+        replies.iter().for_each(count_failure);
+        replies
+    }
+
+    /// The `first` call, and the `others` up to one that needs a reply of its own.
+    async fn chain(&self, database: &Database, first: Call, others: &[&Script]) -> Vec<Call> {
+        let (mut calls, mut bytes) = (vec![first], 0);
+        let evals = others.iter().take_while(|script| matches!(script, Script::Eval(_)));
+        for script in evals.take(CHAIN_MAX - 1) {
+            let Ok(Ok(call)) = self.prepare(database, script).await else { break };
+            bytes += call.size_bytes();
+            if bytes > CHAIN_BYTES_MAX {
+                break;
+            }
+            calls.push(call);
+        }
+        calls
+    }
+
+    async fn run_calls(&self, database: &Database, calls: Vec<Call>) -> Vec<Reply> {
+        match self.forward(database, &calls).await {
+            Some(replies) => replies,
+            None => self.groups.run(database, calls).await,
+        }
     }
 
     /// Executes a command inside of `MULTI`. `Err`: it was refused or cut off, and `draft` must not be committed.
@@ -105,34 +144,53 @@ impl Scripts {
         &self,
         draft: &mut Draft,
         database: &Database,
-        script: Script,
+        script: &Script,
         started: tokio::time::Instant,
     ) -> Result<Reply, Reply> {
-        timeout_at(started + RUN_TIMEOUT, self.execute(Some(draft), database, script))
+        let execute = async {
+            match self.prepare(database, script).await? {
+                Ok(call) => self.evaluate_in(draft, Task::new(database.clone(), call)).await,
+                Err(reply) => Ok(reply),
+            }
+        };
+        timeout_at(started + RUN_TIMEOUT, execute)
             .await
             .unwrap_or_else(|_| Err(not_applied("its transaction did not end in time")))
             .inspect_err(count_failure)
     }
 
-    /// Runs a script for another node. It is not forwarded again: any node can run it correctly.
+    /// Runs scripts for another node. They are not forwarded again: any node can run them correctly.
     pub async fn answer(&self, body: Bytes) -> Bytes {
         let response = match decode::<Request, Messages>(&body) {
-            Ok(Request::Run { sender, number, prefix, call }) if self.check_version().is_ok() => {
-                let sender = sender.map(Sender::into_principal).unwrap_or_default();
-                let (gateway, host) = (self.gateway.clone(), self.host.clone());
-                let database = Database { gateway, host, sender, number, prefix };
-                self.run_forwarded(database, call).await
+            Ok(Request::Run { sender, number, prefix, call }) => {
+                let replies = self.run_forwarded(sender, number, prefix, vec![call]).await;
+                replies.and_then(|mut replies| replies.pop()).map(Response::Done)
             }
-            _ => Response::Declined,
+            Ok(Request::RunAll { sender, number, prefix, calls }) => {
+                self.run_forwarded(sender, number, prefix, calls).await.map(Response::DoneAll)
+            }
+            Err(_) => None,
         };
-        encode(&response).into()
+        encode(&response.unwrap_or(Response::Declined)).into()
     }
 
-    async fn run_forwarded(&self, database: Database, call: Call) -> Response {
-        if check_setting(self.host.settings().scripts, &database.sender).is_err() {
-            return Response::Declined;
+    /// `None`: they are declined.
+    async fn run_forwarded(
+        &self,
+        sender: Option<Sender>,
+        number: u8,
+        prefix: Bytes,
+        calls: Vec<Call>,
+    ) -> Option<Vec<Reply>> {
+        let sender = sender.map(Sender::into_principal).unwrap_or_default();
+        self.check_version()
+            .and_then(|()| check_setting(self.host.settings().scripts, &sender))
+            .ok()?;
+        if !(1..=CHAIN_MAX).contains(&calls.len()) {
+            return None;
         }
-        Response::Done(self.groups.run(Task::new(database, call)).await.unwrap_or_else(identity))
+        let (gateway, host) = (self.gateway.clone(), self.host.clone());
+        Some(self.groups.run(&Database { gateway, host, sender, number, prefix }, calls).await)
     }
 
     fn check_version(&self) -> Result<(), Reply> {
@@ -144,45 +202,34 @@ impl Scripts {
         Ok(())
     }
 
-    async fn execute(
+    /// Checks a command, and returns the call that it makes. A command that makes none has run then, and the result is its reply.
+    /// `Err`: it was refused.
+    async fn prepare(
         &self,
-        draft: Option<&mut Draft>,
         database: &Database,
-        script: Script,
-    ) -> Result<Reply, Reply> {
+        script: &Script,
+    ) -> Result<Result<Call, Reply>, Reply> {
         self.check_version()?;
         let (setting, user) = (self.host.settings().scripts, &user_of(database));
         check_setting(setting, &database.sender).inspect_err(|_| {
             self.refusals.lock().note(setting, &database.sender, Instant::now())
         })?;
-        authorize(database, &script)?;
-        match script {
-            Script::Eval(eval) => {
-                let call = match self.resolve(user, eval).await? {
-                    Ok(call) => call,
-                    Err(error) => return Ok(error),
-                };
-                if let Some(draft) = draft {
-                    return self.evaluate_in(draft, Task::new(database.clone(), call)).await;
-                }
-                if let Some(reply) = self.forward(database, &call).await {
-                    return Ok(reply);
-                }
-                self.groups.run(Task::new(database.clone(), call)).await
-            }
+        authorize(database, script)?;
+        Ok(Err(match script {
+            Script::Eval(eval) => return self.resolve(user, eval.clone()).await,
             Script::Load(source) => {
-                Ok(self.load(user, &source).await?.map_or_else(identity, Reply::bulk))
+                self.load(user, source).await?.map_or_else(identity, Reply::bulk)
             }
             Script::Exists(digests) => {
                 let known =
                     |digest: &Bytes| Reply::Integer(self.cached(user, digest).is_some().into());
-                Ok(Reply::Array(digests.iter().map(known).collect()))
+                Reply::Array(digests.iter().map(known).collect())
             }
             Script::Flush => {
                 *self.cache.lock() = Cache::default();
-                Ok(Reply::ok())
+                Reply::ok()
             }
-        }
+        }))
     }
 
     fn cached(&self, user: &User, digest: &[u8]) -> Option<Bytes> {
@@ -216,28 +263,35 @@ impl Scripts {
         Ok(source.map(|source| Call { source, keys, args, read_only }))
     }
 
-    /// Has the leader of the first key run a script. `None`: it has certainly not run, and is to run here.
-    async fn forward(&self, database: &Database, call: &Call) -> Option<Reply> {
-        let row = first_row(database, call)?;
+    /// Has the leader of the first key run `calls`. `None`: they have certainly not run, and are to run here.
+    async fn forward(&self, database: &Database, calls: &[Call]) -> Option<Vec<Reply>> {
+        let row = first_row(database, &calls[0])?;
         let leader = timeout(FORWARD_TIME, self.host.leader_of(&row)).await.ok()??;
         if leader == self.host.id() {
             return None;
         }
-        let body = Bytes::from(encode(&Request::new(database, call)?));
-        match self.host.call(leader, Topic::Script, body, TIMEOUT + FORWARD_TIME).await {
+        let request = Request::new(database, calls)?;
+        let sent = if matches!(request, Request::Run { .. }) { 1 } else { calls.len() };
+        let body = Bytes::from(encode(&request));
+        let reason = match self.host.call(leader, Topic::Script, body, TIMEOUT + FORWARD_TIME).await
+        {
             Ok(response) => match decode::<Response, Messages>(&response) {
-                Ok(Response::Done(reply)) => Some(reply),
-                Ok(Response::Declined) => None,
-                Err(error) => Some(outcome_unknown(&error.to_string())),
+                Ok(Response::Done(reply)) => return Some(vec![reply]),
+                Ok(Response::DoneAll(replies)) if (1..=sent).contains(&replies.len()) => {
+                    return Some(replies);
+                }
+                Ok(Response::DoneAll(_)) => "the response has a wrong number of replies".to_owned(),
+                Ok(Response::Declined) => return None,
+                Err(error) => error.to_string(),
             },
-            Err(CallError::NotSent(_)) => None,
-            Err(CallError::Unknown(reason)) => Some(outcome_unknown(&reason)),
-        }
+            Err(CallError::NotSent(_)) => return None,
+            Err(CallError::Unknown(reason)) => reason,
+        };
+        Some(vec![outcome_unknown(&reason); sent])
     }
 
     async fn evaluate_in(&self, draft: &mut Draft, task: Arc<Task>) -> Result<Reply, Reply> {
-        if let Some(row) = first_row(&task.database, &task.call).filter(|row| !draft.has_read(row))
-        {
+        if let Some(row) = first_row(&task.database, &task.call).filter(|row| !draft.has_row(row)) {
             self.stalls.wait_for_first_row(&task, row, Some(draft.at())).await?;
         }
         let mut granted = Duration::ZERO;
@@ -262,11 +316,17 @@ impl Scripts {
             mpsc::channel::<(Vec<Bytes>, oneshot::Sender<Result<Reply, String>>)>(1);
         let on_thread = task.clone();
         let script = self.threads.reserve(&task.user).await?.run(move || {
-            sandbox::run(&on_thread.call, CPU_TIME_MAX, on_thread.deadline, &mut |words| {
-                let (reply, replied) = oneshot::channel();
-                requests.blocking_send((words, reply)).map_err(|error| error.to_string())?;
-                replied.blocking_recv().map_err(|error| error.to_string())?
-            })
+            sandbox::run(
+                &on_thread.user,
+                &on_thread.call,
+                CPU_TIME_MAX,
+                on_thread.deadline,
+                &mut |words| {
+                    let (reply, replied) = oneshot::channel();
+                    requests.blocking_send((words, reply)).map_err(|error| error.to_string())?;
+                    replied.blocking_recv().map_err(|error| error.to_string())?
+                },
+            )
         });
         let run = Run::start(granted);
         let serve = async {

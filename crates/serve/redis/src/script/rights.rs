@@ -1,7 +1,7 @@
 //! Who may run scripts, and on which keys. The commands inside of a script are checked when they run.
 
 use crate::command::Script;
-use crate::data::{Database, error_reply};
+use crate::data::{Database, error_reply, may_write};
 use crate::resp::Reply;
 use isotherm_gateway::Authorized;
 use isotherm_gateway::request::GetMany;
@@ -24,13 +24,6 @@ pub(super) fn check_setting(setting: ScriptAccess, sender: &Principal) -> Result
 
 fn has_full_rights(sender: &Principal) -> bool {
     may_write(sender, b"")
-}
-
-/// Whether `sender` may write all rows that begin with `prefix`.
-pub(super) fn may_write(sender: &Principal, prefix: &[u8]) -> bool {
-    sender.grants().is_none_or(|grants| {
-        grants.iter().any(|grant| grant.may_write && prefix.starts_with(&grant.prefix))
-    })
 }
 
 /// A user with grants must be able to read the keys that a script declares, and cannot drop the scripts of others.

@@ -6,7 +6,7 @@
 use super::commands::{execute, uses_only};
 use super::sandbox::ELEMENT_BYTES;
 use super::shares::Pool;
-use super::task::Task;
+use super::task::{Task, first_row};
 use super::threads::{busy, not_applied};
 use crate::data::Draft;
 use crate::resp::Reply;
@@ -46,11 +46,17 @@ impl Run {
 
 /// The command at which a script gave way.
 pub(super) struct Stall {
+    /// Empty if it has not begun, because its first row has not arrived.
     words: Vec<Bytes>,
     waited: Duration,
 }
 
 impl Stall {
+    /// That of a script that has `waited` for its first row in vain.
+    pub(super) fn at_first_row(waited: Duration) -> Self {
+        Self { words: Vec::new(), waited }
+    }
+
     /// Stores it in `slot`, and returns the error that ends the interpreter.
     pub(super) fn interrupt(self, slot: &mut Option<Self>) -> Result<Reply, String> {
         *slot = Some(self);
@@ -98,7 +104,8 @@ impl Stalls {
         }
     }
 
-    fn is_outage(&self) -> bool {
+    /// Whether some rows have not arrived lately.
+    pub(super) fn is_outage(&self) -> bool {
         Instant::now() < *self.outage_until.lock()
     }
 
@@ -114,16 +121,23 @@ impl Stalls {
     /// Waits until the stalled command works, and returns the time to grant to the commands of the next run. That time
     /// grows, so a script whose rows are only slow comes to an end.
     pub(super) async fn wait_out(&self, task: &Task, stall: Stall) -> Result<Duration, Reply> {
-        let bytes: usize = stall.words.iter().map(|word| ELEMENT_BYTES + word.len()).sum();
+        let started = Instant::now();
+        match first_row(&task.database, &task.call).filter(|_| stall.words.is_empty()) {
+            Some(row) => self.wait_for_first_row(task, row, None).await?,
+            None => self.wait_for_command(task, &stall.words).await?,
+        }
+        Ok(4 * (stall.waited + started.elapsed()))
+    }
+
+    async fn wait_for_command(&self, task: &Task, words: &[Bytes]) -> Result<(), Reply> {
+        let bytes: usize = words.iter().map(|word| ELEMENT_BYTES + word.len()).sum();
         let _memory =
             self.memory.try_take(&task.user, task.size_bytes() + bytes).ok_or_else(busy)?;
-        let started = Instant::now();
         let trial = async {
             let mut discarded = Draft::begin(&task.database).await?;
-            execute(&mut discarded, task, &stall.words).await.map_err(|why| not_applied(&why))
+            execute(&mut discarded, task, words).await.map_err(|why| not_applied(&why))
         };
-        self.wait(task, "its keys", trial).await??;
-        Ok(4 * (stall.waited + started.elapsed()))
+        self.wait(task, "its keys", trial).await?.map(drop)
     }
 
     /// Waits for the first row of a script before it takes a thread. Most scripts use no other row.

@@ -40,6 +40,14 @@ impl Drop for Task {
     }
 }
 
+/// The rows of the keys that a script declares, as far as its sender may read them.
+pub fn declared_rows<'a>(
+    database: &'a Database,
+    keys: &'a [Bytes],
+) -> impl Iterator<Item = Bytes> + 'a {
+    keys.iter().filter_map(|key| database.row_key(key).ok()).filter(|row| database.may_read(row))
+}
+
 /// The row of the first key, which decides where a script runs and with which others.
 pub(super) fn first_row(database: &Database, call: &Call) -> Option<Bytes> {
     database.row_key(call.keys.first()?).ok()

@@ -9,6 +9,8 @@ use bytes::Bytes;
 
 /// Most memory of a block. The largest bulk transaction fits, with five arguments for each key.
 const BYTES_MAX: usize = 12 << 20;
+/// Most memory of a block that runs together with other requests.
+const GROUPED_BYTES_MAX: usize = 64 << 10;
 /// Approximate memory of a parsed argument, without its bytes.
 const ARGUMENT_BYTES: usize = 128;
 /// Largest reply of a command about the connection.
@@ -34,6 +36,14 @@ impl Block {
     /// Frees what will not run.
     pub fn fail(&mut self) {
         *self = Self { is_open: self.is_open, has_failed: true, ..Self::default() };
+    }
+
+    /// Whether it can run together with other requests of its pipeline. It then no longer counts as memory of blocks, so it must
+    /// be small.
+    pub fn may_join_group(&self) -> bool {
+        self.watched.is_empty()
+            && self.memory.as_ref().is_some_and(|memory| memory.bytes() <= GROUPED_BYTES_MAX)
+            && !self.commands.iter().any(|(_, command)| matches!(command, Command::Session(_)))
     }
 
     pub async fn watch(&mut self, client: &Client, keys: &[Bytes]) -> Result<(), Reply> {

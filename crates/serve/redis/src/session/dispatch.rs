@@ -2,13 +2,14 @@
 
 use super::block::{Block, NOT_IN_MULTI};
 use super::client::Client;
-use super::exec::{run_block, run_plan};
+use super::exec::{plan_block, run_block};
 use super::group::{Groups, Step};
 use super::halt::{halts, may_write, skipped};
 use super::login::NOT_AUTHENTICATED;
 use super::shared::Shared;
-use crate::command::{Command, Data, SessionCommand, Span, lookup};
-use crate::data::{Ops, Plan};
+use super::unit::{Unit, Work, aborted};
+use crate::command::{Command, Script, SessionCommand, Span, lookup};
+use crate::data::Plan;
 use crate::resp::{Reply, Version};
 use bytes::Bytes;
 use isotherm_net::Caller;
@@ -75,7 +76,7 @@ impl Session {
                     .unwrap_or_else(|error| error),
             );
         } else {
-            let results = self.run_ops(is_halted).await;
+            let results = self.run_units(is_halted).await;
             self.finish(results, replies);
         }
         requests.drain(..replies.len() - before);
@@ -113,6 +114,16 @@ impl Session {
         }
         let command = spec.parse_for(request, self.client.version).unwrap_or_else(Command::Reply);
         match command {
+            Command::Session(Multi) if !self.block.is_open => {
+                self.block.is_open = true;
+                Ok(Step::Done(Reply::ok()))
+            }
+            Command::Session(Exec) if self.block.is_open && self.block.may_join_group() => {
+                let planned = plan_block(&self.client, &mut std::mem::take(&mut self.block));
+                Ok(planned.map_or_else(Step::Done, |(work, elements)| {
+                    Step::Unit(Unit::Block(work, elements))
+                }))
+            }
             Command::Session(Discard | Exec | Multi | Quit | Reset | Watch(_)) => {
                 Ok(Step::Barrier(command))
             }
@@ -122,21 +133,21 @@ impl Session {
                 Ok(Step::Done(Reply::status("QUEUED")))
             }
             Command::Reply(reply) => Ok(Step::Done(reply)),
-            Command::Data(Data::Ops { ops, shape }) => {
-                Ops::new(&self.client.database(self.client.selected)?, ops, shape).map(Step::Ops)
+            Command::Data(data) => {
+                let plan = Plan::new(&self.client.database(self.client.selected)?, data)?;
+                Ok(Step::Unit(Unit::Command(Work::Plan(plan))))
+            }
+            Command::Script(eval @ Script::Eval(_)) => {
+                Ok(Step::Unit(Unit::Command(Work::Script(self.client.selected, eval))))
             }
             _ => Ok(Step::Barrier(command)),
         }
     }
 
     fn refuse(&mut self, request: &[Bytes], error: Reply) -> Reply {
-        if request.first().is_some_and(|name| name.eq_ignore_ascii_case(b"exec"))
-            && let Reply::Error(text) = &error
-        {
+        if request.first().is_some_and(|name| name.eq_ignore_ascii_case(b"exec")) {
             self.block = Block::default();
-            let text = String::from_utf8_lossy(text);
-            let why = text.trim_start_matches("ERR ");
-            return Reply::error(format!("EXECABORT Transaction discarded because of: {why}"));
+            return aborted(&error);
         }
         if self.block.is_open {
             self.block.fail();
@@ -144,13 +155,13 @@ impl Session {
         error
     }
 
-    async fn run_ops(&mut self, is_halted: bool) -> Vec<Reply> {
-        let Some(Step::Ops(first)) = self.steps.front() else { return Vec::new() };
+    async fn run_units(&mut self, is_halted: bool) -> Vec<Reply> {
+        let Some(Step::Unit(first)) = self.steps.front() else { return Vec::new() };
         if is_halted {
-            return vec![skipped(first.writes())];
+            return vec![skipped(first.is_block() || !first.only_reads())];
         }
         match self.client.database(self.client.selected) {
-            Ok(database) => self.groups.run(&database, first, &self.steps).await,
+            Ok(database) => self.groups.run(&self.client, &database, first, &self.steps).await,
             Err(error) => vec![error],
         }
     }
@@ -161,7 +172,7 @@ impl Session {
         while let Some(step) = self.steps.pop_front() {
             match step {
                 Step::Done(reply) => replies.push(reply),
-                Step::Ops(_) if results.peek().is_some() => replies.extend(results.next()),
+                Step::Unit(_) if results.peek().is_some() => replies.extend(results.next()),
                 waiting => {
                     self.steps.push_front(waiting);
                     break;
@@ -186,7 +197,7 @@ impl Session {
         let database = self.client.database(self.client.selected);
         match command {
             Command::Reply(reply) => Ok(reply),
-            Command::Data(data) => run_plan(&self.client, Plan::new(&database?, data)?).await,
+            Command::Data(_) => unreachable!("a command on keys is a unit"),
             Command::Span(query @ Span::Query { .. }) => {
                 let database = database?;
                 tokio::select! {
@@ -196,7 +207,9 @@ impl Session {
                 }
             }
             Command::Span(span) => Ok(self.client.shared.spans.run(&database?, span).await),
-            Command::Script(script) => Ok(self.client.shared.scripts.run(&database?, script).await),
+            Command::Script(script) => {
+                Ok(self.client.shared.scripts.run(&database?, &script).await)
+            }
             Command::Session(command) => self.run_session(command).await,
         }
     }
@@ -208,7 +221,6 @@ impl Session {
             (Watch(_), true) => return Err(Reply::error("ERR WATCH inside MULTI is not allowed")),
             (Exec, false) => return Err(Reply::error("ERR EXEC without MULTI")),
             (Discard, false) => return Err(Reply::error("ERR DISCARD without MULTI")),
-            (Multi, false) => self.block.is_open = true,
             (Exec, true) => {
                 return run_block(&mut self.client, std::mem::take(&mut self.block)).await;
             }

@@ -2,35 +2,27 @@
 
 use super::block::{Block, NOT_IN_MULTI};
 use super::client::Client;
-use crate::command::{Command, Script, SessionCommand};
+use super::unit::{Element, Unit, Work, aborted};
+use crate::command::Command;
 use crate::data::{
-    Bulk, Database, Draft, Ops, Plan, Retries, Watched, check_read_bytes, error_reply,
-    is_too_large, kind_of, read_all, write_all, write_bulk,
+    Bulk, Contention, Database, Draft, Ops, Plan, TIMEOUT, Watched, Written, check_read_bytes,
+    error_reply, is_too_large, kind_of, read_all, read_one, write_block, write_bulk, write_one,
 };
 use crate::resp::Reply;
 use isotherm_client::ErrorKind;
 use isotherm_gateway::GatewayError;
 use isotherm_types::ClusterVersion;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
 /// A transaction makes all replies at once and after its commit, so a block with more costly ones runs as a draft.
 const COSTLY_REPLIES_MAX: usize = 4;
 
-/// A command that uses data.
-enum Work {
-    Plan(Plan),
-    Script(Database, Script),
-}
-
-/// Where an element of the reply to `EXEC` comes from.
-enum Element {
-    Known(Reply),
-    Work,
-    /// Runs after the commit, because it cannot be undone.
-    Session(SessionCommand),
-}
-
-/// Runs `EXEC`.
-pub(super) async fn run_block(client: &mut Client, mut block: Block) -> Result<Reply, Reply> {
+/// Takes the commands of `block`, and checks them.
+pub(super) fn plan_block(
+    client: &Client,
+    block: &mut Block,
+) -> Result<(Vec<Work>, Vec<Element>), Reply> {
     if block.has_failed {
         return Err(Reply::error("EXECABORT Transaction discarded because of previous errors."));
     }
@@ -45,11 +37,17 @@ pub(super) async fn run_block(client: &mut Client, mut block: Block) -> Result<R
                 Element::Work
             }
             Command::Script(script) => {
-                work.push(Work::Script(client.database(number)?, script));
+                work.push(Work::Script(number, script));
                 Element::Work
             }
         });
     }
+    Ok((work, elements))
+}
+
+/// Runs `EXEC`.
+pub(super) async fn run_block(client: &mut Client, mut block: Block) -> Result<Reply, Reply> {
+    let (work, elements) = plan_block(client, &mut block)?;
     let Some(results) = run(client, &work, &block.watched).await? else {
         return Ok(Reply::NullArray);
     };
@@ -66,10 +64,21 @@ pub(super) async fn run_block(client: &mut Client, mut block: Block) -> Result<R
     Ok(Reply::Array(replies))
 }
 
-/// Runs one command outside of `MULTI`.
-pub(super) async fn run_plan(client: &Client, plan: Plan) -> Result<Reply, Reply> {
-    let replies = run(client, &[Work::Plan(plan)], &Watched::default()).await?;
-    Ok(replies.and_then(|mut replies| replies.pop()).expect("nothing is watched"))
+/// Runs a unit by itself.
+pub(super) async fn run_alone(client: &Client, database: &Database, unit: &Unit) -> Reply {
+    match unit {
+        Unit::Command(Work::Plan(Plan::Ops(ops))) if ops.writes() => {
+            write_one(&database.gateway, ops).await
+        }
+        Unit::Command(Work::Plan(Plan::Ops(ops))) => read_one(database, ops).await,
+        Unit::Command(Work::Script(_, script)) => {
+            Box::pin(client.shared.scripts.run(database, script)).await
+        }
+        _ => match Box::pin(run(client, unit.work(), &Watched::default())).await {
+            Ok(replies) => unit.reply(&mut replies.expect("nothing is watched").into_iter()),
+            Err(error) => error,
+        },
+    }
 }
 
 /// One reply for each command; `None`: a watched row has changed.
@@ -82,7 +91,7 @@ async fn run(
         return Ok(Some(Vec::new()));
     }
     let database = client.database(client.selected)?;
-    if let Some(commands) = independent(work) {
+    if let Some(commands) = work.iter().map(Work::as_ops).collect::<Option<Vec<_>>>() {
         let writes = commands.iter().any(|command| command.writes());
         if !writes {
             return read(&database, &commands, watched)
@@ -103,10 +112,13 @@ async fn run(
             };
         }
         if commands.iter().filter(|command| command.is_costly()).count() <= COSTLY_REPLIES_MAX {
-            match write_all(&database.gateway, &commands, watched).await {
+            match write_block(&database.gateway, &commands, watched).await {
+                Ok(Written::All(replies)) => return Ok(Some(replies)),
+                Ok(Written::Changed) => return Ok(None),
+                Ok(Written::Cancelled(_, error)) => return Err(aborted(&error)),
                 // A draft may still fit: it sends one write for each row, and needs no results.
                 Err(error) if may_fit_as_draft(client, &error) => {}
-                outcome => return outcome.map_err(|error| error_reply(error, true)),
+                Err(error) => return Err(error_reply(error, true)),
             }
         }
     }
@@ -119,15 +131,6 @@ fn may_fit_as_draft(client: &Client, error: &GatewayError) -> bool {
     is_too_large(error)
         || (client.shared.host.cluster_version() < ClusterVersion::CONTAINMENT
             && matches!(kind_of(error), Some(ErrorKind::Invalid | ErrorKind::Condition)))
-}
-
-/// `None` if one row can decide about another.
-fn independent(work: &[Work]) -> Option<Vec<&Ops>> {
-    let commands = work.iter().map(|work| match work {
-        Work::Plan(Plan::Ops(ops)) => Some(ops),
-        _ => None,
-    });
-    commands.collect()
 }
 
 async fn read(
@@ -148,40 +151,78 @@ async fn run_drafts(
     work: &[Work],
     watched: &Watched,
 ) -> Result<Option<Vec<Reply>>, Reply> {
-    let mut retries = Retries::start();
-    let started = tokio::time::Instant::now();
+    let (started, mut contention) = (Instant::now(), Contention::default());
     loop {
         let mut draft = Draft::begin(database).await?;
         if !draft.watch(watched).await? {
             return Ok(None);
         }
-        let (mut replies, mut bytes) = (Vec::with_capacity(work.len()), 0);
-        let reserve =
-            |bytes| database.gateway.try_reserve(bytes).map_err(|error| error_reply(error, true));
-        let mut memory = reserve(0)?;
-        for command in work {
-            let mut reply = match command {
-                Work::Plan(plan) => draft.run_plan(plan).await?,
-                Work::Script(database, script) => {
-                    client
-                        .shared
-                        .scripts
-                        .run_in(&mut draft, database, script.clone(), started)
-                        .await?
-                }
-            };
-            bytes += reply.size_bytes();
-            check_read_bytes(bytes).map_err(|error| error_reply(error, true))?;
-            memory.merge(reserve(reply.size_bytes())?);
-            // Each reply could keep another version of a row.
-            reply.detach();
-            replies.push(reply);
-            // Commands on loaded rows never wait, and thousands of them can each copy a large value.
-            tokio::task::yield_now().await;
+        let mut kept = Kept::default();
+        let replies = evaluate(client, &mut draft, (work, true), started, &mut kept).await?;
+        let Err(conflict) = draft.commit(&[]).await? else { return Ok(Some(replies)) };
+        if started.elapsed() >= TIMEOUT {
+            let text = "ERR the write was not applied: other clients kept changing its keys; send it again";
+            return Err(Reply::NotApplied(text.into()));
         }
-        if draft.commit().await? {
-            return Ok(Some(replies));
+        // The next attempt only finds that a watched row has changed.
+        if !watched.contains(&conflict.row) {
+            contention.resolve(database, conflict).await;
         }
-        retries.pause().await?;
     }
+}
+
+/// The memory of the replies that wait for the commit of a draft.
+#[derive(Default)]
+pub(super) struct Kept(Option<OwnedSemaphorePermit>);
+
+impl Kept {
+    pub fn bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+    }
+
+    fn add(&mut self, client: &Client, reply: &mut Reply) -> Result<(), GatewayError> {
+        check_read_bytes(self.bytes() + reply.size_bytes())?;
+        let more = client.shared.gateway.try_reserve(reply.size_bytes())?;
+        match &mut self.0 {
+            Some(memory) => memory.merge(more),
+            None => self.0 = Some(more),
+        }
+        // Each reply could keep another version of a row.
+        reply.detach();
+        Ok(())
+    }
+}
+
+/// Runs `work`, which may be a block, in `draft`, with the time that is left since it `started`. After `Err` a part of it may have changed the draft.
+pub(super) async fn evaluate(
+    client: &Client,
+    draft: &mut Draft,
+    (work, is_block): (&[Work], bool),
+    started: Instant,
+    kept: &mut Kept,
+) -> Result<Vec<Reply>, Reply> {
+    let mut replies = Vec::with_capacity(work.len());
+    for command in work {
+        let mut reply = match command {
+            Work::Plan(plan) => draft.run_plan(plan).await?,
+            Work::Script(number, script) => {
+                client
+                    .shared
+                    .scripts
+                    .run_in(draft, &client.database(*number)?, script, started)
+                    .await?
+            }
+        };
+        if is_block
+            && matches!(reply, Reply::Error(_))
+            && command.as_ops().is_some_and(Ops::is_guard)
+        {
+            return Err(aborted(&reply));
+        }
+        kept.add(client, &mut reply).map_err(|error| error_reply(error, true))?;
+        replies.push(reply);
+        // Commands on loaded rows never wait, and thousands of them can each copy a large value.
+        tokio::task::yield_now().await;
+    }
+    Ok(replies)
 }

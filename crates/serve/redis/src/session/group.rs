@@ -1,12 +1,25 @@
-//! Which commands of a pipeline run together.
+//! Which requests of a pipeline run together.
 //!
-//! Consecutive reads share a snapshot, and consecutive writes a transaction. One group runs at a time, so no client sees
-//! the effect of a command without those before it. A group that is refused is divided; one that times out fails as a whole.
+//! One group runs at a time, and each is atomic. So no client sees the effect of a command without those before it. A group takes
+//! the cheapest of these forms that fits its requests:
+//!
+//! | requests | form |
+//! |---|---|
+//! | reads | one snapshot |
+//! | writes, and reads between them that return few values | one batch, or one transaction if they span ranges |
+//! | scripts with the same first key | one job in the queue of that key, on its leader |
+//! | anything else | one draft |
+//!
+//! A group that is refused is divided; one that times out fails as a whole.
 
-use crate::command::Command;
+use super::client::Client;
+use super::exec::run_alone;
+use super::halt::skipped;
+use super::mixed::{self, Drafted};
+use super::unit::{Unit, aborted};
+use crate::command::{Command, Script};
 use crate::data::{
-    Database, Ops, Watched, error_reply, is_not_applied, is_too_large, read_group, read_one,
-    write_all, write_one,
+    Database, Ops, Written, error_reply, is_not_applied, is_too_large, read_group, write_group,
 };
 use crate::resp::Reply;
 use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
@@ -14,16 +27,18 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most writes in a group that return a value. A transaction drops the results that do not fit into its response.
+/// Most commands in a transaction that return a value. It drops the results that do not fit into its response.
 const LARGE_RESULTS_MAX: usize = 3;
 /// A later failure leaves no time for another attempt before the client gives up and sends its commands again.
 const REFUSAL_TIME_MAX: Duration = Duration::from_millis(500);
+/// Requests that were checked together get no further draft after so many that have answered none of them.
+const FRUITLESS_DRAFTS_MAX: u8 = 4;
 
 /// A checked request that waits for its turn.
 pub(super) enum Step {
     Done(Reply),
     /// Can be a part of a group.
-    Ops(Ops),
+    Unit(Unit),
     /// Can change the meaning of later requests, which are therefore checked after it has run.
     Barrier(Command),
 }
@@ -32,73 +47,178 @@ pub(super) enum Step {
 #[derive(Default)]
 pub(super) struct Groups {
     /// Half the size of the last group that was refused.
-    commands_max: Option<usize>,
+    units_max: Option<usize>,
+    fruitless_drafts: u8,
+    /// Whether a guard has cancelled the first block of the last group.
+    was_cancelled: bool,
 }
 
 impl Groups {
-    /// Runs `first` and maybe further [`Step::Ops`] of `steps`, which begin with it. Returns their replies.
+    /// Runs `first` and maybe further [`Step::Unit`]s of `steps`, which begin with it. Returns their replies.
     pub async fn run(
         &mut self,
+        client: &Client,
         database: &Database,
-        first: &Ops,
+        first: &Unit,
         steps: &VecDeque<Step>,
     ) -> Vec<Reply> {
         if steps.len() > 1 {
-            let mut commands = members(steps, first.writes(), self.commands_max);
-            while commands.len() > 1 {
-                let replies = Box::pin(run_together(database, &commands, first.writes())).await;
+            let units = members(steps, first.only_reads(), self.units_max);
+            if units.len() > 1 {
+                let replies = Box::pin(self.run_together(client, database, &units)).await;
                 if !replies.is_empty() {
                     return replies;
                 }
-                // Of reads, it is the first one that has failed.
-                if !first.writes() {
-                    break;
-                }
-                commands.truncate(commands.len() / 2);
-                self.commands_max = Some(commands.len());
             }
         }
-        let reply = match first.writes() {
-            true => write_one(&database.gateway, first).await,
-            false => read_one(database, first).await,
-        };
-        vec![reply]
+        vec![run_alone(client, database, first).await]
+    }
+
+    /// Units without a reply had no effect.
+    async fn run_together(
+        &mut self,
+        client: &Client,
+        database: &Database,
+        units: &[&Unit],
+    ) -> Vec<Reply> {
+        if units[0].only_reads() {
+            return read(database, units).await;
+        }
+        let scripts = same_key_scripts(units);
+        let writes = without_last_reads(&units[..count_for_ranges(units)]);
+        // A draft takes a round of reads before its commit, so it has to replace more than two of the other groups.
+        let others_take = scripts.len().max(writes.len()).max(1);
+        if units.len() > 2 * others_take && self.fruitless_drafts < FRUITLESS_DRAFTS_MAX {
+            let Drafted { replies, failed, was_slow } = mixed::run(client, database, units).await;
+            self.fruitless_drafts +=
+                if was_slow { FRUITLESS_DRAFTS_MAX } else { replies.is_empty().into() };
+            if let Some((count, error)) = failed {
+                return fail(&units[..count], &error);
+            }
+            if !replies.is_empty() {
+                return replies;
+            }
+        }
+        if scripts.len() > 1 {
+            return client.shared.scripts.run_chain(database, &scripts).await;
+        }
+        self.write(database, writes).await
+    }
+
+    async fn write(&mut self, database: &Database, mut units: &[&Unit]) -> Vec<Reply> {
+        while units.len() > 1 {
+            let in_blocks = |unit| Unit::ops(unit).map(move |ops| (ops, Unit::is_block(unit)));
+            let commands: Vec<(&Ops, bool)> = units.iter().copied().flat_map(in_blocks).collect();
+            let started = Instant::now();
+            match write_group(&database.gateway, &commands).await {
+                Ok(Written::All(replies)) => {
+                    self.was_cancelled = false;
+                    return replies_of(units, replies);
+                }
+                Ok(Written::Cancelled(position, error)) => {
+                    // The guard may have failed because of the units before its own, which are not applied yet.
+                    let before = count_within(units, position);
+                    if before > 0 {
+                        units = &units[..before];
+                        continue;
+                    }
+                    if std::mem::replace(&mut self.was_cancelled, true) {
+                        self.units_max = Some(units.len() / 2);
+                    }
+                    return vec![aborted(&error)];
+                }
+                Ok(Written::Changed) => unreachable!("nothing is watched"),
+                Err(error) if is_too_large(&error) => {}
+                Err(error) if is_not_applied(&error) && started.elapsed() < REFUSAL_TIME_MAX => {}
+                Err(error) => return fail(units, &error_reply(error, true)),
+            }
+            units = &units[..units.len() / 2];
+            self.units_max = Some(units.len());
+        }
+        Vec::new()
     }
 }
 
-fn members(steps: &VecDeque<Step>, writes: bool, commands_max: Option<usize>) -> Vec<&Ops> {
-    let (mut commands, mut count, mut bytes, mut large) = (Vec::new(), 0, 0, 0);
+/// The first units of `steps`, within the limits of a transaction.
+fn members(steps: &VecDeque<Step>, only_reads: bool, units_max: Option<usize>) -> Vec<&Unit> {
+    let (mut units, mut count, mut bytes) = (Vec::new(), 0, 0);
     for step in steps {
-        let command = match step {
+        let unit = match step {
             Step::Done(_) => continue,
-            Step::Ops(command) if command.writes() == writes => command,
+            Step::Unit(unit) if !only_reads || unit.only_reads() => unit,
             _ => break,
         };
-        count += command.count();
-        bytes += command.size_bytes();
-        large += command.large_results();
-        if commands_max == Some(commands.len())
+        count += unit.ops().map(Ops::count).sum::<usize>();
+        bytes += unit.ops().map(Ops::size_bytes).sum::<usize>();
+        if units_max == Some(units.len())
             || count > TRANSACTION_KEYS_MAX
             || bytes > TRANSACTION_BYTES_MAX
-            || (writes && large > LARGE_RESULTS_MAX)
         {
             break;
         }
-        commands.push(command);
+        units.push(unit);
     }
-    commands
+    if !only_reads {
+        units.truncate(without_last_reads(&units).len());
+    }
+    units
 }
 
-/// Commands without a reply had no effect.
-async fn run_together(database: &Database, commands: &[&Ops], writes: bool) -> Vec<Reply> {
-    if !writes {
-        return read_group(database, commands).await;
+/// Reads after the last write are cheaper in a group of their own.
+fn without_last_reads<'a, 'b>(units: &'a [&'b Unit]) -> &'a [&'b Unit] {
+    &units[..units.iter().rposition(|unit| !unit.only_reads()).map_or(0, |last| last + 1)]
+}
+
+/// How many of the first `units` their ranges can evaluate in one transaction.
+fn count_for_ranges(units: &[&Unit]) -> usize {
+    let mut large = 0;
+    let fits = |unit: &&&Unit| {
+        large += unit.ops().map(Ops::large_results).sum::<usize>();
+        unit.has_only_ops() && large <= LARGE_RESULTS_MAX
+    };
+    units.iter().take_while(fits).count()
+}
+
+/// The first of `units`, as far as they are scripts with the same first key.
+fn same_key_scripts<'a>(units: &[&'a Unit]) -> Vec<&'a Script> {
+    let key_of =
+        |script: &'a Script| if let Script::Eval(eval) = script { eval.keys.first() } else { None };
+    let first = units[0].as_script().and_then(key_of);
+    let scripts = units.iter().map_while(|unit| unit.as_script());
+    scripts.take_while(|script| key_of(script) == first).collect()
+}
+
+/// How many of the first `units` have at most so many `commands` together.
+fn count_within(units: &[&Unit], mut commands: usize) -> usize {
+    let fits = |unit: &&&Unit| {
+        commands.checked_sub(unit.work().len()).map(|left| commands = left).is_some()
+    };
+    units.iter().take_while(fits).count()
+}
+
+/// The replies of the first `units`, from `replies` for the first of their commands.
+fn replies_of(units: &[&Unit], replies: Vec<Reply>) -> Vec<Reply> {
+    let (complete, mut replies) = (count_within(units, replies.len()), replies.into_iter());
+    units[..complete].iter().map(|unit| unit.reply(&mut replies)).collect()
+}
+
+async fn read(database: &Database, units: &[&Unit]) -> Vec<Reply> {
+    let commands: Vec<&Ops> = units.iter().flat_map(|unit| unit.ops()).collect();
+    if commands.is_empty() {
+        return Vec::new();
     }
-    let started = Instant::now();
-    match write_all(&database.gateway, commands, &Watched::default()).await {
-        Ok(replies) => replies.unwrap_or_default(),
-        Err(error) if is_too_large(&error) => Vec::new(),
-        Err(error) if is_not_applied(&error) && started.elapsed() < REFUSAL_TIME_MAX => Vec::new(),
-        Err(error) => vec![error_reply(error, true); commands.len()],
+    let (replies, error) = read_group(database, &commands).await;
+    let mut replies = replies_of(units, replies);
+    if let Some(error) = error {
+        replies.resize(units.len(), error);
     }
+    replies
+}
+
+/// The replies of `units` whose commit has failed with `error`.
+fn fail(units: &[&Unit], error: &Reply) -> Vec<Reply> {
+    units
+        .iter()
+        .map(|unit| if unit.only_reads() { skipped(false) } else { error.clone() })
+        .collect()
 }

@@ -3,7 +3,7 @@
 //! Later writes would be visible without it, or it could still overwrite them. Each could also wait as long again,
 //! until the client resends the whole pipeline. The server decides which requests belong to it.
 
-use crate::command::{Command, Script, SessionCommand, Span};
+use crate::command::{Command, SessionCommand, Span};
 use crate::data::TIMEOUT;
 use crate::resp::Reply;
 use std::time::Duration;
@@ -19,13 +19,7 @@ pub(super) fn halts(reply: &Reply, elapsed: impl FnOnce() -> Duration) -> bool {
 
 /// Whether a command that runs by itself can change data.
 pub(super) fn may_write(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::Data(_)
-            | Command::Span(Span::Flush { .. })
-            | Command::Script(Script::Eval(_))
-            | Command::Session(SessionCommand::Exec)
-    )
+    matches!(command, Command::Span(Span::Flush { .. }) | Command::Session(SessionCommand::Exec))
 }
 
 /// The reply to a command after the end.

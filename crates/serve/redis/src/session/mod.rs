@@ -8,8 +8,10 @@
 //! | `info` | replies that describe the server |
 //! | `client` | the settings of a connection, and the commands for them |
 //! | `block` | what `WATCH` and `MULTI` collect |
+//! | `unit` | what one request executes |
 //! | `exec` | runs commands atomically |
-//! | `group`, `halt` | which commands of a pipeline run together |
+//! | `mixed` | runs any requests of a pipeline in one draft |
+//! | `group`, `halt` | which requests of a pipeline run together |
 //! | `dispatch` | from requests to replies |
 
 mod block;
@@ -21,7 +23,9 @@ mod group;
 mod halt;
 mod info;
 mod login;
+mod mixed;
 mod shared;
+mod unit;
 
 pub use dispatch::Session;
 pub use shared::Shared;

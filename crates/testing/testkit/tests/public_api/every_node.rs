@@ -39,7 +39,7 @@ async fn every_node_serves_all_keys_and_lists_its_services() {
     let put = PutRequest { value: "v".into(), ..PutRequest::default() };
     let refused = first.put(put).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
-    let future = GetRequest { key: "a".into(), at: Some(u64::MAX / 2) };
+    let future = GetRequest { key: "a".into(), at: Some(u64::MAX / 2), ..Default::default() };
     assert_eq!(first.get(future).await.unwrap_err().code(), Code::OutOfRange);
 
     let listen = cluster.process(cluster.nodes()[1]).spec().listen;
@@ -50,7 +50,11 @@ async fn read_through_one_node_what_another_wrote(first: &mut Kv, last: &mut Kv)
     for key in KEYS {
         let put = PutRequest { key: key.into(), value: "v".into(), ..PutRequest::default() };
         first.put(put).await.unwrap();
-        let got = last.get(GetRequest { key: key.into(), at: None }).await.unwrap().into_inner();
+        let got = last
+            .get(GetRequest { key: key.into(), ..Default::default() })
+            .await
+            .unwrap()
+            .into_inner();
         assert!(got.found && got.value == "v", "{key}");
     }
     let scan = ScanRequest { keys_only: true, ..ScanRequest::default() };

@@ -121,8 +121,11 @@ async fn gets_scans_counts_and_indexes_agree_on_both_sides_of_a_deadline() {
     .await;
     let now = client.timestamp().await.unwrap().get();
     for (at, rows) in [(written, 2_usize), (end - 1, 2), (end, 1), (now, 1)] {
-        let got =
-            kv.get(pb::GetRequest { key: "goes".into(), at: Some(at) }).await.unwrap().into_inner();
+        let got = kv
+            .get(pb::GetRequest { key: "goes".into(), at: Some(at), ..Default::default() })
+            .await
+            .unwrap()
+            .into_inner();
         assert_eq!((got.found, got.expires_at), (at < end, (at < end).then_some(end)), "{at}");
         assert_eq!(scan(&mut kv, Some(at)).await.len(), rows, "{at}, deadline {end}");
         for (figure, expected) in [("count", rows), ("sum", 5 * rows)] {

@@ -40,7 +40,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
         };
         let refused = nodes[2].put(put).await.unwrap_err();
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
-        let got = nodes[2].get(GetRequest { key: key.into(), at: None }).await.unwrap();
+        let got = nodes[2].get(GetRequest { key: key.into(), ..Default::default() }).await.unwrap();
         assert_eq!(got.into_inner().value, "5");
     }
     // The range no longer remembers results of that time, so this may be a late repetition.
@@ -60,7 +60,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
         let refused = nodes[0].increment(late(id, since)).await.unwrap_err();
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
     }
-    let got = nodes[0].get(GetRequest { key: "plain".into(), at: None }).await.unwrap();
+    let got = nodes[0].get(GetRequest { key: "plain".into(), ..Default::default() }).await.unwrap();
     assert_eq!(got.into_inner().value, "5", "a refused write was applied");
 }
 
@@ -122,7 +122,8 @@ async fn batch_with_a_request_id_is_applied_once_while_ranges_are_split() {
         panic!("{response:?}")
     };
     assert_eq!((refused.reason(), refused.applied()), (Reason::Invalid, Applied::No));
-    let got = nodes[1].get(GetRequest { key: "beyond".into(), at: None }).await.unwrap();
+    let got =
+        nodes[1].get(GetRequest { key: "beyond".into(), ..Default::default() }).await.unwrap();
     assert_eq!(got.into_inner().value, "1");
     let expired = nodes[0].batch(with_id(put(), &[1; 16], Some(1))).await.unwrap_err();
     assert_eq!(error_info(&expired).0, "REQUEST_EXPIRED", "{expired}");
@@ -130,6 +131,6 @@ async fn batch_with_a_request_id_is_applied_once_while_ranges_are_split() {
     assert_eq!(error_info(&future).0, "TIMESTAMP_TOO_NEW", "{future}");
     let short = nodes[0].batch(with_id(put(), &[3; 5], None)).await.unwrap_err();
     assert_eq!(error_info(&short).0, "INVALID", "{short}");
-    let got = nodes[0].get(GetRequest { key: key(0).into(), at: None }).await.unwrap();
+    let got = nodes[0].get(GetRequest { key: key(0).into(), ..Default::default() }).await.unwrap();
     assert_eq!(got.into_inner().value, "4", "a refused write was applied");
 }

@@ -55,7 +55,13 @@ async fn write_under_conditions(kv: &mut Kv) {
     let not_met = kv.compare_and_set(cas("old")).await.unwrap().into_inner();
     assert!(!not_met.applied && not_met.current.unwrap() == "new");
     assert!(kv.compare_and_set(cas("new")).await.unwrap().into_inner().applied);
-    assert!(!kv.get(GetRequest { key: "k".into(), at: None }).await.unwrap().into_inner().found);
+    assert!(
+        !kv.get(GetRequest { key: "k".into(), ..Default::default() })
+            .await
+            .unwrap()
+            .into_inner()
+            .found
+    );
     let in_batch = CompareAndSetWrite {
         key: "k".into(),
         value: Some("v".into()),
@@ -137,7 +143,7 @@ async fn partly_applied_batch_reports_the_outcome_of_each_write() {
     let bad = batch_write::Kind::Put(PutWrite { key: "".into(), value: "v".into(), ttl_ms: None });
     let refused = nodes[0].batch(batch(vec![put("!"), bad])).await.unwrap_err();
     assert_eq!(error_info(&refused), ("INVALID".to_owned(), "no".to_owned()));
-    let got = nodes[0].get(GetRequest { key: "!".into(), at: None }).await.unwrap();
+    let got = nodes[0].get(GetRequest { key: "!".into(), ..Default::default() }).await.unwrap();
     assert!(!got.into_inner().found);
     // Without a quorum, either the batch fails as not applied, or the outcome of each write is reported.
     let members = cluster.nodes();

@@ -1,0 +1,74 @@
+//! What happens between the attempts of an optimistic transaction.
+//!
+//! After a first conflict it pauses for a random time. That is not enough beside clients that keep writing a row, because their
+//! writes never conflict. So after another one it has the leader hold their writes for one attempt.
+
+use super::database::Database;
+use isotherm_gateway::Authorized;
+use isotherm_gateway::request::Reserve;
+use isotherm_transport::Principal;
+use isotherm_types::Key;
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Conflicts in a row after which rows are reserved.
+const CONFLICTS_MIN: u32 = 2;
+/// Most rows that are reserved: those of the last conflicts.
+const ROWS_MAX: usize = 4;
+/// What an attempt may take longer than twice the last one, before the writes that were held go on.
+const HOLD_SLACK: Duration = Duration::from_millis(20);
+/// Longest pause after a conflict, in milliseconds.
+const PAUSE_MS_MAX: u64 = 64;
+
+/// A row has changed between the snapshot of a draft and its commit.
+pub struct Conflict {
+    pub row: Key,
+    /// The time of the whole attempt.
+    pub(super) took: Duration,
+}
+
+/// The conflicts in a row of one transaction, or of one queue of them.
+#[derive(Default)]
+pub struct Contention {
+    conflicts: u32,
+    rows: VecDeque<Key>,
+}
+
+impl Contention {
+    pub fn conflicts(&self) -> u32 {
+        self.conflicts
+    }
+
+    /// Waits after a `conflict` of the sender of `database`, until the next attempt should begin.
+    pub async fn resolve(&mut self, database: &Database, conflict: Conflict) {
+        self.conflicts += 1;
+        // A user who may only read a row must not hold up its writers.
+        if database.may_write(&conflict.row) && !self.rows.contains(&conflict.row) {
+            self.rows.truncate(ROWS_MAX - 1);
+            self.rows.push_front(conflict.row);
+        }
+        let hold = 2 * conflict.took + HOLD_SLACK;
+        if self.conflicts < CONFLICTS_MIN || !self.reserve(database, hold).await {
+            let longest = PAUSE_MS_MAX.min(1 << self.conflicts.min(16).saturating_sub(1));
+            sleep(Duration::from_millis(fastrand::u64(..=longest))).await;
+        }
+    }
+
+    /// Returns whether there are rows, and all of them are reserved.
+    async fn reserve(&self, database: &Database, hold: Duration) -> bool {
+        // In one order, so that two transactions do not wait for each other.
+        let mut rows: Vec<Key> = self.rows.iter().cloned().collect();
+        rows.sort();
+        for key in rows {
+            // It uses no data, so it is not audited.
+            let Ok(request) = Authorized::new(Reserve { key, hold }, &Principal::default()) else {
+                return false;
+            };
+            if database.gateway.reserve_key(request).await.is_err() {
+                return false;
+            }
+        }
+        !self.rows.is_empty()
+    }
+}

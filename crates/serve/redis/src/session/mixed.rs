@@ -1,0 +1,149 @@
+//! Runs requests of a pipeline in one draft, whatever they mix: reads between writes, scripts and blocks.
+//!
+//! A draft can conflict, and nothing obliges it to take all requests. So it never reports a failure of its own: it commits the
+//! requests before the one that has failed, and that one then runs in another way.
+
+use super::client::Client;
+use super::exec::{Kept, evaluate};
+use super::unit::{Unit, Work};
+use crate::command::Script;
+use crate::data::{Contention, Database, Draft, Ops};
+use crate::resp::Reply;
+use crate::script::declared_rows;
+use isotherm_types::Key;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Time for the rows and the evaluation of an attempt. With that of a request that then fails alone, it stays below the five seconds
+/// of common clients.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(400);
+/// After this time of evaluation a draft takes no further request, so that the earlier ones get their replies.
+const EVALUATION_TIME: Duration = Duration::from_millis(100);
+/// The same after replies of so many bytes.
+const REPLY_BYTES: usize = 4 << 20;
+/// After this many conflicts, each further one halves the requests.
+const CONFLICTS_MAX: u32 = 3;
+
+/// How a draft of requests has ended.
+pub(super) struct Drafted {
+    /// Those of the first requests. The others had no effect.
+    pub replies: Vec<Reply>,
+    /// The first requests had one commit, and this is its error.
+    pub failed: Option<(usize, Reply)>,
+    /// Whether it has met rows that are unavailable or contended, so that another draft would probably lose time, too.
+    pub was_slow: bool,
+}
+
+/// Runs the first of `units`.
+pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit]) -> Drafted {
+    let (started, mut contention) = (Instant::now(), Contention::default());
+    while units.len() > 1 && started.elapsed() < ATTEMPT_TIMEOUT {
+        let (deadline, passed) = (Instant::now() + ATTEMPT_TIMEOUT, passed_on(units));
+        let Ok(Some(mut draft)) =
+            timeout_at(deadline, begin(client, database, units, &passed)).await
+        else {
+            break;
+        };
+        let mut kept = Kept::default();
+        let evaluating = evaluate_all(client, &mut draft, units, &passed, deadline, &mut kept);
+        let (known, was_slow) = evaluating.await;
+        let others: Vec<&Ops> = passed[..known.len()].iter().flatten().copied().collect();
+        let began = Instant::now();
+        match draft.commit(&others).await {
+            Ok(Ok(results)) => {
+                let mut results = results.into_iter();
+                let replies =
+                    known.into_iter().filter_map(|reply| reply.or_else(|| results.next()));
+                return Drafted { replies: replies.collect(), failed: None, was_slow };
+            }
+            Ok(Err(conflict)) => {
+                if contention.conflicts() >= CONFLICTS_MAX {
+                    units = &units[..known.len() / 2];
+                }
+                contention.resolve(database, conflict).await;
+            }
+            Err(Reply::NotApplied(_)) if began.elapsed() < ATTEMPT_TIMEOUT => break,
+            Err(error) => {
+                return Drafted {
+                    replies: Vec::new(),
+                    failed: Some((known.len(), error)),
+                    was_slow: true,
+                };
+            }
+        }
+    }
+    Drafted { replies: Vec::new(), failed: None, was_slow: true }
+}
+
+/// For each of `units`, its operation if its range can evaluate that: nothing else needs its row. An increment of a hot counter
+/// then causes no conflict. A script could use any row.
+fn passed_on<'a>(units: &[&'a Unit]) -> Vec<Option<&'a Ops>> {
+    let is_simple = |ops: &&Ops| ops.writes() && ops.count() == 1 && ops.large_results() == 0;
+    let simple =
+        |unit: &'a Unit| unit.ops().next().filter(|ops| !unit.is_block() && is_simple(ops));
+    let mut needed = BTreeSet::new();
+    for work in units.iter().filter(|unit| simple(unit).is_none()).flat_map(|unit| unit.work()) {
+        match work {
+            Work::Plan(plan) => needed.extend(plan.rows()),
+            Work::Script(..) => return vec![None; units.len()],
+        }
+    }
+    units.iter().map(|unit| simple(unit).filter(|ops| !needed.contains(ops.first_row()))).collect()
+}
+
+/// A draft with the rows that `units` are known to need.
+async fn begin(
+    client: &Client,
+    database: &Database,
+    units: &[&Unit],
+    passed: &[Option<&Ops>],
+) -> Option<Draft> {
+    let mut rows: Vec<Key> = Vec::new();
+    for (unit, _) in units.iter().zip(passed).filter(|(_, passed)| passed.is_none()) {
+        for work in unit.work() {
+            match work {
+                Work::Plan(plan) => rows.extend(plan.read_rows().cloned()),
+                Work::Script(number, Script::Eval(eval)) => {
+                    rows.extend(declared_rows(&client.database(*number).ok()?, &eval.keys));
+                }
+                Work::Script(..) => {}
+            }
+        }
+    }
+    let mut draft = Draft::begin(database).await.ok()?;
+    draft.prefetch(rows).await.ok()?;
+    Some(draft)
+}
+
+/// Evaluates the first of `units`. Returns their replies, with `None` for those that are `passed` on, and whether the time ran out.
+async fn evaluate_all(
+    client: &Client,
+    draft: &mut Draft,
+    units: &[&Unit],
+    passed: &[Option<&Ops>],
+    deadline: Instant,
+    kept: &mut Kept,
+) -> (Vec<Option<Reply>>, bool) {
+    let (began, mut replies) = (Instant::now(), Vec::with_capacity(units.len()));
+    for (unit, passed) in units.iter().zip(passed) {
+        if passed.is_some() {
+            replies.push(None);
+            continue;
+        }
+        let savepoint = draft.savepoint();
+        let evaluating = evaluate(client, draft, (unit.work(), unit.is_block()), began, kept);
+        match timeout_at(deadline, evaluating).await {
+            Ok(Ok(results)) => replies.push(Some(unit.reply(&mut results.into_iter()))),
+            failed => {
+                draft.rollback(savepoint);
+                return (replies, failed.is_err());
+            }
+        }
+        if draft.is_half_full() || kept.bytes() >= REPLY_BYTES || began.elapsed() >= EVALUATION_TIME
+        {
+            break;
+        }
+    }
+    (replies, false)
+}
