@@ -79,11 +79,12 @@ pub use isotherm_types::{
 pub use {bytes::Bytes, futures::future::BoxFuture, num_bigint::BigInt, tokio::sync::Semaphore};
 
 pub use admin::{
-    Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotRange, Index,
-    IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member, MetaMember, NodeIntent,
-    NodeState, NodeStatus, Operation, OperationKind, OperationState, ProcessKind, ProcessVersion,
-    RangeIndex, RangeLoad, RangeLocation, Redundancy, ReloadedCertificates, ReplicaChecksum,
-    ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits, UpgradeStatus, User, UserToken,
+    Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotKey, HotRange,
+    HotReport, Index, IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member,
+    MetaMember, NodeIntent, NodeState, NodeStatus, Operation, OperationKind, OperationState,
+    ProcessKind, ProcessVersion, RangeIndex, RangeLoad, RangeLocation, Redundancy,
+    ReloadedCertificates, ReplicaChecksum, ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits,
+    UpgradeStatus, User, UserToken,
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};

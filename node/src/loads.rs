@@ -1,5 +1,5 @@
-//! Load of the node and of its ranges for heartbeats: only ranges whose load changed, and sampled keys only
-//! of warm ranges.
+//! Load of the node and of its ranges for heartbeats: only ranges whose load changed or that have hot keys, and
+//! sampled keys only of warm ranges.
 
 use crate::message_budget::MessageBudget;
 use isotherm_proto::internal as pb;
@@ -44,7 +44,7 @@ pub struct Measured {
     pub machine: Option<CpuPool>,
     /// The quota of its control group.
     pub quota: Option<CpuPool>,
-    /// The ranges whose load changed, and all warm ones.
+    /// The ranges whose load changed, all warm ones, and all with hot keys.
     pub loads: Vec<pb::RangeLoad>,
     /// Whether a range on this node is hot.
     pub is_hot: bool,
@@ -71,6 +71,7 @@ struct Reported {
     term: u64,
     cores: f64,
     has_columns: bool,
+    has_hot_keys: bool,
     at: Instant,
 }
 
@@ -117,7 +118,13 @@ impl Loads {
         let mut measured =
             Measured { cores: self.cores, capacity_cores, machine, quota, ..Measured::default() };
         let mut due = Vec::new();
-        for load in loads {
+        for mut load in loads {
+            if !load.hot_keys.is_empty()
+                && let Some(replica) = store.replica(load.range)
+            {
+                // A mark outlasts the split that gives its key to another range.
+                load.hot_keys.retain(|marked| replica.descriptor().span.contains(&marked.key));
+            }
             measured.is_hot |= load.fast.cores > hot;
             let is_warm = load.fast.cores.max(load.slow.cores) > hot * WARM;
             if is_warm || self.has_changed(&load) {
@@ -147,7 +154,10 @@ impl Loads {
     fn has_changed(&self, load: &RangeLoadRates) -> bool {
         let Some(known) = self.reported.get(&load.range) else { return true };
         let change = (load.slow.cores - known.cores).abs();
-        (known.term, known.has_columns) != (load.term, load.has_columns)
+        // The cost of a range says nothing about the demand for its hot keys, or about the end of their marks.
+        known.has_hot_keys
+            || !load.hot_keys.is_empty()
+            || (known.term, known.has_columns) != (load.term, load.has_columns)
             || change > CHANGE_CORES.max(CHANGE_SHARE * known.cores)
     }
 
@@ -156,7 +166,8 @@ impl Loads {
         let at = Instant::now();
         for load in measured.loads {
             let cores = load.slow.map_or(0.0, |slow| slow.cores);
-            let reported = Reported { term: load.term, cores, has_columns: load.has_columns, at };
+            let (has_columns, has_hot_keys) = (load.has_columns, !load.hot_keys.is_empty());
+            let reported = Reported { term: load.term, cores, has_columns, has_hot_keys, at };
             self.reported.insert(RangeId(load.range_id), reported);
         }
     }
@@ -223,7 +234,8 @@ fn report(
 ) -> pb::RangeLoad {
     let sample = if is_warm { store.sampled_keys(load.range) } else { Vec::new() };
     let sample = within_bytes(sample, SAMPLE_BYTES_MAX);
-    let measured = RangeLoad { fast: load.fast, slow: load.slow, sample };
+    let hot_keys = load.hot_keys.clone();
+    let measured = RangeLoad { fast: load.fast, slow: load.slow, sample, hot_keys };
     pb::RangeLoad {
         range_id: load.range.get(),
         term: load.term,
@@ -238,6 +250,33 @@ fn report(
 mod tests {
     use super::*;
     use isotherm_types::limits;
+    use isotherm_types::load::{HotKey, RangeCost, Rates};
+
+    #[test]
+    fn cheap_range_is_reported_while_it_has_hot_keys_and_once_more() {
+        let mut loads = Loads::default();
+        let is_reported = |is_marked: bool| {
+            let hot = HotKey { key: "k".into(), reads: 9_000.0, requests: 300.0 };
+            let load = RangeLoadRates {
+                range: RangeId(7),
+                term: 1,
+                fast: Rates::default(),
+                slow: Rates::default(),
+                cost: RangeCost::default(),
+                has_columns: false,
+                hot_keys: if is_marked { vec![hot] } else { Vec::new() },
+            };
+            let is_due = loads.has_changed(&load);
+            if is_due {
+                let sent = RangeLoad { hot_keys: load.hot_keys, ..RangeLoad::default() };
+                let sent = pb::RangeLoad { range_id: 7, term: 1, ..sent.into() };
+                loads.acknowledge(Measured { loads: vec![sent], ..Measured::default() });
+            }
+            is_due
+        };
+        let reported = [false, false, true, true, false, false].map(is_reported);
+        assert_eq!(reported, [true, false, true, true, true, false]);
+    }
 
     #[test]
     fn sample_of_long_keys_is_cut_to_a_random_subset() {

@@ -79,7 +79,7 @@ pub enum RangeCommand {
         /// Only ranges with a replica on this node
         #[arg(long, value_parser = node)]
         node: Option<u64>,
-        /// Only ranges with load, the hottest first
+        /// Only ranges with load, the hottest first; administrators also see their hot keys
         #[arg(long)]
         hot: bool,
     },

@@ -144,6 +144,10 @@ pub struct LoadOptions {
     /// Number of concurrent operations, from 1 to 10000
     #[arg(long, default_value_t = 64, value_parser = number(1..=10_000_usize))]
     pub clients: usize,
+    /// Give each of --clients its own connections, as if it were a process of its own. They are opened at their first
+    /// use, so add --warm-up. By default all share connections, and concurrent reads of a key share requests
+    #[arg(long, conflicts_with = "unary")]
+    pub separate_clients: bool,
     /// Send each put and get as one call of the gRPC API, spread over all nodes, as programs without the Rust client do
     #[arg(long)]
     pub unary: bool,

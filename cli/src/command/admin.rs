@@ -1,14 +1,15 @@
 //! `status`, `range` and `config`.
 
+use super::hot_keys::{hot_keys_json, show_hot_keys};
 use super::node::{NODE_HEADER, node_row};
 use super::transaction_waits::{show_waits, waits_json};
 use super::{checksum, client, hot, operation};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
-use isotherm_client::{Client, ClientError, ClusterHealth, RangeLocation, ReplicaCount};
+use isotherm_client::{Client, ClientError, ClusterHealth, ErrorKind, RangeLocation, ReplicaCount};
 use isotherm_console::json as console;
-use isotherm_types::limits::SETTING_BYTES_MAX;
+use isotherm_types::limits::{HOT_MAX, SETTING_BYTES_MAX};
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId};
 use serde_json::{Map, Value, json};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -158,6 +159,35 @@ fn show_ranges(global: &Global, ranges: &[RangeLocation]) -> Result<(), Failure>
     }
 }
 
+/// Prints those of `ranges` that have load or hot keys, in the order of `hot`.
+async fn show_hot_ranges(
+    global: &Global,
+    client: &Client,
+    mut ranges: Vec<RangeLocation>,
+) -> Result<(), Failure> {
+    let mut keys = match client.admin().hot_report(HOT_MAX as u32).await {
+        Ok(report) => report.hot_keys,
+        // Every client may list ranges, but only administrators see keys.
+        Err(ClientError { kind: ErrorKind::Condition, .. }) => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
+    keys.retain(|key| ranges.iter().any(|r| r.descriptor.id == key.range));
+    let has_hot_keys = |r: &RangeLocation| keys.iter().any(|key| key.range == r.descriptor.id);
+    ranges.retain(|r| r.load.fast.cores > 0.0 || has_hot_keys(r));
+    ranges.sort_by(|a, b| b.load.fast.cores.total_cmp(&a.load.fast.cores));
+    ranges.sort_by_cached_key(|r| !has_hot_keys(r));
+    if global.format() == Format::Json {
+        let with_keys = |range: &RangeLocation| {
+            let mut object = range_json(global, range);
+            object["hot_keys"] = hot_keys_json(global, &keys, range.descriptor.id);
+            object
+        };
+        return output::json(&ranges.iter().map(with_keys).collect());
+    }
+    show_ranges(global, &ranges)?;
+    show_hot_keys(global, &keys)
+}
+
 /// Parses a range id: `r7`, as tables show it, or `7`.
 pub fn parse_id(text: &str) -> Option<RangeId> {
     text.strip_prefix('r').unwrap_or(text).parse().ok().map(RangeId)
@@ -189,7 +219,7 @@ async fn find(
         Failure::new(NOT_FOUND, why)
     };
     match client.admin().range(parse_id(text).ok_or_else(none)?).await {
-        Err(ClientError { kind: isotherm_client::ErrorKind::NotFound, .. }) => Err(none()),
+        Err(ClientError { kind: ErrorKind::NotFound, .. }) => Err(none()),
         found => Ok(found?),
     }
 }
@@ -203,12 +233,11 @@ pub async fn range(global: &Global, command: RangeCommand) -> Result<(), Failure
     match command {
         RangeCommand::List { node, hot } => {
             let mut ranges = client.admin().ranges(&KeyRange::all()).await?;
-            if hot {
-                ranges.retain(|r| r.load.fast.cores > 0.0);
-                ranges.sort_by(|a, b| b.load.fast.cores.total_cmp(&a.load.fast.cores));
-            }
             if let Some(node) = node {
                 ranges.retain(|r| r.descriptor.replica_on(NodeId(node)).is_some());
+            }
+            if hot {
+                return show_hot_ranges(global, &client, ranges).await;
             }
             show_ranges(global, &ranges)
         }

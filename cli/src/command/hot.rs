@@ -1,11 +1,12 @@
 //! `hot` and `range explain`: the load of ranges and the decisions of the scheduler.
 
+use super::hot_keys::{hot_key_text, hot_keys_json, show_hot_keys};
 use super::transaction_waits::{show_waits, waits_json};
 use super::{client, live};
 use crate::args::Global;
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use isotherm_client::{Client, Decision, HotRange, RangeLoad, Rule, TransactionWaits};
+use isotherm_client::{Client, Decision, HotRange, HotReport, RangeLoad, Rule};
 use isotherm_console::json as console;
 use isotherm_types::RangeId;
 use serde_json::{Map, Value, json};
@@ -60,7 +61,7 @@ fn is_one_key(start: &[u8], end: &[u8]) -> bool {
     end.split_last().is_some_and(|(last, rest)| *last == 0 && rest == start)
 }
 
-fn hot_json(global: &Global, range: &HotRange, waits: &[TransactionWaits]) -> Value {
+fn hot_json(global: &Global, range: &HotRange, report: &HotReport) -> Value {
     let mut object = Map::new();
     object.insert("id".to_owned(), range.range.get().into());
     global.encoding().field(&mut object, "start", &range.start);
@@ -69,8 +70,9 @@ fn hot_json(global: &Global, range: &HotRange, waits: &[TransactionWaits]) -> Va
     object.insert("leader".to_owned(), range.leader.map(|n| n.get()).into());
     object.insert("load".to_owned(), console::load(&range.load));
     object.insert("keys".to_owned(), keys_json(global, &range.load));
+    object.insert("hot_keys".to_owned(), hot_keys_json(global, &report.hot_keys, range.range));
     object.insert("decision".to_owned(), range.decision.as_ref().map(console::decision).into());
-    let own = waits.iter().find(|waits| waits.range == range.range);
+    let own = report.waits.iter().find(|waits| waits.range == range.range);
     object.insert("transaction_waits".to_owned(), own.map(|own| waits_json(global, own)).into());
     object.into()
 }
@@ -121,9 +123,10 @@ async fn show_hot(
     limit: u32,
     is_live: bool,
 ) -> Result<(), Failure> {
-    let (hot, waits) = client.admin().hot_with_waits(limit).await?;
+    let report = client.admin().hot_report(limit).await?;
+    let hot = &report.ranges;
     match global.format() {
-        Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r, &waits)).collect())?,
+        Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r, &report)).collect())?,
         Format::Table => {
             if is_live {
                 live::clear_screen()?;
@@ -132,20 +135,22 @@ async fn show_hot(
                 output::line("no range has load")?;
             }
             output::table(&HOT_HEADER, hot.iter().map(|r| hot_row(global, r)).collect())?;
-            show_waits(global, &waits)?;
+            show_hot_keys(global, &report.hot_keys)?;
+            show_waits(global, &report.waits)?;
         }
     }
     Ok(())
 }
 
-/// Prints the load of a range and the recent decisions of the scheduler about it.
+/// Prints the load and the hot keys of a range, and the recent decisions of the scheduler about it.
 pub async fn explain(global: &Global, client: &Client, range: RangeId) -> Result<(), Failure> {
-    let explanation = client.admin().explain(range).await?;
+    let (explanation, hot_keys) = client.admin().explain_with_hot_keys(range).await?;
     match global.format() {
         Format::Json => output::json(&json!({
             "range": range.get(),
             "load": console::load(&explanation.load),
             "keys": keys_json(global, &explanation.load),
+            "hot_keys": hot_keys_json(global, &hot_keys, range),
             "decisions": explanation.decisions.iter().map(console::decision).collect::<Vec<_>>(),
         })),
         Format::Table => {
@@ -157,6 +162,9 @@ pub async fn explain(global: &Global, client: &Client, range: RangeId) -> Result
             let keys = keys_text(global, load);
             if !keys.is_empty() {
                 output::line(&format!("hottest keys: {keys}"))?;
+            }
+            for hot in &hot_keys {
+                output::line(&hot_key_text(global, hot))?;
             }
             for decision in &explanation.decisions {
                 let age = match decision.age {

@@ -19,6 +19,7 @@ mod hash;
 mod healthcheck;
 mod heatmap;
 mod hot;
+mod hot_keys;
 mod import;
 mod index;
 mod live;
@@ -244,11 +245,16 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
 
 /// Connects to the cluster of `--meta`.
 pub fn client(global: &Global) -> Result<Client, Failure> {
+    let client = separate_client(global)?;
+    Ok(CLIENT.get_or_init(|| client).clone())
+}
+
+/// A client of the cluster of `--meta` that shares no connections, routes or reads with any other.
+fn separate_client(global: &Global) -> Result<Client, Failure> {
     let timeout = global.timeout();
     let attempt_timeout = ClientOptions::default().attempt_timeout.min(timeout / ATTEMPT_PART);
     let options = ClientOptions { meta: global.meta.clone(), timeout, attempt_timeout };
-    let client = Client::connect(options)?;
-    Ok(CLIENT.get_or_init(|| client).clone())
+    Ok(Client::connect(options)?)
 }
 
 /// The span that the flags select; `None` if both bounds are the same key, so that it is empty.

@@ -150,6 +150,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "bench put --prefix bench/",
             "bench mixed --prefix bench/ --read-percent 90 --dist zipfian",
+            "bench get --prefix bench/ --keys 1 --clients 256 --separate-clients --warm-up 3",
         ],
     ),
     ("bench sweep", &["bench sweep put --prefix bench/ --output json > sweep.json"]),

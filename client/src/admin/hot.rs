@@ -1,5 +1,6 @@
 //! The hottest ranges of the cluster.
 
+use super::load::{HotKey, hot_keys_of};
 use super::waits::{TransactionWaits, waits_of};
 use super::{Admin, Decision, RangeLoad};
 use crate::ClientError;
@@ -23,8 +24,20 @@ pub struct HotRange {
     pub decision: Option<Decision>,
 }
 
+/// What is hot in the cluster.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct HotReport {
+    /// The hottest ranges, as [`Admin::hot`] returns them.
+    pub ranges: Vec<HotRange>,
+    /// The hot keys of these ranges. Those of one range begin with the highest demand.
+    pub hot_keys: Vec<HotKey>,
+    /// Up to 16 ranges with unfinished transactions, the oldest first.
+    pub waits: Vec<TransactionWaits>,
+}
+
 impl Admin<'_> {
-    /// The hottest ranges, the hottest first. `limit` 0: twenty ranges.
+    /// The hottest ranges: first those with a [`HotKey`], then those that use the most CPU. `limit` 0: twenty ranges.
     pub async fn hot(&self, limit: u32) -> Result<Vec<HotRange>, ClientError> {
         Ok(self.hot_with_waits(limit).await?.0)
     }
@@ -34,7 +47,15 @@ impl Admin<'_> {
         &self,
         limit: u32,
     ) -> Result<(Vec<HotRange>, Vec<TransactionWaits>), ClientError> {
+        let report = self.hot_report(limit).await?;
+        Ok((report.ranges, report.waits))
+    }
+
+    /// Like [`Self::hot_with_waits`], and the keys whose reads are shared through all nodes.
+    pub async fn hot_report(&self, limit: u32) -> Result<HotReport, ClientError> {
         let response = ask_meta!(self, hot, pb::HotRequest { limit })?;
+        let keys = |range: &pb::HotRange| hot_keys_of(RangeId(range.range_id), range.load.as_ref());
+        let hot_keys = response.ranges.iter().flat_map(keys).collect();
         let hot = response.ranges.into_iter().map(|range| HotRange {
             range: RangeId(range.range_id),
             start: range.start,
@@ -43,6 +64,6 @@ impl Admin<'_> {
             load: range.load.map(RangeLoad::from).unwrap_or_default(),
             decision: range.decision.map(Decision::from),
         });
-        Ok((hot.collect(), waits_of(response.waits)))
+        Ok(HotReport { ranges: hot.collect(), hot_keys, waits: waits_of(response.waits) })
     }
 }

@@ -1,8 +1,8 @@
 //! Load of ranges.
 
 use isotherm_proto::internal as pb;
-use isotherm_types::Key;
 use isotherm_types::load::{self, Rates};
+use isotherm_types::{Key, RangeId};
 
 /// A key from the sample of accessed keys.
 #[derive(Debug, Clone, PartialEq)]
@@ -11,6 +11,32 @@ pub struct KeySample {
     pub key: Key,
     /// Share of the load of the range, from 0 to 1.
     pub share: f64,
+}
+
+/// A key with so many reads that clients share them through all nodes, as of its leader's last heartbeat. It stays hot for
+/// ten seconds after its demand has ended.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct HotKey {
+    /// The range with the key.
+    pub range: RangeId,
+    /// The key.
+    pub key: Key,
+    /// Its demand: the reads per second of all clients.
+    pub reads: f64,
+    /// The requests per second with which the leader answers them. Only these count for the load of the range.
+    pub requests: f64,
+}
+
+/// The hot keys in the `load` of `range`.
+pub(super) fn hot_keys_of(range: RangeId, load: Option<&pb::RangeLoad>) -> Vec<HotKey> {
+    let convert = |hot: &pb::HotKey| HotKey {
+        range,
+        key: hot.key.clone(),
+        reads: hot.reads,
+        requests: hot.requests,
+    };
+    load.into_iter().flat_map(|load| &load.hot_keys).map(convert).collect()
 }
 
 /// Load of a range at its leader, with its hottest keys.
@@ -26,7 +52,7 @@ pub struct RangeLoad {
 
 impl From<pb::RangeLoad> for RangeLoad {
     fn from(load: pb::RangeLoad) -> Self {
-        let load::RangeLoad { fast, slow, mut sample } = load.into();
+        let load::RangeLoad { fast, slow, mut sample, .. } = load.into();
         let total: f64 = sample.iter().map(|s| s.weight).sum();
         sample.sort_by(|a, b| a.key.cmp(&b.key));
         let mut keys: Vec<KeySample> = Vec::new();

@@ -1,5 +1,6 @@
 //! Decisions of the scheduler about a range, with their reasons.
 
+use super::load::{HotKey, hot_keys_of};
 use super::{Admin, RangeLoad};
 use crate::ClientError;
 use isotherm_proto::internal as pb;
@@ -70,11 +71,21 @@ impl From<pb::Decision> for Decision {
 impl Admin<'_> {
     /// The recent decisions of the scheduler about a range, including decisions to do nothing.
     pub async fn explain(&self, range: RangeId) -> Result<Explanation, ClientError> {
+        Ok(self.explain_with_hot_keys(range).await?.0)
+    }
+
+    /// Like [`Self::explain`], and the hot keys of the range, the one with the highest demand first.
+    pub async fn explain_with_hot_keys(
+        &self,
+        range: RangeId,
+    ) -> Result<(Explanation, Vec<HotKey>), ClientError> {
         let request = pb::ExplainRangeRequest { range_id: range.get() };
         let response = ask_meta!(self, explain_range, request)?;
-        Ok(Explanation {
+        let hot_keys = hot_keys_of(range, response.load.as_ref());
+        let explanation = Explanation {
             decisions: response.decisions.into_iter().map(Decision::from).collect(),
             load: response.load.map(RangeLoad::from).unwrap_or_default(),
-        })
+        };
+        Ok((explanation, hot_keys))
     }
 }

@@ -1,6 +1,6 @@
 //! The load of ranges, as reported by their leaders.
 
-use isotherm_types::load::{KeySample, RangeCost, RangeLoad, Rates};
+use isotherm_types::load::{HotKey, KeySample, RangeCost, RangeLoad};
 use isotherm_types::{Key, RangeId, limits};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// A new leader reports the load of its range, unless it is idle, within two heartbeats. This leaves time
 /// for a slow one.
 const REPORTED_WITHIN: Duration = Duration::from_secs(10);
-/// Maximum bytes of the sampled keys of all ranges together. Further keys are dropped: the scheduler then
+/// Maximum bytes of the sampled and hot keys of all ranges together. Further keys are dropped: the scheduler then
 /// splits such a range in the middle of its rows.
 const KEYS_BYTES_MAX: usize = 64 << 20;
 /// Approximate memory of a key beside its bytes.
@@ -26,12 +26,12 @@ pub struct Load {
 }
 
 /// NaN and infinity count as 0: they would spread into every sum.
-fn finite(rates: Rates) -> Rates {
-    rates.map(|rate| if rate.is_finite() && rate > 0.0 { rate } else { 0.0 })
+fn finite(rate: f64) -> f64 {
+    if rate.is_finite() && rate > 0.0 { rate } else { 0.0 }
 }
 
 impl Load {
-    /// The load as a node reported it, within the limits for sampled keys. Copies the keys: those of a
+    /// The load as a node reported it, within the limits for its keys. Copies the keys: those of a
     /// message would keep all of its memory.
     pub fn received(load: RangeLoad, middle: Key) -> Self {
         let fits = |key: &Key| !key.is_empty() && key.len() <= limits::KEY_BYTES_MAX;
@@ -43,7 +43,15 @@ impl Load {
         let sample = load.sample.into_iter().filter(|s| fits(&s.key) && s.weight > 0.0);
         let sample = sample.take(limits::SAMPLE_KEYS_MAX).take_while(within);
         let sample = sample.map(|s| KeySample { key: Key::copy_from_slice(&s.key), ..s }).collect();
-        let load = RangeLoad { fast: finite(load.fast), slow: finite(load.slow), sample };
+        let copied = |hot: &HotKey| HotKey {
+            key: Key::copy_from_slice(&hot.key),
+            reads: finite(hot.reads),
+            requests: finite(hot.requests),
+        };
+        let hot_keys = load.hot_keys.iter().filter(|hot| fits(&hot.key));
+        let hot_keys = hot_keys.take(limits::HOT_KEYS_MAX).map(copied).collect();
+        let (fast, slow) = (load.fast.map(finite), load.slow.map(finite));
+        let load = RangeLoad { fast, slow, sample, hot_keys };
         Self {
             load,
             cost: RangeCost::default(),
@@ -54,6 +62,7 @@ impl Load {
 
     fn keys_bytes(&self) -> usize {
         let keys = self.load.sample.iter().map(|s| &s.key).chain(&self.middle);
+        let keys = keys.chain(self.load.hot_keys.iter().map(|hot| &hot.key));
         keys.map(|key| key.len() + KEY_BYTES).sum()
     }
 }
@@ -84,13 +93,14 @@ impl Loads {
         self.keys_bytes -= known.map_or(0, |known| known.load.keys_bytes());
         if self.keys_bytes + load.keys_bytes() > KEYS_BYTES_MAX {
             load.load.sample = Vec::new();
+            load.load.hot_keys = Vec::new();
             load.middle = None;
         }
         self.keys_bytes += load.keys_bytes();
         self.by_range.insert(range, ReportedLoad { term, load, superseded: None });
     }
 
-    /// Memory of all sampled keys, in bytes.
+    /// Memory of all sampled and hot keys, in bytes.
     pub fn keys_bytes(&self) -> usize {
         self.keys_bytes
     }
@@ -137,6 +147,7 @@ impl Loads {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use isotherm_types::load::Rates;
 
     const R: RangeId = RangeId(7);
 
@@ -186,6 +197,20 @@ mod tests {
         assert_eq!(kept(largest), fits, "one byte more");
         assert_eq!(kept(vec![key(limits::KEY_BYTES_MAX + 1)]), 0);
         assert_eq!(kept(vec![key(1); limits::SAMPLE_KEYS_MAX + 1]), limits::SAMPLE_KEYS_MAX);
+    }
+
+    #[test]
+    fn hot_keys_are_bounded_copied_and_counted() {
+        let buffer = Key::from(vec![7; 1 << 20]);
+        let hot =
+            |bytes: usize| HotKey { key: buffer.slice(..bytes), reads: 9.0, requests: f64::NAN };
+        let mut hot_keys = vec![hot(limits::KEY_BYTES_MAX + 1)];
+        hot_keys.resize(limits::HOT_KEYS_MAX + 2, hot(8));
+        let load = Load::received(RangeLoad { hot_keys, ..RangeLoad::default() }, Key::new());
+        assert!(buffer.is_unique(), "the load must not reference the buffer");
+        let kept = HotKey { requests: 0.0, ..hot(8) };
+        assert_eq!(load.load.hot_keys, vec![kept; limits::HOT_KEYS_MAX]);
+        assert_eq!(load.keys_bytes(), limits::HOT_KEYS_MAX * (8 + KEY_BYTES));
     }
 
     #[test]

@@ -84,14 +84,16 @@ impl View<'_> {
         all
     }
 
-    /// The ranges that use any CPU, the hottest first.
+    /// The ranges that use any CPU or have hot keys, the hottest first. Those with hot keys precede the others, because
+    /// shared reads cost so little that a short list would leave them out.
     pub fn hottest(&self) -> Vec<(&RangeDescriptor, &RangeLoad)> {
         let loads = self.state.ranges().iter().filter_map(|d| {
             let load = &self.reports.loads.of(d.id)?.load;
-            (load.fast.cores > 0.0).then_some((d, load))
+            (load.fast.cores > 0.0 || !load.hot_keys.is_empty()).then_some((d, load))
         });
         let mut loads: Vec<_> = loads.collect();
         loads.sort_by(|(_, a), (_, b)| b.fast.cores.total_cmp(&a.fast.cores));
+        loads.sort_by_key(|(_, load)| load.hot_keys.is_empty());
         loads
     }
 }

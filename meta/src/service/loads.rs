@@ -24,9 +24,9 @@ pub(super) fn received_pool(pool: pb::CpuPool) -> Option<CpuPool> {
     is_possible.then(|| pool.into())
 }
 
-/// The load as a message, with the sampled keys only if `with_sample`.
-pub(super) fn load_message(range: RangeId, load: &RangeLoad, with_sample: bool) -> pb::RangeLoad {
-    let sample = if with_sample { load.sample.clone() } else { Vec::new() };
-    let load = RangeLoad { fast: load.fast, slow: load.slow, sample };
+/// The load as a message, with the sampled and the hot keys only if `with_keys`. Only administrators may see those.
+pub(super) fn load_message(range: RangeId, load: &RangeLoad, with_keys: bool) -> pb::RangeLoad {
+    let rates = RangeLoad { fast: load.fast, slow: load.slow, ..RangeLoad::default() };
+    let load = if with_keys { load.clone() } else { rates };
     pb::RangeLoad { range_id: range.get(), ..load.into() }
 }

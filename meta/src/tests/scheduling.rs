@@ -6,6 +6,7 @@ use super::test_member::eventually;
 use crate::scheduling::Views;
 use isotherm_proto::internal as pb;
 use isotherm_scheduler::Liveness;
+use isotherm_transport::Principal;
 use isotherm_types::{NodeId, RangeId, ReplicaDescriptor, ReplicaId};
 use std::time::{Duration, Instant};
 
@@ -35,6 +36,26 @@ async fn silent_node_is_quiet_before_it_counts_as_down() {
     }
     seen.dedup();
     assert!(seen.ends_with(&[(true, true), (false, true)]), "{seen:?}");
+    member.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn range_with_a_hot_key_is_listed_first_and_routes_do_not_name_the_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let member = member(dir.path()).await;
+    let nodes = bootstrapped(&member).await;
+    let hot_keys = vec![pb::HotKey { key: "k".into(), reads: 9_000.0, requests: 300.0 }];
+    let fast = Some(pb::Rates { cores: 0.1, ..Default::default() });
+    let loads = vec![
+        pb::RangeLoad { range_id: 1, term: 3, fast, ..Default::default() },
+        pb::RangeLoad { range_id: 2, term: 3, hot_keys: hot_keys.clone(), ..Default::default() },
+    ];
+    member.service.heartbeat(pb::HeartbeatRequest { seeded: 1, loads, ..beat(&nodes[0]) }).unwrap();
+    let first = member.service.hot(pb::HotRequest { limit: 1 }).unwrap().ranges.remove(0);
+    assert_eq!((first.range_id, first.load.unwrap().hot_keys), (2, hot_keys));
+    let asked = pb::GetRangesRequest { range_id: 2, ..Default::default() };
+    let route = member.service.get_ranges(asked, &Principal::default()).unwrap().ranges.remove(0);
+    assert!(route.load.unwrap().hot_keys.is_empty());
     member.close().await;
 }
 

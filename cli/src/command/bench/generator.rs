@@ -6,10 +6,11 @@ use super::progress::progress;
 use super::recorder::{Recorder, Recorders, Timing};
 use super::unary::Unary;
 use crate::args::{Global, LoadOptions, Workload};
-use crate::command::client;
 use crate::command::signals::stop_signal;
+use crate::command::{client, separate_client};
 use crate::failure::{Failure, INTERRUPTED};
 use isotherm_client::Client;
+use isotherm_telemetry::raise_file_limit;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use std::sync::Arc;
@@ -47,6 +48,8 @@ impl Measurement {
 /// Runs loads on a cluster.
 pub struct Generator {
     pub client: Client,
+    /// One for each of `--clients`. Without `--separate-clients` all are clones of `client`.
+    clients: Vec<Client>,
     unary: Option<Arc<Unary>>,
     keys: Arc<Keys>,
     stop: CancellationToken,
@@ -57,6 +60,14 @@ impl Generator {
     pub async fn new(global: &Global, load: &Load) -> Result<Self, Failure> {
         let Load { workload, options, .. } = load;
         let (client, stop) = (client(global)?, stop_signal()?);
+        let clients = if options.separate_clients {
+            // Each has connections to the meta service and to the nodes, and the usual limit is 1,024 files.
+            raise_file_limit();
+            let separate = (0..options.clients).map(|_| separate_client(global));
+            separate.collect::<Result<Vec<_>, _>>()?
+        } else {
+            vec![client.clone(); options.clients]
+        };
         let unary = match options.unary {
             true => Some(Arc::new(Unary::connect(&client, *workload).await?)),
             false => None,
@@ -70,7 +81,7 @@ impl Generator {
         if needs_rows && !options.no_load {
             load::fill(&client, &keys, *workload, options.value_size, &stop).await?;
         }
-        Ok(Self { client, unary, keys, stop })
+        Ok(Self { client, clients, unary, keys, stop })
     }
 
     /// Runs a load to its end, or until the command is interrupted.
@@ -78,10 +89,8 @@ impl Generator {
         let options = &load.options;
         let started = Instant::now() + Duration::from_secs(options.warm_up);
         let deadline = started + Duration::from_secs(options.seconds);
-        let clients = options.clients;
         let shared = Arc::new(Shared {
             load,
-            client: self.client.clone(),
             unary: self.unary.clone(),
             keys: self.keys.clone(),
             recorders: Recorders::new(),
@@ -90,8 +99,9 @@ impl Generator {
             started,
             deadline,
         });
+        let clients = self.clients.iter().cloned().enumerate();
         let mut tasks: JoinSet<()> =
-            (0..clients).map(|number| shared.clone().run_client(number)).collect();
+            clients.map(|(number, client)| shared.clone().run_client(number, client)).collect();
         let timeline = progress(&shared.done, started, deadline, &self.stop).await;
         while tasks.join_next().await.is_some() {}
         let elapsed = Instant::now().saturating_duration_since(started);
@@ -111,7 +121,6 @@ impl Generator {
 /// What the clients of a load share.
 struct Shared {
     load: Load,
-    client: Client,
     unary: Option<Arc<Unary>>,
     keys: Arc<Keys>,
     recorders: Recorders,
@@ -125,7 +134,7 @@ struct Shared {
 
 impl Shared {
     /// Performs the operations of one client, one after the other.
-    async fn run_client(self: Arc<Self>, number: usize) {
+    async fn run_client(self: Arc<Self>, number: usize, client: Client) {
         let Load { workload, rate, options } = &self.load;
         let mut rng = SmallRng::seed_from_u64(options.seed ^ ((number as u64 + 1) << 32));
         // In an open loop each client starts an operation every `step`, offset against the other clients.
@@ -158,7 +167,7 @@ impl Shared {
             };
             let outcome = match &self.unary {
                 Some(unary) => Box::pin(unary.execute(number, kind, key, value)).await,
-                None => load::execute(&self.client, kind, key, value, options).await,
+                None => load::execute(&client, kind, key, value, options).await,
             };
             if scheduled >= self.started {
                 let timing = Timing { response: scheduled.elapsed(), service: now.elapsed() };

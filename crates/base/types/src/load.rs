@@ -70,6 +70,9 @@ pub struct RangeLoad {
     /// Weighted sample of the keys that were used in the last seconds, unordered and with repetitions. Empty
     /// if the range has too little load to be sampled.
     pub sample: Vec<KeySample>,
+    /// The keys that clients read through all nodes, the one with the highest demand first. The rates and the sample count
+    /// only the requests that reach the leader.
+    pub hot_keys: Vec<HotKey>,
 }
 
 /// What the leader of a range spends its CPU on, averaged over about a second. Only served requests count.

@@ -4,6 +4,7 @@ use crate::format::{Bytes, Percent, Seconds};
 use crate::memory::{Memory, threshold};
 use crate::round::SchedulingRound;
 use crate::rules::placement::spread;
+use crate::rules::split::shared_reads;
 use crate::{ClusterView, Decision, Rule, Settings};
 use isotherm_types::RangeId;
 
@@ -74,8 +75,8 @@ fn load_and_size(round: &SchedulingRound<'_>, i: usize) -> String {
     let range = round.range(i);
     let hot = threshold(range, round.view, round.settings);
     let (is, large) = (Bytes(range.size_bytes), Bytes(round.settings.split_bytes));
-    let cores = range.load.fast.cores;
-    format!("{cores:.2} cores of {hot:.2}: not hot; {is} of {large}: not large")
+    let (cores, shared) = (range.load.fast.cores, shared_reads(range));
+    format!("{cores:.2} cores of {hot:.2}: not hot; {is} of {large}: not large{shared}")
 }
 
 fn cold(round: &SchedulingRound<'_>, i: usize) -> String {

@@ -21,7 +21,7 @@ mod trials;
 mod view;
 
 pub use decision::{Action, Decision, Rule};
-pub use isotherm_types::load::{CpuPool, KeySample, RangeCost, RangeLoad, Rates};
+pub use isotherm_types::load::{CpuPool, HotKey, KeySample, RangeCost, RangeLoad, Rates};
 pub use scheduler::Scheduler;
 pub use settings::Settings;
 pub use view::{ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView};

@@ -1,7 +1,7 @@
 //! Loads of ranges.
 
 use crate::internal as pb;
-use isotherm_types::load::{CpuPool, KeySample, RangeCost, RangeLoad, Rates};
+use isotherm_types::load::{CpuPool, HotKey, KeySample, RangeCost, RangeLoad, Rates};
 
 impl From<Rates> for pb::Rates {
     fn from(Rates { reads, writes, bytes, appends, cores }: Rates) -> Self {
@@ -53,13 +53,26 @@ impl From<pb::KeySample> for KeySample {
     }
 }
 
+impl From<HotKey> for pb::HotKey {
+    fn from(HotKey { key, reads, requests }: HotKey) -> Self {
+        Self { key, reads, requests }
+    }
+}
+
+impl From<pb::HotKey> for HotKey {
+    fn from(pb::HotKey { key, reads, requests }: pb::HotKey) -> Self {
+        Self { key, reads, requests }
+    }
+}
+
 /// The message says nothing about the range itself: the sender adds its id.
 impl From<RangeLoad> for pb::RangeLoad {
-    fn from(RangeLoad { fast, slow, sample }: RangeLoad) -> Self {
+    fn from(RangeLoad { fast, slow, sample, hot_keys }: RangeLoad) -> Self {
         Self {
             fast: Some(fast.into()),
             slow: Some(slow.into()),
             sample: sample.into_iter().map(Into::into).collect(),
+            hot_keys: hot_keys.into_iter().map(Into::into).collect(),
             ..Self::default()
         }
     }
@@ -71,6 +84,7 @@ impl From<pb::RangeLoad> for RangeLoad {
             fast: load.fast.unwrap_or_default().into(),
             slow: load.slow.unwrap_or_default().into(),
             sample: load.sample.into_iter().map(Into::into).collect(),
+            hot_keys: load.hot_keys.into_iter().map(Into::into).collect(),
         }
     }
 }

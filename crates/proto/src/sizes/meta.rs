@@ -5,11 +5,11 @@ use super::bound::{FieldLimit, MessageLimit};
 use super::common::{DESCRIPTOR, WORD};
 use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX,
-    DAMAGED_RANGES_MAX, GONE_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX, LABELS_MAX,
-    LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX, NODES_MAX,
-    OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX, REPLICAS_MAX, REPORTS_BYTES_MAX,
-    SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX, SHOWN_KEY_BYTES_MAX,
-    SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX, WAITING_RANGES_MAX,
+    DAMAGED_RANGES_MAX, GONE_MAX, HOT_KEYS_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX,
+    LABELS_MAX, LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX,
+    NODES_MAX, OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX, REPLICAS_MAX,
+    REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX,
+    SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX, WAITING_RANGES_MAX,
 };
 
 /// Length of the text that explains a setting.
@@ -45,6 +45,12 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.RangeLoad.sample",
         Within(SAMPLE_BYTES_MAX + SAMPLE_FRAMING),
         "node/src/loads.rs, meta/src/registry/loads.rs",
+    ),
+    ("isotherm.internal.v1.HotKey.key", Bytes(KEY_BYTES_MAX), "a key that was read"),
+    (
+        "isotherm.internal.v1.RangeLoad.hot_keys",
+        Items(HOT_KEYS_MAX),
+        "crates/range/rangestore/src/load/demand.rs, meta/src/registry/loads.rs",
     ),
     ("isotherm.internal.v1.RangeLoad.middle", Bytes(KEY_BYTES_MAX), "a key that was written"),
     (

@@ -5,8 +5,10 @@ import { bound, bytes, decisionText, duration, element, keyText, read, repeat, s
 /** Most rows of the table. Laying out a longer one blocks the page at each update. */
 const ROWS_MAX = 100;
 
+const link = (range) => element("a", { href: `#ranges/${range.id}` }, `r${range.id}`);
+
 const COLUMNS = [
-    ["Range", (range) => element("a", { href: `#ranges/${range.id}` }, `r${range.id}`)],
+    ["Range", link],
     ["First key", (range) => bound(range.start, "first key"), "key"],
     ["Leader", (range) => (range.leader ? `n${range.leader}` : "none")],
     ["CPU", (range) => range.load.cores.toFixed(2), "number"],
@@ -15,6 +17,20 @@ const COLUMNS = [
     ["Size", (range) => (range.size === undefined ? "" : bytes(range.size)), "number"],
     ["Last decision", (range) => decisionText(range.decision), "text"],
 ];
+
+const HOT_KEY_COLUMNS = [
+    ["Range", (hot) => link(hot.range)],
+    ["Hot key", (hot) => keyText(hot.key), "key"],
+    ["Reads/s of clients", (hot) => short(hot.reads), "number"],
+    ["Requests/s at the leader", (hot) => short(hot.requests), "number"],
+    ["What the cluster does", (hot) => hot.action, "text"],
+];
+
+/** A list with the table of the hot keys of these ranges. It is empty if they have none. */
+function hotKeys(ranges) {
+    const keys = ranges.flatMap((range) => range.hot_keys.map((hot) => ({ ...hot, range })));
+    return keys.length > 0 ? [table(HOT_KEY_COLUMNS, keys.slice(0, ROWS_MAX))] : [];
+}
 
 /** The decisions about one range. */
 function explain(root, id) {
@@ -27,6 +43,7 @@ function explain(root, id) {
             element("h2", {}, `Range r${range.id}`),
             element("p", {}, `${bound(range.start, "first key")} … ${bound(range.end, "last key")}, on ${replicas.join(", ")}`),
             element("p", {}, keys.length > 0 ? `Hottest keys: ${keys.join(", ")}` : "There is too little load to sample keys."),
+            ...hotKeys([range]),
             table([
                 ["Decided", (decision) => (decision.age_ms === 0 ? "now" : `${duration(decision.age_ms)} ago`)],
                 ["Rule", (decision) => decision.rule],
@@ -54,7 +71,11 @@ export function ranges(root, id) {
     const update = async () => {
         const hottest = await read("api/ranges");
         const more = hottest.length > ROWS_MAX ? `The ${ROWS_MAX} hottest ranges. Find any other by one of its keys.` : "";
-        found.replaceChildren(table(COLUMNS, hottest.slice(0, ROWS_MAX), "There are no ranges yet."), element("p", { class: "dim" }, more));
+        found.replaceChildren(
+            ...hotKeys(hottest),
+            table(COLUMNS, hottest.slice(0, ROWS_MAX), "There are no ranges yet."),
+            element("p", { class: "dim" }, more),
+        );
     };
     return { close: repeat(found, 5, update) };
 }

@@ -2,10 +2,10 @@
 
 use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
-    ClusterHealth, Decision, Index, LoadEvent, LoadHistory, NodeStatus, Operation, RangeIndex,
-    RangeLoad, RangeLocation, Rates, Rule, Setting, SpanLoad,
+    ClusterHealth, Decision, HotKey, Index, LoadEvent, LoadHistory, NodeStatus, Operation,
+    RangeIndex, RangeLoad, RangeLocation, Rates, Rule, Setting, SpanLoad,
 };
-use isotherm_types::{NodeId, ReplicaId};
+use isotherm_types::{NodeId, RangeId, ReplicaId};
 use serde_json::{Value, json};
 
 /// A 64-bit timestamp or id: a string of digits, because common parsers round numbers above 2⁵³.
@@ -95,6 +95,25 @@ pub fn load(load: &RangeLoad) -> Value {
     let mut object = rates(&load.fast);
     object["over_10s"] = rates(&load.slow);
     object
+}
+
+/// The demand for a hot key, and what the cluster does about it. The caller adds the key, in its own encoding.
+pub fn demand(hot: &HotKey) -> Value {
+    json!({
+        "reads": hot.reads,
+        "requests": hot.requests,
+        "action": "reads are shared through all nodes",
+    })
+}
+
+/// Those of `all` hot keys that are in `range`.
+pub fn hot_keys(all: &[HotKey], range: RangeId) -> Value {
+    let with_key = |hot: &HotKey| {
+        let mut object = demand(hot);
+        object["key"] = key(&hot.key).into();
+        object
+    };
+    all.iter().filter(|hot| hot.range == range).map(with_key).collect()
 }
 
 /// A decision of the scheduler.

@@ -8,8 +8,8 @@
 //! | `/` | the page; its scripts and styles are below `/console/` |
 //! | `/api/live` | the state of the cluster, every two seconds (server-sent events) |
 //! | `/api/load/MS` | the load of all keys since a time, in milliseconds since 1970 |
-//! | `/api/ranges` | the first ranges, the hottest before the others, with the last decision about each |
-//! | `/api/ranges/ID` | the recent decisions about a range |
+//! | `/api/ranges` | the first ranges, the hottest before the others, with their hot keys and the last decision about each |
+//! | `/api/ranges/ID` | the hot keys of a range, and the recent decisions about it |
 //! | `/api/keys/KEY` | the range of a key, which is given in hexadecimal |
 //! | `/api/indexes`, `/api/settings` | indexes with their state; settings |
 //!

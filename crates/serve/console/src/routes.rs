@@ -12,7 +12,7 @@ use axum::routing::get;
 use futures::{Stream, StreamExt, stream};
 use isotherm_client::aggregate::QueryText;
 use isotherm_client::{
-    AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, HotRange, KeyRange,
+    AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, HotKey, HotRange, KeyRange,
     RangeLocation,
 };
 use isotherm_types::RangeId;
@@ -167,9 +167,10 @@ async fn load(State(console): Shared, Path(after_ms): Path<u64>) -> Answer {
     Answer(history.map(|history| json::load_history(&history)))
 }
 
-/// A range, with the newest decision about it.
-fn listed(range: &RangeLocation, hot: Option<&HotRange>) -> Value {
+/// A range, with its own ones of `hot_keys` and the newest decision about it.
+fn listed(range: &RangeLocation, hot: Option<&HotRange>, hot_keys: &[HotKey]) -> Value {
     let mut object = json::range(range);
+    object["hot_keys"] = json::hot_keys(hot_keys, range.descriptor.id);
     object["decision"] = hot.and_then(|h| h.decision.as_ref()).map(json::decision).into();
     object
 }
@@ -178,14 +179,15 @@ async fn ranges(State(console): Shared) -> Answer {
     let admin = console.client.admin();
     let all = KeyRange::all();
     let found = tokio::try_join!(
-        admin.hot(RANGES_LISTED_MAX as u32),
+        admin.hot_report(RANGES_LISTED_MAX as u32),
         admin.first_ranges(&all, RANGES_LISTED_MAX)
     );
-    Answer(found.map(|(hot, first)| {
+    Answer(found.map(|(report, first)| {
+        let (hot, hot_keys) = (&report.ranges, report.hot_keys.as_slice());
         let by_id: HashMap<_, _> = first.iter().map(|r| (r.descriptor.id, r)).collect();
         let hot_ids: HashMap<_, _> = hot.iter().map(|h| (h.range, h)).collect();
         let hottest = hot.iter().map(|hot| match by_id.get(&hot.range) {
-            Some(range) => listed(range, Some(hot)),
+            Some(range) => listed(range, Some(hot), hot_keys),
             // It is not among the first ones.
             None => json!({
                 "id": hot.range.get(),
@@ -193,23 +195,27 @@ async fn ranges(State(console): Shared) -> Answer {
                 "end": json::key(&hot.end),
                 "leader": hot.leader.map(|node| node.get()),
                 "load": json::load(&hot.load),
+                "hot_keys": json::hot_keys(hot_keys, hot.range),
                 "decision": hot.decision.as_ref().map(json::decision),
             }),
         });
         let others = first.iter().filter(|range| !hot_ids.contains_key(&range.descriptor.id));
-        hottest.chain(others.map(|range| listed(range, None))).take(RANGES_LISTED_MAX).collect()
+        let others = others.map(|range| listed(range, None, &[]));
+        hottest.chain(others).take(RANGES_LISTED_MAX).collect()
     }))
 }
 
 async fn explain(State(console): Shared, Path(id): Path<u64>) -> Answer {
     let admin = console.client.admin();
-    let found = tokio::try_join!(admin.range(RangeId(id)), admin.explain(RangeId(id)));
-    Answer(found.map(|(range, explanation)| {
+    let id = RangeId(id);
+    let found = tokio::try_join!(admin.range(id), admin.explain_with_hot_keys(id));
+    Answer(found.map(|(range, (explanation, hot_keys))| {
         let mut object = json::range(&range);
         let key = |sample: &isotherm_client::KeySample| {
             json!({"key": json::key(&sample.key), "share": sample.share})
         };
         object["keys"] = explanation.load.keys.iter().map(key).collect();
+        object["hot_keys"] = json::hot_keys(&hot_keys, id);
         object["decisions"] = explanation.decisions.iter().map(json::decision).collect();
         object
     }))

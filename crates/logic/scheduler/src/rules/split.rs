@@ -13,7 +13,8 @@
 //! any time at most that many ranges per node can be split, and load creates a bounded number of ranges.
 //!
 //! *Appends* load the end of a range wherever it is split: the growing end is split off once, which
-//! relieves the rest, and is then left alone. *One hot key* gets its own range, which is then left alone.
+//! relieves the rest, and is then left alone. *One hot key* gets its own range, which is then left alone. Its reads
+//! need no scheduler: the leader marks the key, and clients share them through all nodes.
 
 use crate::cost_model::{CostModel, Placed};
 use crate::format::{Bytes, Gain, Percent, Seconds};
@@ -299,9 +300,10 @@ fn plan_by_sample(range: &RangeView, pieces: usize, summary: &str) -> Result<Pla
         Cut::NoSample => Err(format!("{summary}, but no key was sampled yet to cut at")),
         Cut::OneKey { key, share, keys, .. } if keys.is_empty() => Err(format!(
             "{summary}, but one key carries {}: {} is its own range already, and one key cannot be \
-             cut",
+             cut{}",
             Percent(share),
-            show(&key)
+            show(&key),
+            shared_reads(range)
         )),
         Cut::OneKey { key, share, keys, shares } => {
             let why = format!(
@@ -381,6 +383,17 @@ fn plan_for_size(round: &SchedulingRound<'_>, i: usize) -> Result<Plan, String> 
     plan.pieces[1].is_growing = history.is_some_and(|history| history.is_growing);
     plan.is_for_load = false;
     Ok(plan)
+}
+
+/// The end of a reason, which says what is done about the key of `range` with the most reads. Empty unless that key is hot.
+pub(crate) fn shared_reads(range: &RangeView) -> String {
+    let Some(hot) = range.load.hot_keys.first() else { return String::new() };
+    format!(
+        "; {:.0} reads/s of {} are shared through all nodes, and the leader answers {:.0} requests/s",
+        hot.reads,
+        show(&hot.key),
+        hot.requests
+    )
 }
 
 /// Formats a key for a reason.

@@ -1,7 +1,7 @@
 //! Splits of hot and large ranges.
 
-use super::world::{World, expect, sample, writes};
-use crate::{Action, KeySample, Rule, Settings};
+use super::world::{World, expect, lines, sample, writes};
+use crate::{Action, HotKey, KeySample, Rule, Settings};
 use isotherm_types::RangeId;
 
 const EVEN: [(&str, f64); 8] =
@@ -55,6 +55,28 @@ fn a_hot_key_gets_its_own_range_which_is_not_split_again() {
         &world.decided_by(Rule::Split),
         r#"
          Split: leave r2: 0.80 cores over 1 s and 0.80 over 10 s, hot is 0.25, but one key carries 100 %: "k" is its own range already, and one key cannot be cut
+        "#,
+    );
+    world.get(2).load.hot_keys = vec![HotKey { key: "k".into(), reads: 9e4, requests: 2e4 }];
+    let explained = world.scheduler.explain(&world.view, RangeId(2));
+    expect(
+        &lines(explained.iter().filter(|d| d.rule == Rule::Split)),
+        r#"
+         Split: leave r2: 0.80 cores over 1 s and 0.80 over 10 s, hot is 0.25, but one key carries 100 %: "k" is its own range already, and one key cannot be cut; 90000 reads/s of "k" are shared through all nodes, and the leader answers 20000 requests/s
+        "#,
+    );
+}
+
+#[test]
+fn a_range_that_is_cheap_because_its_reads_are_shared_says_so() {
+    let mut world = hot(0.02, &[]);
+    world.get(1).size_bytes = 12 << 20;
+    world.get(1).load.hot_keys = vec![HotKey { key: "k\n".into(), reads: 9e4, requests: 400.0 }];
+    let explained = world.scheduler.explain(&world.view, RangeId(1));
+    expect(
+        &lines(explained.iter().filter(|d| d.rule == Rule::Split)),
+        r#"
+         Split: leave r1: 0.02 cores of 0.25: not hot; 12 MiB of 256 MiB: not large; 90000 reads/s of "k\n" are shared through all nodes, and the leader answers 400 requests/s
         "#,
     );
 }

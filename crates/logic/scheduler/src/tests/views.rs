@@ -122,7 +122,7 @@ fn range() -> impl Strategy<Value = Part> {
                 descriptor: Arc::new(descriptor),
                 leader,
                 live,
-                load: RangeLoad { fast, slow, sample },
+                load: RangeLoad { fast, slow, sample, hot_keys: Vec::new() },
                 cost: RangeCost {
                     entries: fast.bytes * 100.0,
                     entry_cores: slow.bytes,

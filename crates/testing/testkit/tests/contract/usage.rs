@@ -165,6 +165,7 @@ pub const USAGE: &[Row] = &[
     ),
     row("bench transfer --accounts 1", 2, "", "error: …--accounts…from 2 to 1000000…"),
     row("bench nope", 2, "", "error: invalid value 'nope'…put, get, mixed…"),
+    row("bench get --separate-clients --unary", 2, "", "error: …--separate-clients…--unary…"),
     row("bench put --clients 0", 2, "", "error: …--clients…from 1 to 10000…"),
     row("up --nodes 0", 2, "", "error: …--nodes…from 1 to 64…"),
     row("up --meta-nodes 2", 2, "", "error: …--meta-nodes…not 1 or 3…"),
