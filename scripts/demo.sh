@@ -1,7 +1,7 @@
 #!/bin/bash
 # Demonstrates a real cluster in two minutes: starts one meta process and three nodes, imports real data, sums it
-# up, queries it in SQL, counts with redis-cli, kills a node under load, and verifies every key. On a terminal the cluster
-# then runs until Enter is pressed.
+# up, queries it in SQL, spreads a hot range and a hot key, counts with redis-cli, kills a node under load, and verifies
+# every key. On a terminal the cluster then runs until Enter is pressed.
 #
 #   BIN=path/to/isotherm   the binary          DEMO_KEEP=1  leave the cluster running
 #   DEMO_DIR=dir           data directory      DEMO_PORT=N  first port
@@ -19,6 +19,7 @@ QUOTAS=
 CGROUPS=/sys/fs/cgroup
 if [ -d $CGROUPS/cpu ]; then CGROUPS=$CGROUPS/cpu; fi
 READS=(bench get --prefix product/ --digit-keys --keys 2000 --clients 512 --no-load)
+ONE_KEY=(bench get --prefix banner/ --digit-keys --keys 1 --clients 64 --separate-clients)
 UP=(up --detach --dir "$DIR" --base-port "$PORT" --nodes 3 --redis ${DEMO_SECURE:+--secure})
 
 step() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
@@ -41,6 +42,20 @@ pieces_are_spread() {
 nodes_know_quotas() { [ "$("$BIN" node list | grep -c ' of 0\.2')" = 3 ]; }
 node_pids() { tr -d ' \n' <"$DIR/cluster.json" | grep -o '"nodes":.*' | grep -o '"pid":[0-9]*' | cut -d: -f2; }
 read_rate() { "$BIN" "${READS[@]}" --warm-up 1 --seconds 2 2>/dev/null | awk '$1 == "get:" { print $2 }'; }
+key_is_hot() { "$BIN" range explain --key banner/ | grep '^hot key banner/' >/dev/null; }
+# Reads the key for four seconds, and prints the rates of the last two. What `isotherm hot` shows meanwhile goes into $WORK/hot.
+measure_key() {
+    "$BIN" "${ONE_KEY[@]}" --warm-up 2 --seconds 2 >"$WORK/gets" 2>/dev/null &
+    LOAD=$!
+    sleep 3.5
+    # The reads of a range are the requests at its leader. A hot key has a figure of its own, which follows a change sooner.
+    requests=$("$BIN" range explain --key banner/ \
+        | awk 'NR == 1 { rate = $(NF - 3) } /^hot key / { rate = $(NF - 1) } END { print rate }')
+    "$BIN" hot --once --limit 1 >"$WORK/hot"
+    wait "$LOAD" || fail "isotherm bench failed"
+    LOAD=
+    echo "$1: the clients get $(awk '$1 == "get:" { print $2 }' "$WORK/gets") reads per second, for about $requests requests per second at the leader"
+}
 split_by_threshold() {
     echo "$1: the demo sets split.hot_cores instead, which splits whatever the gain is"
     run config set split.hot_cores 0.05
@@ -185,9 +200,32 @@ kill "$LOAD" && wait "$LOAD" || true
 LOAD=
 after=$(read_rate)
 echo "gets per second: $before before the split, $after after it"
+run heatmap
+
+step "read one key with 64 separate clients: no split can help, so the cluster spreads its reads over all nodes"
+"$BIN" config set scheduler.enabled false >/dev/null
+echo "for the comparison, the demo first sets the threshold for hot keys out of reach, and then low"
+run config set split.hot_cores 64
+sleep 1.5 # Nodes learn a setting with their next heartbeat.
+measure_key before
+if key_is_hot; then echo "a node has learnt the setting late, so some of these reads were spread already"; fi
+run config set split.hot_cores 0.01
+"$BIN" "${ONE_KEY[@]}" --seconds 120 >/dev/null 2>&1 &
+LOAD=$!
+wait_for "the key was not marked as hot" key_is_hot
+kill "$LOAD" && wait "$LOAD" || true
+measure_key after
+echo "$ isotherm hot --once --limit 1"
+cat "$WORK/hot"
+grep -A 2 '^hot keys' "$WORK/hot" | grep ' banner/' >/dev/null || fail "isotherm hot does not name the key"
+if [ -n "$QUOTAS" ]; then
+    echo "the nodes still have 0.2 cores each, so the rate can rise as far as this machine has cores to spare"
+else
+    echo "the nodes share this machine's cores without quotas: spreading relieves the leader, but adds no CPU, so the rate may even fall"
+fi
 free_nodes
 "$BIN" config set split.hot_cores "" >/dev/null
-run heatmap
+"$BIN" config set scheduler.enabled true >/dev/null
 
 step "show the status and the ranges"
 run status
