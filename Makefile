@@ -210,7 +210,7 @@ deb: dist ## Build: build the package for Debian
 
 compare: DIST_TOOLS = compare disk-sync port-load
 compare: dist ## Measure: compare with etcd and other systems
-	@$(BENCH) compare redis redis-idle tpch
+	@$(BENCH) compare redis redis-pipelines redis-multiplexed redis-idle hot-key cpu tpch
 
 # Compares totals from an index with scans.
 bench-index: dist ## Measure: compare totals from an index with scans

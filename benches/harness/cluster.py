@@ -1,5 +1,6 @@
 """A cluster of real processes on this machine, and the commands that use it."""
 
+import copy
 import http.client
 import itertools
 import json
@@ -42,6 +43,12 @@ class Cluster:
             command.kill()
             command.wait()
         self.succeeds("down", "--dir", self.dir / "cluster")
+
+    def driven_by(self, binary: Path) -> "Cluster":
+        """The same processes, for commands of another binary. `down` of this cluster ends those commands too."""
+        view = copy.copy(self)
+        view.binary = binary
+        return view
 
     def start(self, *args: object, wrapper: Sequence[object] = ()) -> Command:
         """Starts a command; `result` waits for it."""

@@ -1,5 +1,6 @@
 """Loads of `isotherm bench`, and their figures."""
 
+import json
 import os
 import signal
 from functools import partial
@@ -12,6 +13,9 @@ from harness.run import Variant
 PUTS = ("put", "--clients", 256)
 APPENDS, SYNCS = "isotherm_log_appends_total", "isotherm_log_syncs_total"
 UNTIL_INTERRUPTED = ("--seconds", 86_400)
+# The key of `bench --keys 1 --digit-keys`. If it changes, the reads of `one_record` miss and fail their load.
+FIRST_KEY = "4382487966286006"
+RECORD = json.dumps({"id": 1, "customer": "c000001", "amount": 1999, "status": "shipped", "note": "n" * 45})
 
 
 def checked(load: Json, may_be_busy: bool = False) -> Json:
@@ -41,6 +45,12 @@ def interrupt(load: Command, may_be_busy: bool = False) -> Json:
 def paced(rate: int) -> tuple[object, ...]:
     """Puts in an open loop, after a second of warm-up."""
     return (*PUTS, "--rate", rate, "--accept-delays", "--warm-up", 1)
+
+
+def one_record(cluster: Cluster, prefix: str) -> tuple[object, ...]:
+    """Writes a JSON record, which `bench` cannot. Returns the arguments for gets of its key."""
+    cluster.run("put", prefix + FIRST_KEY, RECORD, "--timeout", "60s")
+    return ("get", "--keys", 1, "--digit-keys", "--prefix", prefix, "--no-load")
 
 
 def ms(load: Json, quantile: str) -> float:

@@ -1,11 +1,14 @@
 """Single Redis commands, which prepare and check loads."""
 
 import socket
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.process import Failed, output, require, wait_until
 from harness.results import CURRENT
 from harness.run import Run
+
+MGET_KEYS = 500
 
 
 def has_port(run: Run, binary: Path) -> bool:
@@ -33,6 +36,22 @@ def send(connection: socket.socket, *words: str) -> str:
         line = reply.readline().decode().strip()
         require(line.startswith(("+", ":", "$")) and line != "$-1", f"{words[0]}: {line or 'the server has closed'}")
         return reply.read(int(line[1:]) + 2)[:-2].decode() if line[0] == "$" else line[1:]
+
+
+def numbers(connection: socket.socket, keys: Sequence[str]) -> dict[str, int]:
+    """The values of counters, all of which must exist."""
+    found = {}
+    with connection.makefile("rb") as reply:
+        for start in range(0, len(keys), MGET_KEYS):
+            part = keys[start : start + MGET_KEYS]
+            connection.sendall(encode("MGET", *part))
+            line = reply.readline().decode().strip()
+            require(line == f"*{len(part)}", f"MGET: {line or 'the server has closed'}")
+            for key in part:
+                value = b"" if reply.readline() == b"$-1\r\n" else reply.readline().strip()
+                require(value.isdigit(), f"{key} is missing, or is not a counter")
+                found[key] = int(value)
+    return found
 
 
 def call(address: str, *words: str) -> str:

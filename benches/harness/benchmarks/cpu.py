@@ -1,6 +1,7 @@
-"""Puts alone, as a quick comparison with BASELINE.
+"""Puts and gets alone, as a quick comparison with BASELINE.
 
-Each binary is driven by its own client. On a busy machine the CPU time varies less than the rate.
+Each binary is driven by its own client, which all tasks of a load share. On a busy machine the CPU time varies less than
+the rate. The gets have a cluster of their own, so that they do not depend on how much the puts have written.
 """
 
 from collections.abc import Iterator
@@ -9,12 +10,26 @@ from pathlib import Path
 from harness import loads
 from harness.run import Run, Variant
 
+READERS = ("--clients", 256)
+
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
+    parts, seconds = run.choices("BENCH_PARTS", ("puts", "gets", "one-key")), run.seconds(2)
+    if "puts" in parts:
+        cluster = run.cluster(binary)
+        for clients in run.counts("BENCH_CLIENTS", "1 64 256 1024"):
+            name = f"put, {clients:,} client{'s' if clients > 1 else ''}"
+            yield loads.variant(name, cluster, seconds, "put", "--clients", clients)
+    if parts == ["puts"]:
+        return
     cluster = run.cluster(binary)
-    for clients in run.counts("BENCH_CLIENTS", "1 64 256"):
-        name = f"{clients:,} client{'s' if clients > 1 else ''}"
-        yield loads.variant(name, cluster, run.seconds(2), "put", "--clients", clients)
+    if "gets" in parts:
+        # Writes every key.
+        loads.bench(cluster, 1, "get")
+        yield loads.variant("get, 256 clients", cluster, seconds, "get", "--no-load", *READERS)
+    if "one-key" in parts:
+        gets = loads.one_record(cluster, "hot/")
+        yield loads.variant("get of one key, 256 clients", cluster, seconds, *gets, *READERS)
 
 
 def measure(run: Run) -> None:

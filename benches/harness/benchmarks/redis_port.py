@@ -8,17 +8,18 @@ cannot increment, so the reference is its puts. Redis is one server with `append
 
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from harness import banks, loads, peers, resp
-from harness.cluster import Json
+from harness.cluster import REPLICAS, Cluster, Json, metric
 from harness.process import background, cpu_seconds, installed, output, require
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
 
 CLIENTS, SHARED_CONNECTIONS, KEYS, RANGES = 256, 8, 100_000, 8
+USERS = 20_000
 # Of the rows of database 0.
 PREFIX = "redis/0/"
 PORT, UNARY, ETCD_PUTS = "Isotherm, Redis port", "Isotherm, unary", "put: etcd"
@@ -28,6 +29,9 @@ if used == 1 then redis.call('EXPIRE', KEYS[1], ARGV[1]) end
 return used"""
 # Longer than a turn, so that the count can be checked.
 WINDOW_S = 1_000_000
+# `port-load` replaces the braces, so a user's counter is in the range of the user's row.
+COUNTER = "{key}:used"
+CPU = "CPU of the servers, µs per operation"
 
 
 @dataclass
@@ -40,14 +44,36 @@ class Target:
     pids: list[int]
     connections: int = CLIENTS
     prefix: str = ""
+    clients: int = CLIENTS
+    keys: int = KEYS
+    seconds: int = 2
+    flags: tuple[object, ...] = ()
+    cluster: Cluster | None = None
+    # The values of the users' counters, or nothing while they are unknown. The copies of a target share this.
+    counts: dict[str, int] = field(default_factory=dict)
+
+    def work(self) -> Figures:
+        """Counters of the cluster. The meta service counts the timestamps, because it sees those of every client."""
+        if not self.cluster:
+            return {}
+        members = self.cluster.nodes("meta")
+        return {
+            "timestamps": sum(metric(member, "isotherm_meta_timestamps_issued_total") for member in members),
+            "oracle rounds": sum(metric(member, "isotherm_meta_oracle_rounds_total") for member in members),
+            "log entries": self.cluster.metric(loads.APPENDS) / REPLICAS,
+        }
 
     def load(self, *workload: object) -> Json:
-        flags = ["--servers", ",".join(self.servers), "--clients", CLIENTS, "--connections", self.connections]
-        flags += ["--keys", KEYS, "--prefix", self.prefix, "--seconds", self.run.seconds(2)]
+        flags = ["--servers", ",".join(self.servers), "--clients", self.clients, "--connections", self.connections]
+        flags += ["--keys", self.keys, "--prefix", self.prefix, "--seconds", self.run.seconds(self.seconds)]
+        flags += self.flags
+        # The metrics are read outside of the measured CPU time.
+        work = self.work()
         before = sum(map(cpu_seconds, self.pids))
         load: Json = json.loads(output(self.run.tool("port-load"), *flags, self.protocol, *workload))
         require(load["ops_per_s"], "no request completed")
-        return load | {"cpu_s": sum(map(cpu_seconds, self.pids)) - before}
+        used = sum(map(cpu_seconds, self.pids)) - before
+        return load | {"cpu_s": used, "work": {name: value - work[name] for name, value in self.work().items()}}
 
     def measure(self, workload: str) -> Figures:
         return figures(self.load(workload))
@@ -63,31 +89,86 @@ class Target:
     def increment(self) -> Figures:
         return self.count("counter", "INCR", "counter")
 
-    def limit(self) -> Figures:
+    def limiter(self, key: str) -> tuple[object, ...]:
         digests = [resp.call_when_ready(server, "SCRIPT", "LOAD", LIMITER) for server in self.servers]
-        return self.count("window", "EVALSHA", digests[0], 1, "window", WINDOW_S)
+        return ("EVALSHA", digests[0], 1, key, WINDOW_S)
+
+    def limit(self) -> Figures:
+        return self.count("window", *self.limiter("window"))
+
+    def with_flags(self, *flags: object) -> "Target":
+        return replace(self, flags=(*self.flags, *flags))
+
+    def fill_counters(self) -> None:
+        """Otherwise a slow system would mostly create counters, while a fast one mostly increments them."""
+        self.load("fill", "SET", COUNTER, 1, "EX", WINDOW_S)
+
+    def read_counters(self, keys: list[str]) -> dict[str, int]:
+        with resp.connect(self.servers[-1]) as connection:
+            return resp.numbers(connection, keys)
+
+    def count_users(self, *command: object) -> Figures:
+        """Repeats a command that adds 1 to the counter of a user, and returns the sum."""
+        before = dict(self.counts)
+        # After a failed turn the counters are read again, so that it does not fail the other variants.
+        self.counts.clear()
+        every = (COUNTER.format(key=f"{n:016}") for n in range(self.keys))
+        before |= self.read_counters([key for key in every if key not in before])
+        load = self.load("repeat", *command)
+        replies = {COUNTER.format(key=key): own for key, own in load["replies"].items()}
+        after = self.read_counters(list(replies))
+        check_counters(before, replies, after, load["acknowledged"])
+        self.counts.update(before | after)
+        return figures(load)
+
+    def limit_users(self) -> Figures:
+        return self.count_users(*self.limiter(COUNTER))
+
+    def count_in_blocks(self) -> Figures:
+        return self.count_users("INCR", COUNTER, ";", "EXPIRE", COUNTER, WINDOW_S)
+
+
+def check_counters(before: dict[str, int], replies: dict[str, list[int]], after: dict[str, int], count: int) -> None:
+    """Each increment must return its own number, without gaps, and a counter must end at the last one."""
+    require(sum(map(len, replies.values())) == count, f"not all of {count} increments have a reply")
+    for key, own in replies.items():
+        first, last = before[key] + 1, before[key] + len(own)
+        require(sorted(own) == list(range(first, last + 1)), f"the replies for {key} are not {first} to {last}")
+        require(after[key] == last, f"{key} is {after[key]} after the reply {last}")
 
 
 def figures(load: Json) -> Figures:
-    return loads.speed(load) | {"CPU of the servers, µs per operation": load["cpu_s"] * 1e6 / load["acknowledged"]}
+    work = {f"{name} per operation": count / load["acknowledged"] for name, count in load["work"].items()}
+    return loads.speed(load) | {CPU: load["cpu_s"] * 1e6 / load["acknowledged"]} | work
 
 
-def start_isotherm(run: Run, binary: Path) -> tuple[Target, Target]:
-    """One cluster, by its Redis ports and by gRPC."""
+def split_cluster(run: Run, binary: Path, keys: int = KEYS) -> Cluster:
+    """Each range has as many keys. The first node leads the first range."""
     cluster = run.cluster(binary, "--redis", ranges=1)
     cluster.run("config", "set", "redis.scripts", "true")
-    nodes, starts = cluster.nodes(), [f"{PREFIX}{n * KEYS // RANGES:016}" for n in range(RANGES)]
+    nodes, starts = cluster.nodes(), [f"{PREFIX}{n * keys // RANGES:016}" for n in range(RANGES)]
     # The initial ranges of a cluster would have a whole database in one.
     for key in starts[1:]:
         cluster.run("range", "split", key)
     for n, key in enumerate(starts):
         cluster.lead(key, nodes[n % len(nodes)])
-    pids = [process["pid"] for process in nodes + cluster.nodes("meta")]
-    port = Target(run, "redis", [node["redis"] for node in nodes], pids)
+    return cluster
+
+
+def port_of(run: Run, cluster: Cluster) -> Target:
+    pids = [process["pid"] for process in cluster.nodes() + cluster.nodes("meta")]
+    port = Target(run, "redis", [node["redis"] for node in cluster.nodes()], pids)
     for server in port.servers:
         resp.call_when_ready(server, "EXISTS", "counter")
+    return port
+
+
+def start_isotherm(run: Run, binary: Path) -> tuple[Target, Target]:
+    """One cluster, by its Redis ports and by gRPC."""
+    cluster = split_cluster(run, binary)
+    port, addresses = port_of(run, cluster), [node["address"] for node in cluster.nodes()]
     port.load("fill")
-    return port, Target(run, "unary", [node["address"] for node in nodes], pids, SHARED_CONNECTIONS, PREFIX)
+    return port, Target(run, "unary", addresses, port.pids, SHARED_CONNECTIONS, PREFIX)
 
 
 def start_etcd(run: Run) -> Target:
@@ -108,16 +189,40 @@ def start_redis(run: Run) -> Target:
     redis = Target(run, "redis", [f"127.0.0.1:{port}"], [server.pid])
     info = resp.call_when_ready(redis.servers[0], "INFO", "server")
     require(f"process_id:{server.pid}" in info.split(), f"another server uses port {port}: set BENCH_PORT")
-    redis.load("fill")
     return redis
+
+
+def peers_of(run: Run, binary: Path) -> list[str]:
+    """They are started once, and not again for a baseline."""
+    return run.text("PEERS", "etcd,redis").replace(",", " ").split() if binary is run.binaries[CURRENT] else []
+
+
+def with_records(target: Target, cluster: Cluster | None = None) -> Target:
+    """Writes a JSON record for each user. The turns are short, because there are many variants."""
+    target = replace(target, keys=USERS, seconds=1, flags=("--records",), cluster=cluster)
+    target.load("fill")
+    return target
+
+
+def with_users(run: Run, binary: Path) -> dict[str, Target]:
+    """A cluster with 8 ranges, and Redis if it is wanted. Each has a record and a counter for each user."""
+    cluster = split_cluster(run, binary, USERS)
+    targets = {"Isotherm": with_records(port_of(run, cluster), cluster)}
+    if "redis" in peers_of(run, binary) and peers.available(run, "redis"):
+        targets["Redis"] = with_records(start_redis(run))
+    for target in targets.values():
+        target.fill_counters()
+    return targets
 
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     if not resp.has_port(run, binary):
         return
-    wanted = run.text("PEERS", "etcd,redis").replace(",", " ").split() if binary is run.binaries[CURRENT] else []
+    wanted = peers_of(run, binary)
     etcd = start_etcd(run) if "etcd" in wanted and peers.available(run, "etcd") else None
     redis = start_redis(run) if "redis" in wanted and peers.available(run, "redis") else None
+    if redis:
+        redis.load("fill")
     port, unary = start_isotherm(run, binary)
     unshared = replace(unary, connections=CLIENTS)
     for name, workload in (("SET", "set"), ("GET", "get")):
