@@ -1,10 +1,13 @@
 //! The Redis server of this node, which exists only once the settings of the cluster are known.
 
 use super::host::{Learned, NodeHost};
+use super::tallies::OwnTallies;
 use crate::high_water::HighWaterRecord;
 use bytes::Bytes;
 use isotherm_client::Client;
 use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_proto::internal::KeyTallies;
+use isotherm_rangestore::Store;
 use isotherm_redis::{RedisServer, Topic};
 use isotherm_storage::Identity;
 use isotherm_transport::Peers;
@@ -28,6 +31,7 @@ pub struct FrontEnd {
     learned: SetOnce<Arc<RwLock<Learned>>>,
     /// Created at its first use, so that a cluster without Redis clients does not pay for it.
     server: OnceLock<RedisServer>,
+    tallies: Arc<OwnTallies>,
 }
 
 impl FrontEnd {
@@ -41,7 +45,22 @@ impl FrontEnd {
         stream_idle: Duration,
     ) -> Arc<Self> {
         let (learned, server) = (SetOnce::new(), OnceLock::new());
-        Arc::new(Self { identity, client, peers, high_water, memory, stream_idle, learned, server })
+        Arc::new(Self {
+            identity,
+            client,
+            peers,
+            high_water,
+            memory,
+            stream_idle,
+            learned,
+            server,
+            tallies: Arc::default(),
+        })
+    }
+
+    /// From now on the keys in `store` are counted for `INFO`.
+    pub fn open(&self, store: &Arc<Store>) {
+        self.tallies.open(store);
     }
 
     /// Applies the response to a heartbeat. Prefixes that this version cannot parse are ignored.
@@ -68,6 +87,12 @@ impl FrontEnd {
         Some(self.server()?.answer(Topic::Script, scripts).await)
     }
 
+    /// The keys in the ranges that this node leads. `None`: this node is starting or stopping.
+    pub(super) async fn tallies(&self) -> Option<KeyTallies> {
+        let settings = self.learned.get()?.read().settings.clone();
+        self.tallies.get(settings).await
+    }
+
     /// The server; `None` until the settings are known.
     pub(super) fn server(&self) -> Option<&RedisServer> {
         self.learned.get().map(|learned| self.server_with(learned))
@@ -86,6 +111,7 @@ impl FrontEnd {
                 self.peers.clone(),
                 self.high_water.clone(),
                 learned.clone(),
+                self.tallies.clone(),
             );
             let gateway = Gateway::new(self.client.clone(), self.stream_idle);
             RedisServer::new(gateway, self.memory.clone(), Arc::new(host))

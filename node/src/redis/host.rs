@@ -1,11 +1,14 @@
 //! What the Redis front end gets from this node: settings, leaders, and calls to other nodes.
 
+use super::tallies::{OwnTallies, Sums};
 use crate::high_water::HighWaterRecord;
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 use isotherm_client::Client;
-use isotherm_proto::internal::RedisCall;
 use isotherm_proto::internal::redis_service_client::RedisServiceClient;
+use isotherm_proto::internal::{KeyTallies, RedisCall};
 use isotherm_proto::sizes::REDIS_BODY_BYTES_MAX;
 use isotherm_redis::{CallError, Host, Topic};
 use isotherm_storage::Identity;
@@ -35,6 +38,7 @@ pub struct NodeHost {
     peers: Peers,
     high_water: HighWaterRecord,
     learned: Arc<RwLock<Learned>>,
+    tallies: Arc<OwnTallies>,
     /// By address.
     channels: Mutex<BTreeMap<String, Channel>>,
     probed_at: Mutex<Instant>,
@@ -47,6 +51,7 @@ impl NodeHost {
         peers: Peers,
         high_water: HighWaterRecord,
         learned: Arc<RwLock<Learned>>,
+        tallies: Arc<OwnTallies>,
     ) -> Self {
         Self {
             identity,
@@ -54,6 +59,7 @@ impl NodeHost {
             peers,
             high_water,
             learned,
+            tallies,
             channels: Mutex::default(),
             probed_at: Mutex::new(Instant::now()),
         }
@@ -63,14 +69,39 @@ impl NodeHost {
         let known = self.peers.addresses();
         let found = known.iter().find(|(id, _)| *id == node);
         let (_, address) = found.ok_or_else(|| format!("node {node} is unknown"))?;
+        self.channel_at(address, &known)
+    }
+
+    /// Closes the channels to addresses that are not `known` any more.
+    fn channel_at(&self, address: &str, known: &[(NodeId, String)]) -> Result<Channel, String> {
         let mut channels = self.channels.lock();
         if let Some(open) = channels.get(address) {
             return Ok(open.clone());
         }
         channels.retain(|used, _| known.iter().any(|(_, current)| current == used));
         let opened = channel(address).map_err(|e| e.to_string())?;
-        channels.insert(address.clone(), opened.clone());
+        channels.insert(address.to_owned(), opened.clone());
         Ok(opened)
+    }
+
+    /// Asks all nodes, and not the meta service for the leaders: it may be down, and its list can be very long.
+    fn ask_for_tallies(&self) -> FuturesUnordered<BoxFuture<'static, Option<KeyTallies>>> {
+        let mut calls: Vec<BoxFuture<'static, Option<KeyTallies>>> = Vec::new();
+        let (own, settings) = (self.tallies.clone(), self.settings());
+        calls.push(Box::pin(async move { own.get(settings).await }));
+        // Older nodes do not know the method, and with certificates they would audit each call as a refusal.
+        if self.cluster_version() >= ClusterVersion::CONTAINMENT {
+            let (known, cluster_id) = (self.peers.addresses(), self.identity.cluster.get());
+            for (node, address) in known.iter().filter(|(node, _)| *node != self.identity.node) {
+                let Ok(channel) = self.channel_at(address, &known) else { continue };
+                let call = RedisCall { cluster_id, node_id: node.get(), body: Bytes::new() };
+                calls.push(Box::pin(async move {
+                    let mut peer = RedisServiceClient::new(channel);
+                    peer.tally_keys(call).await.ok().map(tonic::Response::into_inner)
+                }));
+            }
+        }
+        calls.into_iter().collect()
     }
 
     /// The client learns of a new leader only from its own requests, and a node that forwards all scripts makes none.
@@ -105,6 +136,21 @@ impl Host for NodeHost {
 
     fn resident_bytes(&self) -> Option<u64> {
         isotherm_telemetry::resident_bytes()
+    }
+
+    fn count_keys(&self, timeout: Duration) -> BoxFuture<'_, Vec<(Bytes, u64, u64)>> {
+        let deadline = tokio::time::Instant::now() + timeout;
+        let (mut sums, mut answers) = (Sums::new(&self.settings()), self.ask_for_tallies());
+        Box::pin(async move {
+            // A silent node delays nothing once others lead its ranges.
+            while !sums.is_complete() {
+                match tokio::time::timeout_at(deadline, answers.next()).await {
+                    Ok(Some(answer)) => sums.include(answer.unwrap_or_default()),
+                    Ok(None) | Err(_) => break,
+                }
+            }
+            sums.into_counts()
+        })
     }
 
     fn leader_of<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Option<NodeId>> {

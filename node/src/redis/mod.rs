@@ -4,6 +4,7 @@ mod front_end;
 mod host;
 mod port;
 mod rpc;
+mod tallies;
 
 pub use front_end::FrontEnd;
 pub use port::Port;

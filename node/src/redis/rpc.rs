@@ -2,7 +2,7 @@
 
 use super::front_end::FrontEnd;
 use isotherm_proto::internal::redis_service_server::{RedisService, RedisServiceServer};
-use isotherm_proto::internal::{RedisAnswer, RedisCall};
+use isotherm_proto::internal::{KeyTallies, RedisAnswer, RedisCall};
 use isotherm_proto::sizes::REDIS_BODY_BYTES_MAX;
 use isotherm_redis::Topic;
 use isotherm_types::limits;
@@ -18,11 +18,16 @@ pub fn service(front_end: Arc<FrontEnd>) -> RedisServiceServer<RedisRpc> {
 pub struct RedisRpc(Arc<FrontEnd>);
 
 impl RedisRpc {
-    async fn answer(&self, topic: Topic, call: RedisCall) -> Result<Response<RedisAnswer>, Status> {
+    fn check_receiver(&self, call: &RedisCall) -> Result<(), Status> {
         let own = self.0.identity;
         if (call.cluster_id, call.node_id) != (own.cluster.get(), own.node.get()) {
             return Err(Status::failed_precondition("another node has this address now"));
         }
+        Ok(())
+    }
+
+    async fn answer(&self, topic: Topic, call: RedisCall) -> Result<Response<RedisAnswer>, Status> {
+        self.check_receiver(&call)?;
         let server =
             self.0.server().ok_or_else(|| Status::failed_precondition("this node is starting"))?;
         let body = server.answer(topic, call.body).await;
@@ -41,5 +46,13 @@ impl RedisService for RedisRpc {
 
     async fn run_script(&self, call: Request<RedisCall>) -> Result<Response<RedisAnswer>, Status> {
         self.answer(Topic::Script, call.into_inner()).await
+    }
+
+    async fn tally_keys(&self, call: Request<RedisCall>) -> Result<Response<KeyTallies>, Status> {
+        self.check_receiver(call.get_ref())?;
+        match self.0.tallies().await {
+            Some(tallies) => Ok(Response::new(tallies)),
+            None => Err(Status::failed_precondition("this node is starting or stopping")),
+        }
     }
 }

@@ -137,6 +137,7 @@ impl Services {
         registered: Arc<OnceLock<Incarnation>>,
     ) {
         self.inbox.open(store.clone());
+        self.redis.open(store);
         let transactions = Transactions::start(
             StepSender { client: self.client.clone(), oracle: oracle.clone() },
             store.clone(),

@@ -26,8 +26,8 @@ use isotherm_types::metrics;
 pub use data::{
     COMPACTION_BYTES_MAX, Checksum, CompactionSizer, DataBatch, DataEngine, DataOptions,
     DataSnapshot, DeadlineChange, Family, Garbage, InMemory, LockRow, MvccScan, Overlay, Row,
-    RowBuffer, RowCount, Scanned, SizedCompaction, SnapshotCf, SnapshotExport, SnapshotFile,
-    StepHook, VerifyPosition, Visited,
+    RowBuffer, RowCount, RowTally, Scanned, SizedCompaction, SnapshotCf, SnapshotExport,
+    SnapshotFile, StepHook, VerifyPosition, Visited,
 };
 pub use dir::{
     Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space, simulate_disks,

@@ -31,9 +31,18 @@ pub trait Host: Send + Sync + 'static {
         body: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, CallError>>;
+
+    /// Estimates the keys of the databases within `timeout`, and wakes no range. Leaves out a database unless the
+    /// leaders of all its ranges have responded.
+    fn count_keys(&self, timeout: Duration) -> BoxFuture<'_, Vec<KeyCount>>;
+
     /// The resident memory of the node, if it is known.
     fn resident_bytes(&self) -> Option<u64>;
 }
+
+/// The prefix of a database, the number of its keys, and the number of those with an expiry time. The numbers may be
+/// estimates, and include expired keys that are not deleted yet.
+pub type KeyCount = (Bytes, u64, u64);
 
 /// What a call between nodes is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

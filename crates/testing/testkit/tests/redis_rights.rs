@@ -163,6 +163,28 @@ async fn every_data_command_is_refused_outside_the_grants() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn info_counts_only_databases_that_a_grant_covers() {
+    const FIRST: &str = "db0:keys=2,expires=0,avg_ttl=0\r\n";
+    const SECOND: &str = "db1:keys=1,expires=0,avg_ttl=0\r\n";
+    let shop = &Shop::start().await;
+    shop.root.ok("put redis/1/k 7");
+    shop.root.ok("grant shop read --prefix redis/1/");
+    for (folder, lines) in [("root", [FIRST, SECOND].concat()), ("shop", SECOND.to_owned())] {
+        let wanted = &format!("# Keyspace\r\n{lines}");
+        eventually(PATIENCE, || async move {
+            let mut redis = shop.connect(folder).await;
+            // The new grant closes connections that were made before the node learned of it.
+            if folder == "shop" {
+                redis.call(&["AUTH", shop.token.as_str()]).await.map_err(|e| e.to_string())?;
+            }
+            let info = redis.call(&["INFO", "keyspace"]).await.map_err(|e| e.to_string())?.text();
+            if info == *wanted { Ok(()) } else { Err(info) }
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn token_is_an_audited_password_whose_changes_end_open_connections() {
     let shop = Shop::start().await;
     client_without_tls_is_told_so(&shop).await;

@@ -2,10 +2,10 @@
 
 use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::operator::Operator;
-use crate::common::{client, eventually, ranges};
+use crate::common::{client, eventually, metric, ranges};
 use isotherm_net::Credentials;
 use isotherm_testkit::redis::{RedisClient, Reply};
-use isotherm_testkit::{Member, ProcessCluster, isotherm_binary};
+use isotherm_testkit::{Member, ProcessCluster, http, isotherm_binary};
 
 const NODES: [Member; 2] = [Member::Node(0), Member::Node(1)];
 
@@ -164,8 +164,8 @@ async fn flush_keeps_every_key_outside_of_its_prefixes(operator: &Operated) {
     assert_eq!(left.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), outside);
 }
 
-/// Makes the keys from `m` on unavailable in a cluster of two nodes. Returns the index of the node that still runs.
-pub(crate) async fn lose_upper_keys(operator: &mut Operated) -> usize {
+/// Moves the keys from `m` on to the other one of two nodes. Returns the index of the node that keeps the lower keys.
+async fn move_upper_keys(operator: &Operated) -> usize {
     operator.ok("range split redis/0/m");
     let native = &client(&operator.cluster);
     eventually(PATIENCE, || async move {
@@ -176,14 +176,68 @@ pub(crate) async fn lose_upper_keys(operator: &mut Operated) -> usize {
     let upper = ranges(native).await.pop().unwrap().descriptor;
     let from = upper.replicas[0].node;
     let kept = NODES.iter().position(|node| operator.id(*node) == from.get()).unwrap();
-    let lost = NODES[1 - kept];
     operator.ok(&format!(
         "range move {} --from {from} --to n{} --wait",
         upper.id,
-        operator.id(lost)
+        operator.id(NODES[1 - kept])
     ));
-    operator.kill(&[lost]);
     kept
+}
+
+/// Makes the keys from `m` on unavailable in a cluster of two nodes. Returns the index of the node that still runs.
+pub(crate) async fn lose_upper_keys(operator: &mut Operated) -> usize {
+    let kept = move_upper_keys(operator).await;
+    operator.kill(&[NODES[1 - kept]]);
+    kept
+}
+
+/// The lines of both nodes' metrics that count woken replicas.
+async fn wakes(operator: &Operated) -> Vec<String> {
+    let mut lines = Vec::new();
+    for node in NODES {
+        let address = operator.cluster.process(node).http();
+        let (_, text) = http::get(address, "/metrics", PATIENCE).await.unwrap();
+        let found = text.lines().filter(|line| line.starts_with("isotherm_replica_wakes_total"));
+        lines.extend(found.map(str::to_owned));
+    }
+    lines.sort();
+    lines
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn info_counts_the_keys_on_all_nodes_and_wakes_no_range() {
+    const KEYSPACE: &str =
+        "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\ndb10:keys=1,expires=0,avg_ttl=0\r\n";
+    let operator = &start().await;
+    for key in ["other", "redis/0/a", "redis/0/z", "redis/1/flushed", "redis/10/k", "redis/16/k"] {
+        operator.ok(&format!("put {key} 1"));
+    }
+    expect(&mut select(operator, 0, 0).await, "SET y 1 EX 3600", "OK").await;
+    expect(&mut select(operator, 0, 1).await, "FLUSHDB", "OK").await;
+    move_upper_keys(operator).await;
+    operator.ok("config set range.hibernate_after 200ms");
+    for node in NODES {
+        let address = operator.cluster.process(node).http();
+        eventually(PATIENCE, || async move {
+            let all = metric(address, "isotherm_replicas").await;
+            let asleep = metric(address, "isotherm_replicas_asleep").await;
+            if (all, asleep) == (1.0, 1.0) { Ok(()) } else { Err(format!("{asleep} of {all}")) }
+        })
+        .await;
+    }
+    let before = wakes(operator).await;
+    for node in NODES {
+        eventually(PATIENCE, || async move {
+            let info = operator.cluster.redis(node).await.run("INFO").await.text();
+            if info.ends_with(KEYSPACE) { Ok(()) } else { Err(info) }
+        })
+        .await;
+    }
+    let mut redis = select(operator, 0, 0).await;
+    expect(&mut redis, "INFO keyspace", KEYSPACE).await;
+    assert_eq!(wakes(operator).await, before);
+    expect(&mut redis, "DEL a", "1").await;
+    assert_ne!(wakes(operator).await, before, "a write does wake its range");
 }
 
 #[tokio::test(flavor = "multi_thread")]

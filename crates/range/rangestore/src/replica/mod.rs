@@ -18,6 +18,7 @@
 //! | `lease/` | confirms the leadership for reads; stops serving before a transfer |
 //! | `intents/` | waits for transactions; what a range reports about them |
 //! | `rows.rs` | the rows, of which the last changes wait in memory |
+//! | `row_tally.rs` | how many rows it has in a span, without a request |
 //! | `read_slice.rs`, `indexes/` | reads for the executor of queries; the indexes that shorten them |
 //! | `expiry/` | deletes expired rows; finds the next deadlines |
 //! | `request_span.rs` | spans of requests, at level DEBUG |
@@ -53,6 +54,7 @@ mod read_points;
 mod read_slice;
 mod request_span;
 mod requests;
+mod row_tally;
 mod rows;
 mod serve;
 mod snapshot;

@@ -14,7 +14,7 @@
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
 //! | `hold.rs`, `leader_search.rs` | requests that wait for an election |
 //! | `host.rs` | what replicas need of the store |
-//! | `status.rs`, `load_meter.rs`, `settings.rs` | what the process reports and sets |
+//! | `status.rs`, `load_meter.rs`, `row_tally.rs`, `settings.rs` | what the process reports and sets |
 //! | `distrust.rs` | what happens before a store with an incomplete log opens |
 //!
 //! | controller | what |
@@ -54,6 +54,7 @@ mod raise;
 mod read;
 mod reconcile;
 mod replica_table;
+mod row_tally;
 mod rpc;
 mod scrub;
 mod seed;

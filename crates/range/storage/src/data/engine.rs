@@ -76,7 +76,7 @@ pub struct DataEngine {
     pub(super) db: Database,
     /// Versions that ended at or before it may be dropped. Never decreases while the engine is open.
     safe_point: Arc<AtomicU64>,
-    unflushed: Arc<Unflushed>,
+    pub(super) unflushed: Arc<Unflushed>,
     row_memory: Arc<RowMemoryTotal>,
     /// The changes that wait in row buffers.
     pub(super) buffered: Arc<RowMemoryTotal>,

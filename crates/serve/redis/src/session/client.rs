@@ -93,7 +93,9 @@ impl Client {
             SessionCommand::SetName(name) => self.name = name,
             SessionCommand::SetInfo { name, value } if name == "lib-name" => self.library = value,
             SessionCommand::SetInfo { value, .. } => self.library_version = value,
-            SessionCommand::Info(wanted) => return Ok(info::sections(&self.shared, &wanted)),
+            SessionCommand::Info(wanted) => {
+                return Ok(info::sections(&self.shared, self.login.sender(), &wanted).await);
+            }
             SessionCommand::Time => return self.time().await,
             SessionCommand::Multi
             | SessionCommand::Exec

@@ -1,8 +1,9 @@
-//! Replies that describe the server. Clients ask for them on every new connection, so they read no data.
+//! Replies that describe the server. Clients ask for them on every new connection, so they never wait for long.
 
 use super::shared::Shared;
 use crate::resp::Reply;
 use bytes::Bytes;
+use isotherm_transport::Principal;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Libraries choose their commands by it.
@@ -21,7 +22,15 @@ pub(super) fn hello(protocol: i64, id: i64) -> Reply {
     Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
-pub(super) fn sections(shared: &Shared, wanted: &[Bytes]) -> Reply {
+pub(super) async fn sections(
+    shared: &Shared,
+    sender: Option<&Principal>,
+    wanted: &[Bytes],
+) -> Reply {
+    let keyspace = match sender {
+        Some(sender) if is_wanted(wanted, "Keyspace") => shared.spans.keyspace(sender).await,
+        _ => String::new(),
+    };
     let server = format!(
         "redis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\narch_bits:{}\r\nuptime_in_seconds:{}\r\n\
          isotherm_version:{}\r\nisotherm_node:{}\r\n",
@@ -47,10 +56,14 @@ pub(super) fn sections(shared: &Shared, wanted: &[Bytes]) -> Reply {
         ("Stats", stats.as_str()),
         ("Replication", "role:master\r\nconnected_slaves:0\r\n"),
         ("Cluster", "cluster_enabled:0\r\n"),
+        ("Keyspace", keyspace.as_str()),
     ];
-    let names = |name: &str| wanted.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    let all = wanted.is_empty() || names("default") || names("all") || names("everything");
-    let shown = sections.into_iter().filter(|(name, _)| all || names(name));
+    let shown = sections.into_iter().filter(|(name, _)| is_wanted(wanted, name));
     let shown: Vec<String> = shown.map(|(name, lines)| format!("# {name}\r\n{lines}")).collect();
     Reply::Text(shown.join("\r\n").into())
+}
+
+fn is_wanted(wanted: &[Bytes], section: &str) -> bool {
+    let names = |name: &str| wanted.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+    wanted.is_empty() || names(section) || names("default") || names("all") || names("everything")
 }

@@ -4,6 +4,7 @@ mod cursor_table;
 mod cursors;
 mod flush;
 mod keys;
+mod keyspace;
 mod query;
 mod totals;
 
@@ -14,25 +15,33 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use cursors::Cursors;
 use isotherm_client::aggregate::QueryText;
+use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
+use keyspace::Keyspace;
 use std::sync::Arc;
 
 /// Executes the commands over spans, and keeps the cursors that this node has issued.
 pub struct Spans {
     host: Arc<dyn Host>,
     cursors: Cursors,
+    keyspace: Keyspace,
 }
 
 impl Spans {
     /// Starts without cursors.
     pub fn new(host: Arc<dyn Host>) -> Self {
-        Self { cursors: Cursors::new(host.clone()), host }
+        Self { cursors: Cursors::new(host.clone()), keyspace: Keyspace::default(), host }
     }
 
     /// Executes a command within its own time limit.
     pub async fn run(&self, database: &Database, command: Span) -> Reply {
         // Boxed, so that the future of every connection does not grow by this one.
         Box::pin(self.execute(database, command)).await.unwrap_or_else(|error| error)
+    }
+
+    /// The lines of `INFO keyspace` that `sender` may see. Waits only for a moment, whatever the state of the cluster.
+    pub async fn keyspace(&self, sender: &Principal) -> String {
+        self.keyspace.lines(&self.host, sender.grants()).await
     }
 
     /// Tells another node the position of a cursor.
