@@ -105,8 +105,8 @@ async fn redis_connections_take_long_pipelines_and_hold_no_memory_when_idle() {
 async fn stopping_node_replies_to_every_redis_increment_that_it_has_applied() {
     let mut operator = start(256 << 20).await;
     let mut client = operator.cluster.redis(NODE).await;
-    // The reads keep the increments in separate groups, so the node stops in the middle.
-    client.write(&b"INCR n\r\nGET k\r\n".repeat(2000)).await.unwrap();
+    // Each `SELECT` ends a group, so the node stops in the middle.
+    client.write(&b"INCR n\r\nGET k\r\nINCR n\r\nSELECT 0\r\n".repeat(2000)).await.unwrap();
     assert_eq!(client.read().await.unwrap(), Reply::Integer(1));
     let (replies, ()) = tokio::join!(last_replies(&mut client), operator.stop(NODE));
     let counted = 1 + replies.iter().filter(|reply| matches!(reply, Reply::Integer(_))).count();

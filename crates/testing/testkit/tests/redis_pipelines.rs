@@ -35,6 +35,7 @@ async fn exchange(redis: &mut RedisClient, lines: &str) -> Vec<Reply> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unconfirmed_write_halts_its_whole_pipeline_but_the_error_of_a_script_does_not() {
+    const SKIPPED: &str = "an earlier write";
     let mut operator = start(ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let mut redis = operator.cluster.redis(NODE).await;
     let lines = "EVAL \"return {err = 'ERR the write may have been applied'}\" 0\nGET k\n";
@@ -44,9 +45,14 @@ async fn unconfirmed_write_halts_its_whole_pipeline_but_the_error_of_a_script_do
     operator.kill(&[Member::Node(1), Member::Node(2)]);
     // More requests than are parsed at once.
     let replies = exchange(&mut redis, &"INCR n\nGET n\n".repeat(600)).await;
-    assert!(replies[0].is_error("applied"), "{:?}", replies[0]);
-    for (index, reply) in replies.iter().enumerate().skip(1) {
-        assert!(reply.is_error("an earlier write"), "{index}: {reply:?} after {:?}", replies[0]);
+    let first = &replies[0];
+    assert!(first.is_error("applied") && !first.is_error(SKIPPED), "{first:?}");
+    // The writes of the first group share its error. It has at most the 1,000 requests that were parsed.
+    let shared = replies.iter().step_by(2).take_while(|reply| *reply == first).count();
+    assert!(shared <= 500, "{shared} writes have failed with {first:?}");
+    for (index, reply) in replies.iter().enumerate() {
+        let is_shared = index % 2 == 0 && index < 2 * shared;
+        assert!(is_shared || reply.is_error(SKIPPED), "{index}: {reply:?} after {first:?}");
     }
     assert_eq!(exchange(&mut redis, "MULTI\nPING\nEXEC\n").await[2].text(), "[PONG]");
 }

@@ -22,7 +22,7 @@ async fn start() -> ProcessCluster {
 }
 
 /// Sends the commands, which are separated by `;`, at once.
-async fn pipeline(redis: &mut RedisClient, commands: &str) -> Vec<Reply> {
+pub(crate) async fn pipeline(redis: &mut RedisClient, commands: &str) -> Vec<Reply> {
     let encoded = |line: &str| encode(&line.split_whitespace().collect::<Vec<_>>());
     let requests: Vec<_> = commands.split_terminator(';').map(encoded).collect();
     redis.write(&requests.concat()).await.unwrap();

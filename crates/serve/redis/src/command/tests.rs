@@ -159,6 +159,29 @@ fn options_are_read_in_any_order_and_case() {
 }
 
 #[test]
+fn bounded_add_takes_each_option_once_and_writes_nothing_after_an_error() {
+    let mut rows = Rows::default();
+    for (request, beginning) in [
+        ("iso.add k 5 Px 1000 max 5 MIN 5", ":5"),
+        ("iso.add k 1 max 5", "-BOUND the sum would be above the maximum"),
+        ("iso.add k -6 min 0", "-BOUND the sum would be below the minimum"),
+        ("iso.add k 9223372036854775807", "-ERR increment or decrement would overflow"),
+        ("iso.add k", "-ERR wrong number of arguments"),
+        ("iso.add k 1.5", "-ERR value is not an integer"),
+        ("iso.add k 1 max x", "-ERR value is not an integer"),
+        ("iso.add k 1 min", "-ERR syntax error"),
+        ("iso.add k 1 min 0 min 0", "-ERR syntax error"),
+        ("iso.add k 1 ex 1", "-ERR syntax error"),
+        ("iso.add k 1 min 7 max 6", "-ERR the minimum is above the maximum"),
+        ("iso.add k 1 px 0", "-ERR invalid expire time in 'iso.add' command"),
+    ] {
+        let reply = rows.run(request);
+        assert!(reply.starts_with(beginning), "{request}: {reply}");
+    }
+    assert_eq!([rows.run("get k"), rows.run("pttl k")], ["'5'", ":1000"]);
+}
+
+#[test]
 fn every_argument_after_params_is_a_value() {
     for (options, at, values) in [
         ("", None, &[][..]),

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Commands that are not generated, because Redis 7.0 lacks them.
-pub const NOT_IN_REDIS: [&str; 3] = ["client|setinfo", "iso.aggregate", "iso.query"];
+pub const NOT_IN_REDIS: [&str; 4] = ["client|setinfo", "iso.add", "iso.aggregate", "iso.query"];
 
 const NOT_IN_MULTI: &str = "scan keys dbsize flushdb flushall";
 const NOT_IN_SCRIPTS: &str = "scan dbsize flushdb flushall info select";
@@ -39,9 +39,9 @@ pub enum Rule {
 #[rustfmt::skip]
 pub const EXCEPTIONS: &[(&str, Rule)] = &[
     ("`SETINFO` is accepted, though Redis 7.0 lacks it", Rule::NotGenerated),
-    ("Redis has no `ISO.AGGREGATE` or `ISO.QUERY`", Rule::NotGenerated),
+    ("Redis has no `ISO.ADD`, `ISO.AGGREGATE` or `ISO.QUERY`", Rule::NotGenerated),
     ("a queued `HELLO` sets the protocol of the whole reply", Rule::NotGenerated),
-    ("`cjson`, `cmsgpack`, `struct`, `bit`", Rule::NotGenerated),
+    ("Scripts do not have `cmsgpack`, `struct`", Rule::NotGenerated),
     // The reference is started with this limit, and with hashes of one page.
     ("a string 1 MiB", Rule::NotGenerated),
     ("`HSCAN` ignores the cursor and `COUNT`", Rule::NotGenerated),

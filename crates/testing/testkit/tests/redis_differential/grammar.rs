@@ -40,12 +40,17 @@ impl Grammar {
         Self { rules: sections("grammar.txt"), cases: sections("cases.txt") }
     }
 
-    /// Every case in both protocol versions, then one random sequence for each seed.
+    /// Every case in both protocol versions, then one random sequence for each seed. Every third seed has another one that is a
+    /// single pipeline, because grouping must change no reply.
     pub fn sequences(&self, seeds: Range<u64>) -> impl Iterator<Item = Sequence> {
         let cases = self.cases.iter().flat_map(move |(name, lines)| {
             [0, 3].map(|seed| self.sequence(Some(name.as_str()), &lines.join(" @0 "), seed))
         });
-        cases.chain(seeds.map(move |seed| self.sequence(None, "$sequence", seed)))
+        let random = seeds.flat_map(move |seed| {
+            let pipeline = seed.is_multiple_of(3).then(|| self.sequence(None, "$pipeline", seed));
+            std::iter::once(self.sequence(None, "$sequence", seed)).chain(pipeline)
+        });
+        cases.chain(random)
     }
 
     /// The lowest bit of the seed chooses the protocol version, and the next one the node.

@@ -98,9 +98,13 @@ impl Rollout {
             self.add_user();
             self.old.ok(TOTAL);
             self.check_sql().await;
-            let restarts =
-                self.old.redis(&self.cluster).await.run("HINCRBY stats restarts 1").await;
-            assert_eq!(restarts.text(), self.users.len().to_string());
+            let (mut redis, restarts) = (self.old.redis(&self.cluster).await, self.users.len());
+            // An increment and a read of several keys take forms that an older leader does not know.
+            for line in ["HINCRBY stats restarts 1", "INCR restarts"] {
+                assert_eq!(redis.run(line).await.text(), restarts.to_string(), "{line}");
+            }
+            let both = redis.run("MGET restarts absent").await;
+            assert_eq!(both.text(), format!("[{restarts}, nil]"));
             for writer in &self.writers {
                 writer.goes_on().await;
             }
