@@ -46,7 +46,7 @@ ISOTHERM_REDIS_NODES=$(grep -o '"redis": *"[^"]*' "$CLUSTER/cluster.json" | cut 
 export ISOTHERM_REDIS_NODES
 
 part "redis-cli, redis-benchmark, redis-py, Django, django-redis, limits" "$PYTHON" -m unittest discover --verbose --start-directory $CLIENTS
-part "ioredis, node-redis" node --test --test-reporter=spec --test-concurrency=1 --test-timeout=120000 "$COPY"/*.test.mjs
+part "ioredis, node-redis, rate-limiter-flexible" node --test --test-reporter=spec --test-concurrency=1 --test-timeout=120000 "$COPY"/*.test.mjs
 
 if [ ${#failed[@]} -gt 0 ]; then
     printf 'failed: %s\n' "${failed[@]}" >&2
