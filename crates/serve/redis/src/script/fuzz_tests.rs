@@ -22,3 +22,21 @@ fn any_pattern_is_matched_or_refused() {
         let _ = run(&None, &call, time, Instant::now() + time, &mut |_| Ok(Reply::Null));
     });
 }
+
+#[test]
+fn any_json_is_refused_or_can_be_written_and_read_again() {
+    let samples = [
+        r#"{"a":[1,-2.5e3,true,false,null,{},[]],"b":{"c":""}}"#,
+        r#""\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00""#,
+        "[+1, 0x1.8p1, -Infinity, nan(a)]",
+    ];
+    fuzz("lua_json", samples, |document| {
+        let source = "local ok, value = pcall(cjson.decode, ARGV[1])
+            cjson.encode_invalid_numbers(true)
+            if ok then cjson.decode(cjson.encode(value)) end"
+            .into();
+        let call = Call { source, args: vec![Bytes::copy_from_slice(document)], ..Call::default() };
+        let (time, deadline) = (Duration::from_secs(1), Instant::now() + Duration::from_secs(60));
+        assert_eq!(run(&None, &call, time, deadline, &mut |_| Ok(Reply::Null)), Ok(Reply::Null));
+    });
+}

@@ -1,9 +1,10 @@
 //! Converts between Lua's values and those of the protocol, by the rules of Redis. No metamethod is called.
 
 use super::budget::Budget;
+use super::number;
 use crate::resp::Reply;
 use bytes::Bytes;
-use mlua::{Error, Function, Lua, LuaString, MultiValue, Result, Table, Value};
+use mlua::{Error, Lua, LuaString, MultiValue, Result, Table, Value};
 
 /// Size of the reply of a script, and of the arguments of a command in it. Lua stores equal strings once, so its
 /// memory limit does not bound their copies.
@@ -89,22 +90,22 @@ impl<'a> Export<'a> {
         Ok(Bytes::copy_from_slice(&bytes))
     }
 
-    /// The arguments of `redis.call`; `None` if one is neither a string nor a number. `format` is `string.format`.
-    pub(super) fn command(
-        &mut self,
-        values: MultiValue,
-        format: &Function,
-    ) -> Result<Option<Vec<Bytes>>> {
+    fn number(&mut self, value: f64) -> Result<Bytes> {
+        let text = number::format(value, 17);
+        self.count(text.len())?;
+        Ok(text.into())
+    }
+
+    /// The arguments of `redis.call`; `None` if one is neither a string nor a number.
+    pub(super) fn command(&mut self, values: MultiValue) -> Result<Option<Vec<Bytes>>> {
         let mut words = Vec::with_capacity(values.len());
         for value in values {
-            let text = match value {
-                Value::String(text) => text,
-                Value::Integer(_) | Value::Number(_) => {
-                    format.call::<LuaString>(("%.17g", value))?
-                }
+            words.push(match value {
+                Value::String(text) => self.copy(&text)?,
+                Value::Integer(number) => self.number(number as f64)?,
+                Value::Number(number) => self.number(number)?,
                 _ => return Ok(None),
-            };
-            words.push(self.copy(&text)?);
+            });
         }
         Ok(Some(words))
     }

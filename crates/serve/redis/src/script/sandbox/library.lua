@@ -1,8 +1,11 @@
--- Prepares a new interpreter for one script, and returns the function that runs it.
+-- Prepares a new interpreter, and returns the function that runs a script in it.
 --
 -- The time limit is checked between instructions. So every function in C that can catch the error, or can run for
 -- long without an instruction, is replaced here. The script may change any global, so only locals are used later.
-local check, describe, current_line, search, replace, seed = ...
+--
+-- An interpreter is reused after the scripts that `confined.rs` accepts. For that, no function may give a script a
+-- table that outlives its run, and the function at the end has to reset all state that a script can change.
+local check, describe, current_line, search, replace = ...
 local G, string, table, math, coroutine, redis = _G, string, table, math, coroutine, redis
 local error, pcall, xpcall, select, unpack, rawget = error, pcall, xpcall, select, unpack, rawget
 local type, tonumber, tostring, setmetatable = type, tonumber, tostring, setmetatable
@@ -14,7 +17,7 @@ local create, wrap, resume = coroutine.create, coroutine.wrap, coroutine.resume
 local INDEX_MAX = 2 ^ 21
 
 -- For each error, mlua searches all tables in the globals of the thread for the names of functions, without the time
--- limit. The script is already compiled, so it keeps the real globals.
+-- limit. Scripts are given the real globals when they are compiled.
 setfenv(0, {})
 
 -- Only userdata has finalizers, which run without the time limit, and only newproxy creates it.
@@ -186,12 +189,11 @@ end
 
 local HALF, upper, lower = 2 ^ 24, 0, 0
 
-function math.randomseed(number)
-  number = integer(number) % 2 ^ 32
+local function set_seed(number)
   upper, lower = floor(number / 256), number % 256 * 65536 + 0x330E
 end
 
-math.randomseed(seed)
+function math.randomseed(number) set_seed(integer(number) % 2 ^ 32) end
 
 function math.random(low, high)
   local product = lower * 0xECE66D + 11
@@ -226,6 +228,9 @@ end
 -- Older scripts ask for their effects to be replicated, which is always so.
 function redis.replicate_commands() return true end
 
+-- Only globals that exist can be assigned later.
+G.KEYS, G.ARGV = {}, {}
+
 setmetatable(G, {
   __index = function(_, name)
     error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
@@ -239,7 +244,9 @@ setmetatable(G, {
 collectgarbage("setstepmul", 0)
 collectgarbage("setpause", 150)
 
-return function(script)
+return function(script, keys, arguments, raising, returning, seed)
+  G.KEYS, G.ARGV, redis.call, redis.pcall = keys, arguments, raising, returning
+  set_seed(seed)
   local line
   local ok, result = xpcall(script, function(failure)
     line = current_line()

@@ -2,19 +2,18 @@
 
 use super::budget::Budget;
 use super::convert::{cause, message};
+use super::errors::current_line;
+use super::json::Json;
 use super::matcher::{Capture, Matcher};
 use super::replace::{Replace, replace};
+use super::{bit, log};
+use crate::script::shares::User;
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, Lua, LuaString, MultiValue, Result, Table, Value};
+use mlua::{Error, Function, Lua, LuaString, MultiValue, Result, Value};
 use sha1::{Digest, Sha1};
-use std::cell::Cell;
-use std::rc::Rc;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
-/// The name of a script in error messages.
-pub(super) const SCRIPT_NAME: &str = "@user_script";
-/// Stack frames that are searched for the line of an error.
-const FRAMES_MAX: usize = 32;
 /// Size of the tracebacks of caught errors that may wait for the garbage collector.
 const TRACEBACK_BYTES_MAX: usize = 1024 * 1024;
 
@@ -23,39 +22,84 @@ pub(in crate::script) fn digest(bytes: &[u8]) -> String {
     hex::encode(Sha1::digest(bytes))
 }
 
-/// Sets up the globals. The returned function runs a script, and returns whether it succeeded, its result or
-/// error, and the line of the error.
-pub(super) fn install(lua: &Lua, redis: &Table, budget: &Rc<Budget>) -> Result<Function> {
-    redis.raw_set("sha1hex", lua.create_function(sha1hex)?)?;
-    lua.globals().raw_set("redis", redis)?;
-    let (for_check, for_describe, for_search) = (budget.clone(), budget.clone(), budget.clone());
-    let check = lua.create_function(move |_, ()| for_check.check())?;
-    let traceback_bytes = Cell::new(0);
-    let describe = lua.create_function(move |lua, error: Value| {
-        check_limits(&error, &for_describe)?;
-        Ok(match error {
-            Value::Error(error) => {
-                free_tracebacks(lua, &error, &traceback_bytes)?;
-                Value::String(lua.create_string(message(&error))?)
-            }
-            _ => Value::Nil,
-        })
-    })?;
-    let line = lua.create_function(|lua, ()| Ok(current_line(lua)))?;
-    let find = lua.create_function(move |lua, wanted: Search| search(lua, wanted, &for_search))?;
-    let for_replace = budget.clone();
-    let gsub =
-        lua.create_function(move |lua, wanted: Replace| replace(lua, wanted, &for_replace))?;
-    compiled(lua)?.call((check, describe, line, find, gsub, fastrand::i32(1..i32::MAX)))
+/// What a run finds in `KEYS`, `ARGV`, `redis.call` and `redis.pcall`.
+pub(super) struct Input {
+    pub(super) keys: Value,
+    pub(super) args: Value,
+    pub(super) call: Function,
+    pub(super) pcall: Function,
+}
+
+/// The library of one interpreter. [`Library::run`] has to reset all state that its functions keep for a script.
+pub(super) struct Library {
+    runner: Function,
+    json: Json,
+    traceback_bytes: Arc<AtomicUsize>,
+}
+
+impl Library {
+    /// Sets up the globals. Afterwards `lua.globals()` is another table, which is empty.
+    pub(super) fn install(lua: &Lua, user: &User, budget: &Arc<Budget>) -> Result<Self> {
+        let redis = lua.create_table()?;
+        redis.raw_set("sha1hex", lua.create_function(sha1hex)?)?;
+        log::install(lua, &redis, user, budget)?;
+        lua.globals().raw_set("redis", redis)?;
+        bit::install(lua, budget)?;
+        let json = Json::install(lua, budget)?;
+
+        let for_check = budget.clone();
+        let check = lua.create_function(move |_, ()| for_check.check())?;
+        let traceback_bytes = Arc::new(AtomicUsize::new(0));
+        let (for_describe, counted) = (budget.clone(), traceback_bytes.clone());
+        let describe = lua.create_function(move |lua, error: Value| {
+            check_limits(&error, &for_describe)?;
+            let Value::Error(error) = error else { return Ok(Value::Nil) };
+            free_tracebacks(lua, &error, &counted)?;
+            Ok(Value::String(lua.create_string(caught_text(&error))?))
+        })?;
+        let line = lua.create_function(|lua, ()| Ok(current_line(lua)))?;
+        let (for_search, for_replace) = (budget.clone(), budget.clone());
+        let find =
+            lua.create_function(move |lua, wanted: Search| search(lua, wanted, &for_search))?;
+        let gsub =
+            lua.create_function(move |lua, wanted: Replace| replace(lua, wanted, &for_replace))?;
+        let runner = compiled(lua)?.call::<Function>((check, describe, line, find, gsub))?;
+        Ok(Self { runner, json, traceback_bytes })
+    }
+
+    /// Returns whether `script` succeeded, its result or error, and the line of the error.
+    pub(super) fn run(
+        &self,
+        script: Function,
+        input: Input,
+    ) -> Result<(bool, Value, Option<usize>)> {
+        self.json.reset();
+        let seed = fastrand::i32(1..i32::MAX);
+        self.runner.call((script, input.keys, input.args, input.call, input.pcall, seed))
+    }
+
+    /// The most memory that it holds outside of the interpreter.
+    pub(super) fn size_bytes(&self) -> usize {
+        self.traceback_bytes.load(Ordering::Relaxed)
+    }
+}
+
+/// What `pcall` returns for the error of a function in Rust.
+fn caught_text(error: &Error) -> String {
+    match cause(error) {
+        // This is from `errors::failure`, and gets an error code only in a reply.
+        Error::ExternalError(text) => text.to_string(),
+        other => message(other),
+    }
 }
 
 /// A traceback is stored outside of the interpreter, so neither the memory limit nor the collector counts it.
-fn free_tracebacks(lua: &Lua, caught: &Error, bytes: &Cell<usize>) -> Result<()> {
+fn free_tracebacks(lua: &Lua, caught: &Error, bytes: &AtomicUsize) -> Result<()> {
     if let Error::CallbackError { traceback, .. } = caught {
-        bytes.set(bytes.get() + traceback.len());
+        bytes.fetch_add(traceback.len(), Ordering::Relaxed);
     }
-    if bytes.get() > TRACEBACK_BYTES_MAX {
-        bytes.set(0);
+    if bytes.load(Ordering::Relaxed) > TRACEBACK_BYTES_MAX {
+        bytes.store(0, Ordering::Relaxed);
         lua.gc_collect()?;
     }
     Ok(())
@@ -91,15 +135,6 @@ fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String> {
         return Err(Error::runtime("ERR wrong number of arguments"));
     };
     Ok(lua.coerce_string(value)?.map_or_else(|| digest(b""), |text| digest(&text.as_bytes())))
-}
-
-fn current_line(lua: &Lua) -> Option<usize> {
-    (0..FRAMES_MAX).find_map(|level| {
-        lua.inspect_stack(level, |frame| {
-            let is_script = frame.source().source.as_deref() == Some(SCRIPT_NAME);
-            frame.current_line().filter(|_| is_script)
-        })?
-    })
 }
 
 /// A text, a pattern, the offset to begin at, and whether the pattern is plain text.

@@ -1,6 +1,6 @@
 //! `string.gsub` with a string as the replacement. A loop in Lua is too slow for large values.
 
-use super::budget::{Budget, MEMORY_BYTES_MAX};
+use super::budget::{Budget, Buffer};
 use super::matcher::{Capture, Matcher};
 use mlua::{Error, Lua, LuaString, Result};
 use std::borrow::Cow;
@@ -15,33 +15,26 @@ pub(super) fn replace(
     budget: &Budget,
 ) -> Result<(LuaString, usize)> {
     let (text, pattern, template) = (text.as_bytes(), pattern.as_bytes(), template.as_bytes());
-    // The interpreter does not count this buffer, and needs as much for its copy.
-    let (mut result, room) = (Vec::new(), MEMORY_BYTES_MAX.saturating_sub(lua.used_memory()) / 2);
-    let mut append = |part: &[u8]| -> Result<()> {
-        if result.len() + part.len() > room {
-            return Err(budget.cut_off("it used too much memory"));
-        }
-        result.extend_from_slice(part);
-        Ok(())
-    };
+    let mut result = Buffer::new(lua, budget);
     let mut matcher = Matcher::new(&text, budget);
     let (mut count, mut copied, mut from) = (0, 0, 0);
     while count < most as usize
         && let Some(found) = matcher.find(&pattern, from)?
     {
-        append(&text[copied..found.start])?;
+        result.append(&text[copied..found.start])?;
         let mut rest = &template[..];
         while let Some(at) = memchr::memchr(b'%', rest).filter(|at| at + 1 < rest.len()) {
             matcher.spend(1)?;
-            append(&rest[..at])?;
-            append(&expand(rest[at + 1], &text, &text[found.clone()], &matcher.captures)?)?;
+            result.append(&rest[..at])?;
+            let whole = &text[found.clone()];
+            result.append(&expand(rest[at + 1], &text, whole, &matcher.captures)?)?;
             rest = &rest[at + 2..];
         }
-        append(rest)?;
+        result.append(rest)?;
         (count, copied, from) = (count + 1, found.end, found.end.max(found.start + 1));
     }
-    append(&text[copied..])?;
-    Ok((lua.create_string(result)?, count))
+    result.append(&text[copied..])?;
+    Ok((result.finish(lua)?, count))
 }
 
 /// What `%` and `name` stand for, after a match of `whole` in `text`.

@@ -1,19 +1,31 @@
 #![allow(clippy::unwrap_used)]
 
+mod libraries;
+mod reuse;
+
+use super::interpreter::SOURCE_BYTES_MAX;
 use super::*;
+use mlua::Lua;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// Runs `source` with a command `fail`, a command `lost` that ends the script, and others that return their words.
-fn within(cpu_time: Duration, source: &str) -> Result<Reply, Reply> {
-    let (keys, args) = (vec!["key".into()], vec!["arg".into()]);
-    let call = Call { source: source.to_owned().into(), keys, args, read_only: false };
-    run(&call, cpu_time, Instant::now() + LONG, &mut |words: Vec<Bytes>| match &words[0][..] {
+/// There is a command `fail`, a command `lost` that ends the script, and others that return their words.
+fn execute(words: Vec<Bytes>) -> Result<Reply, String> {
+    match &words[0][..] {
         b"fail" => Ok(Reply::error("WRONGTYPE no")),
         b"lost" => Err("no leader".to_owned()),
         b"mixed" => Ok(Reply::Map(vec![(Reply::Null, Reply::ok())])),
         _ => Ok(Reply::Array(words.iter().cloned().map(Reply::Bulk).collect())),
-    })
+    }
+}
+
+fn call_of(source: &str) -> Call {
+    let (keys, args) = (vec!["key".into()], vec!["arg".into()]);
+    Call { source: source.to_owned().into(), keys, args, read_only: false }
+}
+
+fn within(cpu_time: Duration, source: &str) -> Result<Reply, Reply> {
+    run(&None, &call_of(source), cpu_time, Instant::now() + LONG, &mut execute)
 }
 
 fn show(reply: &Reply) -> String {
@@ -85,6 +97,10 @@ fn endless_scripts_are_cut_off() {
         "text:rep(1e3):gsub('', ('%0'):rep(1e5))",
         "table.sort(many(('\\0'):rep(1e6)))",
         "math.max(unpack(many(('0'):rep(1e6))))",
+        "bit.bor(unpack(many(('0'):rep(1e6))))",
+        "cjson.decode('{' .. ('\"a\":1,'):rep(1e3):rep(4e2))",
+        "local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)",
+        "while true do redis.log(redis.LOG_DEBUG, text) end",
     ] {
         let source = format!(
             "local function spin() while true do end end
@@ -196,9 +212,9 @@ fn deep_recursion_and_huge_indexes_are_errors() {
 #[test]
 fn scripts_reach_no_files_modules_or_bytecode() {
     let names = "local t = {} for k in pairs(_G) do t[#t + 1] = k end table.sort(t) return t";
-    let expected = "[ARGV KEYS _G _VERSION assert collectgarbage coroutine error gcinfo getmetatable \
-        ipairs math next pairs pcall rawequal rawget rawset redis select setmetatable string table \
-        tonumber tostring type unpack xpcall]";
+    let expected = "[ARGV KEYS _G _VERSION assert bit cjson collectgarbage coroutine error gcinfo \
+        getmetatable ipairs math next pairs pcall rawequal rawget rawset redis select setmetatable \
+        string table tonumber tostring type unpack xpcall]";
     assert_eq!(reply(names), expected);
     let lua = Lua::new();
     let bytecode = lua.load("return 1").into_function().unwrap().dump(false);
@@ -206,12 +222,6 @@ fn scripts_reach_no_files_modules_or_bytecode() {
         assert!(check(&source).is_err());
     }
     assert_eq!(check(b"return 1"), Ok(()));
-}
-
-#[test]
-fn a_script_leaves_nothing_for_the_next_one() {
-    assert_eq!(reply("rawset(_G, 'x', 1) string.len = nil return x"), ":1");
-    assert_eq!(reply("return {rawget(_G, 'x') == nil, ('ab'):len()}"), "[:1 :2]");
 }
 
 #[test]
