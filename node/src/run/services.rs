@@ -161,6 +161,7 @@ impl Services {
             copies: PieceCopies::new(self.client.clone(), process.config.tuning.backup_page_bytes),
             stream_idle: self.stream_idle,
             memory: self.memory.clone(),
+            stop: process.servers.clone(),
         };
         let _ = self.range_rpc.0.set(ready);
     }

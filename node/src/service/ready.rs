@@ -15,6 +15,7 @@ use isotherm_types::limits::ADMIN_TIMEOUT;
 use isotherm_types::{ClusterId, Incarnation, NodeId, Timestamp};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// The state that the services need; available once the store is open.
 pub struct Ready {
@@ -43,6 +44,8 @@ pub struct Ready {
     pub stream_idle: Duration,
     /// Memory budget of requests and responses.
     pub memory: RequestMemory,
+    /// Cancelled when the servers begin to stop.
+    pub stop: CancellationToken,
 }
 
 impl Ready {

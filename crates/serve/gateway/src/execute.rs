@@ -180,29 +180,22 @@ impl Gateway {
         if skip_results {
             options = options.without_results();
         }
-        let _memory = if skip_results { None } else { self.reserve_results(&actions).await? };
+        // One value is no more than a `Get` returns. Transfers read none, and so do not wait here.
+        let reads = actions.iter().filter(|action| action.is_read_only()).count();
+        let _memory = match reads > 1 && !skip_results {
+            true => Some(self.reserve(limits::OUTCOMES_BYTES_MAX as u32).await?),
+            false => None,
+        };
         Ok(self.client.transact_with(actions, options).await?)
     }
 
     /// As [`Self::transact`] with results and without an id, but writes within one range travel as an ordinary batch.
+    /// It reserves no memory, so only few of the actions may return a value.
     pub async fn apply_together(
         &self,
         request: Authorized<Transact>,
     ) -> Result<TransactOutcome, GatewayError> {
-        let actions = request.into_inner().actions;
-        let _memory = self.reserve_results(&actions).await?;
-        Ok(self.client.apply_together(actions).await?)
-    }
-
-    /// One value is no more than a `Get` returns. Transfers read none, and so do not wait here.
-    async fn reserve_results(
-        &self,
-        actions: &[Action],
-    ) -> Result<Option<SemaphorePermit<'_>>, GatewayError> {
-        if actions.iter().filter(|action| action.is_read_only()).count() <= 1 {
-            return Ok(None);
-        }
-        self.reserve(limits::OUTCOMES_BYTES_MAX as u32).await.map(Some)
+        Ok(self.client.apply_together(request.into_inner().actions).await?)
     }
 
     /// Returns when the writes of the key that came earlier are applied.

@@ -267,6 +267,8 @@ async fn pipeline_ends_at_a_group_that_times_out(mut redis: RedisClient) {
     let cases = [
         ("SET y 1", "applied"),
         ("SET z 1", "applied"),
+        // It ends the group, which would otherwise take the following requests too.
+        ("SELECT 0", "OK"),
         ("GET b", SKIPPED),
         ("SET b 1", SKIPPED),
         ("MULTI", "OK"),

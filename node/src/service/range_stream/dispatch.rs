@@ -231,6 +231,8 @@ fn operation(
             // In its own task, because the writes of other streams wait behind it.
             Ok(Some(spawned(id, operation).boxed()))
         }
+        // The stream is about to be cut, which would leave their outcome unknown. Their sender can run them itself.
+        Some(range_request::Body::Scripts(_)) if context.stream.stop.is_cancelled() => Err(busy()),
         Some(range_request::Body::Scripts(scripts)) => {
             let context = context.clone();
             let operation = async move {

@@ -38,6 +38,7 @@ use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX
 use prost::Message;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// Approximate memory of an operation, in addition to its request.
@@ -69,6 +70,7 @@ pub struct Served {
     relay: Client,
     relayed: metrics::Counter,
     redis: Arc<FrontEnd>,
+    stop: CancellationToken,
     cluster: ClusterId,
     sender: Principal,
     /// The budget of this stream.
@@ -84,6 +86,7 @@ impl Served {
             relay: ready.relay.clone(),
             relayed: metrics::counter!(names::READS_RELAYED),
             redis: ready.redis.clone(),
+            stop: ready.stop.clone(),
             cluster: ready.cluster,
             sender,
             memory: ready.memory.stream(),

@@ -150,11 +150,12 @@ impl TxnStep {
     }
 
     pub(super) fn since(&self) -> ClusterVersion {
-        if self.has_usual_size() {
+        let own = if self.has_usual_size() {
             ClusterVersion::TRANSACTIONS
         } else {
             ClusterVersion::CONTAINMENT
-        }
+        };
+        self.ops().iter().map(|op| op.op.since()).fold(own, ClusterVersion::max)
     }
 
     fn has_usual_size(&self) -> bool {

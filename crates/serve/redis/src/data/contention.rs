@@ -24,6 +24,8 @@ const PAUSE_MS_MAX: u64 = 64;
 /// A row has changed between the snapshot of a draft and its commit.
 pub struct Conflict {
     pub row: Key,
+    /// Whether the draft would have written the row.
+    pub is_written: bool,
     /// The time of the whole attempt.
     pub(super) took: Duration,
 }
@@ -38,6 +40,15 @@ pub struct Contention {
 impl Contention {
     pub fn conflicts(&self) -> u32 {
         self.conflicts
+    }
+
+    /// Records a commit. If that needed a reservation, the next one probably does, too, and gets it after one conflict.
+    pub fn note_commit(&mut self) {
+        if self.conflicts >= CONFLICTS_MIN {
+            self.conflicts = CONFLICTS_MIN - 1;
+        } else {
+            *self = Self::default();
+        }
     }
 
     /// Waits after a `conflict` of the sender of `database`, until the next attempt should begin.

@@ -23,6 +23,8 @@ use tokio::time::Instant;
 
 /// No further row is read ahead once those have so many bytes.
 const PREFETCHED_BYTES: usize = 2 << 20;
+/// With fewer bytes in its rows, a hundred commands take little time.
+const LARGE_BYTES: usize = 64 << 10;
 
 /// New states of rows; `None`: deleted.
 type Writes = BTreeMap<Key, (Permit, Option<Stored>)>;
@@ -143,6 +145,21 @@ impl Draft {
         self.size.commit_bytes
     }
 
+    /// Whether a command on its rows can take long.
+    pub fn is_large(&self) -> bool {
+        self.size.read_bytes + self.size.commit_bytes > LARGE_BYTES
+    }
+
+    /// The size of the values that were read ahead, and are not used yet.
+    pub fn prefetched_bytes(&self) -> usize {
+        self.prefetched.values().map(|fetched| value_bytes(fetched.row.as_ref())).sum()
+    }
+
+    /// Frees them. Commands that need them read them again.
+    pub fn forget_prefetched(&mut self) {
+        self.prefetched.clear();
+    }
+
     /// Whether it has reached half of one of its limits.
     pub fn is_half_full(&self) -> bool {
         2 * self.size.rows >= TRANSACTION_KEYS_MAX
@@ -162,7 +179,7 @@ impl Draft {
         if self.writes.is_empty() && others.is_empty() {
             return Ok(Ok(Vec::new()));
         }
-        self.prefetched.clear();
+        self.forget_prefetched();
         let mut actions = self.actions().map_err(write_error)?;
         let own = actions.len();
         for command in others {
@@ -175,7 +192,9 @@ impl Draft {
                 Ok(Ok(others.iter().map(|command| reply(command, &mut results)).collect()))
             }
             TransactOutcome::GuardFailed(failed) => {
-                Ok(Err(Conflict { row: failed.key, took: self.started.elapsed() }))
+                let (is_written, took) =
+                    (self.writes.contains_key(&failed.key), self.started.elapsed());
+                Ok(Err(Conflict { row: failed.key, is_written, took }))
             }
             _ => Err(write_error(unexpected_outcome())),
         }

@@ -27,6 +27,8 @@ const GROUPS_MAX: usize = 32;
 const GROUP_TIME: Duration = Duration::from_millis(50);
 /// Most rows that a group reads before it takes a thread.
 const PREFETCHED_MAX: usize = 64;
+/// The size of those rows, for all groups that wait for a thread.
+const PREFETCHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Scripts of one connection in a queue. The first gets a reply. The others run after it and in their order, as far as they can
 /// share its commit.
@@ -88,6 +90,7 @@ pub(super) struct Groups {
     waiting: Mutex<HashMap<QueueKey, VecDeque<Job>>>,
     memory: Pool,
     queue_memory: Quotas<QueueKey>,
+    prefetched: Pool,
     running: Pool,
     threads: Threads,
     stalls: Arc<Stalls>,
@@ -99,6 +102,7 @@ impl Groups {
             waiting: Mutex::default(),
             memory: Pool::new(WAITING_BYTES_MAX),
             queue_memory: Quotas::new(WAITING_BYTES_MAX / 2),
+            prefetched: Pool::new(PREFETCHED_BYTES_MAX),
             running: Pool::new(GROUPS_MAX),
             threads,
             stalls,
@@ -177,7 +181,7 @@ impl Groups {
         let mut contention = Contention::default();
         while !turns.jobs.is_empty() {
             match self.attempt(key.as_ref(), &mut turns).await {
-                Ok(None) => contention = Contention::default(),
+                Ok(None) => contention.note_commit(),
                 Ok(Some(conflict)) => {
                     let mut senders = turns.jobs.iter().map(|job| &job.first().database);
                     let writer = senders.clone().find(|sender| sender.may_write(&conflict.row));
@@ -225,6 +229,11 @@ impl Groups {
         if turns.jobs.is_empty() {
             return Ok(None);
         }
+        // Any number of groups can wait here, so one user must not fill the memory of the node with their rows.
+        let rows = self.prefetched.try_take(&first.user, draft.prefetched_bytes()).or_else(|| {
+            draft.forget_prefetched();
+            None
+        });
         let place = self.running.take_one(&first.user);
         let running = self.wait_or_pass(key, turns, place).await;
         let now = Instant::now();
@@ -247,6 +256,7 @@ impl Groups {
             (draft, done, left)
         };
         let (draft, done, left) = thread.run(work).await?;
+        drop(rows);
         *turns = left;
         let reply_bytes = done.iter().flat_map(|(_, replies)| replies).map(Reply::size_bytes).sum();
         match commit(draft, &first.database.gateway, reply_bytes, running).await {

@@ -112,7 +112,11 @@ impl Session {
         if !spec.before_auth {
             self.client.login.require(NOT_AUTHENTICATED)?;
         }
-        let command = spec.parse_for(request, self.client.version).unwrap_or_else(Command::Reply);
+        let command = match spec.parse_for(request, self.client.version) {
+            // The rest of a block must not run without its guard.
+            Err(error) if spec.name == "iso.add" => return Err(error),
+            parsed => parsed.unwrap_or_else(Command::Reply),
+        };
         match command {
             Command::Session(Multi) if !self.block.is_open => {
                 self.block.is_open = true;

@@ -125,12 +125,13 @@ async fn run(
     run_drafts(client, &database, work, watched).await
 }
 
-/// Whether a transaction was refused for its size. Until an upgrade is finished, its coordinator refuses a bulk
-/// transaction, with an error that depends on its software.
+/// Whether a transaction was refused for its size, or for an operation that a range does not know yet. Until an upgrade is
+/// finished, its coordinator refuses a bulk transaction, with an error that depends on its software.
 fn may_fit_as_draft(client: &Client, error: &GatewayError) -> bool {
+    let is_upgraded = client.shared.host.cluster_version() >= ClusterVersion::CONTAINMENT;
     is_too_large(error)
-        || (client.shared.host.cluster_version() < ClusterVersion::CONTAINMENT
-            && matches!(kind_of(error), Some(ErrorKind::Invalid | ErrorKind::Condition)))
+        || kind_of(error) == Some(ErrorKind::Condition)
+        || (kind_of(error) == Some(ErrorKind::Invalid) && !is_upgraded)
 }
 
 async fn read(
@@ -222,7 +223,10 @@ pub(super) async fn evaluate(
         kept.add(client, &mut reply).map_err(|error| error_reply(error, true))?;
         replies.push(reply);
         // Commands on loaded rows never wait, and thousands of them can each copy a large value.
-        tokio::task::yield_now().await;
+        if draft.is_large() || command.as_ops().is_some_and(Ops::is_costly) {
+            tokio::task::yield_now().await;
+        }
+        tokio::task::coop::consume_budget().await;
     }
     Ok(replies)
 }

@@ -38,7 +38,7 @@ pub(super) struct Drafted {
 /// Runs the first of `units`.
 pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit]) -> Drafted {
     let (started, mut contention) = (Instant::now(), Contention::default());
-    while units.len() > 1 && started.elapsed() < ATTEMPT_TIMEOUT {
+    loop {
         let (deadline, passed) = (Instant::now() + ATTEMPT_TIMEOUT, passed_on(units));
         let Ok(Some(mut draft)) =
             timeout_at(deadline, begin(client, database, units, &passed)).await
@@ -48,6 +48,9 @@ pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit
         let mut kept = Kept::default();
         let evaluating = evaluate_all(client, &mut draft, units, &passed, deadline, &mut kept);
         let (known, was_slow) = evaluating.await;
+        if known.is_empty() {
+            return Drafted { replies: Vec::new(), failed: None, was_slow };
+        }
         let others: Vec<&Ops> = passed[..known.len()].iter().flatten().copied().collect();
         let began = Instant::now();
         match draft.commit(&others).await {
@@ -60,6 +63,11 @@ pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit
             Ok(Err(conflict)) => {
                 if contention.conflicts() >= CONFLICTS_MAX {
                     units = &units[..known.len() / 2];
+                }
+                // Reading a row is no reason to hold up its writers. The ranges can evaluate such reads without conflicts.
+                let only_reads_it = !conflict.is_written && contention.conflicts() > 0;
+                if only_reads_it || units.len() <= 1 || started.elapsed() >= ATTEMPT_TIMEOUT {
+                    break;
                 }
                 contention.resolve(database, conflict).await;
             }
@@ -117,6 +125,7 @@ async fn begin(
 }
 
 /// Evaluates the first of `units`. Returns their replies, with `None` for those that are `passed` on, and whether the time ran out.
+/// Without any reply, `draft` must not be committed.
 async fn evaluate_all(
     client: &Client,
     draft: &mut Draft,
@@ -131,12 +140,16 @@ async fn evaluate_all(
             replies.push(None);
             continue;
         }
-        let savepoint = draft.savepoint();
+        // A single command hardly fails on rows that have arrived, and copying the draft for each would take quadratic time.
+        let savepoint = (!matches!(unit, Unit::Command(Work::Plan(_)))).then(|| draft.savepoint());
         let evaluating = evaluate(client, draft, (unit.work(), unit.is_block()), began, kept);
         match timeout_at(deadline, evaluating).await {
             Ok(Ok(results)) => replies.push(Some(unit.reply(&mut results.into_iter()))),
             failed => {
-                draft.rollback(savepoint);
+                match savepoint {
+                    Some(savepoint) => draft.rollback(savepoint),
+                    None => replies.clear(),
+                }
                 return (replies, failed.is_err());
             }
         }

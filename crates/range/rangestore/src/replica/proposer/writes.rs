@@ -158,7 +158,12 @@ impl Proposer {
             if may_be_reserved
                 && let Some(turn) = self.replica.proposals.reservations.hold(&request)
             {
-                waiter.others.push((position, propose_later(&self.replica, request, sent, turn)));
+                // With intents elsewhere it yields, because the owner of the reservation may wait for those.
+                let held = match request.as_step().and_then(TxnStep::spanning) {
+                    Some(_) => no_room(&request),
+                    None => propose_later(&self.replica, request, sent, turn),
+                };
+                waiter.others.push((position, held));
                 continue;
             }
             match self.check_write(&request, descriptor) {
@@ -275,7 +280,10 @@ fn propose_later<T: Send>(
     Progress::Waiting(Box::pin(async move {
         let turn = timeout_at(end_of_wait(sent.deadline).into(), turn).await;
         let turn = turn.map_err(|_| Wait::Transaction.error())?;
-        let results = replica.queue_writes(sent.version, vec![request], sent.deadline, None)?;
+        let requests = vec![request];
+        // The space of its first admission was returned when it was held.
+        let _disk_space = replica.admit_to_disk(&requests).await?;
+        let results = replica.queue_writes(sent.version, requests, sent.deadline, None)?;
         let Ok(Ok(results)) = timeout_at(sent.deadline.into(), results).await else {
             return Err(RangeError::Indeterminate);
         };
