@@ -1,6 +1,8 @@
 //! Damaged requests to a range.
 
-use super::convert::{numbered_request, page_read, point_read, transaction, write_request};
+use super::convert::{
+    numbered_request, page_read, point_read, point_reads, transaction, write_request,
+};
 use isotherm_client::values::ValueOp;
 use isotherm_fuzz::fuzz;
 use isotherm_proto::internal as pb;
@@ -97,12 +99,24 @@ fn damaged_read_is_refused_or_keeps_the_limits() {
     let point = pb::ReadPoint { key: "k".into(), at: Some(9), ..Default::default() };
     let span = Some(pb::KeyRange::from(&KeyRange::prefix(b"k")));
     let page = pb::ReadPage { span, at: 9, max_keys: 10, reverse: true, ..Default::default() };
-    fuzz("read_request", [point.encode_to_vec(), page.encode_to_vec()], |input| {
+    let points = pb::ReadPoints { keys: vec!["k".into(), "other".into()], at: 9 };
+    let samples = [point.encode_to_vec(), points.encode_to_vec(), page.encode_to_vec()];
+    fuzz("read_request", samples, |input| {
         if let Ok(sent) = pb::ReadPoint::decode(input)
             && let Ok(read) = point_read(sent.clone())
         {
             assert!((1..=limits::KEY_BYTES_MAX).contains(&read.key.len()));
             assert_eq!((read.key, read.at, sent.txn), (sent.key, sent.at.map(Timestamp), 0));
+        }
+        if let Ok(sent) = pb::ReadPoints::decode(input)
+            && let Ok(reads) = point_reads(sent.clone())
+        {
+            assert!((1..=limits::READ_KEYS_MAX).contains(&reads.len()));
+            assert!(reads.iter().map(|read| &read.key).eq(&sent.keys));
+            for read in &reads {
+                assert!((1..=limits::KEY_BYTES_MAX).contains(&read.key.len()));
+                assert_eq!(read.at, Some(Timestamp(sent.at)));
+            }
         }
         if let Ok(sent) = pb::ReadPage::decode(input)
             && let Ok(read) = page_read(sent.clone())

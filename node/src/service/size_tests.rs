@@ -6,8 +6,8 @@ use bytes::Bytes;
 use isotherm_client::values::{Deadline, ValueOp};
 use isotherm_proto::internal::{self as pb, write_op::Kind};
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, BOUND_BYTES_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, TEXT_BYTES_MAX,
-    TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX,
+    BATCH_OPS_MAX, BOUND_BYTES_MAX, KEY_BYTES_MAX, READ_KEYS_MAX, REQUEST_BYTES_MAX,
+    TEXT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX,
 };
 use prost::Message;
 
@@ -187,6 +187,22 @@ fn oversized_read_is_refused() {
     assert!(span(BOUND_BYTES_MAX).is_ok());
     let refused = span(BOUND_BYTES_MAX + 1).unwrap_err().to_string();
     assert!(refused.contains("more than 8192 bytes"), "{refused}");
+}
+
+#[test]
+fn read_of_several_keys_beyond_a_limit_is_refused() {
+    let read = |keys: Vec<Bytes>| convert::point_reads(pb::ReadPoints { keys, at: 9 });
+    let largest = vec![text(KEY_BYTES_MAX); READ_KEYS_MAX];
+    assert_eq!(read(largest).unwrap().len(), READ_KEYS_MAX);
+    for (keys, limit) in [
+        (Vec::new(), "1 to 512 are allowed"),
+        (vec![text(1); READ_KEYS_MAX + 1], "1 to 512 are allowed"),
+        (vec![text(1), text(KEY_BYTES_MAX + 1)], "limit is 4096"),
+    ] {
+        let refused = read(keys).unwrap_err().to_string();
+        assert!(refused.contains(limit), "{refused}");
+    }
+    assert!(read(vec![text(1), text(0)]).is_err(), "an empty key");
 }
 
 /// Ranges of an older version can return results that are larger than a message.

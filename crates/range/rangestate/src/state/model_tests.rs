@@ -5,7 +5,7 @@ use crate::command::{
     Absorb, Body, Envelope, Freeze, OpResult, RangeReply, Refusal, Split, SplitChild, WriteEntry,
     WriteOp, WriteOutcome, WriteReply, WriteRequest,
 };
-use crate::ops::{Cas, CasRemove, Delete, Incr, Op, Put, RemoveVersion};
+use crate::ops::{Cas, CasRemove, Delete, Incr, Op, Put, RemoveVersion, Value};
 use crate::tests::RULES;
 use arbitrary::{Arbitrary, Unstructured};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use isotherm_types::{
     ClusterVersion, Key, KeyRange, NodeId, REQUEST_SEQ, RangeDescriptor, RangeId, ReplicaId,
     SessionId, Timestamp, WriteId,
 };
+use isotherm_values::{ValueError, ValueOp, ValueResult};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
@@ -139,7 +140,7 @@ impl<'d> Model<'d> {
     }
 
     fn write(&self, u: &mut Unstructured<'_>) -> arbitrary::Result<Op> {
-        let (kind, key, value) = (u.int_in_range(0..=5)?, self.key(u.arbitrary()?), u.arbitrary()?);
+        let (kind, key, value) = (u.int_in_range(0..=6)?, self.key(u.arbitrary()?), u.arbitrary()?);
         let current = self.rows.get(&key);
         // Half of the conditions hold.
         let expected = match u.arbitrary()? {
@@ -152,6 +153,11 @@ impl<'d> Model<'d> {
             2 => Op::Incr(Incr { key, by: u.arbitrary()?, expiry: None }),
             3 => Op::Cas(Cas { key, expected, value: Self::value(value), expiry: None }),
             4 => Op::CasRemove(CasRemove { key, expected }),
+            5 => {
+                let (by, min, max) = u.arbitrary::<(i8, Option<i8>, Option<i8>)>()?;
+                let (by, min, max) = (i64::from(by), min.map(i64::from), max.map(i64::from));
+                Op::Value(Value { key, op: Box::new(ValueOp::Add { by, min, max, expiry: None }) })
+            }
             _ => {
                 let ts = current.map_or(Timestamp(u64::from(value)), |(_, ts)| *ts);
                 Op::RemoveVersion(RemoveVersion { key, ts })
@@ -231,6 +237,15 @@ impl<'d> Model<'d> {
                 };
                 set(Some(value.to_string().into()));
                 OpResult::Incr { value }
+            }
+            Op::Value(Value { op, .. }) => {
+                let sum = bounded_sum(value.as_deref(), op);
+                if let Ok(sum) = &sum {
+                    set(Some(sum.to_string().into()));
+                }
+                OpResult::Value(Box::new(
+                    sum.map_or_else(ValueResult::Refused, ValueResult::Integer),
+                ))
             }
             other => unreachable!("the model does not generate {other:?}"),
         }
@@ -365,6 +380,20 @@ impl<'d> Model<'d> {
             }
         }
         Ok(())
+    }
+}
+
+/// What a bounded increment makes of `value`.
+fn bounded_sum(value: Option<&[u8]>, op: &ValueOp) -> Result<i64, ValueError> {
+    let ValueOp::Add { by, min, max, .. } = *op else {
+        unreachable!("the model does not generate {op:?}")
+    };
+    let number = value.map_or(Ok(0), |value| String::from_utf8_lossy(value).parse::<i64>());
+    match number.map_err(|_| ValueError::NotAnInteger)?.checked_add(by) {
+        None => Err(ValueError::Overflow),
+        Some(sum) if sum < min.unwrap_or(i64::MIN) => Err(ValueError::BelowMin),
+        Some(sum) if sum > max.unwrap_or(i64::MAX) => Err(ValueError::AboveMax),
+        Some(sum) => Ok(sum),
     }
 }
 

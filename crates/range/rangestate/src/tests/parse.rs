@@ -45,6 +45,10 @@ pub fn op(words: &[&str]) -> Op {
     let (min, max) = (option(&mut words, "min"), option(&mut words, "max"));
     let key = bytes(words[1]);
     match words[..] {
+        ["ISO.ADD", _, by] => {
+            let op = Box::new(ValueOp::Add { by: number(by), min, max, expiry });
+            Op::Value(Value { key, op })
+        }
         [name, ..] if name.starts_with(char::is_uppercase) => {
             Op::Value(Value { key, op: Box::new(value_op(&words, expiry)) })
         }

@@ -20,6 +20,7 @@ mod numbered;
 mod payload;
 mod read;
 mod removal;
+mod reservation;
 mod rule;
 mod snapshot;
 mod space;

@@ -6,10 +6,12 @@ use crate::replica::elect;
 use crate::testing::{Cluster, put, value};
 use bytes::Bytes;
 use isotherm_rangestate::command::{OpResult, TooLarge, WriteRequest};
+use isotherm_rangestate::ops::{Op, Value};
 use isotherm_types::request::Write;
 use isotherm_types::{
     ClusterVersion, Fault, Key, KeyRange, NodeId, REQUEST_SEQ, RangeId, SessionId, WriteId,
 };
+use isotherm_values::{ValueOp, ValueResult};
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -189,6 +191,23 @@ async fn conditional_removal_is_refused_by_older_range_version() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(cluster.get("k").await, None);
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn bounded_increment_is_refused_by_older_range_version() {
+    let cluster = Cluster::start(1, StoreTuning::default()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.raise_version(ClusterVersion::VALUE_OPS).await;
+    let on_n = |op: ValueOp| vec![Op::Value(Value { key: "n".into(), op: Box::new(op) })];
+    let add = on_n(ValueOp::Add { by: 2, min: None, max: Some(3), expiry: None });
+    cluster.write_as(cluster.write_id(), on_n(ValueOp::Incr(1))).await;
+    let request = WriteRequest::new(cluster.write_id(), add.clone());
+    let why = cluster.store(1).write(R, 1, request, Duration::from_secs(20)).await.unwrap_err();
+    assert!(matches!(&why, RangeError::Condition(why) if why.contains("finalize")), "{why}");
+    cluster.raise_version(ClusterVersion::BOUNDED_INCREMENTS).await;
+    let results = cluster.write_as(cluster.write_id(), add).await.results;
+    assert_eq!(results, [OpResult::Value(Box::new(ValueResult::Integer(3)))]);
     cluster.stop().await;
 }
 
