@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use isotherm_client::aggregate::{Figure, Function, GroupResult, QueryText};
 use isotherm_client::{
     AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, ScanOptions, Write,
@@ -12,6 +13,7 @@ use isotherm_client::{
 };
 use isotherm_types::{KeyRange, Timestamp};
 
+use crate::hot_reads::CROWD;
 use crate::sql_totals;
 use crate::target::{CasResult, OpError, Target, Totals};
 
@@ -122,6 +124,13 @@ impl Target for ClusterTarget {
     async fn get(&self, key: &str) -> Result<Option<String>, OpError> {
         let row = self.client.get(key.to_owned()).await.map_err(op_error)?;
         Ok(row.map(|row| text(&row.value)))
+    }
+
+    fn read_as_crowd(&self, key: &str) -> BoxFuture<'_, ()> {
+        let read = self.client.read_for(key.to_owned().into(), CROWD + 1, self.options.timeout);
+        Box::pin(async move {
+            let _ = read.await;
+        })
     }
 
     async fn timestamp(&self) -> Result<u64, OpError> {

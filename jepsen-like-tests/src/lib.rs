@@ -20,6 +20,7 @@ mod cluster_transactions;
 mod disk_watch;
 mod evidence;
 pub mod history;
+pub mod hot_reads;
 pub mod lives;
 pub mod matrix;
 mod model;

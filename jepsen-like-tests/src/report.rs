@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use crate::availability::Gap;
+use crate::hot_reads::HotReads;
 use crate::nemesis::FaultRecord;
 use crate::operation::Counts;
 use crate::options::RunOptions;
@@ -32,6 +33,9 @@ pub struct Report {
     pub fail: usize,
     /// Number of operations with an unknown outcome.
     pub info: usize,
+    /// The reads under faults that shared a request or went through a relay, if the workload has hot keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hot_reads: Option<HotReads>,
     /// Whether every check passed. Never true for a run that was skipped.
     pub valid: bool,
     /// Whether the checker could not decide; then the run is not valid, and no violation was found either.
@@ -67,6 +71,7 @@ impl Report {
             ok_by_function: BTreeMap::new(),
             fail: 0,
             info: 0,
+            hot_reads: None,
             valid: false,
             undecided: false,
             reason: None,

@@ -14,13 +14,14 @@ use crate::cluster_target::{ClusterTarget, Timeouts};
 use crate::disk_watch::DiskWatch;
 use crate::evidence;
 use crate::history::{Event, Meta, Recorder, save};
+use crate::hot_reads;
 use crate::nemesis::{FaultOutcome, Nemesis, NemesisReport, is_expected};
 use crate::operation::{Counts, Outcome, pair};
 use crate::options::RunOptions;
 use crate::preparation::prepare;
 use crate::redis::Ports;
 use crate::report::Report;
-use crate::workload::Running;
+use crate::workload::{Running, Workload};
 
 /// Limit on the first start, for a machine that is busy with other tests.
 const START_MAX: Duration = Duration::from_secs(60);
@@ -103,11 +104,17 @@ async fn work(
     } else {
         None
     };
+    let has_hot_keys = options.workload == Workload::Register;
+    let watched = if has_hot_keys { cluster.nodes() } else { Vec::new() };
+    let watched: Vec<_> = watched.into_iter().map(|node| cluster.process(node).http()).collect();
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let mut running = start_clients(options, &meta, redis.as_ref(), Arc::clone(recorder))?;
     let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder)
         .splitting_under(options.workload.row_prefixes());
-    let injected = nemesis.run(&options.nemesis, end).await?;
+    let injected = Box::pin(nemesis.run(&options.nemesis, end));
+    let (injected, reads) = hot_reads::count_during(&watched, injected).await;
+    let injected = injected?;
+    report.hot_reads = has_hot_keys.then_some(reads);
     running.stop();
     cluster.heal()?;
     let healed = Instant::now();

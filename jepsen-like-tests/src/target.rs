@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 
+use futures::future::BoxFuture;
 use isotherm_types::KeyRange;
 
 use crate::transaction::{Change, Decision, Method, Row, Sending, Snapshot, Step};
@@ -56,6 +57,11 @@ pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
 
     /// Reads `key`; `None` if it is absent.
     fn get(&self, key: &str) -> impl Future<Output = Result<Option<String>, OpError>> + Send;
+
+    /// Reads `key` for so many readers that it becomes hot, if the store has hot keys. The result does not matter.
+    fn read_as_crowd(&self, _key: &str) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
 
     /// Reads `keys` at one point in time.
     fn get_all(

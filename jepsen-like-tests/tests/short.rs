@@ -14,10 +14,16 @@ async fn report(workload: Workload, fault: Fault, seconds: u64, seed: u64) -> Re
     report
 }
 
+fn assert_reads_were_shared_and_relayed(report: &Report) {
+    let reads = report.hot_reads.unwrap_or_default();
+    assert!(reads.shared > 0 && reads.relayed > 0, "{}", report.line());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn registers_are_linearizable_while_nodes_are_killed() {
     let report = report(Workload::Register, Fault::Kill, 10, 1).await;
     assert!(report.valid, "{}", report.line());
+    assert_reads_were_shared_and_relayed(&report);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -58,6 +64,7 @@ async fn registers_are_linearizable_while_links_are_cut_and_clocks_jump() {
         return isotherm_testkit::skip(&report.line());
     }
     assert!(report.valid, "{}", report.line());
+    assert_reads_were_shared_and_relayed(&report);
 }
 
 /// Negative control of the two tests above: reading one range after the other, each at its newest state,

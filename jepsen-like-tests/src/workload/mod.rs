@@ -9,6 +9,7 @@ mod comments;
 mod counter;
 mod expiry;
 mod generations;
+mod hot_register;
 mod keys;
 mod ledger;
 mod lists;
@@ -53,7 +54,7 @@ const REDIS_PREFIX: &str = "redis/0/";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
-    /// Reads, writes and compare-and-sets of single keys; checked for linearizability.
+    /// Reads, writes and compare-and-sets of single keys, some of them hot; checked for linearizability.
     Register,
     /// Inserts of unique keys, and scans of all keys; no acknowledged insert may be missing.
     Set,
@@ -202,6 +203,7 @@ impl Workload {
 #[derive(Debug)]
 enum Plan {
     Register(register::Register),
+    HotRegister(hot_register::HotRegister),
     Set(set::Set),
     Counter(counter::Counter),
     Comments(comments::Comments),
@@ -223,9 +225,8 @@ enum Plan {
 impl Plan {
     fn new(workload: Workload) -> Self {
         match workload {
-            Workload::Register | Workload::RedisRegister => {
-                Plan::Register(register::Register::default())
-            }
+            Workload::Register => Plan::HotRegister(hot_register::HotRegister::default()),
+            Workload::RedisRegister => Plan::Register(register::Register::default()),
             Workload::Set => Plan::Set(set::Set::default()),
             Workload::Counter | Workload::RedisCounter => {
                 Plan::Counter(counter::Counter::default())
@@ -251,6 +252,7 @@ impl Plan {
     async fn step<T: Target>(&self, client: &mut WorkloadClient<T>) {
         match self {
             Plan::Register(register) => register.step(client).await,
+            Plan::HotRegister(register) => Box::pin(register.step(client)).await,
             Plan::Set(set) => set.step(client).await,
             Plan::Counter(counter) => counter.step(client).await,
             Plan::Comments(comments) => comments.step(client).await,
@@ -278,6 +280,7 @@ impl Plan {
     ) -> Result<(), String> {
         match self {
             Plan::Register(register) => register.finish(client, deadline).await,
+            Plan::HotRegister(register) => register.finish(client, deadline).await,
             Plan::Set(_) | Plan::Skew | Plan::Lists(_) => client.scan_until(deadline).await,
             Plan::Counter(counter) => counter.finish(client, deadline).await,
             Plan::Comments(comments) => comments.finish(client, deadline).await,
@@ -328,6 +331,16 @@ impl Running {
             stop: CancellationToken::new(),
             tasks: JoinSet::new(),
         };
+        if workload == Workload::Register
+            && let Some(Ok(crowd)) = targets.first().map(T::another)
+        {
+            let (plan, stop) = (Arc::clone(&running.plan), running.stop.clone());
+            running.tasks.spawn(async move {
+                if let Plan::HotRegister(register) = &*plan {
+                    register.heat(crowd, pace, started, &stop).await;
+                }
+            });
+        }
         for (number, target) in targets.into_iter().enumerate() {
             let mut client = running.client(number, target);
             let (plan, stop) = (Arc::clone(&running.plan), running.stop.clone());

@@ -61,7 +61,9 @@ mod tests {
         let (recorder, started) = (Arc::new(Recorder::default()), Instant::now());
         let targets = vec![MemoryTarget::new(Defect::None); 5];
         let pace = Pace { rate: Some(100), lulls: false };
-        let mut running = Running::start(Workload::Register, targets, recorder.clone(), 7, pace);
+        // Each of its steps is one operation.
+        let workload = Workload::RedisRegister;
+        let mut running = Running::start(workload, targets, recorder.clone(), 7, pace);
         sleep(Duration::from_secs(1)).await;
         running.join().await.unwrap();
         // Every operation has two events. Each client starts one at once and may still start one at the end.

@@ -17,12 +17,14 @@ use crate::history::Function;
 use crate::target::Target;
 
 /// Number of keys in use at the same time: few, so that clients conflict.
-const KEYS: usize = 6;
+pub(super) const KEYS: usize = 6;
 /// Number of operations on a key before it is replaced.
 const OPERATIONS_PER_KEY: u32 = 500;
 
 #[derive(Debug)]
 struct Active {
+    /// Its successor has the number that is `KEYS` higher.
+    number: usize,
     key: String,
     operations: u32,
     /// The last value that a client read or wrote, as the expected value of the next compare-and-set.
@@ -55,8 +57,8 @@ impl Default for Register {
 impl Register {
     pub(super) fn new(operations_per_key: u32, digits: usize) -> Self {
         let mut keys = Keys { active: Vec::new(), all: Vec::new() };
-        for _ in 0..KEYS {
-            let active = keys.fresh();
+        for number in 0..KEYS {
+            let active = keys.fresh(number);
             keys.active.push(active);
         }
         let next_value = AtomicU64::new(1);
@@ -64,11 +66,15 @@ impl Register {
     }
 }
 
+fn name(number: usize) -> String {
+    spread("register", number as u64)
+}
+
 impl Keys {
-    fn fresh(&mut self) -> Active {
-        let key = spread("register", self.all.len() as u64);
+    fn fresh(&mut self, number: usize) -> Active {
+        let key = name(number);
         self.all.push(key.clone());
-        Active { key, operations: 0, last: None }
+        Active { number, key, operations: 0, last: None }
     }
 
     fn find(&mut self, key: &str) -> Option<&mut Active> {
@@ -79,14 +85,25 @@ impl Keys {
 impl Register {
     pub(super) async fn step<T: Target>(&self, client: &mut WorkloadClient<T>) {
         let (key, last) = self.pick(&mut client.rng);
+        self.operate(client, &key, last).await;
+    }
+
+    /// Performs a random operation on `key`, whose value is probably `last`. Returns whether that has shown its value.
+    pub(super) async fn operate<T: Target>(
+        &self,
+        client: &mut WorkloadClient<T>,
+        key: &str,
+        last: Option<i64>,
+    ) -> bool {
         let seen = match client.rng.u8(0..10) {
-            0..4 => client.read(&key).await.map(|completion| completion.value),
-            4..7 => self.write(client, &key).await,
-            _ => self.cas(client, &key, last).await,
+            0..4 => client.read(key).await.map(|completion| completion.value),
+            4..7 => self.write(client, key).await,
+            _ => self.cas(client, key, last).await,
         };
-        if let Some(seen) = seen {
-            self.note(&key, seen.as_i64());
+        if let Some(seen) = &seen {
+            self.note(key, seen.as_i64());
         }
+        seen.is_some()
     }
 
     pub(super) async fn finish<T: Target>(
@@ -103,14 +120,25 @@ impl Register {
 
     /// One of the keys in use and its probable value. Replaces the key first if it was used often enough.
     pub(super) fn pick(&self, rng: &mut Rng) -> (String, Option<i64>) {
-        let index = rng.usize(0..KEYS);
+        self.pick_at(rng.usize(0..KEYS))
+    }
+
+    /// The same for the key in a `slot` below [`KEYS`].
+    pub(super) fn pick_at(&self, slot: usize) -> (String, Option<i64>) {
         let mut keys = self.keys.lock();
-        if keys.active[index].operations >= self.operations_per_key {
-            keys.active[index] = keys.fresh();
+        if keys.active[slot].operations >= self.operations_per_key {
+            let successor = keys.active[slot].number + KEYS;
+            keys.active[slot] = keys.fresh(successor);
         }
-        let active = &mut keys.active[index];
+        let active = &mut keys.active[slot];
         active.operations += 1;
         (active.key.clone(), active.last)
+    }
+
+    /// The key in `slot`, and the one that will replace it.
+    pub(super) fn key_and_successor(&self, slot: usize) -> [String; 2] {
+        let number = self.keys.lock().active[slot].number;
+        [name(number), name(number + KEYS)]
     }
 
     /// One of all keys that were ever in use.

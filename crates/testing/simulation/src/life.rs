@@ -3,9 +3,10 @@
 use crate::changes::Changes;
 use crate::event_limit::EventLimit;
 use crate::faults::Faults;
+use crate::hot_keys;
 use crate::large_results;
 use crate::leaders::Leaders;
-use crate::network::{HostId, SimulatedNetwork};
+use crate::network::{self, HostId, SimulatedNetwork};
 use crate::situations::{QuietCluster, Situation};
 use crate::sleeping::Sleeping;
 use crate::snapshots;
@@ -111,9 +112,12 @@ pub fn live(Life { seed, events, situation }: Life) -> anyhow::Result<Summary> {
         work_max,
         keeps_log,
     };
-    let (operations, events) = world.run(scenario.run(), LIFE_MAX)?;
+    let (operations, mut events) = world.run(scenario.run(), LIFE_MAX)?;
     let memory = peak_memory_mib()?;
     ensure!(memory <= MEMORY_MAX_MIB, "all hosts together have used {memory} MiB");
+    if workload == Workload::Register {
+        hot_keys::count(&mut events);
+    }
     let (_, hash) = network.digest();
     Ok(Summary {
         seed,
@@ -177,9 +181,14 @@ impl Scenario {
         }
         let pace = Pace { lulls, ..Pace::default() };
         let mut running = Running::start(self.workload, targets, recorder.clone(), self.seed, pace);
+        if self.workload == Workload::Register {
+            // Otherwise a whole write hardly ever overtakes the response to a shared read.
+            self.network.set_lossy(Some(network::current()));
+        }
         let mut counts = self.disturb(&client).await?;
         // What follows needs no slow network, which would only take longer.
         self.network.set_delay_max(Duration::ZERO);
+        self.network.set_lossy(None);
         while recorder.count() / 2 < OPERATIONS_MIN {
             sleep(COUNT_EVERY).await;
         }

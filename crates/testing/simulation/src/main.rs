@@ -43,6 +43,7 @@ mod error_count;
 mod event_limit;
 mod faults;
 mod host;
+mod hot_keys;
 mod invariants;
 mod journal;
 mod large_results;

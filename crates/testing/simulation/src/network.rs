@@ -59,6 +59,11 @@ const BACKLOG: usize = 1024;
 /// Longest additional delay of the messages of a slow host, in microseconds.
 const SLOW_US: u64 = 400_000;
 
+/// One in so many messages to a lossy host is lost.
+const LOST_ONE_IN: u8 = 12;
+/// Longest time until its sender repeats it, in microseconds.
+const LOST_US: u64 = 200_000;
+
 /// Longest time after the repair of a way until a sender repeats what was lost, in microseconds.
 const REPEATED_US: u64 = 400_000;
 
@@ -79,6 +84,8 @@ struct State {
     delay_max_us: u64,
     /// A host whose messages, in both directions, take up to [`SLOW_US`] longer.
     slow: Option<HostId>,
+    /// A host to which some messages are lost, and repeated.
+    lossy: Option<HostId>,
     bytes: u64,
     hash: Xxh3,
 }
@@ -112,6 +119,11 @@ impl SimulatedNetwork {
         self.0.lock().slow = host;
     }
 
+    /// Lets some messages to one host be lost. Each holds up its connection until it is repeated, but no other one.
+    pub fn set_lossy(&self, host: Option<HostId>) {
+        self.0.lock().lossy = host;
+    }
+
     /// Number of all bytes that were sent, and a hash of them with their times and hosts: equal for two runs
     /// with equal seeds.
     pub fn digest(&self) -> (u64, u64) {
@@ -126,7 +138,10 @@ impl SimulatedNetwork {
     fn delay(&self, from: HostId, to: HostId) -> Duration {
         let state = self.0.lock();
         let is_slow = state.slow.is_some_and(|slow| slow == from || slow == to);
-        let delay_max_us = state.delay_max_us + if is_slow { SLOW_US } else { 0 };
+        let mut delay_max_us = state.delay_max_us + if is_slow { SLOW_US } else { 0 };
+        if state.lossy == Some(to) && fastrand::u8(..LOST_ONE_IN) == 0 {
+            delay_max_us += LOST_US;
+        }
         Duration::from_micros(fastrand::u64(0..=delay_max_us))
     }
 

@@ -72,6 +72,7 @@ const RULES: &[Rule] = &[
         switches: &[(Fault::AnyLeadership, 1), (Fault::HoldTsMs, 1000)],
     },
     Rule { name: "read-confirmation", switches: &[(Fault::SkipReadConfirmation, 1)] },
+    Rule { name: "unsent-reads", switches: &[(Fault::JoinSentRead, 1)] },
     Rule { name: "timestamp-confirmation", switches: &[(Fault::TsoSkipConfirm, 1)] },
     Rule { name: "dedup", switches: &[(Fault::NoDedup, 1)] },
     Rule {

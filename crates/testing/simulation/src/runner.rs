@@ -1,6 +1,7 @@
 //! Runs many lives, each in a process of its own.
 #![allow(clippy::print_stdout)]
 
+use crate::hot_keys::HotCoverage;
 use crate::life::Life;
 use crate::losses::Loss;
 use crate::mistakes::Mistake;
@@ -88,7 +89,7 @@ impl Runner {
                 && ended.send((seed, self.live(Life::of(seed)))).is_ok()
             {}
         };
-        let (mut failed, mut coverage) = (0, Coverage::default());
+        let (mut failed, mut coverage, mut hot) = (0, Coverage::default(), HotCoverage::default());
         std::thread::scope(|scope| {
             let (ended, lives) = mpsc::channel();
             for _ in 0..self.jobs.max(1) {
@@ -112,6 +113,7 @@ impl Runner {
                 let summary: Option<Summary> = summary.transpose()?;
                 if let Some(summary) = &summary {
                     coverage.add(summary);
+                    hot.add(summary);
                 }
                 if let Some(record) = &mut record {
                     record.add(seed, summary);
@@ -131,6 +133,13 @@ impl Runner {
             let thin = coverage.thin();
             if failed == 0 && !thin.is_empty() {
                 println!("the seeds have covered too little: {}", thin.join(", "));
+                return Ok(ExitCode::FAILURE);
+            }
+        }
+        if failed == 0 && hot.lives > 0 {
+            println!("{hot}");
+            if hot.is_thin() {
+                println!("the seeds have covered too little: shared or relayed reads");
                 return Ok(ExitCode::FAILURE);
             }
         }

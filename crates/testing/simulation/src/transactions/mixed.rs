@@ -120,7 +120,7 @@ fn typed_action(counter: &'static str, rng: &mut Rng) -> Action {
     let hash = TYPED_KEYS[rng.usize(..TYPED_KEYS.len())];
     let string = if rng.u8(..4) == 0 { hash } else { counter };
     let (field, ttl_ms) = (Key::from(rng.u8(..3).to_string()), rng.u64(10..=500));
-    match rng.u8(..12) {
+    match rng.u8(..15) {
         0 => Action::value_op(string, ValueOp::Get),
         1 => Action::value_op(string, ValueOp::GetDelete),
         2 => Action::value_op(string, ValueOp::Incr(rng.i64(-4..=4))),
@@ -135,8 +135,16 @@ fn typed_action(counter: &'static str, rng: &mut Rng) -> Action {
         4 => Action::expire(hash, Duration::from_millis(ttl_ms)),
         5 => Action::value_op(hash, ValueOp::HashAll),
         6 => Action::value_op(hash, ValueOp::HashDelete(vec![field])),
+        7..=9 => bounded_increment(string, rng),
         _ => Action::value_op(hash, ValueOp::HashIncr { field, by: rng.i64(1..=4) }),
     }
+}
+
+/// Its bounds are narrower than those of the guarded adds, so it is often refused in their queue.
+fn bounded_increment(key: &'static str, rng: &mut Rng) -> Action {
+    let (min, max) = (rng.bool().then_some(2), rng.bool().then_some(7));
+    let expiry = (rng.u8(..4) == 0).then(|| Expiry::AfterMs(rng.u64(10..=500)));
+    Action::value_op(key, ValueOp::Add { by: rng.i64(-4..=4), min, max, expiry })
 }
 
 /// A debit needs a whole balance, and a plain decrement follows its Prepare. Random operations hardly ever meet so.
@@ -185,7 +193,7 @@ fn any_key(rng: &mut Rng) -> &'static str {
 }
 
 async fn action(client: &Client, key: &'static str, rng: &mut Rng) -> Action {
-    match rng.u8(..10) {
+    match rng.u8(..11) {
         0 => Action::get(key),
         1..=3 => Action::add(key, rng.i64(-3..=4)).min(0).max(9),
         4 | 5 => match client.get(key).await {
@@ -193,6 +201,7 @@ async fn action(client: &Client, key: &'static str, rng: &mut Rng) -> Action {
             Ok(Some(row)) => Action::check_written_at(key, row.ts),
             _ => Action::check_absent(key),
         },
+        6 => bounded_increment(key, rng),
         _ => write(key, rng),
     }
 }

@@ -146,7 +146,7 @@ impl Slot {
         let kind = self.row.as_ref().map(|row| row.kind);
         let refused = ValueResult::Refused(ValueError::WrongKind);
         Ok(match op {
-            ValueOp::Get | ValueOp::GetDelete | ValueOp::Incr(_)
+            ValueOp::Get | ValueOp::GetDelete | ValueOp::Incr(_) | ValueOp::Add { .. }
                 if kind == Some(ValueKind::Hash) =>
             {
                 refused
@@ -178,6 +178,19 @@ impl Slot {
                 OpResult::Incr { value } => ValueResult::Integer(value),
                 other => bail!("all strings are small counters, but an increment gives {other:?}"),
             },
+            ValueOp::Add { by, min, max, expiry } => {
+                let before = self.row.clone();
+                let OpResult::Incr { value } = self.increment(*by, *expiry) else {
+                    bail!("all strings are small counters, but {op:?} meets {before:?}");
+                };
+                let is_below = min.is_some_and(|min| value < min);
+                if !is_below && max.is_none_or(|max| value <= max) {
+                    return Ok(ValueResult::Integer(value));
+                }
+                self.row = before;
+                let bound = if is_below { ValueError::BelowMin } else { ValueError::AboveMax };
+                ValueResult::Refused(bound)
+            }
             ValueOp::HashIncr { field, by } => self.change_hash(|fields| {
                 let count = fields.entry(field.clone()).or_default();
                 *count += by;
