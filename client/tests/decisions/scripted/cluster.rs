@@ -3,6 +3,7 @@
 use super::meta::Meta;
 use super::node::Node;
 use super::reply::{Received, Reply};
+use super::requests::{PATIENCE, Requests};
 use super::state::State;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_proto::internal as pb;
@@ -50,6 +51,18 @@ impl Scripted {
         let options =
             ClientOptions { meta: vec![meta], timeout: TIMEOUT, attempt_timeout: SHORT_TIMEOUT };
         Self { state, client: Client::connect(options).unwrap(), _stop: stop.drop_guard() }
+    }
+
+    /// A cluster whose nodes pass every request to the test. Its client waits for their replies longer than the test
+    /// waits for anything, so it repeats no request.
+    pub async fn by_hand(ranges: Vec<pb::Descriptor>) -> (Self, Requests) {
+        let (requests, script) = Requests::with_script();
+        let mut cluster = Self::start(ranges, script).await;
+        let meta = vec![cluster.state.meta_address.lock().unwrap().clone()];
+        let timeout = 3 * PATIENCE;
+        let options = ClientOptions { meta, timeout, attempt_timeout: timeout };
+        cluster.client = Client::connect(options).unwrap();
+        (cluster, requests)
     }
 
     /// For operations that only their time limit ends.

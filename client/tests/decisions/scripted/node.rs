@@ -6,7 +6,7 @@ use isotherm_proto::internal::range_service_server::RangeService;
 use isotherm_proto::internal::{self as pb, range_response};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -41,6 +41,10 @@ async fn serve_stream(
             let body = match reply {
                 Reply::Body(body) => body,
                 Reply::Error(error) => range_response::Body::Error(error),
+                Reply::Later(body) => {
+                    tokio::spawn(respond_later(request.id, body, outbound.clone()));
+                    continue;
+                }
                 Reply::Silence => continue,
                 Reply::HangUp => return,
             };
@@ -48,6 +52,16 @@ async fn serve_stream(
         }
         let _ = outbound.send(Ok(pb::RangeResponses { responses })).await;
     }
+}
+
+async fn respond_later(
+    id: u64,
+    body: oneshot::Receiver<range_response::Body>,
+    outbound: mpsc::Sender<Result<pb::RangeResponses, Status>>,
+) {
+    let Ok(body) = body.await else { return };
+    let responses = vec![pb::RangeResponse { id, body: Some(body), times: None }];
+    let _ = outbound.send(Ok(pb::RangeResponses { responses })).await;
 }
 
 #[tonic::async_trait]

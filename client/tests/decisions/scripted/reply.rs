@@ -3,6 +3,7 @@
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{self as pb, op_result, range_request, range_response, write_op};
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeEpoch, RangeId};
+use tokio::sync::oneshot;
 
 /// A request that a node received on its stream.
 #[derive(Debug, Clone)]
@@ -21,6 +22,13 @@ impl Received {
         }
     }
 
+    pub fn read(&self) -> &pb::ReadPoint {
+        match &self.body {
+            range_request::Body::Read(read) => read,
+            other => panic!("{other:?} is not a read of one key"),
+        }
+    }
+
     pub fn scan(&self) -> &pb::ReadPage {
         match &self.body {
             range_request::Body::Scan(scan) => scan,
@@ -33,6 +41,8 @@ impl Received {
 pub enum Reply {
     Body(range_response::Body),
     Error(pb::Error),
+    /// The response that the test sends later, if it does. Other requests do not wait for it.
+    Later(oneshot::Receiver<range_response::Body>),
     /// No response.
     Silence,
     /// Ends the stream.
@@ -93,7 +103,10 @@ pub fn done(received: &Received, ts: u64) -> Reply {
 
 pub fn found(value: &'static str, ts: u64) -> Reply {
     let value = value.as_bytes().into();
-    let result = pb::PointResult { found: true, value, ts, ..Default::default() };
+    point(pb::PointResult { found: true, value, ts, ..Default::default() })
+}
+
+pub fn point(result: pb::PointResult) -> Reply {
     Reply::Body(range_response::Body::Read(result))
 }
 

@@ -218,7 +218,8 @@ faults! {
     /// A client keeps its route to a leader that goes on refusing writes.
     KeepRefusingLeaders = KEEP_REFUSING_LEADERS;
     /// A read joins a shared request that was sent already.
-    JoinSentRead = JOIN_SENT_READ;
+    JoinSentRead = JOIN_SENT_READ,
+        found by read_after_an_acknowledged_write_joins_no_request_that_was_sent;
 
     // Indexes, only in unit tests
 

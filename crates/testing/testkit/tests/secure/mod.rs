@@ -2,6 +2,7 @@
 
 mod identities;
 mod policy;
+mod reads;
 mod renewal;
 mod transactions;
 mod users;
