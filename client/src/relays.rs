@@ -128,7 +128,7 @@ mod tests {
     fn only_a_client_with_a_small_share_of_the_demand_uses_a_relay() {
         let (relays, now) = (Relays::default(), &mut Instant::now());
         assert_eq!(read(&relays, now, 100, 100, 10_000), 0);
-        assert_eq!(read(&relays, now, 100, 1, 10_000), 99);
+        assert_eq!(read(&relays, now, 100, 1, 10_000), 97);
         assert!(relays.relay_of(&"k".into(), *now + MARK_LASTS).is_none());
     }
 

@@ -153,9 +153,9 @@ async fn every_method_is_refused_without_the_right_for_it() {
         println!("| {name} | {all} | {} |", refused.map(|count| count.to_string()).join(" | "));
         let with_keys = if WITHOUT_KEYS.contains(&method.name()) { 0 } else { all };
         assert_eq!(refused[..3], [all, all, with_keys], "{name}");
-        // The owner of the keys may not send a step of a transaction either.
-        let steps = usize::from(method.output().name() == "RangeResponses");
-        for_data += usize::from(refused[2..] == [all, steps]);
+        // The owner of the keys may not send a step of a transaction, a reservation or forwarded scripts either.
+        let for_nodes = if method.output().name() == "RangeResponses" { 3 } else { 0 };
+        for_data += usize::from(refused[2..] == [all, for_nodes]);
     }
     assert_eq!(for_data, 16, "methods that only the owner of the keys may call");
 }
