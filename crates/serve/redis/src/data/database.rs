@@ -1,5 +1,6 @@
 //! A numbered database, as one sender sees it.
 
+use super::combined::Combined;
 use super::error::error_reply;
 use super::limits::{KEYS_MAX, check_size};
 use crate::host::Host;
@@ -21,6 +22,7 @@ pub(super) type Permit = Authorized<KeyUse>;
 pub struct Database {
     pub gateway: Gateway,
     pub host: Arc<dyn Host>,
+    pub combined: Arc<Combined>,
     pub sender: Principal,
     /// The argument of `SELECT`.
     pub number: u8,

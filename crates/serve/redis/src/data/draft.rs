@@ -7,10 +7,10 @@ use super::contention::Conflict;
 use super::database::{Database, Permit, peek};
 use super::error::error_reply;
 use super::limits::{KEYS_MAX, check_read_bytes, check_size, check_time};
-use super::plan::{Ops, Plan};
+use super::plan::Plan;
 use super::read::{Fetched, Rows, value_bytes};
 use super::watch::{Watched, unchanged};
-use super::write::{add_actions, reply, unexpected_outcome};
+use super::write::unexpected_outcome;
 use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_client::{Action, TransactOutcome};
@@ -62,8 +62,26 @@ pub struct Savepoint {
 impl Draft {
     /// An empty draft that sees every acknowledged write.
     pub async fn begin(database: &Database) -> Result<Self, Reply> {
-        let at = database.now().await.map_err(write_error)?;
-        Ok(Self {
+        Ok(Self::new(database, database.now().await.map_err(write_error)?))
+    }
+
+    /// The same, and it may have read `rows` ahead, together with the drafts of other connections.
+    pub async fn begin_with(database: &Database, rows: &[Key]) -> Result<Self, Reply> {
+        let started = Instant::now();
+        let Some((at, entries)) = database.combined.read(&database.gateway, rows.to_vec()).await
+        else {
+            return Self::begin(database).await;
+        };
+        let mut draft = Self { started, ..Self::new(database, at) };
+        for (row, entry) in rows.iter().zip(entries) {
+            let Ok(fetched) = Fetched::new(&draft.gateway, row, entry) else { break };
+            draft.prefetched.insert(row.clone(), fetched);
+        }
+        Ok(draft)
+    }
+
+    fn new(database: &Database, at: Timestamp) -> Self {
+        Self {
             gateway: database.gateway.clone(),
             at,
             started: Instant::now(),
@@ -72,7 +90,7 @@ impl Draft {
             prefetched: BTreeMap::new(),
             writes: Writes::new(),
             size: Size::default(),
-        })
+        }
     }
 
     /// The timestamp of its reads, from which times to live count, too.
@@ -118,6 +136,9 @@ impl Draft {
         let mut new = BTreeSet::new();
         let rows = rows.into_iter().filter(|row| !self.has_row(row) && new.insert(row.clone()));
         let rows: Vec<Key> = rows.take(TRANSACTION_KEYS_MAX / 2).collect();
+        if rows.is_empty() {
+            return Ok(());
+        }
         let (mut reader, mut bytes) = (peek(&self.gateway, rows.clone(), Some(self.at))?, 0);
         for row in rows {
             let fetched = Fetched::new(&self.gateway, &row, reader.next().await?.flatten())?;
@@ -173,28 +194,19 @@ impl Draft {
         written.map(|(key, (_, row))| (key.slice(prefix.len()..), row.is_some())).collect()
     }
 
-    /// Commits it together with the `others`, which use none of its rows and are evaluated by their ranges. Returns their replies.
-    /// After a conflict nothing was written.
-    pub async fn commit(mut self, others: &[&Ops]) -> Result<Result<Vec<Reply>, Conflict>, Reply> {
-        if self.writes.is_empty() && others.is_empty() {
-            return Ok(Ok(Vec::new()));
+    /// Returns the conflict, if a row has changed since it was read. Then nothing was written.
+    pub async fn commit(mut self) -> Result<Option<Conflict>, Reply> {
+        if self.writes.is_empty() {
+            return Ok(None);
         }
         self.forget_prefetched();
-        let mut actions = self.actions().map_err(write_error)?;
-        let own = actions.len();
-        for command in others {
-            add_actions(&mut actions, command, false).map_err(write_error)?;
-        }
-        let committed = self.gateway.transact(Authorized::join(actions, others.is_empty())).await;
-        match committed.map_err(write_error)? {
-            TransactOutcome::Committed { results, .. } => {
-                let mut results = results.into_iter().skip(own);
-                Ok(Ok(others.iter().map(|command| reply(command, &mut results)).collect()))
-            }
+        let actions = self.actions().map_err(write_error)?;
+        match self.gateway.transact(Authorized::join(actions, true)).await.map_err(write_error)? {
+            TransactOutcome::Committed { .. } => Ok(None),
             TransactOutcome::GuardFailed(failed) => {
                 let (is_written, took) =
                     (self.writes.contains_key(&failed.key), self.started.elapsed());
-                Ok(Err(Conflict { row: failed.key, is_written, took }))
+                Ok(Some(Conflict { row: failed.key, is_written, took }))
             }
             _ => Err(write_error(unexpected_outcome())),
         }

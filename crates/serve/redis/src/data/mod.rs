@@ -4,15 +4,19 @@
 //! |---|---|
 //! | `limits`, `error` | bounds, and replies for failures |
 //! | `unix_time` | deadlines that have passed only for the cluster |
+//! | `combiner`, `combined` | reads and writes that connections share |
 //! | `database`, `plan` | from the keys of a command to rows that its sender may use |
 //! | `read` | one row, or several at a snapshot |
 //! | `watch` | rows that must not change |
 //! | `bulk` | many sets and deletes, merged by key |
+//! | `results` | how many commands that return values can share a transaction |
 //! | `write` | operations that their ranges evaluate |
 //! | `contention` | pauses and reservations after conflicts |
 //! | `draft` | optimistic transactions, which this node evaluates |
 
 mod bulk;
+mod combined;
+mod combiner;
 mod contention;
 mod database;
 mod draft;
@@ -20,11 +24,13 @@ mod error;
 mod limits;
 mod plan;
 mod read;
+mod results;
 mod unix_time;
 mod watch;
 mod write;
 
 pub use bulk::Bulk;
+pub use combined::Combined;
 pub use contention::{Conflict, Contention};
 pub use database::{Database, may_write};
 pub use draft::Draft;
@@ -32,5 +38,6 @@ pub use error::{error_reply, is_not_applied, is_too_large, kind_of};
 pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};
+pub use results::count_with_small_results;
 pub use watch::Watched;
 pub use write::{Written, write_block, write_bulk, write_group, write_one};

@@ -77,15 +77,6 @@ impl Plan {
     pub fn read_rows(&self) -> impl Iterator<Item = &Key> {
         self.reads().into_iter().map(Permit::key)
     }
-
-    /// The keys of all its rows.
-    pub fn rows(&self) -> Vec<&Key> {
-        match self {
-            Self::Ops(ops) => ops.rows.iter().map(|(permit, _)| permit.key()).collect(),
-            Self::Rename { from, to, .. } => vec![from.key(), to.key()],
-            Self::SetAllIfAbsent(pairs) => pairs.iter().map(|(permit, _)| permit.key()).collect(),
-        }
-    }
 }
 
 impl Ops {
@@ -128,10 +119,6 @@ impl Ops {
     /// Whether its refusal cancels a `MULTI` block.
     pub fn is_guard(&self) -> bool {
         matches!(self.shape, Shape::Guard)
-    }
-
-    pub fn first_row(&self) -> &Key {
-        self.rows[0].0.key()
     }
 
     pub fn count(&self) -> usize {

@@ -10,7 +10,7 @@ use crate::resp::Reply;
 use isotherm_client::{Entry, ErrorKind, RowReader};
 use isotherm_gateway::{Gateway, GatewayError};
 use isotherm_types::{Key, Timestamp, ValueKind};
-use isotherm_values::{Stored, ValueOp};
+use isotherm_values::Stored;
 use std::collections::HashMap;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -54,9 +54,15 @@ fn stored(entry: Entry) -> Stored {
 pub(super) struct Rows<'a> {
     gateway: &'a Gateway,
     permits: std::vec::IntoIter<&'a Permit>,
-    reader: RowReader,
+    source: Source,
     started: Instant,
     bytes: usize,
+}
+
+enum Source {
+    Reader(RowReader),
+    /// They have arrived with those of other connections.
+    Arrived(std::vec::IntoIter<Option<Entry>>),
 }
 
 impl<'a> Rows<'a> {
@@ -67,12 +73,22 @@ impl<'a> Rows<'a> {
         at: Option<Timestamp>,
     ) -> Self {
         let reader = gateway.read_rows(Permit::read_all(&permits, at));
-        Self { gateway, permits: permits.into_iter(), reader, started: Instant::now(), bytes: 0 }
+        Self::of(gateway, permits, Source::Reader(reader))
+    }
+
+    fn of(gateway: &'a Gateway, permits: Vec<&'a Permit>, source: Source) -> Self {
+        Self { gateway, permits: permits.into_iter(), source, started: Instant::now(), bytes: 0 }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<(&'a Permit, Fetched)>, GatewayError> {
-        check_time(self.started)?;
-        let Some((entry, permit)) = self.reader.next().await?.zip(self.permits.next()) else {
+        let entry = match &mut self.source {
+            Source::Reader(reader) => {
+                check_time(self.started)?;
+                reader.next().await?
+            }
+            Source::Arrived(entries) => entries.next(),
+        };
+        let Some((entry, permit)) = entry.zip(self.permits.next()) else {
             return Ok(None);
         };
         let fetched = Fetched::new(self.gateway, permit.key(), entry)?;
@@ -106,7 +122,7 @@ pub async fn read_all(
     commands: &[&Ops],
     at: Timestamp,
 ) -> Result<Vec<Reply>, GatewayError> {
-    let mut snapshot = Snapshot::new(gateway, commands, Some(at));
+    let mut snapshot = Snapshot::at(gateway, commands, at);
     let mut replies = Vec::with_capacity(commands.len());
     for command in commands {
         replies.push(snapshot.reply(command).await?);
@@ -164,21 +180,19 @@ struct Slot {
     users: usize,
 }
 
-impl<'a> Snapshot<'a> {
-    /// Commands on one row need no timestamp, so they share their read with those of other connections.
-    async fn now(database: &'a Database, commands: &[&'a Ops]) -> Result<Self, GatewayError> {
-        let first = commands[0].rows[0].0.key();
-        let is_alone = |(permit, op): &(Permit, ValueOp)| permit.key() == first && !op.needs_time();
-        let is_one_row = commands.iter().all(|command| command.rows.iter().all(is_alone));
-        let at = if is_one_row { None } else { Some(database.now().await?) };
-        Ok(Self::new(&database.gateway, commands, at))
-    }
+/// The slots of a [`Snapshot`], and their order.
+struct Layout {
+    slots: Vec<Slot>,
+    order: Vec<usize>,
+}
 
-    fn new(gateway: &'a Gateway, commands: &[&'a Ops], at: Option<Timestamp>) -> Self {
+impl Layout {
+    /// Also returns the permit for each slot.
+    fn of<'a>(commands: &[&'a Ops]) -> (Vec<&'a Permit>, Self) {
         let count = commands.iter().map(|command| command.count()).sum();
         let mut positions: HashMap<&[u8], usize> = HashMap::with_capacity(count);
         let (mut permits, mut slots, mut order) =
-            (Vec::new(), Vec::new(), Vec::with_capacity(count));
+            (Vec::with_capacity(count), Vec::with_capacity(count), Vec::with_capacity(count));
         for (permit, _) in commands.iter().copied().flat_map(|command| &command.rows) {
             let position = *positions.entry(&permit.key()[..]).or_insert(slots.len());
             if position == slots.len() {
@@ -188,12 +202,42 @@ impl<'a> Snapshot<'a> {
             slots[position].users += 1;
             order.push(position);
         }
-        let rows = Rows::new(gateway, permits, at);
+        (permits, Self { slots, order })
+    }
+}
+
+impl<'a> Snapshot<'a> {
+    /// At a new timestamp, which it shares with other connections if it can.
+    async fn now(database: &'a Database, commands: &[&'a Ops]) -> Result<Self, GatewayError> {
+        let (gateway, (permits, layout)) = (&database.gateway, Layout::of(commands));
+        let mut ops = commands.iter().flat_map(|command| &command.rows);
+        if permits.len() == 1 && !ops.any(|(_, op)| op.needs_time()) {
+            // One row is a snapshot by itself.
+            return Ok(Self::new(Rows::new(gateway, permits, None), layout, Timestamp::ZERO));
+        }
+        let keys = permits.iter().map(|permit| permit.key().clone()).collect();
+        if let Some((at, entries)) = database.combined.read(gateway, keys).await {
+            return Ok(Self::new(
+                Rows::of(gateway, permits, Source::Arrived(entries.into_iter())),
+                layout,
+                at,
+            ));
+        }
+        let at = database.now().await?;
+        Ok(Self::new(Rows::new(gateway, permits, Some(at)), layout, at))
+    }
+
+    fn at(gateway: &'a Gateway, commands: &[&'a Ops], at: Timestamp) -> Self {
+        let (permits, layout) = Layout::of(commands);
+        Self::new(Rows::new(gateway, permits, Some(at)), layout, at)
+    }
+
+    fn new(rows: Rows<'a>, Layout { slots, order }: Layout, at: Timestamp) -> Self {
         Self {
             rows,
             slots,
             order: order.into_iter(),
-            at: at.unwrap_or(Timestamp::ZERO),
+            at,
             started: Instant::now(),
             bytes: 0,
             kept_bytes: 0,

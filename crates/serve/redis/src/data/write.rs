@@ -1,7 +1,7 @@
 //! Commands that write. Their ranges evaluate them, so they do not conflict with each other.
 
 use super::bulk::Bulk;
-use super::database::Permit;
+use super::database::{Database, Permit};
 use super::error::{error_reply, failure, is_too_large, kind_of};
 use super::limits::check_time;
 use super::plan::Ops;
@@ -58,18 +58,44 @@ pub async fn write_block(
 
 /// Runs the `commands` of a pipeline together. Each comes with whether it is inside of a block.
 pub async fn write_group(
-    gateway: &Gateway,
+    database: &Database,
     commands: &[(&Ops, bool)],
 ) -> Result<Written, GatewayError> {
     let mut actions = Vec::with_capacity(commands.len());
     for (command, is_in_block) in commands {
         add_actions(&mut actions, command, *is_in_block)?;
     }
-    let outcome = gateway.apply_together(Authorized::join(actions, false)).await?;
-    written(outcome, 0, &commands.iter().map(|(command, _)| *command).collect::<Vec<_>>())
+    let Database { gateway, combined, .. } = database;
+    // Whether others are applied must not depend on a guard, nor their results on the size of a value.
+    let is_plain = commands.iter().all(|(command, is_in_block)| {
+        command.large_results() == 0 && !(*is_in_block && command.is_guard())
+    });
+    let commands: Vec<&Ops> = commands.iter().map(|(command, _)| *command).collect();
+    let rows: Vec<_> =
+        commands.iter().flat_map(|command| &command.rows).map(|(permit, _)| permit.key()).collect();
+    let bytes = commands.iter().map(|command| command.size_bytes()).sum();
+    // Within one range they share log entries with others anyway.
+    let is_spread = !gateway.is_one_range(&rows).await;
+    let outcome = if is_spread && is_plain && combined.takes_writes(actions.len(), bytes) {
+        combined
+            .write(gateway, actions, bytes)
+            .await
+            .map(|results| all_written(&commands, results.into_iter()))
+    } else {
+        let outcome = gateway.apply_together(Authorized::join(actions, false)).await;
+        outcome.and_then(|outcome| written(outcome, 0, &commands))
+    };
+    if is_spread && outcome.is_err() {
+        combined.note_failed_writes();
+    }
+    outcome
 }
 
-pub(super) fn add_actions(
+fn all_written(commands: &[&Ops], mut results: impl Iterator<Item = ActionResult>) -> Written {
+    Written::All(commands.iter().map(|command| reply(command, &mut results)).collect())
+}
+
+fn add_actions(
     actions: &mut Vec<Authorized<Action>>,
     command: &Ops,
     is_in_block: bool,
@@ -88,10 +114,7 @@ fn written(
 ) -> Result<Written, GatewayError> {
     let failed = match outcome {
         TransactOutcome::Committed { results, .. } => {
-            let mut results = results.into_iter().skip(watched);
-            return Ok(Written::All(
-                commands.iter().map(|command| reply(command, &mut results)).collect(),
-            ));
+            return Ok(all_written(commands, results.into_iter().skip(watched)));
         }
         TransactOutcome::GuardFailed(failed) if failed.position < watched => {
             return Ok(Written::Changed);
@@ -215,7 +238,7 @@ fn guard(row @ (permit, op): &(Permit, ValueOp)) -> Result<Authorized<Action>, G
 }
 
 /// Takes the results of `command`, also if one of them is lost.
-pub(super) fn reply(command: &Ops, results: &mut impl Iterator<Item = ActionResult>) -> Reply {
+fn reply(command: &Ops, results: &mut impl Iterator<Item = ActionResult>) -> Reply {
     let known =
         command.rows.iter().zip(results).filter_map(|((_, op), result)| match (op, result) {
             (_, ActionResult::Value(result)) => Some(result),

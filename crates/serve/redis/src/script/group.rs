@@ -222,10 +222,10 @@ impl Groups {
             return Ok(None);
         };
         turns.last.clone_from(&first.user);
-        let mut draft = Draft::begin(&first.database).await?;
-        if let Some(key) = key {
-            self.prefetch(&mut draft, &key.row, &mut turns.jobs).await;
-        }
+        let declared =
+            key.map(|key| self.rows_to_prefetch(&key.row, &turns.jobs)).unwrap_or_default();
+        let mut draft = Draft::begin_with(&first.database, &declared).await?;
+        prefetch(&mut draft, declared, &mut turns.jobs).await;
         if turns.jobs.is_empty() {
             return Ok(None);
         }
@@ -273,22 +273,15 @@ impl Groups {
         Ok(None)
     }
 
-    /// Reads the rows that the scripts declare, while they hold no thread. If their first `row` does not arrive, they leave the queue
-    /// to wait for it. After any other failure, the command that needs the row meets it again.
-    async fn prefetch(&self, draft: &mut Draft, row: &Bytes, jobs: &mut VecDeque<Job>) {
+    /// The first `row` of `jobs`, and others that they declare.
+    fn rows_to_prefetch(&self, row: &Bytes, jobs: &VecDeque<Job>) -> Vec<Bytes> {
         let tasks = jobs.iter().flat_map(|job| &job.tasks);
         let others = tasks.flat_map(|task| {
             declared_rows(&task.database, task.call.keys.get(1..).unwrap_or_default())
         });
         // One script with an unavailable key would otherwise hold up its whole queue each time.
         let count = if self.stalls.is_outage() { 1 } else { PREFETCHED_MAX };
-        let rows: Vec<_> = std::iter::once(row.clone()).chain(others).take(count).collect();
-        let patience = jobs.iter().map(|job| job.granted).fold(PATIENCE, Duration::max);
-        let patience =
-            patience.min(jobs[0].first().deadline.saturating_duration_since(Instant::now()));
-        if timeout(patience, draft.prefetch(rows)).await.is_err() && !draft.has_row(row) {
-            jobs.drain(..).for_each(|job| job.end(Err(Stall::at_first_row(patience))));
-        }
+        std::iter::once(row.clone()).chain(others).take(count).collect()
     }
 
     /// Waits for a `share` of the user whose turn it is. `None`: that user's backlog on other keys would hold up
@@ -392,6 +385,17 @@ impl Groups {
     }
 }
 
+/// Reads `rows` while the scripts hold no thread. If the first does not arrive, they leave the queue to wait for it. After any other
+/// failure, the command that needs the row meets it again.
+async fn prefetch(draft: &mut Draft, rows: Vec<Bytes>, jobs: &mut VecDeque<Job>) {
+    let Some(first) = rows.first().cloned() else { return };
+    let patience = jobs.iter().map(|job| job.granted).fold(PATIENCE, Duration::max);
+    let patience = patience.min(jobs[0].first().deadline.saturating_duration_since(Instant::now()));
+    if timeout(patience, draft.prefetch(rows)).await.is_err() && !draft.has_row(&first) {
+        jobs.drain(..).for_each(|job| job.end(Err(Stall::at_first_row(patience))));
+    }
+}
+
 /// A commit trades its place among the `running` groups for the memory that it holds. So the scripts of many keys share log
 /// entries, and the groups of a range that can be read but not written take no places.
 async fn commit(
@@ -401,7 +405,7 @@ async fn commit(
     running: Share,
 ) -> Result<Option<Conflict>, Reply> {
     let _held = gateway.try_reserve(draft.commit_bytes() + reply_bytes).map_err(|_| running);
-    Ok(draft.commit(&[]).await?.err())
+    draft.commit().await
 }
 
 /// Queues the scripts of a group again after a conflict. One that keeps conflicting on a key of its own must not

@@ -28,7 +28,7 @@ mod task;
 mod threads;
 
 use crate::command::{Eval, Script, Source};
-use crate::data::{Database, Draft, TIMEOUT};
+use crate::data::{Combined, Database, Draft, TIMEOUT};
 use crate::host::{CallError, Host, Topic};
 use crate::metrics as names;
 use crate::resp::Reply;
@@ -69,6 +69,7 @@ type Checked<T> = Result<T, Reply>;
 pub struct Scripts {
     host: Arc<dyn Host>,
     gateway: Gateway,
+    combined: Arc<Combined>,
     cache: Mutex<Cache>,
     threads: Threads,
     stalls: Arc<Stalls>,
@@ -78,12 +79,13 @@ pub struct Scripts {
 
 impl Scripts {
     /// Starts no thread and no task.
-    pub fn new(host: Arc<dyn Host>, gateway: Gateway) -> Self {
+    pub fn new(host: Arc<dyn Host>, gateway: Gateway, combined: Arc<Combined>) -> Self {
         let (threads, stalls) = (Threads::new(), Arc::new(Stalls::new()));
         let groups = Groups::new(threads.clone(), stalls.clone());
         Self {
             host,
             gateway,
+            combined,
             cache: Mutex::default(),
             threads,
             stalls,
@@ -190,7 +192,21 @@ impl Scripts {
             return None;
         }
         let (gateway, host) = (self.gateway.clone(), self.host.clone());
-        Some(self.groups.run(&Database { gateway, host, sender, number, prefix }, calls).await)
+        Some(
+            self.groups
+                .run(
+                    &Database {
+                        gateway,
+                        host,
+                        combined: self.combined.clone(),
+                        sender,
+                        number,
+                        prefix,
+                    },
+                    calls,
+                )
+                .await,
+        )
     }
 
     fn check_version(&self) -> Result<(), Reply> {

@@ -59,7 +59,14 @@ impl Client {
         }
         let prefix = self.shared.host.settings().prefix(number);
         let (gateway, host) = (self.shared.gateway.clone(), self.shared.host.clone());
-        Ok(Database { gateway, host, sender, number, prefix })
+        Ok(Database {
+            gateway,
+            host,
+            combined: self.shared.combined.clone(),
+            sender,
+            number,
+            prefix,
+        })
     }
 
     /// Runs a command, apart from its effect on `MULTI` and `WATCH`.

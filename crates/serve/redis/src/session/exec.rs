@@ -160,7 +160,7 @@ async fn run_drafts(
         }
         let mut kept = Kept::default();
         let replies = evaluate(client, &mut draft, (work, true), started, &mut kept).await?;
-        let Err(conflict) = draft.commit(&[]).await? else { return Ok(Some(replies)) };
+        let Some(conflict) = draft.commit().await? else { return Ok(Some(replies)) };
         if started.elapsed() >= TIMEOUT {
             let text = "ERR the write was not applied: other clients kept changing its keys; send it again";
             return Err(Reply::NotApplied(text.into()));

@@ -6,7 +6,7 @@
 //! | requests | form |
 //! |---|---|
 //! | reads | one snapshot |
-//! | writes, and reads between them that return few values | one batch, or one transaction if they span ranges |
+//! | writes, and reads between them whose results are small | one batch, or one transaction if they span ranges |
 //! | scripts with the same first key | one job in the queue of that key, on its leader |
 //! | anything else | one draft |
 //!
@@ -19,16 +19,19 @@ use super::mixed::{self, Drafted};
 use super::unit::{Unit, aborted};
 use crate::command::{Command, Script};
 use crate::data::{
-    Database, Ops, Written, error_reply, is_not_applied, is_too_large, read_group, write_group,
+    Database, Ops, Written, count_with_small_results, error_reply, is_not_applied, is_too_large,
+    read_group, write_group,
 };
 use crate::resp::Reply;
 use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use std::collections::VecDeque;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-/// Most commands in a transaction that return a value. It drops the results that do not fit into its response.
+/// So many commands that return a value can share a transaction, whatever their size.
 const LARGE_RESULTS_MAX: usize = 3;
+/// Time to look at the rows of more. With that of a commit that fails, it stays below the five seconds of common clients.
+const LOOK_TIMEOUT: Duration = Duration::from_millis(400);
 /// A later failure leaves no time for another attempt before the client gives up and sends its commands again.
 const REFUSAL_TIME_MAX: Duration = Duration::from_millis(500);
 /// Requests that were checked together get no further draft after so many that have answered none of them.
@@ -49,6 +52,8 @@ pub(super) struct Groups {
     /// Half the size of the last group that was refused.
     units_max: Option<usize>,
     fruitless_drafts: u8,
+    /// Whether the size of some results could not be learned.
+    has_look_failed: bool,
     /// Whether a guard has cancelled the first block of the last group.
     was_cancelled: bool,
 }
@@ -85,7 +90,9 @@ impl Groups {
             return read(database, units).await;
         }
         let scripts = same_key_scripts(units);
-        let writes = without_last_reads(&units[..count_for_ranges(units)]);
+        let writes = without_last_reads(
+            &units[..units.iter().take_while(|unit| unit.has_only_ops()).count()],
+        );
         // A draft takes a round of reads before its commit, so it has to replace more than two of the other groups.
         let others_take = scripts.len().max(writes.len()).max(1);
         if units.len() > 2 * others_take && self.fruitless_drafts < FRUITLESS_DRAFTS_MAX {
@@ -102,7 +109,29 @@ impl Groups {
         if scripts.len() > 1 {
             return client.shared.scripts.run_chain(database, &scripts).await;
         }
-        self.write(database, writes).await
+        let fitting = self.count_fitting(database, writes).await;
+        self.write(database, without_last_reads(&writes[..fitting])).await
+    }
+
+    /// How many of the first `units` can share a transaction without losing a result.
+    async fn count_fitting(&mut self, database: &Database, units: &[&Unit]) -> usize {
+        let mut large = 0;
+        let has_few = |unit: &&&Unit| {
+            large += unit.ops().map(Ops::large_results).sum::<usize>();
+            large <= LARGE_RESULTS_MAX
+        };
+        let certain = units.iter().take_while(has_few).count();
+        if certain == units.len() || self.has_look_failed {
+            return certain;
+        }
+        let commands: Vec<&Ops> = units.iter().flat_map(|unit| unit.ops()).collect();
+        let Ok(Ok(small)) =
+            timeout(LOOK_TIMEOUT, count_with_small_results(database, &commands)).await
+        else {
+            self.has_look_failed = true;
+            return certain;
+        };
+        certain.max(count_within(units, small))
     }
 
     async fn write(&mut self, database: &Database, mut units: &[&Unit]) -> Vec<Reply> {
@@ -110,7 +139,7 @@ impl Groups {
             let in_blocks = |unit| Unit::ops(unit).map(move |ops| (ops, Unit::is_block(unit)));
             let commands: Vec<(&Ops, bool)> = units.iter().copied().flat_map(in_blocks).collect();
             let started = Instant::now();
-            match write_group(&database.gateway, &commands).await {
+            match write_group(database, &commands).await {
                 Ok(Written::All(replies)) => {
                     self.was_cancelled = false;
                     return replies_of(units, replies);
@@ -167,16 +196,6 @@ fn members(steps: &VecDeque<Step>, only_reads: bool, units_max: Option<usize>) -
 /// Reads after the last write are cheaper in a group of their own.
 fn without_last_reads<'a, 'b>(units: &'a [&'b Unit]) -> &'a [&'b Unit] {
     &units[..units.iter().rposition(|unit| !unit.only_reads()).map_or(0, |last| last + 1)]
-}
-
-/// How many of the first `units` their ranges can evaluate in one transaction.
-fn count_for_ranges(units: &[&Unit]) -> usize {
-    let mut large = 0;
-    let fits = |unit: &&&Unit| {
-        large += unit.ops().map(Ops::large_results).sum::<usize>();
-        unit.has_only_ops() && large <= LARGE_RESULTS_MAX
-    };
-    units.iter().take_while(fits).count()
 }
 
 /// The first of `units`, as far as they are scripts with the same first key.

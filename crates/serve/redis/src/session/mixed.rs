@@ -1,4 +1,4 @@
-//! Runs requests of a pipeline in one draft, whatever they mix: reads between writes, scripts and blocks.
+//! Runs requests of a pipeline in one draft, whatever they mix: scripts with different keys, blocks and other commands.
 //!
 //! A draft can conflict, and nothing obliges it to take all requests. So it never reports a failure of its own: it commits the
 //! requests before the one that has failed, and that one then runs in another way.
@@ -7,11 +7,10 @@ use super::client::Client;
 use super::exec::{Kept, evaluate};
 use super::unit::{Unit, Work};
 use crate::command::Script;
-use crate::data::{Contention, Database, Draft, Ops};
+use crate::data::{Contention, Database, Draft};
 use crate::resp::Reply;
 use crate::script::declared_rows;
 use isotherm_types::Key;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -39,30 +38,22 @@ pub(super) struct Drafted {
 pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit]) -> Drafted {
     let (started, mut contention) = (Instant::now(), Contention::default());
     loop {
-        let (deadline, passed) = (Instant::now() + ATTEMPT_TIMEOUT, passed_on(units));
-        let Ok(Some(mut draft)) =
-            timeout_at(deadline, begin(client, database, units, &passed)).await
-        else {
+        let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+        let Ok(Some(mut draft)) = timeout_at(deadline, begin(client, database, units)).await else {
             break;
         };
         let mut kept = Kept::default();
-        let evaluating = evaluate_all(client, &mut draft, units, &passed, deadline, &mut kept);
-        let (known, was_slow) = evaluating.await;
-        if known.is_empty() {
-            return Drafted { replies: Vec::new(), failed: None, was_slow };
+        let (replies, was_slow) =
+            evaluate_all(client, &mut draft, units, deadline, &mut kept).await;
+        if replies.is_empty() {
+            return Drafted { replies, failed: None, was_slow };
         }
-        let others: Vec<&Ops> = passed[..known.len()].iter().flatten().copied().collect();
         let began = Instant::now();
-        match draft.commit(&others).await {
-            Ok(Ok(results)) => {
-                let mut results = results.into_iter();
-                let replies =
-                    known.into_iter().filter_map(|reply| reply.or_else(|| results.next()));
-                return Drafted { replies: replies.collect(), failed: None, was_slow };
-            }
-            Ok(Err(conflict)) => {
+        match draft.commit().await {
+            Ok(None) => return Drafted { replies, failed: None, was_slow },
+            Ok(Some(conflict)) => {
                 if contention.conflicts() >= CONFLICTS_MAX {
-                    units = &units[..known.len() / 2];
+                    units = &units[..replies.len() / 2];
                 }
                 // Reading a row is no reason to hold up its writers. The ranges can evaluate such reads without conflicts.
                 let only_reads_it = !conflict.is_written && contention.conflicts() > 0;
@@ -75,7 +66,7 @@ pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit
             Err(error) => {
                 return Drafted {
                     replies: Vec::new(),
-                    failed: Some((known.len(), error)),
+                    failed: Some((replies.len(), error)),
                     was_slow: true,
                 };
             }
@@ -84,39 +75,16 @@ pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit
     Drafted { replies: Vec::new(), failed: None, was_slow: true }
 }
 
-/// For each of `units`, its operation if its range can evaluate that: nothing else needs its row. An increment of a hot counter
-/// then causes no conflict. A script could use any row.
-fn passed_on<'a>(units: &[&'a Unit]) -> Vec<Option<&'a Ops>> {
-    let is_simple = |ops: &&Ops| ops.writes() && ops.count() == 1 && ops.large_results() == 0;
-    let simple =
-        |unit: &'a Unit| unit.ops().next().filter(|ops| !unit.is_block() && is_simple(ops));
-    let mut needed = BTreeSet::new();
-    for work in units.iter().filter(|unit| simple(unit).is_none()).flat_map(|unit| unit.work()) {
-        match work {
-            Work::Plan(plan) => needed.extend(plan.rows()),
-            Work::Script(..) => return vec![None; units.len()],
-        }
-    }
-    units.iter().map(|unit| simple(unit).filter(|ops| !needed.contains(ops.first_row()))).collect()
-}
-
 /// A draft with the rows that `units` are known to need.
-async fn begin(
-    client: &Client,
-    database: &Database,
-    units: &[&Unit],
-    passed: &[Option<&Ops>],
-) -> Option<Draft> {
+async fn begin(client: &Client, database: &Database, units: &[&Unit]) -> Option<Draft> {
     let mut rows: Vec<Key> = Vec::new();
-    for (unit, _) in units.iter().zip(passed).filter(|(_, passed)| passed.is_none()) {
-        for work in unit.work() {
-            match work {
-                Work::Plan(plan) => rows.extend(plan.read_rows().cloned()),
-                Work::Script(number, Script::Eval(eval)) => {
-                    rows.extend(declared_rows(&client.database(*number).ok()?, &eval.keys));
-                }
-                Work::Script(..) => {}
+    for work in units.iter().flat_map(|unit| unit.work()) {
+        match work {
+            Work::Plan(plan) => rows.extend(plan.read_rows().cloned()),
+            Work::Script(number, Script::Eval(eval)) => {
+                rows.extend(declared_rows(&client.database(*number).ok()?, &eval.keys));
             }
+            Work::Script(..) => {}
         }
     }
     let mut draft = Draft::begin(database).await.ok()?;
@@ -124,27 +92,22 @@ async fn begin(
     Some(draft)
 }
 
-/// Evaluates the first of `units`. Returns their replies, with `None` for those that are `passed` on, and whether the time ran out.
+/// Evaluates the first of `units`. Returns their replies, and whether the time ran out.
 /// Without any reply, `draft` must not be committed.
 async fn evaluate_all(
     client: &Client,
     draft: &mut Draft,
     units: &[&Unit],
-    passed: &[Option<&Ops>],
     deadline: Instant,
     kept: &mut Kept,
-) -> (Vec<Option<Reply>>, bool) {
+) -> (Vec<Reply>, bool) {
     let (began, mut replies) = (Instant::now(), Vec::with_capacity(units.len()));
-    for (unit, passed) in units.iter().zip(passed) {
-        if passed.is_some() {
-            replies.push(None);
-            continue;
-        }
+    for unit in units {
         // A single command hardly fails on rows that have arrived, and copying the draft for each would take quadratic time.
         let savepoint = (!matches!(unit, Unit::Command(Work::Plan(_)))).then(|| draft.savepoint());
         let evaluating = evaluate(client, draft, (unit.work(), unit.is_block()), began, kept);
         match timeout_at(deadline, evaluating).await {
-            Ok(Ok(results)) => replies.push(Some(unit.reply(&mut results.into_iter()))),
+            Ok(Ok(results)) => replies.push(unit.reply(&mut results.into_iter())),
             failed => {
                 match savepoint {
                     Some(savepoint) => draft.rollback(savepoint),

@@ -1,6 +1,7 @@
 //! What all sessions of a node use.
 
 use super::block_memory::BlockMemory;
+use crate::data::Combined;
 use crate::host::Host;
 use crate::script::Scripts;
 use crate::span::Spans;
@@ -15,6 +16,7 @@ const BLOCK_BYTES_MIN: usize = 8 << 20;
 pub struct Shared {
     pub gateway: Gateway,
     pub host: Arc<dyn Host>,
+    pub combined: Arc<Combined>,
     pub spans: Spans,
     pub scripts: Scripts,
     /// For queued commands and watched keys. Idle clients keep them, so a user gets only an eighth of the request memory.
@@ -30,10 +32,11 @@ pub struct Shared {
 
 impl Shared {
     pub fn new(gateway: Gateway, memory: RequestMemory, host: Arc<dyn Host>) -> Self {
-        let half = memory.stream();
+        let (half, combined) = (memory.stream(), Arc::<Combined>::default());
         Self {
             spans: Spans::new(host.clone()),
-            scripts: Scripts::new(host.clone(), gateway.clone()),
+            scripts: Scripts::new(host.clone(), gateway.clone(), combined.clone()),
+            combined,
             gateway,
             host,
             blocks: BlockMemory::new(
