@@ -18,6 +18,8 @@ use tokio::sync::{oneshot, watch};
 
 /// Longest time for which reads gather.
 const GATHER_MAX: Duration = Duration::from_millis(1);
+/// The same for a hot key. If its leader is slow, that is probably from its load, and more requests would make it slower.
+const HOT_GATHER_MAX: Duration = Duration::from_millis(20);
 /// A smaller value is sent again: naming its version would save little.
 const KNOWN_BYTES_MIN: usize = 256;
 
@@ -35,6 +37,8 @@ struct Slot {
     gathering: Option<Gathering>,
     /// The result of the last request, if its value is large.
     known: Option<PointResult>,
+    /// Whether that result said that the key is hot.
+    is_hot: bool,
 }
 
 struct Gathering {
@@ -66,6 +70,7 @@ pub(crate) struct Request {
     pub key: Key,
     is_gathering: bool,
     found: Option<PointResult>,
+    is_hot: bool,
 }
 
 /// A shared request that is not sent yet.
@@ -73,13 +78,19 @@ pub(crate) struct Group {
     pub request: Request,
     pub outcome: watch::Sender<Outcome>,
     waited: oneshot::Receiver<()>,
+    gather_max: Duration,
 }
 
 impl SharedReads {
     /// Adds `readers` of `key`.
     pub fn join(self: &Arc<Self>, key: Key, readers: Readers) -> Role {
-        let request =
-            |key, is_gathering| Request { reads: self.clone(), key, is_gathering, found: None };
+        let request = |key, is_gathering| Request {
+            reads: self.clone(),
+            key,
+            is_gathering,
+            found: None,
+            is_hot: false,
+        };
         let mut slots = self.0.lock();
         let slot = match slots.entry(key.clone()) {
             Entry::Occupied(slot) => slot.into_mut(),
@@ -94,9 +105,13 @@ impl SharedReads {
             return Role::Shared(outcome.clone(), None);
         }
         let ((sender, outcome), (wait, waited)) = (watch::channel(None), oneshot::channel());
+        let gather_max = if slot.is_hot { HOT_GATHER_MAX } else { GATHER_MAX };
         slot.requests += 1;
         slot.gathering = Some(Gathering { readers, outcome: outcome.clone(), wait: Some(wait) });
-        Role::Shared(outcome, Some(Group { request: request(key, true), outcome: sender, waited }))
+        Role::Shared(
+            outcome,
+            Some(Group { request: request(key, true), outcome: sender, waited, gather_max }),
+        )
     }
 }
 
@@ -104,7 +119,7 @@ impl Group {
     /// Waits until the request is due, and admits no further reader. Returns the readers, and a result whose value need not be
     /// sent again.
     pub async fn close(&mut self) -> (Readers, Option<PointResult>) {
-        let _ = tokio::time::timeout(GATHER_MAX, &mut self.waited).await;
+        let _ = tokio::time::timeout(self.gather_max, &mut self.waited).await;
         let mut slots = self.request.reads.0.lock();
         let slot = slots.get_mut(&self.request.key).expect("a slot stays while it has requests");
         let readers = slot.gathering.as_ref().expect("only its own group ends it").readers;
@@ -118,6 +133,7 @@ impl Group {
 impl Request {
     /// Ends the request with its `result`.
     pub fn finish(mut self, result: &Result<PointResult, ClientError>) {
+        self.is_hot = result.as_ref().is_ok_and(|row| row.demand > 0);
         self.found = result.as_ref().ok().filter(|row| row.value.len() >= KNOWN_BYTES_MIN).cloned();
     }
 }
@@ -132,7 +148,7 @@ impl Drop for Request {
             entry.remove();
             return;
         }
-        slot.known = self.found.take();
+        (slot.known, slot.is_hot) = (self.found.take(), self.is_hot);
         if self.is_gathering {
             slot.gathering = None;
         } else if let Some(gathering) = &mut slot.gathering {

@@ -18,8 +18,8 @@ use isotherm_client::{
     Action, ActionResult, AggregateOptions, Client, ClientError, Entry, ErrorKind, Holding, Index,
     RangeIndex, RowReader, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
 };
+use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
-use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -196,13 +196,6 @@ impl Gateway {
         request: Authorized<Transact>,
     ) -> Result<TransactOutcome, GatewayError> {
         Ok(self.client.apply_together(request.into_inner().actions).await?)
-    }
-
-    /// Whether one range had all `keys`, as far as this node knows without asking.
-    pub async fn is_one_range(&self, keys: &[&Key]) -> bool {
-        let Some(first) = keys.first() else { return true };
-        let span = self.client.span_of(first, Duration::ZERO).await;
-        span.is_ok_and(|span| keys.iter().all(|key| span.contains(key)))
     }
 
     /// Returns when the writes of the key that came earlier are applied.

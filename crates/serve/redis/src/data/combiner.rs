@@ -75,7 +75,7 @@ impl<Q: Send + 'static, R: Send + 'static> Combiner<Q, R> {
         Arc::new(Self { gather_max, size_max, state: Mutex::new(state) })
     }
 
-    /// Asks callers to do without it for `time`, because one request could hold up or fail the others.
+    /// Asks callers to do without it for `time`, because one request could hold up the others.
     pub fn pause(&self, time: Duration) {
         self.state.lock().paused_until = Some(Instant::now() + time);
     }

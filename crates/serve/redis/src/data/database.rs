@@ -1,8 +1,8 @@
 //! A numbered database, as one sender sees it.
 
-use super::combined::Combined;
 use super::error::error_reply;
 use super::limits::{KEYS_MAX, check_size};
+use super::snapshots::Snapshots;
 use crate::host::Host;
 use crate::resp::Reply;
 use bytes::Bytes;
@@ -22,7 +22,7 @@ pub(super) type Permit = Authorized<KeyUse>;
 pub struct Database {
     pub gateway: Gateway,
     pub host: Arc<dyn Host>,
-    pub combined: Arc<Combined>,
+    pub snapshots: Snapshots,
     pub sender: Principal,
     /// The argument of `SELECT`.
     pub number: u8,

@@ -68,7 +68,7 @@ impl Draft {
     /// The same, and it may have read `rows` ahead, together with the drafts of other connections.
     pub async fn begin_with(database: &Database, rows: &[Key]) -> Result<Self, Reply> {
         let started = Instant::now();
-        let Some((at, entries)) = database.combined.read(&database.gateway, rows.to_vec()).await
+        let Some((at, entries)) = database.snapshots.read(&database.gateway, rows.to_vec()).await
         else {
             return Self::begin(database).await;
         };

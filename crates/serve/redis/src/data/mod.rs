@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `limits`, `error` | bounds, and replies for failures |
 //! | `unix_time` | deadlines that have passed only for the cluster |
-//! | `combiner`, `combined` | reads and writes that connections share |
+//! | `combiner`, `snapshots` | reads that connections share |
 //! | `database`, `plan` | from the keys of a command to rows that its sender may use |
 //! | `read` | one row, or several at a snapshot |
 //! | `watch` | rows that must not change |
@@ -15,7 +15,6 @@
 //! | `draft` | optimistic transactions, which this node evaluates |
 
 mod bulk;
-mod combined;
 mod combiner;
 mod contention;
 mod database;
@@ -25,12 +24,12 @@ mod limits;
 mod plan;
 mod read;
 mod results;
+mod snapshots;
 mod unix_time;
 mod watch;
 mod write;
 
 pub use bulk::Bulk;
-pub use combined::Combined;
 pub use contention::{Conflict, Contention};
 pub use database::{Database, may_write};
 pub use draft::Draft;
@@ -39,5 +38,6 @@ pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};
 pub use results::count_with_small_results;
+pub use snapshots::Snapshots;
 pub use watch::Watched;
 pub use write::{Written, write_block, write_bulk, write_group, write_one};

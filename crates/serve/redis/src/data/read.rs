@@ -216,7 +216,7 @@ impl<'a> Snapshot<'a> {
             return Ok(Self::new(Rows::new(gateway, permits, None), layout, Timestamp::ZERO));
         }
         let keys = permits.iter().map(|permit| permit.key().clone()).collect();
-        if let Some((at, entries)) = database.combined.read(gateway, keys).await {
+        if let Some((at, entries)) = database.snapshots.read(gateway, keys).await {
             return Ok(Self::new(
                 Rows::of(gateway, permits, Source::Arrived(entries.into_iter())),
                 layout,

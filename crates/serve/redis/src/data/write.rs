@@ -1,7 +1,7 @@
 //! Commands that write. Their ranges evaluate them, so they do not conflict with each other.
 
 use super::bulk::Bulk;
-use super::database::{Database, Permit};
+use super::database::Permit;
 use super::error::{error_reply, failure, is_too_large, kind_of};
 use super::limits::check_time;
 use super::plan::Ops;
@@ -58,41 +58,15 @@ pub async fn write_block(
 
 /// Runs the `commands` of a pipeline together. Each comes with whether it is inside of a block.
 pub async fn write_group(
-    database: &Database,
+    gateway: &Gateway,
     commands: &[(&Ops, bool)],
 ) -> Result<Written, GatewayError> {
     let mut actions = Vec::with_capacity(commands.len());
     for (command, is_in_block) in commands {
         add_actions(&mut actions, command, *is_in_block)?;
     }
-    let Database { gateway, combined, .. } = database;
-    // Whether others are applied must not depend on a guard, nor their results on the size of a value.
-    let is_plain = commands.iter().all(|(command, is_in_block)| {
-        command.large_results() == 0 && !(*is_in_block && command.is_guard())
-    });
-    let commands: Vec<&Ops> = commands.iter().map(|(command, _)| *command).collect();
-    let rows: Vec<_> =
-        commands.iter().flat_map(|command| &command.rows).map(|(permit, _)| permit.key()).collect();
-    let bytes = commands.iter().map(|command| command.size_bytes()).sum();
-    // Within one range they share log entries with others anyway.
-    let is_spread = !gateway.is_one_range(&rows).await;
-    let outcome = if is_spread && is_plain && combined.takes_writes(actions.len(), bytes) {
-        combined
-            .write(gateway, actions, bytes)
-            .await
-            .map(|results| all_written(&commands, results.into_iter()))
-    } else {
-        let outcome = gateway.apply_together(Authorized::join(actions, false)).await;
-        outcome.and_then(|outcome| written(outcome, 0, &commands))
-    };
-    if is_spread && outcome.is_err() {
-        combined.note_failed_writes();
-    }
-    outcome
-}
-
-fn all_written(commands: &[&Ops], mut results: impl Iterator<Item = ActionResult>) -> Written {
-    Written::All(commands.iter().map(|command| reply(command, &mut results)).collect())
+    let outcome = gateway.apply_together(Authorized::join(actions, false)).await?;
+    written(outcome, 0, &commands.iter().map(|(command, _)| *command).collect::<Vec<_>>())
 }
 
 fn add_actions(
@@ -114,7 +88,10 @@ fn written(
 ) -> Result<Written, GatewayError> {
     let failed = match outcome {
         TransactOutcome::Committed { results, .. } => {
-            return Ok(all_written(commands, results.into_iter().skip(watched)));
+            let mut results = results.into_iter().skip(watched);
+            return Ok(Written::All(
+                commands.iter().map(|command| reply(command, &mut results)).collect(),
+            ));
         }
         TransactOutcome::GuardFailed(failed) if failed.position < watched => {
             return Ok(Written::Changed);

@@ -28,7 +28,7 @@ mod task;
 mod threads;
 
 use crate::command::{Eval, Script, Source};
-use crate::data::{Combined, Database, Draft, TIMEOUT};
+use crate::data::{Database, Draft, Snapshots, TIMEOUT};
 use crate::host::{CallError, Host, Topic};
 use crate::metrics as names;
 use crate::resp::Reply;
@@ -69,7 +69,7 @@ type Checked<T> = Result<T, Reply>;
 pub struct Scripts {
     host: Arc<dyn Host>,
     gateway: Gateway,
-    combined: Arc<Combined>,
+    snapshots: Snapshots,
     cache: Mutex<Cache>,
     threads: Threads,
     stalls: Arc<Stalls>,
@@ -79,13 +79,13 @@ pub struct Scripts {
 
 impl Scripts {
     /// Starts no thread and no task.
-    pub fn new(host: Arc<dyn Host>, gateway: Gateway, combined: Arc<Combined>) -> Self {
+    pub fn new(host: Arc<dyn Host>, gateway: Gateway, snapshots: Snapshots) -> Self {
         let (threads, stalls) = (Threads::new(), Arc::new(Stalls::new()));
         let groups = Groups::new(threads.clone(), stalls.clone());
         Self {
             host,
             gateway,
-            combined,
+            snapshots,
             cache: Mutex::default(),
             threads,
             stalls,
@@ -198,7 +198,7 @@ impl Scripts {
                     &Database {
                         gateway,
                         host,
-                        combined: self.combined.clone(),
+                        snapshots: self.snapshots.clone(),
                         sender,
                         number,
                         prefix,

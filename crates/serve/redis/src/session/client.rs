@@ -62,7 +62,7 @@ impl Client {
         Ok(Database {
             gateway,
             host,
-            combined: self.shared.combined.clone(),
+            snapshots: self.shared.snapshots.clone(),
             sender,
             number,
             prefix,

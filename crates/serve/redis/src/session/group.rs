@@ -139,7 +139,7 @@ impl Groups {
             let in_blocks = |unit| Unit::ops(unit).map(move |ops| (ops, Unit::is_block(unit)));
             let commands: Vec<(&Ops, bool)> = units.iter().copied().flat_map(in_blocks).collect();
             let started = Instant::now();
-            match write_group(database, &commands).await {
+            match write_group(&database.gateway, &commands).await {
                 Ok(Written::All(replies)) => {
                     self.was_cancelled = false;
                     return replies_of(units, replies);

@@ -1,7 +1,7 @@
 //! What all sessions of a node use.
 
 use super::block_memory::BlockMemory;
-use crate::data::Combined;
+use crate::data::Snapshots;
 use crate::host::Host;
 use crate::script::Scripts;
 use crate::span::Spans;
@@ -16,7 +16,7 @@ const BLOCK_BYTES_MIN: usize = 8 << 20;
 pub struct Shared {
     pub gateway: Gateway,
     pub host: Arc<dyn Host>,
-    pub combined: Arc<Combined>,
+    pub snapshots: Snapshots,
     pub spans: Spans,
     pub scripts: Scripts,
     /// For queued commands and watched keys. Idle clients keep them, so a user gets only an eighth of the request memory.
@@ -32,11 +32,11 @@ pub struct Shared {
 
 impl Shared {
     pub fn new(gateway: Gateway, memory: RequestMemory, host: Arc<dyn Host>) -> Self {
-        let (half, combined) = (memory.stream(), Arc::<Combined>::default());
+        let (half, snapshots) = (memory.stream(), Snapshots::default());
         Self {
             spans: Spans::new(host.clone()),
-            scripts: Scripts::new(host.clone(), gateway.clone(), combined.clone()),
-            combined,
+            scripts: Scripts::new(host.clone(), gateway.clone(), snapshots.clone()),
+            snapshots,
             gateway,
             host,
             blocks: BlockMemory::new(

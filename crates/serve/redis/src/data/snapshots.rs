@@ -1,0 +1,86 @@
+//! The snapshots that the connections of a node share.
+//!
+//! A pipeline of random keys has few keys in each range, and a script often one. So much of their cost is that of their timestamps
+//! and requests. Several together need no more of those than one.
+
+use super::combiner::Combiner;
+use futures::future::join_all;
+use isotherm_client::Entry;
+use isotherm_gateway::request::{GetMany, Now};
+use isotherm_gateway::{Authorized, Gateway};
+use isotherm_transport::Principal;
+use isotherm_types::{Key, Timestamp};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A reader with more rows gains little from others.
+const ROWS_MAX: usize = 128;
+/// Readers gather for at most this time, and until they have so many rows.
+const GATHER_MAX: Duration = Duration::from_millis(2);
+const GATHERED_ROWS: usize = 512;
+/// The rows are read in runs of this many neighbours, all at the same time.
+const RUN_ROWS: usize = 128;
+/// A run ends after values of so many bytes. Those who miss their rows read them alone.
+const RUN_BYTES: usize = 256 << 10;
+/// All read alone after this time, and stay apart for the pause, because a range may be unavailable.
+const TIMEOUT: Duration = Duration::from_millis(250);
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Rows at a timestamp that was requested after their reader came.
+type Snapshot = (Timestamp, Vec<Option<Entry>>);
+
+/// The shared snapshots of a node.
+#[derive(Clone)]
+pub struct Snapshots(Arc<Combiner<Vec<Key>, Option<Snapshot>>>);
+
+impl Default for Snapshots {
+    fn default() -> Self {
+        Self(Combiner::new(GATHER_MAX, GATHERED_ROWS))
+    }
+}
+
+impl Snapshots {
+    /// Reads `rows` now, whatever the rights of the caller are. `None`: it has to read them by itself, and learns of any error then.
+    pub(super) async fn read(&self, gateway: &Gateway, rows: Vec<Key>) -> Option<Snapshot> {
+        if !(1..=ROWS_MAX).contains(&rows.len()) || self.0.is_paused() {
+            return None;
+        }
+        let (gateway, combiner, size) = (gateway.clone(), self.0.clone(), rows.len());
+        let execute = async move |members: Vec<Vec<Key>>| {
+            let read = timeout(TIMEOUT, read_all(&gateway, &members)).await;
+            let read = read.inspect_err(|_| combiner.pause(PAUSE));
+            read.ok().flatten().unwrap_or_else(|| vec![None; members.len()])
+        };
+        self.0.run(rows, size, execute).await?
+    }
+}
+
+async fn read_all(gateway: &Gateway, members: &[Vec<Key>]) -> Option<Vec<Option<Snapshot>>> {
+    let at = gateway.timestamp(Authorized::new(Now, &Principal::default()).ok()?).await.ok()?;
+    let mut rows: Vec<&Key> = members.iter().flatten().collect();
+    rows.sort_unstable();
+    rows.dedup();
+    let runs = join_all(rows.chunks(RUN_ROWS).map(|run| read_run(gateway, run, at))).await;
+    let entry_of = |row: &Key| {
+        let position = rows.binary_search(&row).ok()?;
+        runs[position / RUN_ROWS].get(position % RUN_ROWS).cloned()
+    };
+    let snapshot = |own: &Vec<Key>| Some((at, own.iter().map(entry_of).collect::<Option<_>>()?));
+    Some(members.iter().map(snapshot).collect())
+}
+
+/// The first of `rows`, up to an error or the limit of bytes.
+async fn read_run(gateway: &Gateway, rows: &[&Key], at: Timestamp) -> Vec<Option<Entry>> {
+    let request = GetMany { keys: rows.iter().copied().cloned().collect(), at: Some(at) };
+    let (mut entries, mut bytes) = (Vec::with_capacity(rows.len()), 0);
+    let Ok(request) = Authorized::new(request, &Principal::default()) else { return entries };
+    let mut reader = gateway.read_rows(request);
+    while bytes < RUN_BYTES
+        && let Ok(Some(entry)) = reader.next().await
+    {
+        bytes += entry.as_ref().map_or(0, |entry| entry.value.len());
+        entries.push(entry);
+    }
+    entries
+}
