@@ -1,7 +1,7 @@
 //! Lets concurrent reads of the newest value of a key share requests.
 //!
 //! The first read of a key leaves at once. Those that arrive meanwhile gather, and leave as one request when a response
-//! arrives, or after [`GATHER_MAX`].
+//! arrives, or after a short time at most.
 //!
 //! Invariant: a read joins only a request that is not sent yet. The request then lies within the call of each of its readers,
 //! so its result is linearizable for all of them. A request that is under way may have missed a write that the reader knows of.

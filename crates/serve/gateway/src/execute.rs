@@ -190,7 +190,7 @@ impl Gateway {
     }
 
     /// As [`Self::transact`] with results and without an id, but writes within one range travel as an ordinary batch.
-    /// It reserves no memory, so only few of the actions may return a value.
+    /// It reserves no memory, so the caller has to keep the results small.
     pub async fn apply_together(
         &self,
         request: Authorized<Transact>,

@@ -44,11 +44,9 @@ impl Contention {
 
     /// Records a commit. If that needed a reservation, the next one probably does, too, and gets it after one conflict.
     pub fn note_commit(&mut self) {
-        if self.conflicts >= CONFLICTS_MIN {
-            self.conflicts = CONFLICTS_MIN - 1;
-        } else {
-            *self = Self::default();
-        }
+        self.conflicts = if self.conflicts >= CONFLICTS_MIN { CONFLICTS_MIN - 1 } else { 0 };
+        // The next draft may not use them, and a row that it does not check stays reserved until the time is up.
+        self.rows.clear();
     }
 
     /// Waits after a `conflict` of the sender of `database`, until the next attempt should begin.

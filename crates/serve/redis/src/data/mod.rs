@@ -37,7 +37,7 @@ pub use error::{error_reply, is_not_applied, is_too_large, kind_of};
 pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};
-pub use results::count_with_small_results;
+pub use results::{LARGE_RESULTS_MAX, count_with_small_results};
 pub use snapshots::Snapshots;
 pub use watch::Watched;
 pub use write::{Written, write_block, write_bulk, write_group, write_one};

@@ -1,7 +1,8 @@
 //! How many commands can share a transaction without losing a result.
 //!
 //! A transaction learns the size of its results only after its commit, and drops those that do not fit into its response. So
-//! the rows of commands that return values are looked at first. They would have to grow sixteenfold until the commit.
+//! the rows of commands that return values are looked at first. If they grow by megabytes until the commit, a read gets an error and
+//! can be sent again. A write would lose its result for good, so only few that return a value are admitted.
 
 use super::database::{Database, peek};
 use super::plan::Ops;
@@ -11,6 +12,8 @@ use isotherm_types::limits::REQUEST_BYTES_MAX;
 use isotherm_values::ValueOp;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// So many commands that return a value can share a transaction, whatever their size.
+pub const LARGE_RESULTS_MAX: usize = 3;
 const RESULT_BYTES_MAX: usize = REQUEST_BYTES_MAX / 16;
 /// What a command counts whose reply takes long to make. All replies are made at once.
 const COSTLY_BYTES: usize = RESULT_BYTES_MAX / 4;
@@ -26,7 +29,9 @@ pub async fn count_with_small_results(
     let mut rows =
         peek(&database.gateway, returned.map(|(permit, _)| permit.key().clone()).collect(), None)?;
     let (mut sizes, mut bytes) = (BTreeMap::<&Key, usize>::new(), 0);
+    let mut of_writes = 0;
     for (count, command) in commands.iter().enumerate() {
+        of_writes += if command.writes() { command.large_results() } else { 0 };
         for (permit, op) in &command.rows {
             let size = sizes.entry(permit.key()).or_default();
             *size += growth_bytes(op);
@@ -39,7 +44,7 @@ pub async fn count_with_small_results(
             }
         }
         bytes += usize::from(command.is_costly()) * COSTLY_BYTES;
-        if bytes > RESULT_BYTES_MAX {
+        if bytes > RESULT_BYTES_MAX || of_writes > LARGE_RESULTS_MAX {
             return Ok(count);
         }
     }

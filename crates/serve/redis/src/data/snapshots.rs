@@ -23,8 +23,9 @@ const GATHERED_ROWS: usize = 512;
 const RUN_ROWS: usize = 128;
 /// A run ends after values of so many bytes. Those who miss their rows read them alone.
 const RUN_BYTES: usize = 256 << 10;
-/// All read alone after this time, and stay apart for the pause, because a range may be unavailable.
+/// All read alone after this time.
 const TIMEOUT: Duration = Duration::from_millis(250);
+/// Readers stay apart for so long after one had to read again. Its values are large, or its range is unavailable.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Rows at a timestamp that was requested after their reader came.
@@ -49,8 +50,11 @@ impl Snapshots {
         let (gateway, combiner, size) = (gateway.clone(), self.0.clone(), rows.len());
         let execute = async move |members: Vec<Vec<Key>>| {
             let read = timeout(TIMEOUT, read_all(&gateway, &members)).await;
-            let read = read.inspect_err(|_| combiner.pause(PAUSE));
-            read.ok().flatten().unwrap_or_else(|| vec![None; members.len()])
+            let read = read.ok().flatten().unwrap_or_else(|| vec![None; members.len()]);
+            if read.iter().any(Option::is_none) {
+                combiner.pause(PAUSE);
+            }
+            read
         };
         self.0.run(rows, size, execute).await?
     }

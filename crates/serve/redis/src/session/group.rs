@@ -19,8 +19,8 @@ use super::mixed::{self, Drafted};
 use super::unit::{Unit, aborted};
 use crate::command::{Command, Script};
 use crate::data::{
-    Database, Ops, Written, count_with_small_results, error_reply, is_not_applied, is_too_large,
-    read_group, write_group,
+    Database, LARGE_RESULTS_MAX, Ops, Written, count_with_small_results, error_reply,
+    is_not_applied, is_too_large, read_group, write_group,
 };
 use crate::resp::Reply;
 use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
@@ -28,9 +28,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// So many commands that return a value can share a transaction, whatever their size.
-const LARGE_RESULTS_MAX: usize = 3;
-/// Time to look at the rows of more. With that of a commit that fails, it stays below the five seconds of common clients.
+/// Time to look at the size of results. With that of a commit that fails, it stays below the five seconds of common clients.
 const LOOK_TIMEOUT: Duration = Duration::from_millis(400);
 /// A later failure leaves no time for another attempt before the client gives up and sends its commands again.
 const REFUSAL_TIME_MAX: Duration = Duration::from_millis(500);
@@ -54,6 +52,8 @@ pub(super) struct Groups {
     fruitless_drafts: u8,
     /// Whether the size of some results could not be learned.
     has_look_failed: bool,
+    /// Twice the units that the last look has admitted. Rows beyond them would be read in vain.
+    look_max: Option<usize>,
     /// Whether a guard has cancelled the first block of the last group.
     was_cancelled: bool,
 }
@@ -124,6 +124,7 @@ impl Groups {
         if certain == units.len() || self.has_look_failed {
             return certain;
         }
+        let units = &units[..units.len().min(self.look_max.unwrap_or(usize::MAX))];
         let commands: Vec<&Ops> = units.iter().flat_map(|unit| unit.ops()).collect();
         let Ok(Ok(small)) =
             timeout(LOOK_TIMEOUT, count_with_small_results(database, &commands)).await
@@ -131,7 +132,9 @@ impl Groups {
             self.has_look_failed = true;
             return certain;
         };
-        certain.max(count_within(units, small))
+        let fitting = certain.max(count_within(units, small));
+        self.look_max = Some(2 * fitting + 1);
+        fitting
     }
 
     async fn write(&mut self, database: &Database, mut units: &[&Unit]) -> Vec<Reply> {

@@ -2,7 +2,7 @@
 //!
 //! Such a transaction reads a key, and commits only if the key is unchanged. Beside a few steady writers it never is. So it
 //! can *reserve* the key: later writes are held until a step arrives that checks the key, or the time is up. Reservations and
-//! held writes take turns in the order of their arrival.
+//! held writes take turns in the order of their arrival. A transaction over several ranges is not held: it yields, and tries again.
 //!
 //! No guarantee depends on this. Reservations are in memory, and the check decides as always.
 
