@@ -101,7 +101,7 @@ mod tests {
             for tallies in nodes {
                 sums.include(KeyTallies::clone(tallies));
             }
-            assert!(!sums.is_complete(), "nobody leads the other databases");
+            assert!(!sums.is_complete(), "the other databases have no leader");
             sums.into_counts()
         };
         let (lower, upper) =

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// Shortest interval between two counts. None is made while nobody asks.
+/// Shortest interval between two counts. A count starts only when a client asks.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
 /// Shorter than the interval, so that only one count runs at a time.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -48,7 +48,7 @@ fn log(lua: &Lua, user: Option<&str>, mut arguments: MultiValue) -> Result<()> {
         return Err(Error::runtime("ERR Invalid debug level."));
     }
     let level = LEVELS[number as usize].1;
-    // Lines that nobody would see must not use up the quota.
+    // Lines below the log level of the node must not use up the quota.
     if !is_enabled(level) {
         return Ok(());
     }
