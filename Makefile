@@ -40,7 +40,7 @@ deps: ## Setup: install the compilers and build RocksDB
 	@scripts/rocksdb.sh
 
 # The same for the targets that use the profile `quick`. They must all link one library, or cargo would compile again.
-QUICK_TARGETS := env check fix quick test test-long test-binary test-upgrade test-redis book-commands negative-controls bring-back
+QUICK_TARGETS := env check check-rust check-rustdoc fix quick test test-long test-binary test-upgrade test-redis book-commands negative-controls bring-back
 QUICK_ROCKSDB := $(shell scripts/rocksdb-prebuilt.sh --dir)
 $(QUICK_TARGETS): export ROCKSDB_LIB_DIR := $(QUICK_ROCKSDB)
 $(QUICK_TARGETS): test-deps
@@ -155,10 +155,16 @@ quick: tools ## Test: unit tests and a few simulated clusters, with debug assert
 	$(CARGO) nextest run $(TESTS) --profile quick --lib --test seeds
 	$(TEST_DIR)/seeds --from $(FROM) --count 6
 
-check: tools ## Check: format, lints, documentation, licences
+.PHONY: check-rust check-rustdoc
+check: check-rust check-rustdoc ## Check: format, lints, documentation, licences
+
+check-rustdoc: ## Check: only the links in comments
+	RUSTDOC="$(CURDIR)/scripts/rustdoc.sh" RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
+	  $(CARGO) doc $(CHECKED) --no-deps --document-private-items --quiet
+
+check-rust: tools ## Check: only the format, lints and licences of the Rust code
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(CHECKED) --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" $(CARGO) doc $(CHECKED) --no-deps --document-private-items --quiet
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
 	  $(CARGO) deny --log-level error check bans licenses sources; \
 	else \
