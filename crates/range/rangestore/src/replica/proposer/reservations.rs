@@ -3,6 +3,7 @@
 //! Such a transaction reads a key, and commits only if the key is unchanged. Beside a few steady writers it never is. So it
 //! can *reserve* the key: later writes are held until a step arrives that checks the key, or the time is up. Reservations and
 //! held writes take turns in the order of their arrival. A transaction over several ranges is not held: it yields, and tries again.
+//! It has no place among them, so the key then stays unreserved for longer than its pause.
 //!
 //! No guarantee depends on this. Reservations are in memory, and the check decides as always.
 
@@ -12,12 +13,15 @@ use isotherm_rangestate::ops::ConflictClass;
 use isotherm_types::Key;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
 
 /// Longest time for which a reservation holds writes.
 const HOLD_MAX: Duration = Duration::from_millis(500);
+/// Longer than a coordinator pauses between two attempts.
+const REST: Duration = Duration::from_millis(120);
 /// Most keys of a range that are reserved or waited for.
 const KEYS_MAX: usize = 256;
 
@@ -31,6 +35,8 @@ struct Reserved {
     turn: Weak<RwLock<()>>,
     /// Ends the current reservation. Closed once that has ended by itself.
     end: Option<oneshot::Sender<()>>,
+    /// Whether a transaction has yielded to the current reservation.
+    needs_rest: Arc<AtomicBool>,
 }
 
 impl Reserved {
@@ -44,14 +50,17 @@ impl Reservations {
     pub async fn reserve(&self, key: &Key, hold: Duration) {
         let Some(turn) = self.turn_of(key) else { return };
         let alone = turn.write_owned().await;
-        let (end, ended) = oneshot::channel();
+        let ((end, ended), needs_rest) = (oneshot::channel(), Arc::<AtomicBool>::default());
         if let Some(reserved) = self.0.lock().get_mut(key) {
-            reserved.end = Some(end);
+            (reserved.end, reserved.needs_rest) = (Some(end), needs_rest.clone());
         }
         metrics::counter!(names::KEY_RESERVATIONS).increment(1);
         tokio::spawn(async move {
             let _ = tokio::time::timeout(hold.min(HOLD_MAX), ended).await;
-            drop(alone);
+            if needs_rest.load(Ordering::Relaxed) {
+                let _shared = alone.downgrade();
+                tokio::time::sleep(REST).await;
+            }
         });
     }
 
@@ -66,7 +75,8 @@ impl Reservations {
         }
         let turn = Arc::default();
         // Copied, because a slice would keep the whole message of the request in memory.
-        keys.insert(Key::copy_from_slice(key), Reserved { turn: Arc::downgrade(&turn), end: None });
+        let reserved = Reserved { turn: Arc::downgrade(&turn), ..Reserved::default() };
+        keys.insert(Key::copy_from_slice(key), reserved);
         Some(turn)
     }
 
@@ -85,6 +95,7 @@ impl Reservations {
         let of_step = request.as_step().map(|step| step.ops().iter().map(|op| &op.op));
         let plain = request.ops.iter().map(|op| &op.write).filter(|_| request.as_step().is_none());
         let (mut keys, mut turn, mut is_awaited) = (self.0.lock(), None, false);
+        let mut written = Vec::new();
         for op in of_step.into_iter().flatten().chain(plain) {
             let Some(reserved) = keys.get_mut(op.key()).filter(|key| key.is_active()) else {
                 continue;
@@ -94,8 +105,12 @@ impl Reservations {
                 ConflictClass::Read => {}
                 ConflictClass::Add(_) | ConflictClass::Increment(_) | ConflictClass::Write => {
                     turn = reserved.turn.upgrade();
+                    written.push(reserved.needs_rest.clone());
                 }
             }
+        }
+        if !is_awaited && request.as_step().is_some_and(|step| step.spanning().is_some()) {
+            written.iter().for_each(|needs_rest| needs_rest.store(true, Ordering::Relaxed));
         }
         turn.filter(|_| !is_awaited).map(RwLock::read_owned)
     }

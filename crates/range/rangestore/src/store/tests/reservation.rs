@@ -108,3 +108,21 @@ async fn held_write_is_applied_before_the_next_reservation_begins() {
     assert_eq!(seen, "plain");
     cluster.stop().await;
 }
+
+#[tokio::test]
+async fn key_stays_unreserved_for_a_while_after_a_transaction_has_yielded() {
+    let cluster = start().await;
+    let ops = vec![TxnOp { number: 1, op: put("k", "spanning").into() }];
+    let step = WriteRequest::step(TxnStep::Prepare { attempt: attempt(1), ops });
+    let began = Instant::now();
+    reserve(&cluster).await;
+    let reply = step_reply(cluster.write_as(step.id, step.ops).await);
+    // On a busy machine the reservation may have ended by itself.
+    if began.elapsed() < HOLD_MAX {
+        assert!(matches!(reply, StepReply::Yield(_)), "{reply:?}");
+        reserve(&cluster).await;
+        let longest_pause = Duration::from_millis(96);
+        assert!(began.elapsed() > HOLD_MAX + longest_pause, "its next attempt would yield again");
+    }
+    cluster.stop().await;
+}
