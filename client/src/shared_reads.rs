@@ -7,10 +7,10 @@
 //! so its result is linearizable for all of them. A request that is under way may have missed a write that the reader knows of.
 
 use crate::ClientError;
+use foldhash::HashMap;
 use isotherm_proto::internal::PointResult;
 use isotherm_types::{Key, fault};
 use parking_lot::Mutex;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

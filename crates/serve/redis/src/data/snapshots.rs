@@ -16,8 +16,9 @@ use tokio::time::timeout;
 
 /// A reader with more rows gains little from others.
 const ROWS_MAX: usize = 128;
-/// Readers gather for at most this time, and until they have so many rows.
-const GATHER_MAX: Duration = Duration::from_millis(2);
+/// Readers gather until the last read has ended, but for at most this time, and until they have so many rows. A read takes that
+/// long only on a busy node, which more and smaller reads would make slower.
+const GATHER_MAX: Duration = Duration::from_millis(20);
 const GATHERED_ROWS: usize = 512;
 /// The rows are read in runs of this many neighbours, all at the same time.
 const RUN_ROWS: usize = 128;
@@ -62,16 +63,29 @@ impl Snapshots {
 
 async fn read_all(gateway: &Gateway, members: &[Vec<Key>]) -> Option<Vec<Option<Snapshot>>> {
     let at = gateway.timestamp(Authorized::new(Now, &Principal::default()).ok()?).await.ok()?;
-    let mut rows: Vec<&Key> = members.iter().flatten().collect();
-    rows.sort_unstable();
-    rows.dedup();
+    let (rows, positions) = distinct(members.iter().flatten());
     let runs = join_all(rows.chunks(RUN_ROWS).map(|run| read_run(gateway, run, at))).await;
-    let entry_of = |row: &Key| {
-        let position = rows.binary_search(&row).ok()?;
-        runs[position / RUN_ROWS].get(position % RUN_ROWS).cloned()
+    let entry_at = |position: &usize| runs[position / RUN_ROWS].get(position % RUN_ROWS).cloned();
+    let mut rest = &positions[..];
+    let snapshot = |member: &Vec<Key>| {
+        let own = rest.split_off(..member.len())?;
+        Some((at, own.iter().map(entry_at).collect::<Option<_>>()?))
     };
-    let snapshot = |own: &Vec<Key>| Some((at, own.iter().map(entry_of).collect::<Option<_>>()?));
     Some(members.iter().map(snapshot).collect())
+}
+
+/// The distinct `rows` in ascending order, and the position of each of `rows` among them.
+fn distinct<'a>(rows: impl Iterator<Item = &'a Key>) -> (Vec<&'a Key>, Vec<usize>) {
+    let mut numbered: Vec<(usize, &Key)> = rows.enumerate().collect();
+    numbered.sort_unstable_by_key(|(_, row)| *row);
+    let (mut sorted, mut positions) = (Vec::with_capacity(numbered.len()), vec![0; numbered.len()]);
+    for (number, row) in numbered {
+        if sorted.last() != Some(&row) {
+            sorted.push(row);
+        }
+        positions[number] = sorted.len() - 1;
+    }
+    (sorted, positions)
 }
 
 /// The first of `rows`, up to an error or the limit of bytes.
@@ -87,4 +101,17 @@ async fn read_run(gateway: &Gateway, rows: &[&Key], at: Timestamp) -> Vec<Option
         entries.push(entry);
     }
     entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_rows_are_read_once_and_keep_their_places() {
+        let rows = ["c", "a", "c", "b", "a"].map(Key::from);
+        let (sorted, positions) = distinct(rows.iter());
+        assert_eq!(sorted, [&rows[1], &rows[3], &rows[0]]);
+        assert_eq!(positions, [2, 0, 2, 1, 0]);
+    }
 }
