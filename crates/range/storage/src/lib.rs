@@ -24,10 +24,10 @@ pub mod sizes;
 use isotherm_types::metrics;
 
 pub use data::{
-    COMPACTION_BYTES_MAX, Checksum, CompactionSizer, DataBatch, DataEngine, DataOptions,
-    DataSnapshot, DeadlineChange, Family, Garbage, InMemory, LockRow, MvccScan, Overlay, Row,
-    RowBuffer, RowCount, RowTally, Scanned, SizedCompaction, SnapshotCf, SnapshotExport,
-    SnapshotFile, StepHook, VerifyPosition, Visited,
+    COMPACTION_BYTES_MAX, Change, ChangeWindow, Changes, Checksum, CompactionSizer, DataBatch,
+    DataEngine, DataOptions, DataSnapshot, DeadlineChange, Family, Garbage, InMemory, LockRow,
+    MvccScan, Overlay, Row, RowBuffer, RowCount, RowTally, Scanned, SizedCompaction, SnapshotCf,
+    SnapshotExport, SnapshotFile, StepHook, VerifyPosition, Visited,
 };
 pub use dir::{
     Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space, simulate_disks,

@@ -17,6 +17,9 @@
 //! more (`collector.rs`). A value with a deadline is visible only at timestamps below it.
 
 mod batch;
+mod changes;
+#[cfg(test)]
+mod changes_tests;
 mod collector;
 mod compaction_space;
 mod database;
@@ -53,6 +56,7 @@ mod visit;
 mod write_stall;
 
 pub use batch::DataBatch;
+pub use changes::{Change, ChangeWindow, Changes};
 pub use collector::Family;
 pub use compaction_space::{CompactionSizer, SizedCompaction};
 pub use engine::{COMPACTION_BYTES_MAX, DataEngine, DataOptions, VerifyPosition};
