@@ -79,6 +79,8 @@ enum Traffic {
     Requests,
     Steps,
     Scripts,
+    /// Its large pages and long waits delay no other request.
+    Watches,
 }
 
 /// The error of one attempt.
@@ -194,6 +196,9 @@ impl Connection {
         let traffic = match body {
             range_request::Body::Step(_) => Traffic::Steps,
             range_request::Body::Scripts(_) => Traffic::Scripts,
+            range_request::Body::ReadChanges(_) | range_request::Body::AwaitChanges(_) => {
+                Traffic::Watches
+            }
             _ => Traffic::Requests,
         };
         let mut links = self.links.lock();

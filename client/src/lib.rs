@@ -24,6 +24,7 @@
 //! | module | content |
 //! |---|---|
 //! | `request` | reads, writes, batches, transactions, expiry, scans, aggregates: one file each |
+//! | `watch` | changes as they happen, and totals that follow them |
 //! | `admin` | administration of a cluster: one file per subject |
 //! | `client` | the handle, which `request` and `admin` extend by their operations |
 //! | `connection` | what all operations share, and single attempts |
@@ -65,6 +66,7 @@ mod shared_lookup;
 mod shared_reads;
 mod size_limit;
 mod tracer;
+mod watch;
 
 // Types of arguments and results.
 pub use isotherm_types::load::Rates;
@@ -107,6 +109,11 @@ pub use request::{
 pub use request::{PlanReader, PlanResult, RowReader};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
+pub use watch::{
+    Change, ChangeKind, Changes, LiveAggregate, LiveQuery, Watch, WatchOptions, WatchStart,
+};
+#[doc(hidden)]
+pub use watch::{Refresh, WatchMemory};
 
 /// The former name of [`ProtectedTimestamp`].
 #[deprecated(note = "use `ProtectedTimestamp`")]

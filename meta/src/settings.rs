@@ -13,7 +13,7 @@ use isotherm_types::limits::{
 };
 use isotherm_types::settings::{
     BACKUP_LAST, DEFINITIONS, DURATION_MAX, Definition, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE,
-    HISTORY_RETENTION, REPLICA_COUNT,
+    HISTORY_BEGINS, HISTORY_RETENTION, REPLICA_COUNT,
 };
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -175,6 +175,11 @@ impl Settings {
             return refused(format!(
                 "rows may have deadlines: to trust every clock, run `isotherm config set {} off`",
                 EXPIRY_DOWNTIME_MAX.name
+            ));
+        }
+        if name == HISTORY_BEGINS.name {
+            return refused(format!(
+                "only the cluster sets {name}: to keep more history, raise history.retention"
             ));
         }
         let Some((kind, own)) = kind_of(name) else { return Ok(()) };

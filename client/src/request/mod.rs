@@ -23,6 +23,12 @@ mod transaction;
 mod types;
 mod write;
 
+pub(crate) use read::{retry_read, retry_routing, unexpected_response};
+pub(crate) use scan::{entry_of, rest};
+pub(crate) use sql::{
+    COLLECTED_BYTES_MAX, SILENCE_MAX, error_of, is_unknown_method, silent, summary_of, values_of,
+};
+
 pub use action::Action;
 pub use aggregate::{AggregateOptions, Aggregated, AggregatedGroups};
 pub use bulk::BulkPace;

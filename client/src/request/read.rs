@@ -239,12 +239,12 @@ pub(super) fn check_at(at: Option<Timestamp>) -> Result<(), ClientError> {
     Err(ClientError::new(ErrorKind::SnapshotTooOld, message))
 }
 
-pub(super) fn unexpected_response() -> ClientError {
+pub(crate) fn unexpected_response() -> ClientError {
     ClientError::new(ErrorKind::Internal, "a node returned an unexpected response")
 }
 
 /// Decides about a routing error: returns it with the time of the next attempt, or fails if it is final.
-pub(super) fn retry_routing(error: ClientError) -> Result<(ClientError, Next), ClientError> {
+pub(crate) fn retry_routing(error: ClientError) -> Result<(ClientError, Next), ClientError> {
     match error.kind {
         ErrorKind::Unreachable | ErrorKind::Unavailable => Ok((error, Next::PAUSE)),
         _ => Err(error),
@@ -253,7 +253,7 @@ pub(super) fn retry_routing(error: ClientError) -> Result<(ClientError, Next), C
 
 /// Decides about a failed attempt of a read: returns its error with the time of the next attempt, or fails if
 /// the error is final.
-pub(super) fn retry_read(failed: Failed) -> Result<(ClientError, Next), ClientError> {
+pub(crate) fn retry_read(failed: Failed) -> Result<(ClientError, Next), ClientError> {
     match failed {
         Failed::Definite { error, next } => match error.retry() {
             Retry::Reroute | Retry::Later => Ok((not_applied(error), next)),

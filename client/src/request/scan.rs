@@ -57,15 +57,10 @@ impl Scan {
     /// As [`Scan::next_page`], with the deadlines and types of the rows.
     pub fn next_entries(&mut self) -> BoxFuture<'_, Result<Option<EntryPage>, ClientError>> {
         Box::pin(async move {
-            let entry = |row: pb::Row| {
-                let (ts, expires_at) = (Timestamp(row.ts), row.expires_at.map(Timestamp));
-                value_kind(row.kind)
-                    .map(|kind| (row.key, Entry { value: row.value, ts, expires_at, kind }))
-            };
             let Some((at, rows)) = self.read_page().await? else { return Ok(None) };
             Ok(Some(EntryPage {
                 at,
-                entries: rows.into_iter().map(entry).collect::<Result<_, _>>()?,
+                entries: rows.into_iter().map(entry_of).collect::<Result<_, _>>()?,
             }))
         })
     }
@@ -167,9 +162,14 @@ impl Scan {
     }
 }
 
+pub(crate) fn entry_of(row: pb::Row) -> Result<(Key, Entry), ClientError> {
+    let (ts, expires_at) = (Timestamp(row.ts), row.expires_at.map(Timestamp));
+    value_kind(row.kind).map(|kind| (row.key, Entry { value: row.value, ts, expires_at, kind }))
+}
+
 /// The rest of `span` after `covered`, which must begin at the start of `span` (with `reverse`: end at its
 /// end).
-fn rest(
+pub(crate) fn rest(
     span: &KeyRange,
     covered: &KeyRange,
     reverse: bool,

@@ -20,15 +20,15 @@ use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt;
 
 /// Time limit for the next message. A node sends one more often than that while it works.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// How a node with certificates refuses a method that it does not know.
 const UNKNOWN_METHOD: &str = "is not a method of this cluster";
 /// Most memory of the rows of [`Client::query`].
-const COLLECTED_BYTES_MAX: usize = 256 << 20;
+pub(crate) const COLLECTED_BYTES_MAX: usize = 256 << 20;
 
 /// A statement with its parameters and options.
 #[derive(Debug, Clone)]
-pub struct Sql(v1::QueryRequest);
+pub struct Sql(pub(crate) v1::QueryRequest);
 
 impl Sql {
     /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, or `DESCRIBE`.
@@ -188,9 +188,7 @@ impl QueryStream {
     pub fn next_rows(&mut self) -> BoxFuture<'_, Result<Option<Vec<Vec<SqlValue>>>, ClientError>> {
         Box::pin(async move {
             let rows = if self.summary.is_some() { Vec::new() } else { self.advance().await? };
-            let values =
-                |row: v1::QueryRow| row.values.into_iter().map(SqlValue::of_message).collect();
-            Ok((!rows.is_empty()).then(|| rows.into_iter().map(values).collect()))
+            Ok((!rows.is_empty()).then(|| rows.into_iter().map(values_of).collect()))
         })
     }
 
@@ -249,20 +247,8 @@ impl QueryStream {
                         return Ok(rows.split_off(repeated));
                     }
                 }
-                (
-                    Some(Part::Summary(v1::QuerySummary { warnings, rows_read, ranges })),
-                    Some(_),
-                ) => {
-                    let warning = |v1::QueryWarning { code, message, count }| QueryWarning {
-                        code,
-                        message,
-                        count,
-                    };
-                    self.summary = Some(QuerySummary {
-                        warnings: warnings.into_iter().map(warning).collect(),
-                        rows_read,
-                        ranges,
-                    });
+                (Some(Part::Summary(summary)), Some(_)) => {
+                    self.summary = Some(summary_of(summary));
                     // A stream that is dropped before its end is reset, and servers limit how often that may happen.
                     if let Some((_, mut responses)) = self.responses.take() {
                         let _ = timeout(SILENCE_MAX, responses.message()).await;
@@ -291,24 +277,35 @@ impl QueryStream {
             Ok(responses) => {
                 (self.responses, self.received) = (Some((node, responses.into_inner())), 0)
             }
-            Err(status)
-                if status.code() == Code::Unimplemented
-                    || status.message().ends_with(UNKNOWN_METHOD) =>
-            {
-                self.older.push(node)
-            }
+            Err(status) if is_unknown_method(&status) => self.older.push(node),
             Err(status) => return Err(error_of(status)),
         }
         Ok(())
     }
 }
 
-fn silent(node: NodeId) -> ClientError {
+pub(crate) fn values_of(row: v1::QueryRow) -> Vec<SqlValue> {
+    row.values.into_iter().map(SqlValue::of_message).collect()
+}
+
+pub(crate) fn summary_of(
+    v1::QuerySummary { warnings, rows_read, ranges }: v1::QuerySummary,
+) -> QuerySummary {
+    let warning = |v1::QueryWarning { code, message, count }| QueryWarning { code, message, count };
+    QuerySummary { warnings: warnings.into_iter().map(warning).collect(), rows_read, ranges }
+}
+
+/// Whether an older process has refused a method that it does not have.
+pub(crate) fn is_unknown_method(status: &Status) -> bool {
+    status.code() == Code::Unimplemented || status.message().ends_with(UNKNOWN_METHOD)
+}
+
+pub(crate) fn silent(node: NodeId) -> ClientError {
     ClientError { kind: ErrorKind::Unreachable, ..NoResponse::timed_out(node).into() }
 }
 
 /// The error in a status of the public API.
-fn error_of(status: Status) -> ClientError {
+pub(crate) fn error_of(status: Status) -> ClientError {
     let Some(info) = status.get_details_error_info() else {
         return match CallError::from(status) {
             CallError::NoResponse(error) => {

@@ -1,7 +1,9 @@
 //! Founds a new cluster: its id, its first ranges, and their first replicas.
 
 use crate::bootstrap;
+use crate::history::begin_history;
 use crate::member::Meta;
+use crate::oracle::Oracle;
 use crate::registry::{NodeState, Registry};
 use crate::request_error::RequestError;
 use crate::state::{Command, Founding, Reply, SEED_NUMBER};
@@ -21,6 +23,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Founds the cluster while this member leads.
 pub(crate) struct Founder {
     meta: Arc<Meta>,
+    oracle: Oracle,
     registry: Arc<Registry>,
     upgrader: Arc<Upgrader>,
     /// Configured initial layout; used only if this member founds the cluster.
@@ -34,6 +37,7 @@ pub(crate) struct Founder {
 impl Founder {
     pub(crate) fn new(
         meta: Arc<Meta>,
+        oracle: Oracle,
         registry: Arc<Registry>,
         upgrader: Arc<Upgrader>,
         configured: Founding,
@@ -41,6 +45,7 @@ impl Founder {
     ) -> Self {
         Self {
             meta,
+            oracle,
             registry,
             upgrader,
             configured,
@@ -127,6 +132,7 @@ impl Founder {
             );
         }
         self.allow_scripts(term).await?;
+        begin_history(&self.meta, &self.oracle).await?;
         let count = ranges.len();
         match self.meta.propose(Command::Bootstrap { ranges }, Some(term)).await? {
             Reply::Refused(why) => tracing::warn!(why, "the bootstrap was refused"),

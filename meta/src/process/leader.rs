@@ -25,8 +25,8 @@ impl Leader {
     /// `configured`: the initial layout of the cluster, if this member founds it. `is_automatic`: no operator
     /// asked for its number of ranges.
     pub(crate) fn new(parts: Parts, configured: Founding, is_automatic: bool) -> Self {
-        let Parts { meta, registry, upgrader, .. } = parts.clone();
-        let founder = Founder::new(meta, registry, upgrader, configured, is_automatic);
+        let Parts { meta, oracle, registry, upgrader, .. } = parts.clone();
+        let founder = Founder::new(meta, oracle, registry, upgrader, configured, is_automatic);
         Self { parts, founder }
     }
 

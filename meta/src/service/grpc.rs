@@ -154,6 +154,13 @@ impl MetaService for Service {
         respond(self.hold_snapshot(request.into_inner())).await
     }
 
+    async fn get_history(
+        &self,
+        _: Request<pb::GetHistoryRequest>,
+    ) -> RpcResult<pb::GetHistoryResponse> {
+        respond(self.get_history()).await
+    }
+
     async fn explain_range(
         &self,
         request: Request<pb::ExplainRangeRequest>,

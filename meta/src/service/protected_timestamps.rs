@@ -1,6 +1,7 @@
-//! RPCs to protect the timestamps of long reads, so that the history that they need is kept.
+//! RPCs about the history: they protect the timestamps of long reads, and say where it begins.
 
 use super::grpc::Service;
+use crate::history::history_beginning;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_types::Timestamp;
@@ -13,6 +14,11 @@ impl Service {
         let protected = self.parts.safe_point.protect(request.id, Timestamp(request.at)).await?;
         let lifetime_ms = u64::try_from(protected.lifetime.as_millis()).unwrap_or(u64::MAX);
         Ok(pb::HoldSnapshotResponse { error: None, id: protected.id, lifetime_ms })
+    }
+
+    pub(crate) async fn get_history(&self) -> Result<pb::GetHistoryResponse, WireError> {
+        let begins = history_beginning(&self.parts.meta, &self.parts.oracle).await?.get();
+        Ok(pb::GetHistoryResponse { error: None, begins })
     }
 
     pub(crate) fn release_snapshot(

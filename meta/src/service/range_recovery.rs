@@ -2,6 +2,7 @@
 
 use super::error::invalid;
 use super::response::{ErrorResponse, respond};
+use crate::history::begin_history;
 use crate::member::unexpected;
 use crate::operations::now_ms;
 use crate::parts::Parts;
@@ -12,7 +13,9 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_recovery_service_server::RangeRecoveryService;
 use isotherm_types::limits::{KEY_BYTES_MAX, NODES_MAX, RANGES_MAX, RECOVERY_RANGES_MAX};
-use isotherm_types::{ClusterId, ClusterVersion, KeyRange, NodeId, RangeDescriptor, Timestamp};
+use isotherm_types::{
+    ClusterId, ClusterVersion, KeyRange, NodeId, RangeDescriptor, Timestamp, fault,
+};
 use tonic::{Request, Response, Status};
 
 impl ErrorResponse for pb::RecoveryState {
@@ -118,6 +121,10 @@ impl RangeRecoveryRpc {
             now_ms: now_ms(),
         };
         let state = self.change(name, begin).await?;
+        if count > 0 && !fault!(WatchAfterRecovery) {
+            // After the exclusions, so that the lost replicas have served no watch beyond it.
+            begin_history(&self.0.meta, &self.0.oracle).await?;
+        }
         tracing::warn!(
             plan = name.plan,
             ?lost,

@@ -48,6 +48,7 @@ responses! {
     ListOperationsResponse: Unavailable,
     CancelOperationResponse: Indeterminate,
     HoldSnapshotResponse: Unavailable,
+    GetHistoryResponse: Unavailable,
     ReleaseSnapshotResponse: Unavailable,
     ExplainRangeResponse: Unavailable,
     CanStopResponse: Unavailable,

@@ -93,7 +93,7 @@ impl Services {
         let health = process.health.clone();
         let health = health_service(SERVICES, move || health.ready().is_ok(), stop.clone());
         let memory = RequestMemory::new(tuning.request_memory_bytes);
-        let kv = KvServer::new(KvGateway(gateway.clone()))
+        let kv = KvServer::new(KvGateway::new(gateway.clone()))
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
         let routes =

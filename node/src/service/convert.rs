@@ -344,18 +344,21 @@ pub(super) fn page_read(read: pb::ReadPage) -> Result<PageRead, RangeError> {
     })
 }
 
-pub(super) fn page_result(page: Page) -> pb::PageResult {
-    let row = |(key, row): (Key, Row)| pb::Row {
+pub(super) fn row_message(key: Key, row: Row) -> pb::Row {
+    pb::Row {
         key,
         value: row.value,
         ts: row.ts.get(),
         expires_at: row.expires_at.map(Timestamp::get),
         kind: row.kind.as_byte().into(),
-    };
+    }
+}
+
+pub(super) fn page_result(page: Page) -> pb::PageResult {
     pb::PageResult {
         at: page.at.get(),
         covered: Some((&page.covered).into()),
-        rows: page.rows.into_iter().map(row).collect(),
+        rows: page.rows.into_iter().map(|(key, row)| row_message(key, row)).collect(),
     }
 }
 

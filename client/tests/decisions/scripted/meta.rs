@@ -231,6 +231,13 @@ impl MetaService for Meta {
         Ok(Response::new(pb::HoldSnapshotResponse { error: None, id: 5, lifetime_ms }))
     }
 
+    async fn get_history(
+        &self,
+        _: Request<pb::GetHistoryRequest>,
+    ) -> Result<Response<pb::GetHistoryResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn release_snapshot(
         &self,
         request: Request<pb::ReleaseSnapshotRequest>,

@@ -64,6 +64,8 @@ impl ClusterVersion {
     pub const BOUNDED_INCREMENTS: Self = Self::CONTAINMENT;
     /// Nodes send each other scripts in their request streams, several at a time.
     pub const STREAMED_SCRIPTS: Self = Self::CONTAINMENT;
+    /// Nodes serve watches, and every leader of the meta service keeps `history.begins`.
+    pub const WATCHES: Self = Self::CONTAINMENT;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(11);

@@ -47,6 +47,9 @@ pub const TIMESTAMP_WINDOW: Duration = Duration::from_secs(3);
 pub const SCAN_PAGE_KEYS_MAX: u32 = 10_000;
 /// Most bytes of keys and values in one page of a scan.
 pub const SCAN_PAGE_BYTES_MAX: usize = 1024 * 1024;
+/// A page of changes takes no further key at this size in bytes, and no further change of a key that has this size alone. A
+/// message of a watch takes no further change.
+pub const CHANGE_PAGE_BYTES: usize = 1024 * 1024;
 /// Longest list of functions, kind of value and grouping of a query, each in bytes.
 pub const QUERY_TEXT_BYTES_MAX: usize = 4 * 1024;
 /// Longest condition of a query, in bytes.

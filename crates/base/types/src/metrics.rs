@@ -210,6 +210,8 @@ catalogue! {
             "Rows that aggregates did not read from cached columns, by the reason";
         Counter COLUMN_SAMPLES = "isotherm_column_samples_total",
             "Chunks of cached columns that were compared with the rows";
+        Counter WATCH_READS = "isotherm_watch_reads_total",
+            "Pages of changes that watches have read, by how the changed keys were found: recent or scan";
         Counter SCANNED_ROWS = "isotherm_scanned_rows_total",
             "Rows read by aggregates, from storage or from cached columns";
         Counter SCANNED_BYTES = "isotherm_scanned_bytes_total",

@@ -5,19 +5,20 @@ use isotherm_backup::{Manifest, Piece};
 use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_task::blocking;
-use isotherm_types::settings::{BACKUP_LAST, EXPIRY_CONFIRMED_TIME, EXPIRY_IN_USE};
+use isotherm_types::settings::{BACKUP_LAST, EXPIRY_CONFIRMED_TIME, EXPIRY_IN_USE, HISTORY_BEGINS};
 use isotherm_types::{HistoryProtection, KeyRange};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Prefixes of the settings that are for one cluster only, and so are no part of a backup.
-const OF_CLUSTER: [&str; 5] = [
+const OF_CLUSTER: [&str; 6] = [
     isotherm_net::Token::SETTING,
     HistoryProtection::SETTING,
     BACKUP_LAST.name,
     EXPIRY_IN_USE.name,
     EXPIRY_CONFIRMED_TIME.name,
+    HISTORY_BEGINS.name,
 ];
 
 impl BegunBackup {

@@ -21,6 +21,8 @@ pub(super) const ONE_WRITE: usize = REQUEST_BYTES_MAX + OP_FRAMING;
 /// timestamp, a deadline and a type.
 pub(super) const PAGE: usize =
     SCAN_PAGE_BYTES_MAX + KEY_BYTES_MAX + VALUE_BYTES_MAX + SCAN_PAGE_KEYS_MAX as usize * 40;
+/// A change of a row, with its previous value and its framing.
+pub(super) const CHANGE: usize = KEY_BYTES_MAX + 2 * VALUE_BYTES_MAX + 96;
 /// A range descriptor, whose bounds are keys.
 pub(super) const DESCRIPTOR: usize = 2 * (KEY_BYTES_MAX + 3) + REPLICAS_MAX * 26 + 64;
 /// The keys of a transaction, each with a tag and a length.

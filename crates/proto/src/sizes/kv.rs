@@ -2,14 +2,14 @@
 
 use super::bound::Bound::{Bytes, Cut, Items, Texts, Within};
 use super::bound::{FieldLimit, MessageLimit};
-use super::common::{ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
+use super::common::{CHANGE, ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, BOUND_BYTES_MAX, FILTER_BYTES_MAX, FUNCTIONS_MAX, GET_MANY_BYTES_MAX,
-    GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, OUTCOME_BYTES_MAX,
-    OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX, SCAN_PAGE_KEYS_MAX,
-    SETTING_BYTES_MAX, SQL_BYTES_MAX, SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES,
-    SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX, SQL_ROW_BYTES_MAX, SQL_WARNINGS_MAX,
-    TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
+    BATCH_OPS_MAX, BOUND_BYTES_MAX, CHANGE_PAGE_BYTES, FILTER_BYTES_MAX, FUNCTIONS_MAX,
+    GET_MANY_BYTES_MAX, GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX,
+    OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX,
+    SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SQL_BYTES_MAX, SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX,
+    SQL_PAGE_BYTES, SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX, SQL_ROW_BYTES_MAX,
+    SQL_WARNINGS_MAX, TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -120,6 +120,27 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "crates/range/rangestore/src/replica/read.rs",
     ),
     ("isotherm.v1.ScanPage.resume_key", Bytes(BOUND_BYTES_MAX), "a bound of the span, or a key"),
+    (
+        "isotherm.v1.WatchRequest.start_key",
+        Bytes(BOUND_BYTES_MAX),
+        "crates/serve/gateway/src/grpc/kv_convert.rs",
+    ),
+    (
+        "isotherm.v1.WatchRequest.end_key",
+        Bytes(BOUND_BYTES_MAX),
+        "crates/serve/gateway/src/grpc/kv_convert.rs",
+    ),
+    (
+        "isotherm.v1.WatchResponse.changes",
+        Within(CHANGE_PAGE_BYTES + CHANGE),
+        "client/src/watch/ready.rs",
+    ),
+    (
+        "isotherm.v1.WatchResponse.stalled",
+        Bytes(TEXT_BYTES_MAX),
+        "crates/serve/gateway/src/grpc/watch.rs",
+    ),
+    ("isotherm.v1.Change.key", Bytes(KEY_BYTES_MAX), "a key that was written"),
     ("isotherm.v1.KeyValue.key", Bytes(KEY_BYTES_MAX), "a key that was written"),
     ("isotherm.v1.KeyValue.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     (

@@ -36,10 +36,11 @@ pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome,
 pub use isotherm_rangestate::ops::Op;
 pub use isotherm_rangestate::state::{AppliedEntry, observe_applied_entries};
 pub use replica::{
-    Page, PageRead, PointRead, RangeWaits, ReplicaStatus, StatusVersion, Unfinished,
+    ChangePage, ChangeRead, Page, PageRead, PointRead, RangeWaits, ReplicaStatus, StatusVersion,
+    Unfinished,
 };
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
-    ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates, Store, StoreSnapshot,
-    distrust_all,
+    Awaited, ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates, Store,
+    StoreSnapshot, distrust_all,
 };

@@ -12,6 +12,7 @@ use crate::request::{
 };
 use crate::responses::{ResponseStream, StreamLimits, response_channel};
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
+use crate::watches::Watches;
 use crate::write_kind::{Kind, other_result, written};
 use isotherm_aggregate::Query;
 use isotherm_client::{
@@ -57,13 +58,15 @@ pub struct Gateway {
     /// One permit for each request that a read of several keys has in flight beyond its first.
     reads_ahead: Arc<Semaphore>,
     idle: Duration,
+    pub(crate) watches: Arc<Watches>,
 }
 
 impl Gateway {
     /// A gateway over `client`. A stream from which the client reads nothing for `idle` is ended.
     pub fn new(client: Client, idle: Duration) -> Self {
         let reads_ahead = Arc::new(Semaphore::new(READ_AHEAD_BYTES / limits::VALUE_BYTES_MAX));
-        Self { client, memory: Arc::new(Semaphore::new(MEMORY_BYTES)), reads_ahead, idle }
+        let memory = Arc::new(Semaphore::new(MEMORY_BYTES));
+        Self { client, memory, reads_ahead, idle, watches: Arc::default() }
     }
 
     pub(crate) fn stream_limits(&self) -> StreamLimits {

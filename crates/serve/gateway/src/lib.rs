@@ -13,12 +13,14 @@ mod error;
 mod execute;
 mod explain;
 pub mod grpc;
+mod live;
 mod memory;
 pub mod request;
 mod responses;
 mod spans;
 mod sql;
 mod streams;
+mod watches;
 mod write_kind;
 
 use isotherm_types::metrics;

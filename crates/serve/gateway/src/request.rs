@@ -1,6 +1,8 @@
 //! Typed requests, and the keys that they use. Scans and aggregates are the options of the client.
 
-use isotherm_client::{Action, AggregateOptions, Index, RequestId, ScanOptions, Write};
+use isotherm_client::{
+    Action, AggregateOptions, Index, RequestId, ScanOptions, WatchOptions, Write,
+};
 use isotherm_net::Role;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::time::Duration;
@@ -194,6 +196,12 @@ impl UsesData for ScanOptions {
 }
 
 impl UsesData for AggregateOptions {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        vec![(Access::Read, self.span.clone())]
+    }
+}
+
+impl UsesData for WatchOptions {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
         vec![(Access::Read, self.span.clone())]
     }

@@ -136,6 +136,11 @@ impl SqlRun {
         self.reader.at()
     }
 
+    /// The keys that it reads, if any.
+    pub(crate) fn span(&self) -> Option<&KeyRange> {
+        self.span.as_ref()
+    }
+
     /// The names of the columns.
     pub fn columns(&self) -> &[String] {
         &self.columns

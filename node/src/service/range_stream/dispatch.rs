@@ -4,6 +4,7 @@
 //! request of that group.
 
 use super::reads::{Reads, held_reads, read_many};
+use super::watches::{await_changes, read_changes};
 use super::{Completed, Context, Operation, Running, busy, response};
 use crate::service::convert::{
     check_key, numbered_request, page_read, page_result, point_reads, transaction, write_body,
@@ -105,7 +106,7 @@ fn bulk_operation(
 
 /// Runs an operation in its own task. It makes progress while the stream waits for its client, so that its
 /// response, which may be large, is accounted for as soon as it exists.
-async fn spawned(
+pub(super) async fn spawned(
     id: u64,
     operation: impl Future<Output = Completed> + Send + 'static,
 ) -> Completed {
@@ -296,6 +297,13 @@ fn operation(
                 }
                 .boxed(),
             ))
+        }
+        Some(range_request::Body::ReadChanges(read)) => {
+            read_changes(context.clone(), id, (range, version), read, timeout, scans.clone())
+                .map(Some)
+        }
+        Some(range_request::Body::AwaitChanges(request)) => {
+            await_changes(context.clone(), id, request, timeout).map(Some)
         }
         None => Err(RangeError::Invalid(format!("{UNSUPPORTED} request"))),
     }

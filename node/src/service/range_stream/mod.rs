@@ -15,6 +15,7 @@
 
 mod dispatch;
 mod reads;
+mod watches;
 
 use super::convert::wire_error;
 use super::ready::{Ready, other_cluster};
@@ -295,7 +296,7 @@ fn start(
     running: &mut Running,
 ) -> Vec<RangeResponse> {
     let Served { store, transactions, sender, memory, .. } = &**stream;
-    if !message.requests.iter().all(is_bulk) {
+    if !message.requests.iter().all(is_background) {
         store.note_foreground();
     }
     let numbered = message.requests.iter().map(|request| match &request.body {
@@ -318,6 +319,11 @@ fn start(
     dispatch::start_all(&context, message.requests, are_steps, running)
 }
 
-fn is_bulk(request: &RangeRequest) -> bool {
-    matches!(&request.body, Some(range_request::Body::Write(batch)) if batch.bulk)
+/// Whether bulk writes need not yield to `request`. An idle watch would otherwise slow every import.
+fn is_background(request: &RangeRequest) -> bool {
+    match &request.body {
+        Some(range_request::Body::Write(batch)) => batch.bulk,
+        Some(range_request::Body::ReadChanges(_) | range_request::Body::AwaitChanges(_)) => true,
+        _ => false,
+    }
 }

@@ -81,6 +81,7 @@ member! {
     cancel_operation: CancelOperationRequest -> CancelOperationResponse,
     hold_snapshot: HoldSnapshotRequest -> HoldSnapshotResponse,
     release_snapshot: ReleaseSnapshotRequest -> ReleaseSnapshotResponse,
+    get_history: GetHistoryRequest -> GetHistoryResponse,
     explain_range: ExplainRangeRequest -> ExplainRangeResponse,
     can_stop: CanStopRequest -> CanStopResponse,
     hot: HotRequest -> HotResponse,

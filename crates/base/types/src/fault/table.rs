@@ -221,6 +221,17 @@ faults! {
     JoinSentRead = JOIN_SENT_READ,
         found by read_after_an_acknowledged_write_joins_no_request_that_was_sent;
 
+    // Watches
+
+    /// A read of changes does not wait for the writes that are pending.
+    WatchIgnoresPending = WATCH_IGNORES_PENDING;
+    /// Rows that have expired count as changed only once they are swept.
+    WatchIgnoresDeadlines = WATCH_IGNORES_DEADLINES;
+    /// The recent changes of a replica count as complete, although some were not recorded or were dropped.
+    WatchIgnoresGaps = WATCH_IGNORES_GAPS;
+    /// A recovery does not move the beginning of the history, so watches continue across it.
+    WatchAfterRecovery = WATCH_AFTER_RECOVERY;
+
     // Indexes, only in unit tests
 
     /// Changes are kept under the timestamp of the last applied entry, instead of that of their row.

@@ -85,6 +85,13 @@ settings! {
         parse: boolean,
         help: "Whether rows may have deadlines. Nodes set it to `true` before they write the first one, and it stays so.",
     }
+    HISTORY_BEGINS: u64 {
+        name: "history.begins",
+        default: "0",
+        parse: |value| value.parse().map_err(|_| format!("{value:?} is not a timestamp")),
+        help: "No watch can continue from before this timestamp. The cluster sets it when it is founded, and when a \
+               recovery may have lost writes.",
+    }
     HISTORY_RETENTION: Duration {
         name: "history.retention",
         default: "10m",

@@ -184,6 +184,19 @@ impl Deadlines {
         due.try_for_each(|(deadline, key)| see(*deadline, key)).is_continue() && at < set.horizon
     }
 
+    /// Calls `see` with the known deadlines above `after`, the earliest first, until it breaks. Returns the horizon. `see` must
+    /// take no lock.
+    pub fn visit_after(
+        &self,
+        after: Timestamp,
+        mut see: impl FnMut(Timestamp, &Key) -> ControlFlow<()>,
+    ) -> Timestamp {
+        let set = self.set.lock();
+        let mut later = set.members.range((Timestamp(after.get().saturating_add(1)), Key::new())..);
+        let _ = later.try_for_each(|(deadline, key)| see(*deadline, key));
+        set.horizon
+    }
+
     /// Begins a refill. Call it under the lock of the state, and from one task only.
     pub fn begin_refill(&self) {
         let refill = Refill { horizon: Timestamp::MAX, ended: BTreeSet::new(), ended_bytes: 0 };

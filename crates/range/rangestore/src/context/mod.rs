@@ -44,6 +44,7 @@ mod store_context;
 mod store_method;
 mod synced_records;
 mod vote_checks;
+mod watchers;
 mod write_stall;
 
 pub use claims::{Claim, Claims};
@@ -65,4 +66,5 @@ pub use span_table::{SpanOverlap, SpanTable};
 pub use store_context::StoreContext;
 pub use store_method::StoreMethod;
 pub use vote_checks::{VoteCheck, VoteChecks, answer_vote_checks};
+pub use watchers::Watchers;
 pub use write_stall::WriteStall;

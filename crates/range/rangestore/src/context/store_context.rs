@@ -3,7 +3,7 @@
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
     PeerRooms, RateLimiter, SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning,
-    TimestampSource, VoteChecks, WriteStall,
+    TimestampSource, VoteChecks, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
@@ -73,6 +73,8 @@ pub struct StoreContext {
     pub lock_share: RwLock<Option<LockMemory>>,
     /// Recent results that their ranges do not remember.
     pub large_results: Arc<LargeResults>,
+    /// The requests that wait for changes.
+    pub watchers: Watchers,
     /// Threads for long reads.
     pub scans: ScanPool,
     /// The memory for the cached columns of all replicas.
@@ -153,6 +155,7 @@ impl StoreContext {
             clock: Clock::start(timing),
             spans: SpanTable::default(),
             claims: Claims::default(),
+            watchers: Watchers::default(),
             scans: ScanPool::start(),
             events: Events::default(),
             faults,

@@ -85,11 +85,21 @@ pub fn apply_plain(
         return Ok(Vec::new());
     }
     let tuning = &replica.ctx.tuning;
+    let mut recorder = replica.record_changes(false);
     let apply = |rows: &mut RowBuffer| {
-        state.apply(rows, work, None, rules(replica), tuning.apply_bytes_max, &mut [])
+        let mut consumer = recorder.consumer();
+        state.apply(
+            rows,
+            work,
+            None,
+            rules(replica),
+            tuning.apply_bytes_max,
+            consumer.as_mut_slice(),
+        )
     };
     let applied = replica.rows.change(tuning.row_buffer_bytes, apply);
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
+    recorder.end(&state);
     assert!(structural.is_none(), "splits and merges are applied as structural changes");
     replica.remembered.store(state.sessions.count(), Ordering::Relaxed);
     replica.load.note_applied(ops, bytes);
@@ -129,11 +139,13 @@ pub fn apply_structural(
     }
     // Locked left before right everywhere, so that there is no deadlock.
     let mut right_state = right.as_ref().map(|right| right.state.lock());
+    let mut recorder = replica.record_changes(to_absorb.is_some());
     let applied = right.as_ref().map_or(Ok(()), |right| right.rows.write_and_forget());
     let applied = applied.and_then(|()| {
         let apply = |rows: &mut RowBuffer| {
-            let bytes_max = ctx.tuning.apply_bytes_max;
-            state.apply(rows, work, right_state.as_deref_mut(), rules(replica), bytes_max, &mut [])
+            let (bytes_max, mut consumer) = (ctx.tuning.apply_bytes_max, recorder.consumer());
+            let right = right_state.as_deref_mut();
+            state.apply(rows, work, right, rules(replica), bytes_max, consumer.as_mut_slice())
         };
         let applied = replica.rows.change(0, apply)?;
         // From now on, other ranges write the rows that left this one.
@@ -149,6 +161,7 @@ pub fn apply_structural(
         replica.found_damage(error);
     }
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
+    recorder.end(&state);
     match structural {
         Some(Structural::Split(children)) => publish_split(replica, &state, children)?,
         Some(Structural::Absorbed(absorbed)) => {

@@ -21,6 +21,7 @@
 //! | `row_tally.rs` | how many rows it has in a span, without a request |
 //! | `read_slice.rs`, `indexes/` | reads for the executor of queries; the indexes that shorten them |
 //! | `expiry/` | deletes expired rows; finds the next deadlines |
+//! | `feed/` | records and reads changes, for watches |
 //! | `request_span.rs` | spans of requests, at level DEBUG |
 //! | `membership_change.rs`, `merge.rs` | changes of the members; merges with a neighbour |
 //! | `hibernation/` | stops the Raft clock of idle replicas |
@@ -38,6 +39,7 @@ mod disk_space;
 mod durable;
 mod end;
 mod expiry;
+mod feed;
 mod hibernation;
 mod host;
 mod indexes;
@@ -73,6 +75,7 @@ mod tombstone;
 mod write_cost;
 
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
+pub use feed::{ChangePage, ChangeRead};
 pub use hibernation::{Hibernation, Phase, WakeReason};
 pub use host::{AppliedSplit, Host};
 pub use indexes::{IndexWork, WorkEnd};
@@ -101,6 +104,7 @@ use crate::load::LoadCounters;
 use arc_swap::ArcSwapOption;
 use damage::Damage;
 use expiry::Expiry;
+use feed::Feed;
 use indexes::Indexes;
 use intents::Intents;
 use isotherm_rangestate::state::{ReplicaState, ValueSizes};
@@ -163,6 +167,7 @@ pub struct Replica {
     hibernation: Hibernation,
     intents: Intents,
     expiry: Expiry,
+    feed: Feed,
     indexes: Indexes,
     /// The cached columns of the applied state.
     pub(crate) columns: Arc<isotherm_columns::ColumnCache>,
@@ -205,6 +210,7 @@ impl Replica {
             lease: Lease::default(),
             intents: Intents::new(state.locks.clone()),
             expiry: Expiry::new(state.deadlines.clone()),
+            feed: Feed::new(&state),
             columns: state.columns.clone(),
             indexes: Indexes::new(state.indexes.clone()),
             snapshots: Snapshots::default(),
@@ -264,6 +270,7 @@ impl Replica {
         let descriptor = state.descriptor.clone();
         state.replace(loaded.unwrap_or_else(|| ReplicaState::empty((*descriptor).clone())));
         self.rows.reset();
+        self.note_gap(&state);
         self.publish(&state);
         self.applied.send_replace(state.applied.index());
     }

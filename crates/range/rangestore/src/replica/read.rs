@@ -82,7 +82,7 @@ impl FirstLook {
 pub enum WhenAsleep {
     /// It wakes the range, so that the next reads have a lease.
     Wake,
-    /// The range sleeps on: an aggregate reads many ranges, and each of them rarely.
+    /// The range sleeps on, or may fall asleep: aggregates and watches read many ranges that have no other use.
     SleepOn,
 }
 
@@ -292,7 +292,10 @@ impl Replica {
         let generation = self.generation.load(Ordering::Acquire);
         let leadership = match when_asleep {
             WhenAsleep::Wake => None,
-            WhenAsleep::SleepOn => self.leadership_while_asleep().await,
+            WhenAsleep::SleepOn => match self.leased_leadership_unused() {
+                None => self.leadership_while_asleep().await,
+                leased => leased,
+            },
         };
         let leadership = match leadership {
             Some(leadership) => leadership,

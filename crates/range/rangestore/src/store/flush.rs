@@ -81,6 +81,7 @@ impl Flusher {
         let (ctx, all) = (self.ctx.clone(), self.replicas.all());
         let flush = move || {
             for replica in all {
+                replica.trim_recent_changes();
                 if let Err(error) = replica.rows().write_and_trim() {
                     replica.reload_after(&error);
                 }

@@ -9,6 +9,7 @@
 //! | `destroy.rs`, `stop.rs` | how they end |
 //! | `force.rs` | how a recovery replaces those without a quorum |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
+//! | `feed.rs` | requests of watches |
 //! | `intents.rs` | unfinished transactions, for their recovery and for operators |
 //! | `admission/` | makes bulk writes yield to other clients |
 //! | `rpc.rs`, `snapshot_slots.rs` | messages of other nodes |
@@ -37,6 +38,7 @@ mod create;
 mod destroy;
 mod distrust;
 mod expiry;
+mod feed;
 mod find_replicas;
 mod flush;
 mod force;
@@ -72,6 +74,7 @@ mod write;
 pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
 pub use distrust::distrust_all;
+pub use feed::Awaited;
 pub use force::ForcedRange;
 pub(crate) use hibernation::{Refused, SleepOrders};
 pub use hold::HeldRequests;

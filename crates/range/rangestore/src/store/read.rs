@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tracing::Instrument;
 
 /// The error of a read of a span whose timeout has passed.
-fn timed_out(replica: &Replica) -> RangeError {
+pub(super) fn timed_out(replica: &Replica) -> RangeError {
     if replica.has_waiting_reads() {
         Wait::Transaction.error()
     } else {

@@ -34,6 +34,8 @@ impl UsesData for internal::RangeRequest {
                 return read.keys.iter().map(|key| (Access::Read, KeyRange::point(key))).collect();
             }
             Some(Body::Scan(read)) => return vec![read_of(read.span.as_ref())],
+            Some(Body::ReadChanges(read)) => return vec![read_of(read.span.as_ref())],
+            Some(Body::AwaitChanges(wait)) => return vec![read_of(wait.span.as_ref())],
             Some(Body::Write(batch)) => &batch.ops[..],
             Some(Body::NumberedWrite(numbered)) => {
                 numbered.batch.as_ref().map_or(&[][..], |batch| &batch.ops)

@@ -4,8 +4,9 @@ use super::call::{Malformed, Reply, authorize, read_between};
 use super::kv_convert::{
     aggregate_options, batch_write, cas_response, request_id, scan_options, write_outcomes,
 };
+use super::live::Live;
 use super::refusal::{invalid, refused};
-use super::{query, transact};
+use super::{query, transact, watch};
 use crate::execute::{Gateway, TtlSet};
 use crate::request::{
     Access, Batch, Get, GetMany, GetTtl, Hold, Now, Release, SetTtl, UsesData, WriteOne,
@@ -13,7 +14,7 @@ use crate::request::{
 use crate::responses::ResponseStream;
 use crate::streams::{ScanMessage, StreamMessage};
 use crate::write_kind::OTHER_REQUEST;
-use isotherm_client::{Deleted, Entry, Incremented, Ttl, Write, WriteResult};
+use isotherm_client::{AggregateOptions, Deleted, Entry, Incremented, Ttl, Write, WriteResult};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_server::Kv;
 use isotherm_transport::Principal;
@@ -24,13 +25,23 @@ use tonic::{Request, Response, Status};
 
 /// The implementation of `isotherm.v1.Kv`.
 #[derive(Clone)]
-pub struct KvGateway(pub Gateway);
+pub struct KvGateway(Gateway, Live);
+
+impl KvGateway {
+    /// Its clones share their live totals.
+    pub fn new(gateway: Gateway) -> Self {
+        Self(gateway, Live::default())
+    }
+}
 
 #[tonic::async_trait]
 impl Kv for KvGateway {
     type ScanStream = ResponseStream<pb::ScanPage, Status>;
     type AggregateStream = ResponseStream<pb::AggregateResponse, Status>;
     type QueryStream = ResponseStream<pb::QueryResponse, Status>;
+    type WatchStream = ResponseStream<pb::WatchResponse, Status>;
+    type WatchAggregateStream = Self::AggregateStream;
+    type WatchQueryStream = Self::QueryStream;
 
     async fn get(&self, r: Request<pb::GetRequest>) -> Reply<pb::GetResponse> {
         let request = authorize(r, |r| {
@@ -156,16 +167,28 @@ impl Kv for KvGateway {
     }
 
     async fn aggregate(&self, r: Request<pb::AggregateRequest>) -> Reply<Self::AggregateStream> {
-        let request = authorize(r, |r| {
-            let read = read_between(&r.start_key, &r.end_key);
-            aggregate_options(r).map_err(|why| Malformed { uses: vec![read], why })
-        })?;
-        Ok(Response::new(self.0.aggregate(request)?))
+        Ok(Response::new(self.0.aggregate(authorize(r, aggregate)?)?))
     }
 
     async fn query(&self, r: Request<pb::QueryRequest>) -> Reply<Self::QueryStream> {
         let sender = Principal::of(&r);
         Ok(Response::new(query::start(self.0.clone(), r.into_inner(), sender)))
+    }
+
+    async fn watch(&self, r: Request<pb::WatchRequest>) -> Reply<Self::WatchStream> {
+        Ok(Response::new(watch::start(&self.0, authorize(r, watch::options)?)?))
+    }
+
+    async fn watch_aggregate(
+        &self,
+        r: Request<pb::AggregateRequest>,
+    ) -> Reply<Self::AggregateStream> {
+        Ok(Response::new(self.1.aggregate(&self.0, authorize(r, aggregate)?)?))
+    }
+
+    async fn watch_query(&self, r: Request<pb::QueryRequest>) -> Reply<Self::QueryStream> {
+        let sender = Principal::of(&r);
+        Ok(Response::new(self.1.query(&self.0, r.into_inner(), sender).await?))
     }
 
     async fn timestamp(&self, r: Request<pb::TimestampRequest>) -> Reply<pb::TimestampResponse> {
@@ -201,6 +224,11 @@ fn one(
         WriteOne { write: write.into(), ttl: ttl_ms.map(Duration::from_millis), id: None };
     one.id = request_id(id, since).map_err(|why| Malformed { uses: one.uses(), why })?;
     Ok(one)
+}
+
+fn aggregate(r: pb::AggregateRequest) -> Result<AggregateOptions, Malformed> {
+    let read = read_between(&r.start_key, &r.end_key);
+    aggregate_options(r).map_err(|why| Malformed { uses: vec![read], why })
 }
 
 fn batch(r: pb::BatchRequest) -> Result<Batch, Malformed> {
@@ -265,13 +293,16 @@ impl StreamMessage for pb::ScanPage {
 
 impl ScanMessage for pb::ScanPage {
     fn page(at: Timestamp, rows: Vec<(Key, Entry)>, resume_key: Option<Key>) -> Self {
-        let row = |(key, row): (Key, Entry)| pb::KeyValue {
-            key,
-            value: row.value,
-            ts: row.ts.get(),
-            expires_at: row.expires_at.map(Timestamp::get),
-            value_type: value_type(row.kind).into(),
-        };
-        Self { at: at.get(), rows: rows.into_iter().map(row).collect(), resume_key }
+        Self { at: at.get(), rows: rows.into_iter().map(key_value).collect(), resume_key }
+    }
+}
+
+pub(super) fn key_value((key, row): (Key, Entry)) -> pb::KeyValue {
+    pb::KeyValue {
+        key,
+        value: row.value,
+        ts: row.ts.get(),
+        expires_at: row.expires_at.map(Timestamp::get),
+        value_type: value_type(row.kind).into(),
     }
 }

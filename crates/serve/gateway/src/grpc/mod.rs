@@ -7,11 +7,13 @@ mod indexes;
 mod internal;
 mod kv;
 mod kv_convert;
+mod live;
 mod query;
 mod refusal;
 #[cfg(test)]
 mod size_tests;
 mod transact;
+mod watch;
 
 pub use admission::Admitted;
 pub use indexes::IndexGateway;

@@ -3,7 +3,7 @@
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::responses::{ResponseSender, ResponseStream, response_channel};
-use crate::sql::{SqlRequest, SqlSummary};
+use crate::sql::{SqlRequest, SqlRun, SqlSummary};
 use isotherm_plan::value::{Exact, Time, Value};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::query_response::Part;
@@ -58,48 +58,42 @@ async fn send_all(
     sender: &Principal,
     responses: &Responses,
 ) -> Result<(), GatewayError> {
-    let pb::QueryRequest { sql, parameters, at, no_index, timeout_ms } = request;
-    let timeout = timeout_ms.map(Duration::from_millis);
-    // One parameter too many is enough for the statement to be refused.
-    let parameters =
-        (1..=SQL_PARAMETERS_MAX + 1).zip(parameters).map(parameter).collect::<Result<_, _>>()?;
-    let mut run = gateway
-        .query(
-            SqlRequest {
-                sql,
-                parameters,
-                at: at.map(Timestamp),
-                no_index,
-                timeout,
-                ..SqlRequest::default()
-            },
-            sender,
-        )
-        .await?;
-    let mut next =
-        Some(Part::Header(pb::QueryHeader { at: run.at().get(), columns: run.columns().to_vec() }));
+    let mut run = gateway.query(sql_request(request)?, sender).await?;
+    let mut next = Some(header(&run));
     while let Some(part) = next {
         if !send(responses, part).await {
             return Ok(());
         }
         next = run.next_rows(rows).await?;
     }
-    let SqlSummary { warnings, rows_read, ranges } = run.summary().await?;
+    send(responses, summary(run.summary().await?)).await;
+    Ok(())
+}
+
+pub(super) fn sql_request(request: pb::QueryRequest) -> Result<SqlRequest, GatewayError> {
+    let pb::QueryRequest { sql, parameters, at, no_index, timeout_ms } = request;
+    let (at, timeout) = (at.map(Timestamp), timeout_ms.map(Duration::from_millis));
+    // One parameter too many is enough for the statement to be refused.
+    let parameters =
+        (1..=SQL_PARAMETERS_MAX + 1).zip(parameters).map(parameter).collect::<Result<_, _>>()?;
+    Ok(SqlRequest { sql, parameters, at, no_index, timeout, ..SqlRequest::default() })
+}
+
+pub(super) fn header(run: &SqlRun) -> Part {
+    Part::Header(pb::QueryHeader { at: run.at().get(), columns: run.columns().to_vec() })
+}
+
+pub(super) fn summary(SqlSummary { warnings, rows_read, ranges }: SqlSummary) -> Part {
     let warning = |Warning { code, message, count }| pb::QueryWarning {
         code: code.to_owned(),
         message,
         count,
     };
-    send(
-        responses,
-        Part::Summary(pb::QuerySummary {
-            warnings: warnings.into_iter().map(warning).collect(),
-            rows_read,
-            ranges,
-        }),
-    )
-    .await;
-    Ok(())
+    Part::Summary(pb::QuerySummary {
+        warnings: warnings.into_iter().map(warning).collect(),
+        rows_read,
+        ranges,
+    })
 }
 
 fn parameter((number, value): (usize, pb::SqlValue)) -> Result<Value, GatewayError> {
@@ -122,7 +116,7 @@ fn parameter((number, value): (usize, pb::SqlValue)) -> Result<Value, GatewayErr
     value.ok_or_else(|| GatewayError::invalid(format!("the parameter ${number} is not {expected}")))
 }
 
-fn rows(rows: Vec<Vec<Value>>) -> Part {
+pub(super) fn rows(rows: Vec<Vec<Value>>) -> Part {
     let kind = |value: Value| {
         Some(match value {
             Value::Null | Value::Invalid => return None,

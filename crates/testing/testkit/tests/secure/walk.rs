@@ -15,7 +15,7 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 /// Methods that every user with some right may call. They neither take nor return keys of others; routes are clipped.
-const WITHOUT_KEYS: [&str; 13] = [
+const WITHOUT_KEYS: [&str; 12] = [
     "Timestamp",
     "Hold",
     "Release",
@@ -27,8 +27,7 @@ const WITHOUT_KEYS: [&str; 13] = [
     "ListNodes",
     "HoldSnapshot",
     "ReleaseSnapshot",
-    "Check",
-    "Watch",
+    "GetHistory",
 ];
 
 /// Messages whose bytes are all keys of `orders/`: one for each combination of the cases of its `oneof`s, at any depth.
@@ -151,11 +150,12 @@ async fn every_method_is_refused_without_the_right_for_it() {
             *refused = refusals(&secured, &method, token).await;
         }
         println!("| {name} | {all} | {} |", refused.map(|count| count.to_string()).join(" | "));
-        let with_keys = if WITHOUT_KEYS.contains(&method.name()) { 0 } else { all };
+        let is_health = method.parent_service().name() == "Health";
+        let with_keys = if is_health || WITHOUT_KEYS.contains(&method.name()) { 0 } else { all };
         assert_eq!(refused[..3], [all, all, with_keys], "{name}");
         // The owner of the keys may not send a step of a transaction, a reservation or forwarded scripts either.
         let for_nodes = if method.output().name() == "RangeResponses" { 3 } else { 0 };
         for_data += usize::from(refused[2..] == [all, for_nodes]);
     }
-    assert_eq!(for_data, 16, "methods that only the owner of the keys may call");
+    assert_eq!(for_data, 19, "methods that only the owner of the keys may call");
 }

@@ -157,7 +157,7 @@ impl Hibernation {
     }
 
     /// Whether the replica is a leader whose clock is stopped.
-    fn is_stopped_leader(&self) -> bool {
+    pub(super) fn is_stopped_leader(&self) -> bool {
         matches!(self.number(), DROWSY | LEADING)
     }
 

@@ -85,6 +85,11 @@ impl Replica {
 
     /// The leadership that this replica holds by a lease, if that is sufficient for reads.
     pub(crate) fn leased_leadership(&self) -> Option<CommittedLeaderId> {
+        self.leased_leadership_unused().inspect(|_| self.touch())
+    }
+
+    /// The same for a read that does not keep the range awake.
+    pub(crate) fn leased_leadership_unused(&self) -> Option<CommittedLeaderId> {
         let ensured = self.lease.read_index.lock().ensured?;
         let instance = self.instance()?;
         let is_leased = instance.generation == ensured.generation
@@ -92,11 +97,7 @@ impl Replica {
             && !self.hibernation.has_lapsed()
             && instance.has_lease(ensured.leadership, self.lease());
         // Checked after the lease: a transfer that begins later does not matter for this read.
-        if !is_leased || !self.is_valid(&ensured) {
-            return None;
-        }
-        self.touch();
-        Some(ensured.leadership)
+        (is_leased && self.is_valid(&ensured)).then_some(ensured.leadership)
     }
 
     /// Whether nothing has ended `ensured`. An instance that has failed keeps its lease, so the generation, which rises

@@ -35,7 +35,7 @@ impl Replica {
             && self.generation.load(Ordering::Acquire) == instance.generation
     }
 
-    /// The leadership of this replica, if it sleeps and a quorum confirms it. Everything that was committed when this was
+    /// The leadership of this replica, if its clock is stopped and a quorum confirms it. Everything that was committed when this was
     /// called is applied here. `None`: the range has to wake, or another replica leads.
     pub(crate) async fn leadership_while_asleep(self: &Arc<Self>) -> Option<CommittedLeaderId> {
         let ensured = self.lease.ensured()?;
@@ -45,7 +45,7 @@ impl Replica {
             (instance.leadership() == Some(leadership) && self.is_valid(&ensured))
                 .then_some(instance)
         };
-        if !self.hibernation.is_leading() {
+        if !self.hibernation.is_stopped_leader() {
             return None;
         }
         let configurations = leads()?.status().membership().get_joint_config().clone();

@@ -81,6 +81,7 @@ pub fn install(
     replica.set_expects_smaller_snapshot(false);
     let loaded = roll_forward(ctx, replica.key(), &marker).map_err(io::Error::other)?;
     state.replace(ReplicaState { generation, ..loaded });
+    replica.note_gap(&state);
     let descriptor = state.descriptor.clone();
     let index = state.applied.index();
     withdraw_absorbed(replica, &descriptor, &marker)?;

@@ -1,0 +1,309 @@
+//! The loop of a watch.
+//!
+//! Its state changes only after an await has ended, and nothing that was read is dropped afterwards. So a call that fails or is
+//! dropped loses nothing, and the next one repeats its reads.
+
+use super::hints::Hints;
+use super::history::check_history;
+use super::memory::{Taken, WatchMemory};
+use super::ready::Ready;
+use super::round::{Gathered, Round, SORTED_BYTES_MAX, Sorted};
+use super::types::{Change, ChangeKind, Changes, WatchOptions, WatchStart};
+use crate::client::Client;
+use crate::{ClientError, Entry, ErrorKind, ProtectedTimestamp, Scan, ScanOptions};
+use futures::future::BoxFuture;
+use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// After a round with so many changes the next one pauses, so that rounds cost the writers little.
+const BUSY_CHANGES: usize = 8;
+const BUSY_PAUSE: Duration = Duration::from_millis(10);
+/// A round costs about 50 µs for each range, changed or not. Each range beyond so many adds to the pause, which keeps that below
+/// a twentieth of a core.
+const RANGES_WITHOUT_PAUSE: usize = 16;
+const PAUSE_PER_RANGE: Duration = Duration::from_micros(1250);
+
+/// The history after a snapshot is kept for at most this time after its last row. A slow consumer must not fill the disks.
+const CATCH_UP_MAX: Duration = Duration::from_secs(600);
+
+/// What a watch does when it has returned all that it has read.
+enum Phase {
+    Begin,
+    Snapshot(Box<Scan>),
+    /// The last round has not reached the present. The next one covers at most so many timestamps.
+    Behind(u64),
+    /// The next round waits for this time, and then for a hint.
+    Live(Instant),
+    /// It reads the keys that are left of a round, page by page.
+    Streaming {
+        left: KeyRange,
+        until: Timestamp,
+    },
+}
+
+/// A watch in progress. It sends requests only while [`Watch::next`] is called, so a slow consumer costs the cluster nothing.
+pub struct Watch {
+    client: Client,
+    options: WatchOptions,
+    memory: Option<WatchMemory>,
+    phase: Phase,
+    /// The changes up to this timestamp are returned or `ready`.
+    after: Timestamp,
+    ready: Option<(Ready, Taken)>,
+    hints: Hints,
+    /// Ranges that no recovery after `after` has created.
+    known: BTreeSet<RangeId>,
+    /// Keeps the history after a snapshot, until the watch has caught up or the time has come.
+    hold: Option<(ProtectedTimestamp, Option<Instant>)>,
+}
+
+impl Client {
+    /// Creates a watch. No request is sent before the first call of [`Watch::next`]. Needs cluster version 10.
+    ///
+    /// ```no_run
+    /// # use isotherm_client::{Client, ClientError, KeyRange, WatchOptions};
+    /// # async fn example(client: Client) -> Result<(), ClientError> {
+    /// let mut watch = client.watch(WatchOptions::new(KeyRange::prefix(b"orders/")).snapshot());
+    /// while let Some(message) = watch.next().await? {
+    ///     for change in &message.changes {
+    ///         println!("{:?} {:?}", change.kind, change.key);
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn watch(&self, options: WatchOptions) -> Watch {
+        Watch {
+            client: self.clone(),
+            hints: Hints::new(self.connection.clone(), options.span.clone()),
+            options,
+            memory: None,
+            phase: Phase::Begin,
+            after: Timestamp::ZERO,
+            ready: None,
+            known: BTreeSet::new(),
+            hold: None,
+        }
+    }
+}
+
+impl Watch {
+    /// Takes the memory of its rounds from `memory`. For the client inside of a node; not a stable API.
+    #[doc(hidden)]
+    pub fn within(self, memory: WatchMemory) -> Self {
+        Self { memory: Some(memory), ..self }
+    }
+
+    /// The next message; `None` after [`WatchOptions::until`]. Without changes, one comes about every ten seconds.
+    ///
+    /// It fails with [`ErrorKind::SnapshotTooOld`] if the cluster does not know all further changes: begin again with a
+    /// snapshot. After [`ErrorKind::Unavailable`], [`ErrorKind::Unreachable`] and [`ErrorKind::Busy`], and after the future was
+    /// dropped, another call continues the watch without a gap.
+    #[allow(clippy::should_implement_trait)]
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Changes>, ClientError>> {
+        Box::pin(async move {
+            loop {
+                if let Some((ready, _)) = &mut self.ready {
+                    let message = ready.take();
+                    self.ready.take_if(|(ready, _)| ready.changes.is_empty());
+                    return Ok(Some(message));
+                }
+                self.hold.take_if(|(_, end)| end.is_some_and(|end| end < Instant::now()));
+                let is_complete = self.options.until.is_some_and(|until| until <= self.after);
+                match self.phase {
+                    Phase::Begin => self.begin().await?,
+                    Phase::Snapshot(_) => self.read_snapshot().await?,
+                    _ if is_complete => {
+                        self.hold = None;
+                        return Ok(None);
+                    }
+                    Phase::Behind(width) => self.read_round(None, width).await?,
+                    Phase::Live(not_before) => {
+                        if not_before > Instant::now() {
+                            sleep_until(not_before).await;
+                        }
+                        let hint = self.hints.wait(self.after, self.options.until).await;
+                        self.read_round(hint, u64::MAX).await?;
+                    }
+                    Phase::Streaming { ref left, until } => {
+                        self.stream(left.clone(), until).await?
+                    }
+                }
+            }
+        })
+    }
+
+    async fn begin(&mut self) -> Result<(), ClientError> {
+        let connection = self.client.connection.clone();
+        // First, because an older cluster refuses this with a useful message.
+        check_history(&connection, Timestamp::MAX).await?;
+        let now = self.now().await?;
+        if let WatchStart::After(after) = self.options.start {
+            if after > now {
+                let message = format!(
+                    "timestamp {} lies in the future: watch after one that was issued",
+                    after.get()
+                );
+                return Err(ClientError::new(ErrorKind::TsTooNew, message));
+            }
+            self.check_until(after)?;
+            check_history(&connection, after).await?;
+            (self.after, self.phase) = (after, Phase::Behind(u64::MAX));
+            return Ok(());
+        }
+        self.check_until(now)?;
+        // An empty round makes the leaders record their changes, so that the first real one scans nothing.
+        let round =
+            Round { connection: &connection, options: &self.options, after: now, until: now };
+        round.gather(&mut Taken::first_page(self.memory.clone()).await).await?;
+        let at = self.now().await?.min(self.options.until.unwrap_or(Timestamp::MAX));
+        if self.options.start == WatchStart::Snapshot {
+            let (span, keys_only) = (self.options.span.clone(), self.options.keys_only);
+            let scan = self.client.scan(ScanOptions {
+                span,
+                keys_only,
+                at: Some(at),
+                ..ScanOptions::default()
+            });
+            self.hold = Some((self.client.hold(at).await?, None));
+            (self.after, self.phase) = (at, Phase::Snapshot(Box::new(scan)));
+        } else {
+            self.set_ready(Vec::new(), Some(at), Taken::default());
+            (self.after, self.phase) = (at, Phase::Live(Instant::now()));
+        }
+        Ok(())
+    }
+
+    fn check_until(&self, begin: Timestamp) -> Result<(), ClientError> {
+        match self.options.until.filter(|until| *until < begin) {
+            Some(_) => {
+                Err(ClientError::new(ErrorKind::Invalid, "the watch would end before it begins"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn now(&mut self) -> Result<Timestamp, ClientError> {
+        let now = self.client.timestamp().await?;
+        self.hints.set_clock(now, Instant::now());
+        Ok(now)
+    }
+
+    async fn read_snapshot(&mut self) -> Result<(), ClientError> {
+        let Phase::Snapshot(scan) = &mut self.phase else { return Ok(()) };
+        let taken = Taken::first_page(self.memory.clone()).await;
+        let put = |(key, entry): (Key, Entry)| Change {
+            key,
+            ts: entry.ts,
+            kind: ChangeKind::Put,
+            entry: Some(entry),
+            previous: None,
+        };
+        let (changes, resolves) = match scan.next_entries().await? {
+            Some(page) if page.entries.is_empty() => return Ok(()),
+            Some(page) => (page.entries.into_iter().map(put).collect(), None),
+            None => {
+                // A recovery between two pages would have mixed two histories.
+                check_history(&self.client.connection, self.after).await?;
+                self.phase = Phase::Behind(u64::MAX);
+                if let Some((_, end)) = &mut self.hold {
+                    *end = Some(Instant::now() + CATCH_UP_MAX);
+                }
+                (VecDeque::new(), Some(self.after))
+            }
+        };
+        self.ready =
+            Some((Ready { changes, resolves, is_by_time: false, is_snapshot: true }, taken));
+        Ok(())
+    }
+
+    /// Reads the changes up to `hint` or to a new timestamp, but of at most `width` timestamps.
+    async fn read_round(&mut self, hint: Option<Timestamp>, width: u64) -> Result<(), ClientError> {
+        let now = match hint {
+            Some(hint) => hint,
+            None => self.now().await?,
+        };
+        let (after, end) = (self.after, now.min(self.options.until.unwrap_or(Timestamp::MAX)));
+        let until = end.min(Timestamp(after.get().saturating_add(width)));
+        if until <= after {
+            self.phase = Phase::Live(Instant::now() + BUSY_PAUSE);
+            return Ok(());
+        }
+        // If this fails, the next call does not wait for a further hint.
+        self.phase = Phase::Behind(width);
+        let (connection, mut taken) =
+            (self.client.connection.clone(), Taken::first_page(self.memory.clone()).await);
+        let round = Round { connection: &connection, options: &self.options, after, until };
+        let sorted = match round.gather(&mut taken).await? {
+            Gathered::Sorted(sorted) => sorted,
+            Gathered::TooMany(until) => {
+                self.phase = Phase::Streaming { left: self.options.span.clone(), until };
+                return Ok(());
+            }
+        };
+        if !sorted.ranges.is_subset(&self.known) {
+            check_history(&connection, after).await?;
+        }
+        if sorted.until < end {
+            self.phase = Phase::Behind(next_width(&sorted, after));
+        } else {
+            (self.phase, self.hold) = (Phase::Live(Instant::now() + pause_after(&sorted)), None);
+        }
+        (self.after, self.known) = (sorted.until, sorted.ranges);
+        self.set_ready(sorted.changes, Some(sorted.until), taken);
+        Ok(())
+    }
+
+    /// Reads the next page of a round that needs no sorting.
+    async fn stream(&mut self, left: KeyRange, until: Timestamp) -> Result<(), ClientError> {
+        let (connection, taken) =
+            (self.client.connection.clone(), Taken::first_page(self.memory.clone()).await);
+        let round =
+            Round { connection: &connection, options: &self.options, after: self.after, until };
+        let page = round.read_page(left).await?;
+        if !self.known.contains(&page.range) {
+            check_history(&connection, self.after).await?;
+            self.known.insert(page.range);
+        }
+        let resolves = page.left.is_none().then_some(until);
+        match page.left {
+            Some(left) => self.phase = Phase::Streaming { left, until },
+            None => (self.after, self.phase) = (until, Phase::Behind(u64::MAX)),
+        }
+        if resolves.is_some() || !page.changes.is_empty() {
+            let ready = Ready {
+                changes: page.changes.into(),
+                resolves,
+                is_by_time: false,
+                is_snapshot: false,
+            };
+            self.ready = Some((ready, taken));
+        }
+        Ok(())
+    }
+
+    fn set_ready(&mut self, changes: Vec<Change>, resolves: Option<Timestamp>, taken: Taken) {
+        let is_by_time = !self.options.coalesce;
+        self.ready = Some((
+            Ready { changes: changes.into(), resolves, is_by_time, is_snapshot: false },
+            taken,
+        ));
+    }
+}
+
+/// How many timestamps will probably fill most of the memory, if changes stay as dense as those of `sorted`. A few say nothing.
+fn next_width(sorted: &Sorted, after: Timestamp) -> u64 {
+    if sorted.bytes < SORTED_BYTES_MAX / 4 {
+        return u64::MAX;
+    }
+    let width = (sorted.until.get() - after.get()) as f64;
+    ((width * 0.9 * SORTED_BYTES_MAX as f64 / sorted.bytes as f64) as u64).max(1)
+}
+
+fn pause_after(sorted: &Sorted) -> Duration {
+    let for_ranges =
+        PAUSE_PER_RANGE * sorted.ranges.len().saturating_sub(RANGES_WITHOUT_PAUSE) as u32;
+    if sorted.changes.len() >= BUSY_CHANGES { for_ranges.max(BUSY_PAUSE) } else { for_ranges }
+}

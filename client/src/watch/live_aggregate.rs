@@ -1,0 +1,97 @@
+//! Totals that are computed again when their rows may have changed.
+
+use super::hints::Hints;
+use crate::client::Client;
+use crate::{AggregateOptions, Aggregated, ClientError, ErrorKind};
+use futures::future::BoxFuture;
+use isotherm_aggregate::AggregateResult;
+use isotherm_types::{KeyRange, Timestamp};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// The pause after a total is at least this long …
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// … and so many times as long as the total took, which bounds the load of one that has no index.
+const PAUSE_FACTOR: u32 = 9;
+
+/// Decides when a total is computed again. For the client inside of a node; not a stable API.
+#[doc(hidden)]
+pub struct Refresh {
+    client: Client,
+    /// The hints about the last total, its timestamp, and the end of its pause.
+    last: Option<(Hints, Timestamp, Instant)>,
+}
+
+impl Refresh {
+    /// For a total that was not computed yet.
+    pub fn new(client: Client) -> Self {
+        Self { client, last: None }
+    }
+
+    /// Notes a total over `span` at the new timestamp `at`, which has just ended and `took` so long.
+    pub fn note(&mut self, span: &KeyRange, at: Timestamp, took: Duration) {
+        let kept = self.last.take().map(|(hints, ..)| hints).filter(|hints| hints.span == *span);
+        let mut hints =
+            kept.unwrap_or_else(|| Hints::new(self.client.connection.clone(), span.clone()));
+        let now = Instant::now();
+        hints.set_clock(at, now.checked_sub(took).unwrap_or(now));
+        self.last = Some((hints, at, now + PAUSE_MIN.max(took * PAUSE_FACTOR)));
+    }
+
+    /// Waits until the total may be different, but for ten seconds at most after its pause.
+    pub fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some((hints, at, not_before)) = &mut self.last {
+                sleep_until(*not_before).await;
+                hints.wait(*at, None).await;
+            }
+        })
+    }
+}
+
+/// An aggregate that follows its rows.
+pub struct LiveAggregate {
+    client: Client,
+    options: AggregateOptions,
+    refresh: Refresh,
+    last: Option<AggregateResult>,
+}
+
+impl Client {
+    /// Creates a live total. No request is sent before the first call of [`LiveAggregate::next`].
+    pub fn watch_aggregate(&self, options: AggregateOptions) -> LiveAggregate {
+        LiveAggregate {
+            client: self.clone(),
+            options,
+            refresh: Refresh::new(self.clone()),
+            last: None,
+        }
+    }
+}
+
+impl LiveAggregate {
+    /// The current result at first, and then the next one that is different. Each is exact at its timestamp; those in between
+    /// can be left out. After an error, or after the future was dropped, another call tries again.
+    #[allow(clippy::should_implement_trait)]
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Aggregated, ClientError>> {
+        Box::pin(async move {
+            if self.options.at.is_some() {
+                let message = "a live total is always as of now: leave out its timestamp";
+                return Err(ClientError::new(ErrorKind::Invalid, message));
+            }
+            loop {
+                self.refresh.wait().await;
+                let began = Instant::now();
+                let result = self.client.aggregate(self.options.clone()).await;
+                // The caller may have shown an error in place of the last result.
+                let result =
+                    result.inspect_err(|_| (self.last, self.refresh.last) = (None, None))?;
+                self.refresh.note(&self.options.span, result.at, began.elapsed());
+                if self.last.as_ref() != Some(&result.response) {
+                    self.last = Some(result.response.clone());
+                    return Ok(result);
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,214 @@
+//! Reads the changes between two timestamps from all ranges of a span.
+
+use super::memory::Taken;
+use super::types::{Change, ChangeKind, WatchOptions};
+use crate::connection::Connection;
+use crate::request::{entry_of, rest, retry_read, retry_routing, unexpected_response};
+use crate::{ClientError, ErrorKind};
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt, TryFutureExt};
+use isotherm_proto::internal::{self as pb, range_request, range_response};
+use isotherm_types::limits::CHANGE_PAGE_BYTES;
+use isotherm_types::{KeyRange, RangeId, Timestamp};
+use std::collections::BTreeSet;
+
+/// Most bytes of changes that are sorted together.
+pub(super) const SORTED_BYTES_MAX: usize = 32 << 20;
+/// Most requests at a time.
+const REQUESTS_MAX: usize = 32;
+
+/// The changes of a watch above `after` and up to `until`.
+#[derive(Clone, Copy)]
+pub(super) struct Round<'a> {
+    pub connection: &'a Connection,
+    pub options: &'a WatchOptions,
+    pub after: Timestamp,
+    pub until: Timestamp,
+}
+
+/// The changes of the first keys of a span.
+pub(super) struct Page {
+    pub range: RangeId,
+    pub changes: Vec<Change>,
+    /// The last key and a timestamp, if its later changes did not fit.
+    pub cut: Option<(KeyRange, Timestamp)>,
+    pub left: Option<KeyRange>,
+}
+
+/// What became of a round.
+pub(super) enum Gathered {
+    Sorted(Sorted),
+    /// The changes up to this timestamp do not fit into memory. But they need no sorting, because pages come in key order.
+    TooMany(Timestamp),
+}
+
+/// All changes up to `until`, which may be earlier than was asked for.
+#[derive(Default)]
+pub(super) struct Sorted {
+    pub changes: Vec<Change>,
+    pub bytes: usize,
+    pub until: Timestamp,
+    pub ranges: BTreeSet<RangeId>,
+}
+
+impl Sorted {
+    fn add(&mut self, page: Page) {
+        self.ranges.insert(page.range);
+
+        // A request that was sent before the end was lowered returns later changes, too.
+        for change in page.changes.into_iter().filter(|change| change.ts <= self.until) {
+            self.bytes += change.size_bytes();
+            self.changes.push(change);
+        }
+    }
+
+    fn lower(&mut self, until: Timestamp) {
+        if until < self.until {
+            self.until = until;
+            self.changes.retain(|change| change.ts <= until);
+            self.bytes = self.changes.iter().map(Change::size_bytes).sum();
+        }
+    }
+
+    /// There must be a change.
+    fn median_ts(&mut self) -> Timestamp {
+        let middle = self.changes.len() / 2;
+        self.changes.select_nth_unstable_by_key(middle, |change| change.ts).1.ts
+    }
+}
+
+impl Round<'_> {
+    /// Reads all ranges at the same time. When the memory is full, it drops the newer half and goes on with an earlier end.
+    pub async fn gather(self, memory: &mut Taken) -> Result<Gathered, ClientError> {
+        let mut sorted = Sorted { until: self.until, ..Sorted::default() };
+        let (mut open, mut requests) =
+            (vec![(self.options.span.clone(), self.after)], FuturesUnordered::new());
+        loop {
+            while let Some((span, after)) = open.pop_if(|_| {
+                let bytes = sorted.bytes + (requests.len() + 1) * CHANGE_PAGE_BYTES;
+                requests.is_empty() || (requests.len() < REQUESTS_MAX && memory.grow_to(bytes))
+            }) {
+                let route = self.connection.router.cached(span.start());
+                let part = route.and_then(|route| route.descriptor.span.intersect(&span));
+                let part = part.unwrap_or_else(|| span.clone());
+                open.extend(rest(&span, &part, false)?.map(|left| (left, after)));
+                let page = Round { after, until: sorted.until, ..self }.read_page(part);
+                requests.push(page.map_ok(move |page| (page, after)));
+            }
+            let Some((mut page, after)) = requests.next().await.transpose()? else { break };
+            open.extend(page.left.take().map(|left| (left, after)));
+            open.extend(page.cut.take().filter(|(_, at)| *at < sorted.until));
+            sorted.add(page);
+            if sorted.bytes > SORTED_BYTES_MAX || !memory.grow_to(sorted.bytes) {
+                let median = sorted.median_ts();
+                if self.options.coalesce {
+                    return Ok(Gathered::TooMany(self.until));
+                } else if median == self.after.next() {
+                    return Ok(Gathered::TooMany(median));
+                }
+                sorted.lower(Timestamp(median.get() - 1));
+            }
+        }
+        memory.shrink_to(sorted.bytes);
+        match self.options.coalesce {
+            true => sorted.changes.sort_unstable_by(|a, b| a.key.cmp(&b.key)),
+            false => sorted.changes.sort_unstable_by(|a, b| (a.ts, &a.key).cmp(&(b.ts, &b.key))),
+        }
+        Ok(Gathered::Sorted(sorted))
+    }
+
+    /// Reads the first changes of `span` from the range that has its first key.
+    pub async fn read_page(self, span: KeyRange) -> Result<Page, ClientError> {
+        let (connection, mut attempts) = (self.connection, self.connection.attempts());
+        let WatchOptions { coalesce, with_previous, keys_only, .. } = *self.options;
+        let (after, until) = (self.after.get(), self.until.get());
+        let read = pb::ReadChanges {
+            span: Some((&span).into()),
+            after,
+            until,
+            coalesce,
+            with_previous,
+            keys_only,
+        };
+        let mut is_rerouted = false;
+        loop {
+            let (error, next) = match connection.locate(&attempts, span.start()).await {
+                Ok(route) => {
+                    let (range, body) =
+                        (route.descriptor.id, range_request::Body::ReadChanges(read.clone()));
+                    match connection.attempt(&route, &attempts, body).await {
+                        Ok(range_response::Body::Changes(page)) => {
+                            match self.page_of(range, &span, page) {
+                                // The route may have been clipped to grants that have changed since.
+                                Err(_) if !std::mem::replace(&mut is_rerouted, true) => {
+                                    connection.router.forget(range);
+                                    continue;
+                                }
+                                page => return page,
+                            }
+                        }
+                        Ok(_) => return Err(unexpected_response()),
+                        Err(failed) => retry_read(failed).map_err(|error| self.explained(error))?,
+                    }
+                }
+                Err(error) => retry_routing(error)?,
+            };
+            if !attempts.again(next).await {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Checks that `page` begins where `span` does, and has only changes of this round.
+    fn page_of(
+        self,
+        range: RangeId,
+        span: &KeyRange,
+        page: pb::ChangePage,
+    ) -> Result<Page, ClientError> {
+        let covered: Option<KeyRange> = page.covered.and_then(|covered| covered.try_into().ok());
+        let covered = covered.ok_or_else(unexpected_response)?;
+        let is_in_window = |ts: Timestamp| self.after < ts && ts <= self.until;
+        let cut = match (page.cut_at.map(Timestamp), page.changes.last()) {
+            (None, _) => None,
+            (Some(at), Some(last))
+                if !self.options.coalesce && is_in_window(at) && at < self.until =>
+            {
+                Some((KeyRange::point(&last.key), at))
+            }
+            _ => return Err(unexpected_response()),
+        };
+        let change = |pb::RowChange { key, ts, row, previous, is_expiry }| {
+            if !covered.contains(&key) || !is_in_window(Timestamp(ts)) {
+                return Err(unexpected_response());
+            }
+            let entry = |row: Option<pb::Row>| {
+                row.map(|row| entry_of(row).map(|(_, entry)| entry)).transpose()
+            };
+            let kind = match row {
+                Some(_) => ChangeKind::Put,
+                None if is_expiry => ChangeKind::Expire,
+                None => ChangeKind::Delete,
+            };
+            Ok(Change {
+                key,
+                ts: Timestamp(ts),
+                kind,
+                entry: entry(row)?,
+                previous: entry(previous)?,
+            })
+        };
+        let changes = page.changes.into_iter().map(change).collect::<Result<_, _>>()?;
+        Ok(Page { range, changes, cut, left: rest(span, &covered, false)? })
+    }
+
+    fn explained(self, mut error: ClientError) -> ClientError {
+        if error.kind == ErrorKind::SnapshotTooOld {
+            error.message = format!(
+                "the changes after timestamp {} are older than the setting history.retention: begin again with a snapshot",
+                self.after.get()
+            );
+        }
+        error
+    }
+}

@@ -1,0 +1,123 @@
+//! What a replica does for watches (ADR 0043). It keeps no position of any watcher.
+//!
+//! | file | what |
+//! |---|---|
+//! | `recent.rs` | the keys that have changed lately |
+//! | `read.rs` | reads the changes between two timestamps |
+
+mod read;
+mod recent;
+
+pub use read::{ChangePage, ChangeRead};
+
+use super::Replica;
+use isotherm_rangestate::state::{ChangeConsumer, ReplicaState};
+use isotherm_types::{KeyRange, RowChange, Timestamp};
+use parking_lot::Mutex;
+use recent::{Batch, KEPT_MS, Recent};
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Most deadlines that are examined to find the next one of a span.
+const DEADLINES_MAX: usize = 64;
+
+/// Most batches that are examined for a hint, because apply waits meanwhile.
+const BATCHES_MAX: usize = 256;
+
+/// The state of one replica for watches.
+pub struct Feed {
+    /// Changes are recorded until this time of the store's clock.
+    watched_until_ms: AtomicU64,
+    recent: Mutex<Recent>,
+}
+
+impl Feed {
+    pub fn new(state: &ReplicaState) -> Self {
+        Self { watched_until_ms: 0.into(), recent: Mutex::new(Recent::new(state.applied.last_ts)) }
+    }
+}
+
+/// Follows one apply.
+pub struct Recorder<'a> {
+    replica: &'a Replica,
+    is_recording: bool,
+}
+
+impl Recorder<'_> {
+    /// What apply has to call, if anything. Collecting the changes slows every write.
+    pub fn consumer(&mut self) -> Option<&mut dyn ChangeConsumer> {
+        if self.is_recording { Some(self) } else { None }
+    }
+
+    /// Ends the apply that has led to `state`.
+    pub fn end(self, state: &ReplicaState) {
+        if !self.is_recording {
+            self.replica.note_gap(state);
+        }
+    }
+}
+
+impl ChangeConsumer for Recorder<'_> {
+    fn consume(&mut self, changes: &[RowChange]) {
+        let watchers = &self.replica.ctx.watchers;
+        if let Some(batch) = Batch::of(changes, &watchers.recent_bytes) {
+            let batch = self.replica.feed.recent.lock().push(batch);
+            watchers.notify(batch.upto, |span| batch.concerns(span));
+        }
+    }
+}
+
+impl Replica {
+    /// Begins an apply, under the lock of the state. `gains_rows`: the range gets rows whose changes it has not seen.
+    pub(super) fn record_changes(&self, gains_rows: bool) -> Recorder<'_> {
+        let until = self.feed.watched_until_ms.load(Ordering::Relaxed);
+        let is_recording = !gains_rows && until > 0 && self.ctx.clock.now_ms() < until;
+        if !is_recording {
+            // Before the apply, because a read goes on as soon as an intent or a deadline is gone.
+            *self.feed.recent.lock() = Recent::new(Timestamp::MAX);
+        }
+        Recorder { replica: self, is_recording }
+    }
+
+    /// Notes that the rows have become those of `state` by changes that were not recorded.
+    pub(super) fn note_gap(&self, state: &ReplicaState) {
+        let last_ts = state.applied.last_ts;
+        *self.feed.recent.lock() = Recent::new(last_ts);
+        self.ctx.watchers.notify(last_ts, |span| span.overlaps(&state.descriptor.span));
+    }
+
+    /// Has the replica record its changes for a while.
+    pub(crate) fn note_watched(&self) {
+        self.feed.watched_until_ms.store(self.ctx.clock.now_ms() + KEPT_MS, Ordering::Relaxed);
+    }
+
+    /// Frees recent changes that no further apply has pushed out.
+    pub(crate) fn trim_recent_changes(&self) {
+        self.feed.recent.lock().trim(self.ctx.oracle.newest().minus_ms(KEPT_MS));
+    }
+
+    /// An issued timestamp up to which `span` may have changed after `after`. A running apply reports its changes itself.
+    pub(crate) fn changed_after(&self, span: &KeyRange, after: Timestamp) -> Option<Timestamp> {
+        let recent = self.feed.recent.lock();
+        let newest = Some(recent.newest()).filter(|newest| *newest != Timestamp::MAX);
+        let Some(batches) = recent.after(after) else { return newest };
+        let mut batches = batches.rev().enumerate();
+        batches
+            .any(|(examined, batch)| examined == BATCHES_MAX || batch.concerns(span))
+            .then_some(newest)?
+    }
+
+    /// No row of `span` expires above `after` and below the result. `None`: unknown.
+    pub(crate) fn next_deadline(&self, span: &KeyRange, after: Timestamp) -> Option<Timestamp> {
+        let (mut next, mut examined) = (Timestamp::MAX, 0);
+        let horizon = self.deadlines().visit_after(after, |deadline, key| {
+            examined += 1;
+            if !span.contains(key) && examined < DEADLINES_MAX {
+                return ControlFlow::Continue(());
+            }
+            next = deadline;
+            ControlFlow::Break(())
+        });
+        (horizon > after).then(|| next.min(horizon))
+    }
+}

@@ -1,0 +1,168 @@
+//! Reads the changes of a span between two timestamps.
+//!
+//! A read at a timestamp waits for the pending writes and the intents up to it, so the rows up to it are final afterwards. That is
+//! all that a watch needs: a live one and one that catches up differ only in how the changed keys are found.
+
+use super::recent::Batch;
+use crate::context::RangeError;
+use crate::metrics as names;
+use crate::replica::Replica;
+use crate::replica::read::WhenAsleep;
+use isotherm_query::SliceBudget;
+use isotherm_storage::{Change, ChangeWindow, Changes, DataSnapshot, StorageError};
+use isotherm_types::limits::CHANGE_PAGE_BYTES;
+use isotherm_types::{Key, KeyRange, Timestamp, fault};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// Most candidates of one page.
+const PAGE_KEYS_MAX: usize = 8192;
+/// So many candidates are read on an async thread, as point reads are.
+const INLINE_KEYS_MAX: usize = 256;
+/// With more deadlines in the window the rows are scanned, because apply waits while the deadlines are copied.
+const DEADLINES_MAX: usize = 20_000;
+
+/// A read of the changes of a span.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangeRead {
+    /// The page covers only the part inside the range.
+    pub span: KeyRange,
+    /// Its end must have been issued.
+    pub window: ChangeWindow,
+}
+
+/// All changes of a part of a span.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangePage {
+    /// The part.
+    pub covered: KeyRange,
+    /// Set if the last key has too many changes for a page: they are complete only up to this timestamp.
+    pub cut_at: Option<Timestamp>,
+    /// In the order of their keys, and then of their timestamps.
+    pub changes: Vec<Change>,
+}
+
+/// Keys among which all changed ones are.
+struct Candidates {
+    written: Vec<Arc<Batch>>,
+    expired: Vec<Key>,
+    /// No change is below this timestamp.
+    from: Timestamp,
+}
+
+impl Candidates {
+    fn count(&self) -> usize {
+        self.expired.len() + self.written.iter().map(|batch| batch.count()).sum::<usize>()
+    }
+
+    /// The first ones in ascending order, and whether others follow.
+    fn first<'a>(&'a self, span: &'a KeyRange) -> (Vec<&'a [u8]>, bool) {
+        let written = self.written.iter().flat_map(|batch| batch.keys_in(span));
+        let mut keys: Vec<&[u8]> = written.chain(self.expired.iter().map(|key| &key[..])).collect();
+        let has_more = keys.len() > PAGE_KEYS_MAX;
+        if has_more {
+            keys.select_nth_unstable(PAGE_KEYS_MAX);
+            keys.truncate(PAGE_KEYS_MAX);
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        (keys, has_more)
+    }
+}
+
+impl Replica {
+    /// Reads the first changes of a span. A sleeping range sleeps on.
+    pub async fn read_changes(
+        self: &Arc<Self>,
+        version: u64,
+        ChangeRead { span, window }: ChangeRead,
+    ) -> Result<ChangePage, RangeError> {
+        let span = self.descriptor().span.intersect(&span).ok_or_else(|| self.epoch_mismatch())?;
+        self.note_watched();
+        if !fault!(WatchIgnoresPending) {
+            self.wait_for_writes_until(window.until).await?;
+        }
+        let take = || {
+            let candidates = self.candidates(&span, window);
+            let is_unchanged = candidates.as_ref().is_some_and(|known| known.count() == 0);
+            (!is_unchanged).then(|| (candidates, self.rows.snapshot()))
+        };
+        let covers = |owned: &KeyRange| owned.covers(&span);
+        let taken =
+            self.read_resolved(version, WhenAsleep::SleepOn, &span, window.until, covers, take);
+        let Some((candidates, snapshot)) = taken.await? else {
+            return Ok(ChangePage { covered: span, cut_at: None, changes: Vec::new() });
+        };
+        let snapshot = snapshot.map_err(|error| self.rows_failed(error))?;
+        // A watch that was idle for longer than history is kept needs none from before the first change.
+        let oldest = candidates.as_ref().map_or(0, |known| known.from.get().saturating_sub(1));
+        let oldest = window.after.max(Timestamp(oldest));
+        self.ctx.safe_point.check(oldest)?;
+        let source = if candidates.is_some() { "recent" } else { "scan" };
+        metrics::counter!(names::WATCH_READS, "source" => source).increment(1);
+        let page = if candidates.as_ref().is_some_and(|known| known.count() <= INLINE_KEYS_MAX) {
+            page_of(&snapshot, span, candidates.as_ref(), window, |_| ControlFlow::Continue(()))
+        } else {
+            let read = move |budget: &mut SliceBudget<'_>| {
+                page_of(&snapshot, span, candidates.as_ref(), window, |cost| budget.spend(cost))
+            };
+            self.ctx.scans.run(read).await?
+        };
+        let page = page.map_err(|error| self.read_failed(error))?;
+        self.ctx.safe_point.check(oldest)?;
+        Ok(page)
+    }
+
+    /// `None`: any key may have changed.
+    fn candidates(&self, span: &KeyRange, window: ChangeWindow) -> Option<Candidates> {
+        let mut found =
+            Candidates { written: Vec::new(), expired: Vec::new(), from: Timestamp::MAX };
+        if window.until <= window.after {
+            return Some(found);
+        }
+        // Deadlines first: one vanishes only after its key is among the recent changes.
+        if self.deadlines().earliest() <= window.until && !fault!(WatchIgnoresDeadlines) {
+            let mut examined = 0;
+            let horizon = self.deadlines().visit_after(window.after, |deadline, key| {
+                if deadline > window.until || examined == DEADLINES_MAX {
+                    return ControlFlow::Break(());
+                }
+                examined += 1;
+                if span.contains(key) {
+                    found.from = found.from.min(deadline);
+                    found.expired.push(key.clone());
+                }
+                ControlFlow::Continue(())
+            });
+            if horizon <= window.until || examined == DEADLINES_MAX {
+                return None;
+            }
+        }
+        // Copied first, because apply waits for the lock.
+        found.written = self.feed.recent.lock().after(window.after)?.cloned().collect();
+        found.written.retain(|batch| batch.from <= window.until && batch.concerns(span));
+        found.from = found.written.iter().map(|batch| batch.from).fold(found.from, Timestamp::min);
+        Some(found)
+    }
+}
+
+fn page_of(
+    snapshot: &DataSnapshot,
+    span: KeyRange,
+    candidates: Option<&Candidates>,
+    window: ChangeWindow,
+    spend: impl FnMut(u64) -> ControlFlow<()>,
+) -> Result<ChangePage, StorageError> {
+    let first = candidates.map(|candidates| candidates.first(&span));
+    let keys = first.as_ref().map(|(keys, _)| &keys[..]);
+    let Changes { changes, last, cut_at } =
+        snapshot.changes(&span, keys, window, CHANGE_PAGE_BYTES, spend)?;
+    let last_candidate =
+        first.as_ref().filter(|(_, has_more)| *has_more).and_then(|(keys, _)| keys.last());
+    let covered = match last.as_deref().or(last_candidate.copied()) {
+        Some(last) => KeyRange::new(span.start().clone(), KeyRange::point(last).end().clone())
+            .expect("a key of the span lies inside it"),
+        None => span.clone(),
+    };
+    Ok(ChangePage { covered, cut_at, changes })
+}

@@ -1,0 +1,75 @@
+//! The requests of watches.
+
+use super::Store;
+use super::read::timed_out;
+use crate::context::RangeError;
+use crate::replica::{ChangePage, ChangeRead};
+use isotherm_types::{KeyRange, RangeId, Timestamp};
+use std::time::Duration;
+use tracing::Instrument;
+
+/// Rows that expire within this time are reported together.
+const DEADLINE_WAIT_MIN: Duration = Duration::from_millis(10);
+/// The wait while a replica does not know its next deadline.
+const UNKNOWN_DEADLINE_WAIT: Duration = Duration::from_secs(1);
+/// The pause for a watcher that cannot be registered.
+const BUSY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Why a wait for changes has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Awaited {
+    /// Rows may have changed up to this timestamp, which was issued.
+    Written(Timestamp),
+    /// A row may have expired.
+    Expired,
+    /// The time is up.
+    Nothing,
+}
+
+impl Store {
+    /// Reads the first changes of a span.
+    pub async fn read_changes(
+        &self,
+        (range, version): (RangeId, u64),
+        read: ChangeRead,
+        timeout: Duration,
+    ) -> Result<ChangePage, RangeError> {
+        let replica = self.replicas.find(range)?;
+        let page = tokio::time::timeout(timeout, replica.read_changes(version, read));
+        let page = page.instrument(replica.request_span("changes")).await;
+        page.map_err(|_| timed_out(&replica))?.map_err(|e| self.with_neighbours(e))
+    }
+
+    /// Waits at most `wait` until a replica on this node changes `span` above `after`. `now` is the caller's estimate of the
+    /// current timestamp. The result is only a hint, so no leadership is checked, and no range wakes.
+    pub async fn await_changes(
+        &self,
+        span: KeyRange,
+        after: Timestamp,
+        now: Timestamp,
+        wait: Duration,
+    ) -> Result<Awaited, RangeError> {
+        // Registered first, so that a change is either found below or reported.
+        let changed = self.ctx.watchers.register(span.clone(), after);
+        let changed = changed.ok_or(RangeError::Busy { retry_after: BUSY_PAUSE })?;
+        let (mut written, mut due_in) = (None, Duration::MAX);
+        for replica in self.replicas.select(|replica| replica.descriptor().span.overlaps(&span)) {
+            replica.note_watched();
+            written = written.max(replica.changed_after(&span, after));
+            let until = |deadline: Timestamp| {
+                Duration::from_millis(deadline.physical_ms().saturating_sub(now.physical_ms()))
+            };
+            due_in = due_in
+                .min(replica.next_deadline(&span, after).map_or(UNKNOWN_DEADLINE_WAIT, until));
+        }
+        if let Some(ts) = written {
+            return Ok(Awaited::Written(ts));
+        }
+        let due_in = due_in.max(DEADLINE_WAIT_MIN);
+        Ok(match tokio::time::timeout(wait.min(due_in), changed).await {
+            Ok(Ok(ts)) => Awaited::Written(ts),
+            _ if due_in <= wait => Awaited::Expired,
+            _ => Awaited::Nothing,
+        })
+    }
+}

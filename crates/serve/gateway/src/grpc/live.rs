@@ -1,0 +1,119 @@
+//! `WatchAggregate` and `WatchQuery` of the public API.
+
+use super::query::{header, rows, sql_request, summary};
+use crate::authorize::Authorized;
+use crate::error::GatewayError;
+use crate::execute::{Gateway, check_query};
+use crate::live::{Body, Computing, LiveTotals, Total};
+use crate::responses::ResponseStream;
+use crate::sql::SqlRun;
+use crate::streams::{AggregateMessage, StreamMessage};
+use isotherm_client::{AggregateOptions, ErrorKind};
+use isotherm_proto::v1 as pb;
+use isotherm_transport::Principal;
+use prost::Message;
+use std::sync::Arc;
+use tonic::Status;
+
+const AS_OF_NOW: &str = "a live total is always as of now: leave out `at`";
+
+/// The live totals of a node.
+#[derive(Clone, Default)]
+pub(super) struct Live {
+    aggregates: Arc<LiveTotals<pb::AggregateResponse>>,
+    queries: Arc<LiveTotals<pb::QueryResponse>>,
+}
+
+impl StreamMessage for pb::QueryResponse {
+    type Error = Status;
+
+    fn bytes(&self) -> usize {
+        self.encoded_len()
+    }
+}
+
+impl Live {
+    pub fn aggregate(
+        &self,
+        gateway: &Gateway,
+        options: Authorized<AggregateOptions>,
+    ) -> Result<ResponseStream<pb::AggregateResponse, Status>, GatewayError> {
+        let options = options.into_inner();
+        if options.at.is_some() {
+            return Err(GatewayError::invalid(AS_OF_NOW));
+        }
+        check_query(&options)?;
+        // Not the text of the span, which different spans can share.
+        let AggregateOptions { span, query, no_index, .. } = &options;
+        let name = format!("{:?} {:?} {query:?} {no_index}", span.start(), span.end()).into_bytes();
+        let own = gateway.clone();
+        let compute = move || -> Computing<_> { Box::pin(aggregate(own.clone(), options.clone())) };
+        self.aggregates.subscribe(gateway, name, compute(), compute)
+    }
+
+    pub async fn query(
+        &self,
+        gateway: &Gateway,
+        request: pb::QueryRequest,
+        sender: Principal,
+    ) -> Result<ResponseStream<pb::QueryResponse, Status>, GatewayError> {
+        if request.at.is_some() {
+            return Err(GatewayError::invalid(AS_OF_NOW));
+        }
+        let first = gateway.query(sql_request(request.clone())?, &sender).await?;
+        // The keys of a statement can depend on the time, so each run is authorized, and only senders with the same rights share one.
+        let name = format!("{:?} {request:?}", sender.peer()).into_bytes();
+        let (first, own) = (Box::pin(result_of(gateway.clone(), first)), gateway.clone());
+        let compute = move || -> Computing<_> {
+            let (gateway, request, sender) = (own.clone(), request.clone(), sender.clone());
+            Box::pin(async move {
+                let run = gateway.query(sql_request(request)?, &sender).await?;
+                result_of(gateway, run).await
+            })
+        };
+        self.queries.subscribe(gateway, name, first, compute)
+    }
+}
+
+async fn aggregate(
+    gateway: Gateway,
+    options: AggregateOptions,
+) -> Result<Total<pb::AggregateResponse>, GatewayError> {
+    let span = Some(options.span.clone());
+    let mut groups =
+        gateway.client.aggregate_within(options, gateway.memory.clone(), |_| ()).await?;
+    // Computing the figures of many groups would block the async threads.
+    let total = isotherm_task::blocking(move || {
+        let mut body = Body::new();
+        while let Some(message) = pb::AggregateResponse::groups(&mut groups) {
+            body.push(message, &gateway)?;
+        }
+        Ok(Total {
+            at: groups.at,
+            span,
+            first: pb::AggregateResponse::header(groups.at),
+            body: Arc::new(body),
+            last: pb::AggregateResponse::totals(&groups),
+            outline: format!("{} {}", groups.rows, groups.skipped),
+        })
+    });
+    total.await.map_err(|error| GatewayError::new(ErrorKind::Internal, error.to_string()))?
+}
+
+async fn result_of(
+    gateway: Gateway,
+    mut run: SqlRun,
+) -> Result<Total<pb::QueryResponse>, GatewayError> {
+    let message = |part| pb::QueryResponse { part: Some(part) };
+    let (at, span, first) = (run.at(), run.span().cloned(), message(header(&run)));
+    let (columns, mut body) = (format!("{:?}", run.columns()), Body::new());
+    while let Some(part) = run.next_rows(rows).await? {
+        body.push(message(part), &gateway)?;
+    }
+    let ended = run.summary().await?;
+    let outline = format!(
+        "{columns} {:?}",
+        ended.warnings.iter().map(|warning| warning.code).collect::<Vec<_>>()
+    );
+    Ok(Total { at, span, first, body: Arc::new(body), last: message(summary(ended)), outline })
+}

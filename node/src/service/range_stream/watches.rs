@@ -1,0 +1,76 @@
+//! The operations of watches: reading changes, and waiting for them.
+
+use super::dispatch::spawned;
+use super::{Context, Operation, busy};
+use crate::service::convert::{key_range, row_message};
+use futures::FutureExt;
+use isotherm_proto::internal::{self as pb, range_response};
+use isotherm_rangestore::{Awaited, ChangePage, ChangeRead, RangeError};
+use isotherm_storage::{Change, ChangeWindow};
+use isotherm_types::{Key, RangeId, Timestamp};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+/// Reads a page. `pages` bounds those that a stream reads at the same time.
+pub(super) fn read_changes(
+    context: Context,
+    id: u64,
+    range: (RangeId, u64),
+    request: pb::ReadChanges,
+    timeout: Duration,
+    pages: Arc<Semaphore>,
+) -> Result<Operation, RangeError> {
+    let pb::ReadChanges { span, after, until, coalesce, with_previous, keys_only } = request;
+    let (after, until) = (Timestamp(after), Timestamp(until));
+    let window = ChangeWindow { after, until, coalesce, with_previous, keys_only };
+    let (read, deadline) =
+        (ChangeRead { span: key_range(span)?, window }, Instant::now() + timeout);
+    let operation = async move {
+        let _permit = pages.acquire_owned().await;
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let page = async move {
+            let page = context.stream.store.read_changes(range, read, timeout).await;
+            context.account(id, page.map(page_body), busy())
+        };
+        spawned(id, page).await
+    };
+    Ok(operation.boxed())
+}
+
+fn page_body(ChangePage { covered, cut_at, changes }: ChangePage) -> range_response::Body {
+    let change = |Change { key, ts, row, is_expiry, previous }| pb::RowChange {
+        key,
+        ts: ts.get(),
+        row: row.map(|row| row_message(Key::new(), row)),
+        previous: previous.map(|row| row_message(Key::new(), row)),
+        is_expiry,
+    };
+    let (covered, changes) = (Some((&covered).into()), changes.into_iter().map(change).collect());
+    range_response::Body::Changes(pb::ChangePage {
+        covered,
+        cut_at: cut_at.map(Timestamp::get),
+        changes,
+    })
+}
+
+pub(super) fn await_changes(
+    context: Context,
+    id: u64,
+    request: pb::AwaitChanges,
+    timeout: Duration,
+) -> Result<Operation, RangeError> {
+    let (span, after, now) =
+        (key_range(request.span)?, Timestamp(request.after), Timestamp(request.now));
+    let operation = async move {
+        let awaited = context.stream.store.await_changes(span, after, now, timeout * 2 / 3);
+        let awaited = context.stream.stop.run_until_cancelled(awaited).await;
+        let hint = |awaited| pb::ChangeHint {
+            written: if let Awaited::Written(ts) = awaited { ts.get() } else { 0 },
+            may_have_expired: awaited == Awaited::Expired,
+        };
+        let body = awaited.unwrap_or_else(|| Err(busy())).map(hint).map(range_response::Body::Hint);
+        context.account(id, body, busy())
+    };
+    Ok(operation.boxed())
+}
