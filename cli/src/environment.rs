@@ -25,7 +25,7 @@ pub const PROCESS_VARIABLES: [&str; 11] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 23] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 27] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -46,6 +46,10 @@ const COMMAND_LINE_ONLY: [(&str, &str); 23] = [
     ("restore", "yes"),
     ("restore", "overwrite"),
     ("restore", "resume"),
+    ("undo", "prefix"),
+    ("undo", "to"),
+    ("undo", "until"),
+    ("undo", "yes"),
     ("transfer", "overwrite"),
     ("node", "insecure"),
     ("meta", "insecure"),

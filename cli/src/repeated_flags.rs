@@ -9,6 +9,7 @@ use std::ffi::OsString;
 
 /// The flags that select rows, their parts, or what is computed of them.
 const SELECTING: &[&str] = &[
+    "after",
     "at",
     "base",
     "by",
@@ -22,12 +23,13 @@ const SELECTING: &[&str] = &[
     "node",
     "prefix",
     "to",
+    "until",
     "value",
     "where",
 ];
 
 /// These would store or remove other data than was meant. Other commands only warn, because scripts override flags.
-const REFUSING: [&str; 4] = ["backup create", "delete", "index create", "restore"];
+const REFUSING: [&str; 5] = ["backup create", "delete", "index create", "restore", "undo"];
 
 /// Fails or warns if `args`, which clap has parsed to `matches`, have different values for such a flag.
 pub fn check(

@@ -7,6 +7,7 @@ mod bench;
 mod bulk;
 mod cert;
 mod debug;
+mod history;
 mod local;
 mod process;
 mod recover;
@@ -25,6 +26,7 @@ pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Transfer, Wo
 pub use bulk::{Export, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
+pub use history::{Undo, Watch};
 pub use local::{Down, Up};
 pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use recover::RecoverCommand;
@@ -224,6 +226,8 @@ pub enum Command {
     Persist { key: String },
     /// List keys and values in key order
     Scan(Scan),
+    /// Print the changes of keys as they happen
+    Watch(Watch),
     /// Compute count, sum, … over a span of keys, as of one timestamp
     Aggregate(Aggregate),
     /// Query the keys of a prefix in SQL, as of one timestamp
@@ -239,6 +243,8 @@ pub enum Command {
     },
     /// Write the rows of a backup, into a cluster of any size
     Restore(Restore),
+    /// Return the keys of a prefix to a recent time, without a backup
+    Undo(Undo),
     /// Continue after a loss of processes that has left no quorum
     Recover {
         #[command(subcommand)]

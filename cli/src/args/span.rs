@@ -89,6 +89,9 @@ pub struct Aggregate {
     /// Print where the time went, with the slowest ranges, to stderr; in JSON as the field `trace`
     #[arg(long)]
     pub trace: bool,
+    /// Print the result again whenever it changes, until Ctrl-C; on a terminal in place
+    #[arg(long, conflicts_with_all = ["at", "explain", "trace"])]
+    pub watch: bool,
 }
 
 /// `top`

@@ -17,4 +17,7 @@ pub struct Sql {
     /// Read all stored rows, and use neither indexes nor cached columns
     #[arg(long)]
     pub no_index: bool,
+    /// Print the result again whenever it changes, until Ctrl-C; on a terminal in place
+    #[arg(long, requires = "query", conflicts_with = "at")]
+    pub watch: bool,
 }

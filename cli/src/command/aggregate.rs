@@ -1,14 +1,15 @@
 //! `aggregate`: computes functions over the rows of a span, as of one timestamp.
 
 use super::at::ReadTime;
+use super::outages::Outages;
 use super::trace::Traced;
-use super::{client, field_warnings, span};
+use super::{client, field_warnings, live, span};
 use crate::args::{Aggregate, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output::{self, Format};
 use indicatif::{ProgressBar, ProgressStyle};
 use isotherm_client::aggregate::{Figure, Function, GroupResult, QueryText};
-use isotherm_client::{AggregateOptions, AggregateProgress, Aggregated, ColumnWork};
+use isotherm_client::{AggregateOptions, AggregateProgress, Aggregated, Client, ColumnWork};
 use isotherm_types::{KeyRange, limits};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
@@ -51,6 +52,9 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
         at: read_time.at(),
         no_index: args.no_index,
     };
+    if args.watch {
+        return live::until_stopped(Box::pin(watch(global, &args, &client, options))).await;
+    }
     let started = Instant::now();
     let mut bar = None;
     let traced = Traced::new(client.clone(), args.trace);
@@ -77,6 +81,34 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     }
     field_warnings::print(global, &client, options, Some(&done.response)).await;
     Ok(())
+}
+
+/// Prints each new result.
+async fn watch(
+    global: &Global,
+    args: &Aggregate,
+    client: &Client,
+    options: AggregateOptions,
+) -> Result<(), Failure> {
+    let (mut results, mut outages) = (client.watch_aggregate(options.clone()), Outages::default());
+    loop {
+        let done = match results.next().await {
+            Ok(done) => done,
+            Err(error) => {
+                outages.wait(error).await?;
+                continue;
+            }
+        };
+        let is_first = outages.note_result();
+        if global.format() == Format::Table {
+            live::begin_table(done.at, is_first)?;
+        }
+        // Only `--explain` shows columns and the duration.
+        print(global, args, &done, &[], Duration::ZERO, None)?;
+        if is_first {
+            field_warnings::print(global, client, options.clone(), Some(&done.response)).await;
+        }
+    }
 }
 
 /// Flags that show each skipped row as a group with the name of its key.

@@ -83,6 +83,15 @@ impl ReadTime {
     }
 }
 
+/// The timestamp that `typed` stands for. For commands with two times, whose ages must count from the same `now`.
+pub fn timestamp_of(typed: &At, now: Timestamp) -> Timestamp {
+    match typed.when {
+        When::Exactly(ts) => ts,
+        When::Time(ms) => Timestamp::from_physical_ms(ms),
+        When::Before(ms) => now.minus_ms(ms),
+    }
+}
+
 /// The oldest timestamp that can be read, taken from the refusal of timestamp 1. `None` if that can be read,
 /// or if no node responds.
 async fn oldest(client: &Client) -> Option<Timestamp> {
@@ -95,7 +104,8 @@ async fn oldest(client: &Client) -> Option<Timestamp> {
     }
 }
 
-fn too_old(name: &str, oldest: Timestamp, now: Timestamp) -> String {
+/// The message for the time `name`, which is before the `oldest` one that can be read.
+pub fn too_old(name: &str, oldest: Timestamp, now: Timestamp) -> String {
     let ago = now.physical_ms().saturating_sub(oldest.physical_ms()) / 1000;
     let ago = humantime::format_duration(Duration::from_secs(ago));
     // Rounded up to a full second, so that the time in the message can be read.

@@ -1,7 +1,11 @@
-//! Views that refresh until Ctrl-C: `hot` and `top`.
+//! Views that refresh until Ctrl-C: `hot`, `top`, and `--watch`.
 
+use super::at::time;
+use super::signals::stop_signal;
 use crate::failure::Failure;
 use crate::output;
+use isotherm_types::Timestamp;
+use std::io::IsTerminal;
 use std::time::Duration;
 
 const REFRESH_EVERY: Duration = Duration::from_secs(1);
@@ -9,6 +13,22 @@ const REFRESH_EVERY: Duration = Duration::from_secs(1);
 /// Clears the screen and moves the cursor to the top left.
 pub fn clear_screen() -> Result<(), Failure> {
     output::line("\x1b[2J\x1b[H")
+}
+
+/// Begins the table of a result at `at`. On a terminal it replaces the one before.
+pub fn begin_table(at: Timestamp, is_first: bool) -> Result<(), Failure> {
+    if std::io::stdout().is_terminal() {
+        clear_screen()?;
+    } else if !is_first {
+        output::line("")?;
+    }
+    output::line(&format!("as of {} (timestamp {at})", time(at.physical_ms())))
+}
+
+/// Runs a view that waits for its results itself, until Ctrl-C or a failure.
+pub async fn until_stopped(view: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let stop = stop_signal()?;
+    stop.run_until_cancelled(view).await.unwrap_or(Ok(()))
 }
 
 /// Calls `show` once or, if `is_live`, every second until Ctrl-C or a failure.

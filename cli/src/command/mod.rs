@@ -27,6 +27,7 @@ mod local;
 mod members;
 mod node;
 mod operation;
+mod outages;
 mod process;
 mod recover;
 mod scan;
@@ -36,9 +37,11 @@ mod top;
 mod trace;
 mod transaction_waits;
 mod txn;
+mod undo;
 mod upgrade;
 mod user;
 mod wait;
+mod watch;
 
 use crate::args::{Args, CertCommand, Command, DebugCommand, Global, Output};
 use crate::failure::{Failure, UNKNOWN, UNREACHABLE};
@@ -200,12 +203,14 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Expire { key, ttl } => expiry::set(global, &key, Some(ttl)).await,
         Command::Persist { key } => expiry::set(global, &key, None).await,
         Command::Scan(scan) => scan::run(global, scan).await,
+        Command::Watch(args) => Box::pin(watch::run(global, args)).await,
         Command::Aggregate(aggregate) => aggregate::run(global, aggregate).await,
         Command::Sql(args) => sql::run(global, args).await,
         Command::Import(import) => import::run(global, import).await,
         Command::Export(export) => export::run(global, export).await,
         Command::Backup { command } => backup::run(global, command).await,
         Command::Restore(restore) => backup::restore(global, restore).await,
+        Command::Undo(args) => Box::pin(undo::run(global, args)).await,
         Command::Recover { command } => recover::run(global, command).await,
         Command::Healthcheck { address, can_stop: true, wait } => {
             can_stop::process(global, &address, wait).await

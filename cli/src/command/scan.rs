@@ -5,6 +5,7 @@ use super::{client, hash, limit_step, span};
 use crate::args::{Global, Scan};
 use crate::failure::Failure;
 use crate::output::{self, Format};
+use crate::text::Encoding;
 use isotherm_client::{Entry, ScanOptions, ValueKind};
 use serde_json::{Map, Value};
 use std::time::Instant;
@@ -44,19 +45,23 @@ fn print(global: &Global, key: &[u8], row: &Entry, keys_only: bool) -> Result<()
     let encoding = global.encoding();
     match global.plain() {
         Format::Json => {
-            let mut object = Map::new();
+            let mut object = describe(encoding, row, keys_only);
             encoding.field(&mut object, "key", key);
-            if !keys_only {
-                encoding.field(&mut object, "value", &row.value);
-            }
-            hash::describe(&mut object, encoding, row.kind, (!keys_only).then_some(&row.value[..]));
-            object.insert("ts".to_owned(), output::digits(row.ts.get()));
-            object.extend(
-                row.expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))),
-            );
             output::json(&Value::from(object))
         }
         Format::Table if keys_only => output::values(encoding, &[key]),
         Format::Table => output::values(encoding, &[key, &row.value]),
     }
+}
+
+/// The JSON of a row, without its key.
+pub fn describe(encoding: Encoding, row: &Entry, keys_only: bool) -> Map<String, Value> {
+    let mut object = Map::new();
+    if !keys_only {
+        encoding.field(&mut object, "value", &row.value);
+    }
+    hash::describe(&mut object, encoding, row.kind, (!keys_only).then_some(&row.value[..]));
+    object.insert("ts".to_owned(), output::digits(row.ts.get()));
+    object.extend(row.expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))));
+    object
 }

@@ -45,6 +45,7 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
         number_strings: false,
         explain: false,
         trace: false,
+        watch: false,
     };
     let query = QueryText {
         functions: args.functions.clone(),

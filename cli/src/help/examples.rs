@@ -44,10 +44,19 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("persist", &["persist logins/alice"]),
     ("scan", &["scan --prefix orders/ --limit 10", "scan --from a --to n --keys-only"]),
     (
+        "watch",
+        &[
+            "watch --prefix orders/",
+            "watch --prefix orders/ --snapshot --output json",
+            "watch --prefix orders/ --after -5min --until -1min --previous",
+        ],
+    ),
+    (
         "aggregate",
         &[
             "aggregate --prefix orders/ --fn sum --value json:amount --group-by json:region",
             "aggregate --prefix orders/ --where 'json:amount > 10'",
+            "aggregate --prefix orders/ --fn sum --value json:amount --watch",
         ],
     ),
     (
@@ -56,6 +65,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
             "sql 'SELECT region, sum(amount) AS total FROM orders GROUP BY 1 ORDER BY 2 DESC'",
             "sql 'SELECT * FROM orders WHERE amount > $1' --param 10 --output csv > report.csv",
             "sql 'DESCRIBE orders'",
+            "sql 'SELECT region, count(*) FROM orders GROUP BY 1' --watch",
         ],
     ),
     (
@@ -81,6 +91,13 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("backup verify", &["backup verify backups/monday --deep"]),
     ("backup prune", &["backup prune backups --keep 7 --dry-run"]),
     ("restore", &["restore backups/monday", "restore backups/monday --into copy/"]),
+    (
+        "undo",
+        &[
+            "undo --prefix orders/ --to -5min --dry-run",
+            "undo --prefix orders/ --to -5min --until -3min",
+        ],
+    ),
     ("status", &["status"]),
     (
         "healthcheck",

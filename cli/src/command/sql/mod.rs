@@ -17,6 +17,7 @@ use std::io::{BufReader, IsTerminal, Read, stdin};
 pub async fn run(global: &Global, args: Sql) -> Result<(), Failure> {
     let runner = Runner::new(global, &args).await?;
     match &args.query {
+        Some(query) if args.watch => super::live::until_stopped(runner.watch(query)).await,
         Some(query) => runner.run(query).await,
         None if stdin().is_terminal() => prompt::run(&runner).await,
         None => run_stdin(&runner).await,

@@ -6,10 +6,11 @@ use super::layout::{Layout, Row};
 use super::table::Table;
 use crate::args::{self, Global, Output};
 use crate::command::at::ReadTime;
-use crate::command::client;
+use crate::command::outages::Outages;
+use crate::command::{client, live};
 use crate::failure::Failure;
 use crate::output;
-use isotherm_client::{Client, ClientError, QueryStream, QuerySummary, Sql, SqlValue};
+use isotherm_client::{Client, ClientError, QueryStream, QuerySummary, Sql, SqlValue, Timestamp};
 
 /// A result with less memory is printed only after its summary, which may show that a column is misspelled.
 const HELD_BYTES: usize = 4 << 20;
@@ -39,12 +40,7 @@ impl<'a> Runner<'a> {
         let mut stream = self.explained(self.client.query_stream(self.request(text)).await).await?;
         let held = self.explained(first_rows(&mut stream).await).await?;
         stream.summary().map_or(Ok(()), check_columns)?;
-        let encoding = self.global.encoding();
-        let mut layout: Box<dyn Layout> = match self.global.output {
-            Some(Output::Json) => Box::new(JsonLine::new(encoding, stream.at())),
-            Some(Output::Csv) => Box::new(CsvRows::new(encoding)),
-            _ => Box::new(Table::new(encoding)),
-        };
+        let mut layout = self.layout(stream.at());
         layout.begin(stream.columns(), &held)?;
         let mut next = Some(held);
         while let Some(rows) = next {
@@ -56,10 +52,45 @@ impl<'a> Runner<'a> {
         let summary = stream.summary().expect("the rows end with a summary");
         layout.end(summary)?;
         check_columns(summary)?;
-        for warning in &summary.warnings {
-            output::stderr_line(&format!("warning: {}", warning.message));
-        }
+        warn(summary);
         Ok(())
+    }
+
+    /// Prints each new result of one statement.
+    pub async fn watch(&self, text: &str) -> Result<(), Failure> {
+        let mut results = self.client.watch_query(self.request(text));
+        let mut outages = Outages::default();
+        loop {
+            let result = match results.next().await {
+                Ok(result) => result,
+                Err(error) => {
+                    outages.wait(error).await?;
+                    continue;
+                }
+            };
+            let is_first = outages.note_result();
+            // A column that vanishes later is not misspelled, and gets only a warning.
+            if is_first {
+                check_columns(&result.summary)?;
+            }
+            if !matches!(self.global.output, Some(Output::Json | Output::Csv)) {
+                live::begin_table(result.at, is_first)?;
+            }
+            let mut layout = self.layout(result.at);
+            layout.begin(&result.columns, &result.rows)?;
+            layout.rows(&result.rows)?;
+            layout.end(&result.summary)?;
+            warn(&result.summary);
+        }
+    }
+
+    fn layout(&self, at: Timestamp) -> Box<dyn Layout> {
+        let encoding = self.global.encoding();
+        match self.global.output {
+            Some(Output::Json) => Box::new(JsonLine::new(encoding, at)),
+            Some(Output::Csv) => Box::new(CsvRows::new(encoding)),
+            _ => Box::new(Table::new(encoding)),
+        }
     }
 
     fn request(&self, text: &str) -> Sql {
@@ -89,6 +120,12 @@ async fn first_rows(stream: &mut QueryStream) -> Result<Vec<Row>, ClientError> {
         held.extend(rows);
     }
     Ok(held)
+}
+
+fn warn(summary: &QuerySummary) {
+    for warning in &summary.warnings {
+        output::stderr_line(&format!("warning: {}", warning.message));
+    }
 }
 
 /// Fails if no row of the table has one of the columns.

@@ -3,6 +3,8 @@
 //! A [`Driver`] hands out the [`Pieces`] and completes the backup: the command `backup create`, or the leader of the meta
 //! service if that command has ended ([`resume()`]). The nodes copy what they lead ([`Copier`]). Each piece needs only the
 //! files of the backup and a client, so that the command can copy what no node can write.
+//!
+//! [`undo`] needs no backup: it takes old rows from the history of the cluster.
 
 mod begun;
 pub mod bulk;
@@ -16,6 +18,7 @@ mod pieces;
 mod registration;
 pub mod restore;
 mod resume;
+pub mod undo;
 
 pub use begun::BegunBackup;
 pub use completion::settings_to_copy;

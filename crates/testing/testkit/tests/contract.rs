@@ -1,12 +1,14 @@
 //! The contract of the command as tables: each row has a command line, and the exit code, output and messages
 //! that it must produce in the situation of its table.
 
+mod changes;
 mod row;
 mod running;
 mod transactions;
 mod usage;
 
 use crate::common::script::{CommandOutput, Script};
+use changes::CHANGES;
 use isotherm_testkit::{ClusterOptions, Member, PortBlock, ProcessCluster};
 use row::{Mismatch, Row, matches};
 use running::{HANGING, HISTORY, INTERRUPTED, LOCAL, RUNNING, UNHEALTHY};
@@ -19,7 +21,7 @@ use std::time::Duration;
 use transactions::{EXPIRY, TRANSACTIONS};
 use usage::{NO_CLUSTER, USAGE};
 
-const TABLES: [&[Row]; 10] = [
+const TABLES: [&[Row]; 11] = [
     USAGE,
     NO_CLUSTER,
     RUNNING,
@@ -30,6 +32,7 @@ const TABLES: [&[Row]; 10] = [
     LOCAL,
     TRANSACTIONS,
     EXPIRY,
+    CHANGES,
 ];
 /// Number of commands that run at the same time, for rows that do not depend on each other.
 const PARALLEL: usize = 8;
@@ -235,7 +238,9 @@ async fn transactions_and_expiry_match_the_contract() {
     std::fs::write(dir.join("transfer"), "\u{feff}# rent\r\nadd a -30 --min 0\r\nadd z 30\r\n")
         .unwrap();
     std::fs::write(dir.join("long"), "add a 1\n".repeat(2001)).unwrap();
-    tokio::task::block_in_place(|| check_in_order(&[TRANSACTIONS, EXPIRY].concat(), &script, dir));
+    tokio::task::block_in_place(|| {
+        check_in_order(&[TRANSACTIONS, EXPIRY, CHANGES].concat(), &script, dir)
+    });
 }
 
 /// Right after a split, some replicas of the new range are not reported yet; the merge must wait for them.

@@ -515,6 +515,14 @@ pub const UNHEALTHY: &[Row] = &[
 
 /// Commands that get SIGINT one second after their start.
 pub const INTERRUPTED: &[Row] = &[
+    row("watch --prefix none/", 0, "", "To continue, use --after #\n"),
+    row("aggregate --prefix none/ --watch -o table", 0, "as of #-…(timestamp #)\n…count…0\n", ""),
+    row(
+        "sql 'SELECT count(*) FROM nothing' --watch -o json",
+        0,
+        "{\"at\":\"#\",…\"rows\":[[0]],…}\n",
+        "…",
+    ),
     row(
         "import -",
         130,

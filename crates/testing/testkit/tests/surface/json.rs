@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Commands that run once, in this order. Each line is the name of its fields in the snapshot.
+/// Commands that run once, in this order. Each line is the name of its fields in the snapshot. `$BEGAN` is a
+/// timestamp before the first of them.
 const CHANGES: &[&str] = &[
     "config set scheduler.enabled false",
     "put k1 1 --trace",
@@ -21,8 +22,12 @@ const CHANGES: &[&str] = &[
     "ttl gone1",
     "get gone1",
     "persist gone1",
+    "watch --prefix gone --after $BEGAN --until -0s --previous",
+    "undo --prefix gone --to $BEGAN --dry-run",
     "delete gone1",
     "delete --prefix gone --yes",
+    "put undone 1",
+    "undo --prefix undone --to $BEGAN --yes",
     "index create total --prefix k --fn count,sum --group-by prefix:2",
     "user create shop",
     "grant shop read --prefix k",
@@ -129,7 +134,7 @@ fn describe(path: &str, value: &Value, lines: &mut Lines) {
     lines.extend(kind.map(|kind| format!("{path} is {kind}")));
 }
 
-async fn observe(cluster: &ProcessCluster, requests: &[&str], lines: &mut Lines) {
+async fn observe(cluster: &ProcessCluster, requests: &[&str], began: &str, lines: &mut Lines) {
     let script = Script { meta: cluster.meta_addresses().join(",") };
     for &request in requests {
         let text = if request.starts_with('/') {
@@ -138,7 +143,8 @@ async fn observe(cluster: &ProcessCluster, requests: &[&str], lines: &mut Lines)
             assert_eq!(status, 200, "{request}: {body}");
             body
         } else {
-            let args: Vec<&str> = request.split(' ').chain(["-o", "json"]).collect();
+            let line = request.replace("$BEGAN", began);
+            let args: Vec<&str> = line.split(' ').chain(["-o", "json"]).collect();
             let output = script.command(&args).current_dir(cluster.dir()).output().unwrap();
             let output = CommandOutput::from(output);
             assert!(output.code == 0 || request == "status", "{request}: {output:?}");
@@ -159,10 +165,11 @@ async fn json_fields_keep_their_places_and_types() {
     std::fs::write(cluster.dir().join("txn.txt"), "add gone1 1\nget gone2\ndelete gone3\n")
         .unwrap();
     let (snapshot, mut lines) = (Snapshot::open("json-fields"), Lines::new());
-    observe(&cluster, CHANGES, &mut lines).await;
+    let began = crate::common::client(&cluster).timestamp().await.unwrap().to_string();
+    observe(&cluster, CHANGES, &began, &mut lines).await;
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        observe(&cluster, READS, &mut lines).await;
+        observe(&cluster, READS, &began, &mut lines).await;
         let is_awaited = |line: &String| READS.iter().any(|read| line.starts_with(*read));
         if !snapshot.lines().difference(&lines).any(is_awaited) || Instant::now() > deadline {
             break;
@@ -173,7 +180,7 @@ async fn json_fields_keep_their_places_and_types() {
         cluster.process_mut(member).terminate().unwrap();
         cluster.process_mut(member).wait_ended(TIMEOUT).await.unwrap();
     }
-    observe(&cluster, DUMPS, &mut lines).await;
+    observe(&cluster, DUMPS, &began, &mut lines).await;
     snapshot.check(&lines);
 }
 

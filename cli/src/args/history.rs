@@ -1,0 +1,50 @@
+//! `watch` and `undo`: commands on the changes of keys.
+
+use super::Span;
+use crate::text::At;
+use clap::Args as ClapArgs;
+
+/// `watch`
+#[derive(Debug, ClapArgs)]
+pub struct Watch {
+    #[command(flatten)]
+    pub span: Span,
+    /// Begin with the changes after a past time: a timestamp, an age such as -30s, or an RFC 3339 time [default: now]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub after: Option<At>,
+    /// Begin with all current rows
+    #[arg(long, conflicts_with = "after")]
+    pub snapshot: bool,
+    /// End after the changes up to this time, past or future
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub until: Option<At>,
+    /// Of the changes that are read together, print only the last of each key, in key order
+    #[arg(long)]
+    pub coalesce: bool,
+    /// Also print the value before each change
+    #[arg(long)]
+    pub previous: bool,
+    /// Print no values
+    #[arg(long)]
+    pub keys_only: bool,
+}
+
+/// `undo`
+#[derive(Debug, ClapArgs)]
+pub struct Undo {
+    /// Undo the changes of the keys with this prefix
+    #[arg(long)]
+    pub prefix: String,
+    /// Time to return to: a timestamp, an age such as -30s, or an RFC 3339 time
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub to: At,
+    /// Undo only the changes up to this time; keys that were written again later stay as they are [default: now]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub until: Option<At>,
+    /// Count the keys, show some of them, and write nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
+}

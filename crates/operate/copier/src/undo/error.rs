@@ -1,0 +1,21 @@
+//! Errors of an undo.
+
+use isotherm_client::ClientError;
+use isotherm_types::Timestamp;
+
+/// Why an undo did not begin, or ended early.
+#[derive(Debug, thiserror::Error)]
+pub enum UndoError {
+    /// One of its timestamps was not issued yet.
+    #[error("timestamp {0} is in the future")]
+    Future(Timestamp),
+    /// Its changes would end before they begin.
+    #[error("the changes to undo would end before they begin")]
+    Reversed,
+    /// The caller has stopped it.
+    #[error("interrupted: the remaining keys were not written")]
+    Interrupted,
+    /// Keys cannot be read or written.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}

@@ -1,0 +1,98 @@
+//! The two passes of an undo.
+
+use super::batches::Batches;
+use super::error::UndoError;
+use super::tally::Tally;
+use super::undone::Undone;
+use super::write::write;
+use isotherm_client::{Action, Client, ProtectedTimestamp};
+use isotherm_types::{KeyRange, Timestamp};
+use tokio_util::sync::CancellationToken;
+
+/// An undo whose history is protected.
+pub struct Undo {
+    client: Client,
+    span: KeyRange,
+    hold: ProtectedTimestamp,
+    until: Timestamp,
+}
+
+impl Undo {
+    /// Prepares to take back the changes of `span` above `to`, and up to `until` or else now. Writes nothing.
+    pub async fn prepare(
+        client: &Client,
+        span: KeyRange,
+        to: Timestamp,
+        until: Option<Timestamp>,
+    ) -> Result<Self, UndoError> {
+        let now = client.timestamp().await?;
+        let until = until.unwrap_or(now);
+        if let Some(future) = [to, until].into_iter().find(|ts| *ts > now) {
+            return Err(UndoError::Future(future));
+        }
+        if until < to {
+            return Err(UndoError::Reversed);
+        }
+        // No row is as old as timestamp 1, and unlike for 0, its refusal says where the history begins.
+        let hold = client.hold(to.max(Timestamp(1))).await?;
+        Ok(Self { client: client.clone(), span, hold, until })
+    }
+
+    /// The timestamp of the last changes that it takes back.
+    pub fn until(&self) -> Timestamp {
+        self.until
+    }
+
+    /// Counts what [`Self::run`] would do now, and checks its writes. `on_keys` gets the number of keys of each batch.
+    pub async fn survey(&self, mut on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
+        let (mut batches, mut tally) = (self.batches(), Tally::default());
+        while let Some(steps) = batches.read().await? {
+            for step in &steps {
+                if step.is_write() {
+                    step.actions().iter().try_for_each(Action::validate)?;
+                }
+                tally.add(step);
+            }
+            on_keys(steps.len() as u64);
+        }
+        Ok(tally)
+    }
+
+    /// Writes the old rows, until `stop`. `on_keys` gets the number of keys of each batch.
+    pub async fn run(&self, stop: &CancellationToken, on_keys: impl FnMut(u64)) -> Undone {
+        let mut done = Undone::default();
+        let failure = self.write_all(stop, on_keys, &mut done).await.err();
+        Undone { failure, ..done }
+    }
+
+    /// Ends the protection of the history.
+    pub async fn release(self) {
+        self.hold.release().await;
+    }
+
+    async fn write_all(
+        &self,
+        stop: &CancellationToken,
+        mut on_keys: impl FnMut(u64),
+        done: &mut Undone,
+    ) -> Result<(), UndoError> {
+        let mut batches = self.batches();
+        // A write is never dropped, so that the numbers are exact after a stop.
+        while !stop.is_cancelled()
+            && let Some(read) = stop.run_until_cancelled(batches.read()).await
+        {
+            let Some(steps) = read? else { return Ok(()) };
+            if done.began.is_none() && steps.iter().any(|step| step.is_write()) {
+                done.began = Some(self.client.timestamp().await?);
+            }
+            let keys = steps.len() as u64;
+            write(&self.client, steps, done).await?;
+            on_keys(keys);
+        }
+        Err(UndoError::Interrupted)
+    }
+
+    fn batches(&self) -> Batches<'_> {
+        Batches::new(&self.client, self.span.clone(), self.hold.at(), self.until)
+    }
+}

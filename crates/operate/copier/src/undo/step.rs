@@ -1,0 +1,83 @@
+//! Decides what becomes of one key.
+
+use isotherm_client::values::{Stored, ValueOp};
+use isotherm_client::{Action, Change, Entry};
+use isotherm_types::{Key, Timestamp, ValueKind};
+
+/// What a key needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// Nothing: it is as it was.
+    Done,
+    /// It was written after the change, and stays.
+    Changed,
+    Restore,
+    Delete,
+}
+
+/// A change, compared with the present row of its key.
+pub(super) struct Step {
+    pub change: Change,
+    pub verdict: Verdict,
+    /// Whether the deadline of the old row has passed.
+    pub has_expired: bool,
+    /// The timestamp of the present row, if there is one.
+    pub version: Option<Timestamp>,
+}
+
+impl Step {
+    /// `present` is the row of the key at `now`.
+    pub fn new(change: Change, present: Option<&Entry>, now: Timestamp) -> Self {
+        let is_over = |row: &Entry| row.expires_at.is_some_and(|deadline| deadline <= now);
+        let (old, new) = (change.previous.as_ref(), change.entry.as_ref());
+        let has_expired = old.is_some_and(is_over);
+        let wanted = old.filter(|_| !has_expired);
+        let version = present.map(|row| row.ts);
+        // A new row that has expired since was not written by anyone.
+        let expected = new.filter(|row| !is_over(row)).map(|row| row.ts);
+        let verdict = if content(present) == content(wanted) || content(old) == content(new) {
+            Verdict::Done
+        } else if version != expected {
+            Verdict::Changed
+        } else if wanted.is_some() {
+            Verdict::Restore
+        } else {
+            Verdict::Delete
+        };
+        Self { change, verdict, has_expired, version }
+    }
+
+    pub fn key(&self) -> &Key {
+        &self.change.key
+    }
+
+    pub fn is_write(&self) -> bool {
+        matches!(self.verdict, Verdict::Restore | Verdict::Delete)
+    }
+
+    /// The guard and the write of a step that is one.
+    pub fn actions(&self) -> [Action; 2] {
+        let key = self.key().clone();
+        let guard = match self.version {
+            Some(ts) => Action::check_written_at(key.clone(), ts),
+            None => Action::check_absent(key.clone()),
+        };
+        let Some(old) = self.change.previous.as_ref().filter(|_| !self.has_expired) else {
+            return [guard, Action::delete(key)];
+        };
+        let value = old.value.clone();
+        let write = match (old.kind, old.expires_at) {
+            (ValueKind::String, None) => Action::put(key, value),
+            (ValueKind::String, Some(deadline)) => Action::put(key, value).expires_at(deadline),
+            (kind, expires_at) => {
+                Action::value_op(key, ValueOp::Replace(Stored { value, kind, expires_at }))
+            }
+        };
+        [guard, write]
+    }
+}
+
+/// A row without its timestamp.
+fn content(row: Option<&Entry>) -> Option<(&[u8], ValueKind, Option<Timestamp>)> {
+    row.map(|row| (&row.value[..], row.kind, row.expires_at))
+}

@@ -1,0 +1,159 @@
+//! `isotherm undo` returns keys to a past time, and keeps what was written after its end.
+
+use crate::common::script::{CommandOutput, Script};
+use bytes::Bytes;
+use isotherm_client::values::ValueOp;
+use isotherm_client::{
+    Action, Client, KeyRange, ScanOptions, Timestamp, TransactOutcome, ValueKind,
+};
+use isotherm_testkit::{ClusterOptions, ProcessCluster};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Key, value, type and deadline.
+type Row = (Bytes, Bytes, ValueKind, Option<Timestamp>);
+
+struct Fixture {
+    _cluster: ProcessCluster,
+    client: Client,
+    script: Script,
+}
+
+impl Fixture {
+    async fn start() -> Self {
+        let options =
+            ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+        let mut cluster = ProcessCluster::start(&options).unwrap();
+        cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
+        let script = Script { meta: cluster.meta_addresses().join(",") };
+        Self { client: crate::common::client(&cluster), script, _cluster: cluster }
+    }
+
+    /// Returns a timestamp after the writes.
+    async fn write(&self, actions: Vec<Action>) -> Timestamp {
+        self.client.transact(actions).await.unwrap();
+        self.client.timestamp().await.unwrap()
+    }
+
+    fn run(&self, line: &str) -> CommandOutput {
+        let args: Vec<&str> = line.split(' ').collect();
+        tokio::task::block_in_place(|| self.script.run(&args))
+    }
+
+    #[track_caller]
+    fn undo(&self, flags: &str, code: i32) -> Value {
+        let output = self.run(&format!("undo --prefix u/ -o json {flags}"));
+        assert_eq!(output.code, code, "{output:?}");
+        output.json()
+    }
+
+    async fn rows(&self) -> Vec<Row> {
+        let options = ScanOptions { span: KeyRange::prefix(b"u/"), ..ScanOptions::default() };
+        let (mut scan, mut rows) = (self.client.scan(options), Vec::new());
+        while let Some(page) = scan.next_entries().await.unwrap() {
+            let entries = page.entries.into_iter();
+            rows.extend(entries.map(|(key, row)| (key, row.value, row.kind, row.expires_at)));
+        }
+        rows
+    }
+}
+
+fn counts(report: &Value) -> [u64; 5] {
+    ["restored", "deleted", "equal", "expired", "changed"]
+        .map(|name| report[name].as_u64().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_types_and_deadlines_come_back_and_the_undo_can_be_undone() {
+    let test = Fixture::start().await;
+    assert_eq!(test.run("range split u/m").code, 0);
+    let fields = vec![(Bytes::from("name"), Bytes::from("ada"))];
+    let old = vec![
+        Action::put("u/deleted", "old"),
+        Action::value_op("u/hash", ValueOp::HashSet { fields, only_new: false }),
+        Action::put("u/put", "old"),
+        Action::put("u/same", "old"),
+        Action::put("u/ttl", "old").ttl(HOUR),
+    ];
+    let to = test.write(old).await;
+    let before = test.rows().await;
+    let mistake = vec![
+        Action::delete("u/deleted"),
+        Action::put("u/hash", "text"),
+        Action::put("u/new", "two\nlines"),
+        Action::put("u/put", "new").ttl(HOUR),
+        Action::put("u/same", "old"),
+        Action::persist("u/ttl"),
+        Action::put("v/outside", "new"),
+    ];
+    let until = test.write(mistake).await;
+    let after = test.rows().await;
+
+    let seen = test.run(&format!("watch --prefix u/ --after {to} --until {until} --previous"));
+    let lines: Vec<_> = seen.out.lines().map(|line| line.split_once('\t').unwrap().1).collect();
+    assert_eq!((seen.code, lines.len()), (0, 6), "{seen:?}");
+    assert_eq!(lines[0], "delete\tu/deleted\t\told");
+    assert_eq!(lines[2..4], ["put\tu/new\tb\"two\\nlines\"", "put\tu/put\tnew\told"]);
+
+    let dry = test.undo(&format!("--to {to} --dry-run"), 0);
+    assert_eq!(counts(&dry), [4, 1, 1, 0, 0]);
+    assert_eq!(dry["deleted_keys"], json!([{"key": "u/new"}]));
+    let unconfirmed = test.run(&format!("undo --prefix u/ --to {to}"));
+    assert!(unconfirmed.code == 2 && unconfirmed.err.contains("--yes"), "{unconfirmed:?}");
+    assert_eq!(test.rows().await, after);
+
+    let done = test.undo(&format!("--to {to} --yes"), 0);
+    assert_eq!(counts(&done), counts(&dry));
+    assert_eq!(test.rows().await, before);
+    assert!(test.client.get("v/outside").await.unwrap().is_some());
+    assert_eq!(counts(&test.undo(&format!("--to {to} --yes"), 0)), [0, 0, 6, 0, 0]);
+
+    let [began, ended] = ["undo_to", "undo_until"].map(|name| done[name].as_str().unwrap());
+    test.undo(&format!("--to {began} --until {ended} --yes"), 0);
+    assert_eq!(test.rows().await, after);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_writes_stay_and_expired_rows_do_not_come_back() {
+    // More than one batch.
+    const KEYS: u64 = 700;
+    const TTL: Duration = Duration::from_secs(2);
+    let test = Fixture::start().await;
+    let puts =
+        |value: &'static str| (0..KEYS).map(move |n| Action::put(format!("u/{n:03}"), value));
+    test.write(puts("old").collect()).await;
+    let short = ["u/expired", "u/renewed"].map(|key| Action::put(key, "old").ttl(TTL));
+    let outcome = test.client.transact(short.into()).await.unwrap();
+    let TransactOutcome::Committed { ts: to, .. } = outcome else { panic!("{outcome:?}") };
+    tokio::time::sleep(TTL + Duration::from_millis(200)).await;
+    let others = [Action::put("u/renewed", "new"), Action::delete("u/300")];
+    let until = test.write(puts("new").chain(others).collect()).await;
+    // Absent at the end of the undo and now, but written in between.
+    test.write(vec![Action::put("u/300", "later")]).await;
+    test.write(vec![
+        Action::put("u/007", "later"),
+        Action::delete("u/300"),
+        Action::delete("u/600"),
+    ])
+    .await;
+
+    let flags = format!("--to {to} --until {until}");
+    let dry = test.undo(&format!("{flags} --dry-run"), 0);
+    assert_eq!(counts(&dry), [KEYS - 3, 1, 0, 2, 3]);
+    let done = test.undo(&format!("{flags} --yes"), 5);
+    assert_eq!(counts(&done), counts(&dry));
+    assert_eq!(done["changed_keys"], json!([{"key": "u/007"}, {"key": "u/300"}, {"key": "u/600"}]));
+    let rows = test.rows().await;
+    let others: Vec<_> = rows.iter().filter(|row| row.1 != "old").map(|row| &row.0).collect();
+    assert_eq!(others, [&Bytes::from("u/007")]);
+    assert_eq!(rows.len() as u64, KEYS - 2);
+
+    assert_eq!(counts(&test.undo(&format!("{flags} --yes"), 5)), [0, 0, KEYS - 3, 2, 3]);
+    assert_eq!(test.rows().await, rows);
+
+    let old = test.run("undo --prefix u/ --to -30d --yes");
+    let names_remedies = old.err.contains("history.retention") && old.err.contains("--into");
+    assert!(old.code == 8 && names_remedies, "{old:?}");
+}
