@@ -11,9 +11,11 @@ use crate::situations::{QuietCluster, Situation};
 use crate::sleeping::Sleeping;
 use crate::snapshots;
 use crate::system;
+use crate::watches;
 use crate::world::{Control, Event, Size, World};
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
+use futures::FutureExt;
 use isotherm_client::Client;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::check::{Verdict, check};
@@ -185,19 +187,25 @@ impl Scenario {
             // Otherwise a whole write hardly ever overtakes the response to a shared read.
             self.network.set_lossy(Some(network::current()));
         }
-        let mut counts = self.disturb(&client).await?;
-        // What follows needs no slow network, which would only take longer.
-        self.network.set_delay_max(Duration::ZERO);
-        self.network.set_lossy(None);
-        while recorder.count() / 2 < OPERATIONS_MIN {
-            sleep(COUNT_EVERY).await;
-        }
-        running.stop();
-        let joined = running.join().await;
-        let finished = running.finish(last, RECOVERY_MAX).await;
-        joined.and(finished).map_err(anyhow::Error::msg)?;
-        let deadline = Instant::now() + RECOVERY_MAX;
-        aftermath::check(&client, deadline).await.map_err(anyhow::Error::msg)?;
+        let addresses = self.addresses.clone();
+        let disturbed = async {
+            let counts = self.disturb(&client).await?;
+            // What follows needs no slow network, which would only take longer.
+            self.network.set_delay_max(Duration::ZERO);
+            self.network.set_lossy(None);
+            while recorder.count() / 2 < OPERATIONS_MIN {
+                sleep(COUNT_EVERY).await;
+            }
+            running.stop();
+            let joined = running.join().await;
+            let finished = running.finish(last, RECOVERY_MAX).await;
+            joined.and(finished).map_err(anyhow::Error::msg)?;
+            let deadline = Instant::now() + RECOVERY_MAX;
+            aftermath::check(&client, deadline).await.map_err(anyhow::Error::msg)?;
+            anyhow::Ok(counts)
+        };
+        // The situations need a cluster without other requests.
+        let mut counts = watches::during(addresses, disturbed.boxed_local()).await?;
         // It moves more bytes than the rest of the life, and depends on no fault.
         if self.rng.u8(..8) == 0 {
             // A large value is applied as blocking work, which the slowest disks delay beyond the client's timeout.

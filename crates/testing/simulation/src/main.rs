@@ -33,6 +33,7 @@
 //! seeds --losses [KIND]           runs lives in which processes are lost for good
 //! seeds --shortages [KIND]        runs lives that lack a quorum, room for intents or disk space
 //! seeds --transactions            runs short lives with transactions and expiry
+//! seeds --watches                 adds watchers to any of these lives
 //! ```
 
 #![allow(clippy::print_stderr)]
@@ -66,6 +67,7 @@ mod space;
 mod system;
 mod timely_reads;
 mod transactions;
+mod watches;
 mod world;
 
 use crate::error_count::ErrorCount;
@@ -138,6 +140,9 @@ struct Args {
     /// always have transactions: let coordinators stop, and steps be late
     #[arg(long, conflicts_with_all = ["events", "situation", "results", "shortages"])]
     transactions: bool,
+    /// Let watchers follow all changes, and compare these with scans and with each other
+    #[arg(long, conflicts_with = "results")]
+    watches: bool,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
@@ -175,6 +180,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         losses,
         shortages,
         transactions,
+        watches,
         keep_going,
         ..
     } = args;
@@ -202,6 +208,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         losses,
         shortages,
         transactions,
+        watches: watches || without.is_some_and(|rule| rule.needs_watches()),
         record,
         keeps_going: keep_going,
     }
@@ -242,6 +249,15 @@ fn main() -> ExitCode {
     let mistake = args.mistakes.map(|kind| kind.unwrap_or(Mistake::of(seed)));
     let loss = args.losses.map(|kind| kind.unwrap_or(Loss::of(seed)));
     let shortage = args.shortages.map(|kind| kind.unwrap_or(Shortage::of(seed)));
+    if args.watches {
+        let is_short = shortage.is_some_and(Shortage::is_of_space);
+        let retention = if is_short { Duration::from_secs(1) } else { watches::USUAL_RETENTION };
+        watches::enable(watches::Plan {
+            seed,
+            retention,
+            loses_writes: loss.is_some_and(Loss::is_of_ranges),
+        });
+    }
     // A new thread, which has not used any randomness yet.
     let life = std::thread::Builder::new().stack_size(64 << 20).spawn(move || {
         match (mistake, loss, shortage) {
@@ -260,5 +276,5 @@ fn main() -> ExitCode {
     let needs_operator =
         mistake.is_some() || loss.is_some() || shortage.is_some_and(Shortage::is_of_space);
     let logged = if needs_operator { Ok(()) } else { errors.check() };
-    runner::report(seed, lived.and_then(|summary| logged.map(|()| summary)))
+    runner::report(seed, lived.and_then(|summary| logged.map(|()| watches::with_counts(summary))))
 }

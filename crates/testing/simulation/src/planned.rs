@@ -2,9 +2,11 @@
 
 use crate::network::SimulatedNetwork;
 use crate::system;
+use crate::watches;
 use crate::world::{Control, Size, World};
 use anyhow::Context;
 use fastrand::Rng;
+use futures::FutureExt;
 use isotherm_jepsen::lives::{Counts, Summary};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +55,7 @@ impl Planned {
         };
         let world = World::new(network.clone(), size)?;
         let scenario = scenario(world.control(), world.metas(), rng);
+        let scenario = watches::during(world.metas(), scenario.boxed_local());
         let operations = world.run(scenario, LIFE_MAX).with_context(|| name.clone())?;
         let (_, hash) = network.digest();
         Ok(Summary {

@@ -25,13 +25,18 @@ impl Rule {
 
     /// Whether it matters only in lives with transactions.
     pub fn needs_transactions(&self) -> bool {
-        TRANSACTION_RULES.iter().any(|rule| rule.name == self.name)
+        self.name == WATCH_DEADLINES || TRANSACTION_RULES.iter().any(|rule| rule.name == self.name)
+    }
+
+    /// Whether it matters only in lives with watchers.
+    pub fn needs_watches(&self) -> bool {
+        WATCH_RULES.iter().any(|rule| rule.name == self.name)
     }
 
     /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
-            EXCLUSION | RECOVERY_FLOOR => Some(Loss::TwoOfThree),
+            EXCLUSION | RECOVERY_FLOOR | WATCH_RECOVERY => Some(Loss::TwoOfThree),
             GENERATION => Some(Loss::AllMembers),
             _ => None,
         }
@@ -57,6 +62,8 @@ const HOME_QUORUM: &str = "home-quorum";
 const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
 const DISK_BUDGET: &str = "disk-budget";
+const WATCH_DEADLINES: &str = "watch-deadlines";
+const WATCH_RECOVERY: &str = "watch-recovery";
 
 /// The rules that can be broken without `--transactions`.
 const RULES: &[Rule] = &[
@@ -114,8 +121,16 @@ const TRANSACTION_RULES: &[Rule] = &[
     Rule { name: "sweep-wait", switches: &[(Fault::SweepIgnoresIntents, 1)] },
 ];
 
+/// The rules of watches.
+const WATCH_RULES: &[Rule] = &[
+    Rule { name: "watch-pending", switches: &[(Fault::WatchIgnoresPending, 1)] },
+    Rule { name: WATCH_DEADLINES, switches: &[(Fault::WatchIgnoresDeadlines, 1)] },
+    Rule { name: "watch-gaps", switches: &[(Fault::WatchIgnoresGaps, 1)] },
+    Rule { name: WATCH_RECOVERY, switches: &[(Fault::WatchAfterRecovery, 1)] },
+];
+
 fn all() -> impl Iterator<Item = &'static Rule> {
-    RULES.iter().chain(TRANSACTION_RULES)
+    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES)
 }
 
 /// Finds the rule `name`. Fails if there is none.

@@ -67,6 +67,8 @@ pub struct Runner {
     pub shortages: Option<Option<Shortage>>,
     /// Whether the clients use transactions and expiry.
     pub transactions: bool,
+    /// Whether watchers follow the changes.
+    pub watches: bool,
     /// Where the lives are recorded.
     pub record: Option<Record>,
     /// Whether the other lives still run after one has failed.
@@ -178,6 +180,9 @@ impl Runner {
         }
         if self.transactions {
             command.arg("--transactions");
+        }
+        if self.watches {
+            command.arg("--watches");
         }
         if let Some(rule) = self.without {
             command.envs(

@@ -113,6 +113,11 @@ fn transactions_and_expiry_keep_their_guarantees_under_faults() {
 }
 
 #[test]
+fn watches_return_every_change_under_faults() {
+    assert_green(3, &["--watches", "--transactions", "--keep-going"]);
+}
+
+#[test]
 fn one_seed_with_transactions_always_gives_the_same_messages() {
     let runs = [(); 2].map(|()| text(&seeds(&["--seed", "9", "--transactions"])));
     assert!(runs[0].contains("\"messages\""), "{}", runs[0]);

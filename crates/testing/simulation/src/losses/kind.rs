@@ -43,6 +43,11 @@ impl Loss {
         }
     }
 
+    /// Whether ranges lose their quorum, so that their recovery may drop writes.
+    pub fn is_of_ranges(self) -> bool {
+        !matches!(self, Self::Growth | Self::AllMembers | Self::TwoMembers)
+    }
+
     /// Number of replicas at the time of the loss.
     pub fn replicas(self) -> usize {
         if self == Self::ThreeOfFive { 5 } else { 3 }

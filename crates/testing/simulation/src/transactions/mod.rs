@@ -22,10 +22,12 @@ use crate::network::HostId;
 use crate::operator::{RECOVERY_MAX, wait_for};
 use crate::planned::Planned;
 use crate::system;
+use crate::watches;
 use crate::world::{Control, Event, FIRST_NODE};
 use anyhow::{Context, ensure};
 use clients::Clients;
 use fastrand::Rng;
+use futures::FutureExt;
 use isotherm_client::Client;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
@@ -107,8 +109,12 @@ impl Scenario {
         let last = ClusterTarget::connect(&self.addresses, Timeouts::Final)?;
         let client = last.client().clone();
         let clients = self.start(&client).await.context("at the start")?;
-        self.disturb(&client).await?;
-        wait_for("commits", async || has_enough_commits()).await?;
+        let bank = (self.workload == Some(Workload::Ledger)).then_some(&client);
+        let disturbed = async {
+            self.disturb(&client).await?;
+            wait_for("commits", async || has_enough_commits()).await
+        };
+        watches::with_total(bank, disturbed.boxed_local()).await?;
         clients.stop();
         let mut seen = Vec::new();
         // Hardly a deadline outlasts the suspension.
