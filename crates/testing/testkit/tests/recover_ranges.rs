@@ -4,6 +4,8 @@ use crate::common::operated::{Operated, with_members};
 use crate::common::script::CommandOutput;
 use crate::common::sql_answer::answer;
 use crate::common::{client, ranges, replicas_are_equal};
+use crate::watch::{changes_up_to, described, failure, of_prefix};
+use isotherm_client::ErrorKind;
 use isotherm_proto::internal::TimestampsRequest;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_testkit::{ClusterOptions, Member, faults_binary};
@@ -73,7 +75,9 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     operator.lose_disks(&LOST[..1]);
     let client = client(&operator.cluster);
     operator.eventually_ok("put 0a 3");
-    client.put("0b", "4").await.unwrap();
+    let written = client.put("0b", "4").await.unwrap();
+    let mut watch = client.watch(of_prefix("0"));
+    changes_up_to(&mut watch, written).await;
     operator.lose_disks(&LOST[1..]);
     operator.launch(&LOST);
 
@@ -84,6 +88,15 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     apply(&operator);
     operator.assert_serves();
     assert_eq!(client.get("0b").await.unwrap().unwrap().value, "4");
+
+    // The watch may have delivered a write that is lost now. A new write spares it the wait for its next round.
+    let written = client.put("0b", "4").await.unwrap();
+    let ended = failure(&mut watch).await;
+    assert_eq!(ended.kind, ErrorKind::SnapshotTooOld, "{ended}");
+    let mut watch = client.watch(of_prefix("0").snapshot());
+    assert_eq!(described(&changes_up_to(&mut watch, written).await), "Put 0a=3; Put 0b=4");
+    let written = client.put("0a", "3").await.unwrap();
+    assert_eq!(described(&changes_up_to(&mut watch, written).await), "Put 0a=3");
 
     expect(&operator.run("status"), 6, "may lack writes");
     operator.ok("recover acknowledge");

@@ -51,6 +51,8 @@ async fn transactions_and_deadlines_are_refused_until_the_upgrade_is_finalized()
     let put = PutRequest { key: "new/grpc".into(), ttl_ms: Some(3_600_000), ..Default::default() };
     let refused = KvClient::new(channel(address).await.unwrap()).put(put).await.unwrap_err();
     assert!(refused.message().contains("upgrade finalize"), "{refused}");
+    let refused = script.run(&["watch", "--prefix", "new/"]);
+    assert!(refused.code != 0 && refused.err.contains("upgrade finalize"), "{refused:?}");
     let new_rows = || {
         let scan = script.run(&["scan", "--prefix", "new/"]);
         assert_eq!(scan.code, 0, "{scan:?}");

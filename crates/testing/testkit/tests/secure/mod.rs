@@ -7,6 +7,7 @@ mod renewal;
 mod transactions;
 mod users;
 mod walk;
+mod watches;
 
 use crate::common::eventually;
 use crate::common::script::{CommandOutput, Script};

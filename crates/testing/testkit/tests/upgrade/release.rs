@@ -4,6 +4,7 @@ use crate::common::eventually;
 use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
 use crate::common::sql_answer::shown;
+use crate::watch::{failure, next, of_prefix};
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
 use std::path::{Path, PathBuf};
@@ -211,7 +212,12 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     rollout.roll(&nodes_first, &released).await;
     rollout.roll(&nodes_first, &current).await;
     assert_eq!(rollout.old.cluster_version(), version, "only `finalize` may raise the version");
+    if version.as_u64().unwrap() < u64::from(ClusterVersion::WATCHES.0) {
+        let refused = failure(&mut rollout.new.client().watch(of_prefix("count/"))).await;
+        assert!(refused.message.contains("upgrade finalize"), "{refused}");
+    }
     rollout.new.finalize();
+    assert!(next(&mut rollout.new.client().watch(of_prefix("count/"))).await.resolved.is_some());
     rollout.roll(&metas_first, &current).await;
 
     let Rollout { mut writers, cluster, old, new, users } = rollout;
