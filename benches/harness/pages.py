@@ -31,11 +31,20 @@ HEADLINES = [
     ("transfers", "transfer across two ranges, 256 clients", "transfer: Isotherm", "transfer: PostgreSQL"),
     ("transfers", "transfer across two ranges, 256 clients", "transfer: Isotherm", "transfer: etcd"),
     ("transfers", "the same with one hot account", "hot account: Isotherm", "hot account: PostgreSQL, 2 clients"),
-    ("redis", "rate limiter in Lua on one key, 256 clients", "limiter: Isotherm, Redis port", "limiter: Redis"),
+    ("redis-pipelines", "GET in pipelines of 16", "GET, pipelines of 16: Isotherm", "GET, pipelines of 16: Redis"),
+    ("redis-pipelines", "SET in pipelines of 16", "SET, pipelines of 16: Isotherm", "SET, pipelines of 16: Redis"),
+    ("redis-pipelines", "rate limiter in Lua, one key", "limiter, one key: Isotherm", "limiter, one key: Redis"),
+    (
+        "redis-pipelines",
+        "rate limiter in Lua, a key per user",
+        "limiter, a key per user: Isotherm",
+        "limiter, a key per user: Redis",
+    ),
     ("totals", "total of 5,000,000 rows by a scan", "5,000,000 rows, scan", "5,000,000 rows, PostgreSQL"),
     ("totals", "total of 5,000,000 rows from an index", "5,000,000 rows, index", ""),
     ("scheduler", "put to a hot spot, 64 clients", "64 clients, scheduler on", "64 clients, scheduler off"),
     ("hotspot", "get of a spread hot spot, CPU quota per node", "reads, spread", "reads, one leader"),
+    ("hot-key", "get of one key on three nodes, CPU quota per node", "three nodes", "one leader"),
     ("failover", "longest put when a node is killed, 8 ranges", "8 ranges", ""),
 ]
 # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
@@ -158,12 +167,16 @@ def unmeasured(descriptions: Mapping[str, str], found: Mapping[str, Result]) -> 
     return table(rows) if rows else "Every benchmark has a result."
 
 
-def is_time(series: Series) -> bool:
-    return next(iter(series.rounds[0])).endswith(", ms")
+def measure_of(series: Series) -> tuple[str, str]:
+    """The quantity and the unit of its first figure."""
+    name = next(iter(series.rounds[0]))
+    if name.startswith("CPU"):
+        return "CPU time", " µs"
+    return ("time", " ms") if name.endswith(", ms") else ("rate", "/s")
 
 
 def figure(series: Series) -> str:
-    return number(median(series.values())) + (" ms" if is_time(series) else "/s")
+    return number(median(series.values())) + measure_of(series)[1]
 
 
 def comparison(result: Result) -> str:
@@ -211,7 +224,7 @@ def other_runs(found: Mapping[str, Result]) -> str:
     for name, label, variant, reference in HEADLINES:
         if (result := found.get(name)) and (series := result.find(variant)):
             base, ranges = result.find(reference), spread(series.values("ranges afterwards"))
-            ratio, quantity = ratios(series, base), "time" if is_time(series) else "rate"
+            ratio, quantity = ratios(series, base), measure_of(series)[0]
             rows.append(
                 {
                     "load": f"[{label}](benches/RESULTS.md#{name})",

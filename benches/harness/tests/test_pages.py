@@ -7,6 +7,7 @@ from pathlib import Path
 
 from harness import pages, results
 from harness.benchmarks import DESCRIPTIONS, compare
+from harness.benchmarks.redis_port import CPU
 from harness.process import Failed
 from harness.results import CURRENT, Result, Series
 
@@ -60,6 +61,13 @@ class PagesTest(unittest.TestCase):
         self.assertIn("commit abc (dist)", comparison)
         self.assertNotIn("30/s", comparison)
         self.assertIn("| 30/s in 8 ranges | etcd: 60/s | 0.50 × the rate | def (release) |", others)
+
+    def test_cpu_time_is_not_shown_as_a_rate(self) -> None:
+        times = {"Isotherm": 20, "Redis": 2}
+        series = [Series(f"GET, pipelines of 16: {name}", rounds=[{CPU: time}]) for name, time in times.items()]
+        results.write(replace(self.result, benchmark="redis-pipelines", series=series), self.results)
+        pages.update(self.root, DESCRIPTIONS)
+        self.assertIn("| 20 µs | Redis: 2 µs | 10 × the CPU time |", self.readme.read_text())
 
     def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
         text = self.readme.read_text()
