@@ -1,8 +1,8 @@
-//! Damaged manifests, plans and records of pieces.
+//! Damaged manifests, segments, plans and records of pieces.
 
-use crate::manifest::MANIFEST;
+use crate::manifest::{CHECKSUM, MANIFEST, checksum};
 use crate::plan::PLAN;
-use crate::{Base, Manifest, ObjectEntry, Piece, Place, Plan};
+use crate::{Base, Manifest, ObjectEntry, Piece, Place, Plan, Segment};
 use isotherm_fuzz::fuzz;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde::Serialize;
@@ -100,5 +100,25 @@ fn damaged_piece_is_refused_or_added_to_a_manifest() {
         let mut manifest = before.clone();
         manifest.add(piece);
         assert!(manifest.rows >= before.rows && manifest.bytes >= before.bytes);
+    });
+}
+
+#[test]
+fn damaged_segment_is_refused_or_read_the_same_again() {
+    let first = Segment::after_backup(&manifest(None), 0);
+    let first = Segment { until: 99, objects: piece().objects, ..first };
+    let idle = Segment { until: 120, ..first.successor() };
+    fuzz("backup_segment", [json(&first), json(&idle)], |input| {
+        let Ok(mut value @ Value::Object(_)) = serde_json::from_slice::<Value>(input) else {
+            return;
+        };
+        // Otherwise no change would get past the checksum.
+        value[CHECKSUM] = checksum(&mut value);
+        let read =
+            |value: Value| Segment::from_json(serde_json::from_value(value).expect("fields"), "");
+        let Ok(segment) = read(value) else { return };
+        assert!(segment.follows <= segment.after && segment.after < segment.until);
+        assert!(segment.objects.iter().all(|object| !object.name.contains('/')));
+        assert_eq!(read(segment.to_json()).expect("just encoded"), segment);
     });
 }

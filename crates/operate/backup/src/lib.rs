@@ -13,21 +13,38 @@
 //! (`isotherm_aggregate::Digest`), which the cluster computes too: at the timestamp of the backup, and again after a restore.
 //!
 //! A backup can be *based* on an earlier one beside it, and then has only the changes since. [`Rows`] reads such a chain.
+//!
+//! A directory of backups can also have [`Segments`] with every change, from which a [`Replay`] gives the rows at any instant:
+//!
+//! ```text
+//! segments/F.json                  the manifest of the changes after timestamp F, which has 20 digits; written last
+//! segments/F-5c1e07fa-00000.rows   an object with changes, in which a key can occur several times
+//! segments/idle.json               until when nothing has changed after the newest segment
+//! ```
 
 mod error;
 #[cfg(test)]
 mod fuzz_tests;
 mod manifest;
+mod merger;
 mod object;
 mod piece;
 mod place;
 mod plan;
+mod replay;
 mod rows;
+mod segment;
+#[cfg(test)]
+mod segment_tests;
+mod survey;
 
 pub use error::{BackupError, Result};
 pub use manifest::{Base, Manifest};
 pub use object::{Change, ObjectReader, ObjectWriter};
 pub use piece::{ObjectEntry, Piece};
-pub use place::Place;
+pub use place::{Place, Segments};
 pub use plan::Plan;
+pub use replay::Replay;
 pub use rows::{Rows, StoredRow};
+pub use segment::Segment;
+pub use survey::Survey;

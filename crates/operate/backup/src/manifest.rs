@@ -21,7 +21,7 @@ const EXTENDED: u32 = 3;
 
 /// The field of the file with the SHA-256 of all other fields. The first backups had none. Later formats must compute
 /// it in the same way, or this software reports them as damaged.
-const CHECKSUM: &str = "checksum";
+pub(crate) const CHECKSUM: &str = "checksum";
 
 /// What a backup contains.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +104,11 @@ impl Manifest {
             self.format = EXTENDED;
         }
         self.objects.extend(piece.objects);
+    }
+
+    /// The timestamp of all rows; the largest one if it is unreadable.
+    pub fn timestamp(&self) -> Timestamp {
+        Timestamp(self.at.parse().unwrap_or(u64::MAX))
     }
 
     /// The common prefix of the keys.
@@ -189,7 +194,7 @@ impl Manifest {
 }
 
 /// SHA-256 of `json` without spaces and with its fields in the order of their names.
-fn checksum(json: &mut Value) -> Value {
+pub(crate) fn checksum(json: &mut Value) -> Value {
     json.sort_all_objects();
     hex::encode(Sha256::digest(json.to_string())).into()
 }

@@ -63,7 +63,7 @@ impl Default for ObjectWriter {
 }
 
 impl ObjectWriter {
-    /// Adds a row, whose key is above all earlier ones. `None` as value: it was removed.
+    /// Adds a row, whose key is above all earlier ones, or in a segment not below them. `None` as value: it was removed.
     pub fn push(
         &mut self,
         key: &[u8],

@@ -33,21 +33,27 @@ impl Rows {
         Ok(Self { layers, has_failed: false })
     }
 
-    fn next_row(&mut self) -> Result<Option<StoredRow>> {
-        loop {
-            let keys = self.layers.iter().filter_map(|layer| layer.next.as_ref());
-            let Some(key) = keys.map(|change| &change.key).min().cloned() else { return Ok(None) };
-            let mut newest = None;
-            for layer in &mut self.layers {
-                if let Some(change) = layer.next.take_if(|change| change.key == key) {
-                    newest = newest.or(Some((change.value, change.kind, change.expires_at)));
-                    layer.advance()?;
-                }
+    /// The newest change of the next key, which can be a removal.
+    pub(crate) fn next_change(&mut self) -> Result<Option<Change>> {
+        let keys = self.layers.iter().filter_map(|layer| layer.next.as_ref());
+        let Some(key) = keys.map(|change| &change.key).min().cloned() else { return Ok(None) };
+        let mut newest = None;
+        for layer in &mut self.layers {
+            if let Some(change) = layer.next.take_if(|change| change.key == key) {
+                newest = newest.or(Some(change));
+                layer.advance()?;
             }
-            if let Some((Some(value), kind, expires_at)) = newest {
+        }
+        Ok(newest)
+    }
+
+    fn next_row(&mut self) -> Result<Option<StoredRow>> {
+        while let Some(Change { key, value, kind, expires_at, .. }) = self.next_change()? {
+            if let Some(value) = value {
                 return Ok(Some(StoredRow { key, value, kind, expires_at }));
             }
         }
+        Ok(None)
     }
 }
 

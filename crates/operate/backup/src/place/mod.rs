@@ -6,7 +6,10 @@ mod chain;
 mod directory;
 #[cfg(feature = "s3")]
 mod s3_client;
+mod segments;
 mod storage;
+
+pub use segments::Segments;
 
 use crate::manifest::MANIFEST;
 use crate::plan::{LOCK, PLAN};
@@ -110,6 +113,16 @@ impl Place {
             manifest => Some(manifest.map(|manifest| (place, manifest))),
         });
         Ok(found.flatten().collect())
+    }
+
+    /// The same without the backups that are unfinished or have a damaged manifest.
+    pub fn readable_backups(&self) -> Result<Vec<(Self, Manifest)>> {
+        let is_unusable =
+            |error: &BackupError| error.is_damage() || matches!(error, BackupError::Incomplete(_));
+        self.backups()?
+            .into_iter()
+            .filter(|found| !found.as_ref().is_err_and(is_unusable))
+            .collect()
     }
 
     /// The last part of its address.

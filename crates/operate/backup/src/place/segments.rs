@@ -1,0 +1,165 @@
+//! The files of the segments in a directory of backups.
+//!
+//! Their folder has neither `manifest.json` nor `plan.json`, so software that knows no segments ignores it.
+
+use super::Place;
+use crate::{BackupError, Result, Segment};
+use std::io::ErrorKind;
+
+const FOLDER: &str = "segments";
+/// A segment without changes after the newest one. It is replaced, so that an idle cluster adds no files.
+const IDLE: &str = "idle.json";
+const NUMBER_DIGITS: usize = 20;
+
+/// The segments that a directory had when it was listed. All methods block the thread.
+#[derive(Debug)]
+pub struct Segments {
+    folder: Place,
+    /// Sorted names of all files.
+    files: Vec<String>,
+    /// Sorted numbers of the segments.
+    numbers: Vec<u64>,
+    idle: Option<Segment>,
+}
+
+fn name_of(number: u64) -> String {
+    format!("{number:020}.json")
+}
+
+/// The number of the segment that a file belongs to.
+fn number_of(name: &str) -> Option<u64> {
+    name.get(..NUMBER_DIGITS)?.parse().ok()
+}
+
+impl Place {
+    /// Lists the segments in this directory of backups.
+    pub fn segments(&self) -> Result<Segments> {
+        let folder = Self { storage: self.storage.folder(FOLDER) };
+        // Before the listing, which then has all segments that precede it.
+        let idle = match folder.segment(IDLE) {
+            // It has no changes, and a follower replaces it.
+            Err(error) if error.is_damage() => None,
+            idle => idle?,
+        };
+        let files = match folder.names() {
+            Err(BackupError::File { source, .. }) if source.kind() == ErrorKind::NotADirectory => {
+                Vec::new()
+            }
+            files => files?,
+        };
+        let number = |name: &String| number_of(name).filter(|number| name_of(*number) == *name);
+        let numbers: Vec<_> = files.iter().filter_map(number).collect();
+        let idle = idle.filter(|idle| numbers.last().is_some_and(|last| *last < idle.follows));
+        Ok(Segments { folder, files, numbers, idle })
+    }
+
+    fn segment(&self, name: &str) -> Result<Option<Segment>> {
+        let fields = self.read_json(name)?;
+        fields.map(|fields| Segment::from_json(fields, &format!("{self}/{name}"))).transpose()
+    }
+}
+
+impl Segments {
+    /// Where their objects are.
+    pub fn folder(&self) -> &Place {
+        &self.folder
+    }
+
+    /// Their numbers ([`Segment::follows`]), ascending.
+    pub fn numbers(&self) -> &[u64] {
+        &self.numbers
+    }
+
+    /// The time without changes after the newest one.
+    pub fn idle(&self) -> Option<&Segment> {
+        self.idle.as_ref()
+    }
+
+    /// The newest segment, or the time without changes after it.
+    pub fn newest(&self) -> Result<Option<Segment>> {
+        match &self.idle {
+            Some(idle) => Ok(Some(idle.clone())),
+            None => self.numbers.last().map(|number| self.read(*number)).transpose(),
+        }
+    }
+
+    fn read(&self, number: u64) -> Result<Segment> {
+        let name = name_of(number);
+        let damaged = |why: &str| BackupError::damaged(&format!("{}/{name}", self.folder), why);
+        match self.folder.segment(&name)? {
+            Some(segment) if segment.follows == number => Ok(segment),
+            Some(_) => Err(damaged("it is another segment than its name says")),
+            None => Err(damaged("it was removed meanwhile")),
+        }
+    }
+
+    /// Reads the segments that can have changes above `after`, oldest first.
+    pub(crate) fn since(&self, after: u64) -> impl Iterator<Item = Result<Segment>> {
+        let numbers = self.numbers[self.count_before(after)..].iter();
+        numbers.map(move |number| self.read(*number)).chain(self.idle.clone().map(Ok))
+    }
+
+    /// Whether the listing has this file.
+    pub(crate) fn has_file(&self, name: &str) -> bool {
+        self.files.binary_search_by(|file| file.as_str().cmp(name)).is_ok()
+    }
+
+    /// The error for a segment that should be between two timestamps.
+    pub(crate) fn missing(&self, after: u64, until: u64) -> BackupError {
+        let why = format!("a segment is missing between the timestamps {after} and {until}");
+        BackupError::damaged(&self.folder.to_string(), why)
+    }
+
+    /// Number of the oldest segments that end at the timestamp `at` or earlier. The newest never counts, because a follower
+    /// continues it.
+    pub fn count_before(&self, at: u64) -> usize {
+        self.numbers.partition_point(|number| *number <= at).saturating_sub(1)
+    }
+
+    /// Deletes the segments that [`Self::count_before`] counts, and what interrupted attempts to write them have left.
+    pub fn delete_before(&self, at: u64) -> Result<()> {
+        let (old, kept) = self.numbers.split_at(self.count_before(at));
+        let Some(first_kept) = kept.first() else { return Ok(()) };
+        let remove = |names| self.folder.storage.remove(names).map_err(self.folder.at(""));
+        // Oldest first and before the objects, so that an interruption leaves no hole.
+        old.iter().try_for_each(|number| remove(vec![name_of(*number)]))?;
+        let is_left = |name: &&String| {
+            number_of(name).is_some_and(|number| number < *first_kept && name_of(number) != **name)
+        };
+        remove(self.files.iter().filter(is_left).cloned().collect())
+    }
+
+    /// Completes a segment whose objects are written. `previous` is the number of the newest one that the caller knows.
+    /// Returns `false` if another follower was faster.
+    pub fn append(&self, segment: &Segment, previous: Option<u64>) -> Result<bool> {
+        // After a long pause the name can be free again, because of a prune. That deletes the previous segment first.
+        let is_current = match previous {
+            Some(number) => self.folder.segment(&name_of(number))?.is_some(),
+            None => {
+                self.folder.names()?.iter().all(|name| !name.ends_with(".json") || name == IDLE)
+            }
+        };
+        if !is_current {
+            return Ok(false);
+        }
+        self.folder.create()?;
+        let name = name_of(segment.follows);
+        match self.folder.write_json(&name, &segment.to_json(), false) {
+            Err(BackupError::File { source, .. }) if source.kind() == ErrorKind::AlreadyExists => {
+                // A write can take effect although it fails, and then its objects are needed.
+                if self.read(segment.follows)? == *segment {
+                    return Ok(true);
+                }
+                let objects = segment.objects.iter().map(|object| object.name.clone()).collect();
+                self.folder.storage.remove(objects).map_err(self.folder.at(""))?;
+                Ok(false)
+            }
+            written => written.map(|()| true),
+        }
+    }
+
+    /// Records a segment without changes, until a longer one replaces it.
+    pub fn set_idle(&self, segment: &Segment) -> Result<()> {
+        self.folder.write_json(IDLE, &segment.to_json(), true)
+    }
+}

@@ -1,0 +1,128 @@
+//! The manifest of a segment: all changes of a span between two timestamps.
+
+use crate::manifest::{CHECKSUM, checksum, is_name};
+use crate::{BackupError, Manifest, ObjectEntry, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+/// All changes above the timestamp `after` and up to `until`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Segment {
+    /// Version of this format.
+    pub format: u32,
+    /// Id of the cluster, in digits.
+    pub cluster: String,
+    /// Common prefix of the keys, which defines the span, as hexadecimal.
+    pub prefix: String,
+    /// Its number: the end of the segment before it, or 0. Only one file can have this name, so segments cannot fork.
+    pub follows: u64,
+    /// The timestamp at which it begins. It is above `follows` after a gap.
+    pub after: u64,
+    /// The timestamp at which it ends.
+    pub until: u64,
+    /// Number of rows in the span at `until`.
+    pub rows: u64,
+    /// Their digest, as in [`Manifest::digest`].
+    pub digest: String,
+    /// The changes. Each object is sorted by key and timestamp, and has later changes than the one before it.
+    pub objects: Vec<ObjectEntry>,
+}
+
+impl Segment {
+    const FORMAT: u32 = 1;
+
+    /// A segment without changes that begins with the rows of `backup`.
+    pub fn after_backup(backup: &Manifest, follows: u64) -> Self {
+        Self {
+            format: Self::FORMAT,
+            cluster: backup.cluster.clone(),
+            prefix: backup.prefix.clone(),
+            follows,
+            after: backup.timestamp().get(),
+            until: backup.timestamp().get(),
+            rows: backup.rows,
+            digest: backup.digest.clone(),
+            objects: Vec::new(),
+        }
+    }
+
+    /// A segment without changes that continues this one.
+    pub fn successor(&self) -> Self {
+        Self { follows: self.until, after: self.until, objects: Vec::new(), ..self.clone() }
+    }
+
+    /// The common prefix of the keys.
+    pub fn prefix(&self) -> Vec<u8> {
+        hex::decode(&self.prefix).unwrap_or_default()
+    }
+
+    /// Whether `backup` is of the same cluster and keys.
+    pub fn belongs_to(&self, backup: &Manifest) -> bool {
+        self.cluster == backup.cluster && self.prefix == backup.prefix
+    }
+
+    /// Name of the next object. `writer` is another random number for every attempt to write the segment.
+    pub fn next_object_name(&self, writer: u32) -> String {
+        format!("{:020}-{writer:08x}-{:05}.rows", self.follows, self.objects.len())
+    }
+
+    /// The content of the file.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut json = serde_json::to_value(self).expect("texts and numbers");
+        json[CHECKSUM] = checksum(&mut json);
+        json
+    }
+
+    /// The segment in the file `name`. Fails if it is damaged or has a newer format.
+    pub(crate) fn from_json(mut fields: Map<String, Value>, name: &str) -> Result<Self> {
+        let (stored, mut json) = (fields.remove(CHECKSUM), Value::from(fields));
+        if stored != Some(checksum(&mut json)) {
+            return Err(BackupError::damaged(name, "its checksum does not match"));
+        }
+        if let Some(format) = json["format"].as_u64().filter(|own| *own > u64::from(Self::FORMAT)) {
+            return Err(BackupError::NewerFormat { place: name.to_owned(), format });
+        }
+        let segment: Self = serde_json::from_value(json)
+            .map_err(|error| BackupError::damaged(name, error.to_string()))?;
+        let is_valid = segment.format == Self::FORMAT
+            && segment.follows <= segment.after
+            && segment.after < segment.until
+            && hex::decode(&segment.prefix).is_ok()
+            && segment.digest.parse::<u128>().is_ok()
+            && segment.objects.iter().all(|object| is_name(&object.name));
+        if !is_valid {
+            return Err(BackupError::damaged(name, "one of its fields has an impossible value"));
+        }
+        Ok(segment)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn sample() -> Segment {
+        let backup = Manifest { at: "7".into(), digest: "12".into(), ..Manifest::default() };
+        Segment { until: 9, ..Segment::after_backup(&backup, 0) }
+    }
+
+    #[test]
+    fn no_flipped_bit_gives_another_segment() {
+        let read = |file: &[u8]| Segment::from_json(serde_json::from_slice(file).ok()?, "").ok();
+        let file = serde_json::to_vec_pretty(&sample().to_json()).unwrap();
+        assert_eq!(read(&file), Some(sample()));
+        for bit in 0..8 * file.len() {
+            let mut file = file.clone();
+            file[bit / 8] ^= 1 << (bit % 8);
+            assert!(read(&file).is_none_or(|read| read == sample()), "{}", file.escape_ascii());
+        }
+    }
+
+    #[test]
+    fn segment_of_a_newer_format_is_not_called_damaged() {
+        let newer = Segment { format: 2, ..sample() };
+        let read = Segment::from_json(serde_json::from_value(newer.to_json()).unwrap(), "");
+        assert!(matches!(read, Err(BackupError::NewerFormat { format: 2, .. })));
+    }
+}

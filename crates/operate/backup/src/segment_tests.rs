@@ -1,0 +1,108 @@
+//! Segments in a directory: their order, their gaps, and what they restore.
+#![allow(clippy::unwrap_used)]
+
+use crate::{Change, Manifest, ObjectWriter, Place, Replay, Rows, Segment, Survey};
+use bytes::Bytes;
+use isotherm_types::{KeyRange, Timestamp, ValueKind};
+use std::collections::BTreeMap;
+use tempfile::TempDir;
+
+fn directory() -> (TempDir, Place) {
+    let directory = tempfile::tempdir().unwrap();
+    let place = Place::parse(directory.path().to_str().unwrap()).unwrap();
+    (directory, place)
+}
+
+fn backup(at: u64) -> Manifest {
+    Manifest { at: at.to_string(), digest: "0".to_owned(), ..Manifest::default() }
+}
+
+/// Writes the segment `follows` with those of `changes` that are above `after` and up to `until`.
+fn append(place: &Place, [follows, after, until]: [u64; 3], changes: &[Change]) -> bool {
+    let segments = place.segments().unwrap();
+    segments.folder().create().unwrap();
+    let mut segment = Segment { until, ..Segment::after_backup(&backup(after), follows) };
+    let mut own = changes.to_vec();
+    own.retain(|change| (after + 1..=until).contains(&change.ts.get()));
+    for part in own.chunks_mut(16) {
+        part.sort_by(|a, b| a.key.cmp(&b.key));
+        let mut writer = ObjectWriter::default();
+        for row in part {
+            writer.push(&row.key, row.ts, row.value.as_deref(), row.kind, row.expires_at);
+        }
+        let (file, entry) = writer.finish(segment.next_object_name(1), b"", b"");
+        segments.folder().write_object(&entry.name, file).unwrap();
+        segment.objects.push(entry);
+    }
+    segments.append(&segment, segments.numbers().last().copied()).unwrap()
+}
+
+#[test]
+fn replay_has_the_last_change_of_each_key_at_any_instant() {
+    for seed in 0..3_u64 {
+        let random = |n: u64| crc32c::crc32c(&((seed << 32) + n).to_be_bytes()) >> 8;
+        let change = |ts: u64| Change {
+            key: format!("k{}", random(ts) % 23).into(),
+            ts: Timestamp(ts),
+            value: (random(ts + 500) % 4 > 0).then(|| Bytes::from(ts.to_string())),
+            kind: ValueKind::String,
+            expires_at: None,
+        };
+        let changes: Vec<_> = (2..=100).map(change).collect();
+        let (_directory, place) = directory();
+        for bounds in [[0, 1, 40], [40, 40, 41], [41, 41, 100]] {
+            assert!(append(&place, bounds, &changes));
+        }
+        let segments = place.segments().unwrap();
+        let expected = |after: u64, until: u64| {
+            let own = changes.iter().filter(|row| (after + 1..=until).contains(&row.ts.get()));
+            let last: BTreeMap<_, _> =
+                own.map(|row| (row.key.clone(), row.value.clone())).collect();
+            last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect::<Vec<_>>()
+        };
+        let read = |layers: &[(Place, Manifest)]| {
+            let rows = Rows::new(layers, &KeyRange::all()).unwrap().map(Result::unwrap);
+            rows.map(|row| (row.key, row.value)).collect::<Vec<_>>()
+        };
+        // A table of one byte makes a layer of every change.
+        for (start, at, bytes) in [(1, 75 + seed, 1), (20, 40, 700), (40, 50 + seed, 1 << 20)] {
+            let replay = Replay::within(&segments, &backup(start), Timestamp(at), bytes);
+            let replay = replay.unwrap().unwrap();
+            assert_eq!(read(&replay.layers), expected(start, at), "seed {seed}, at {at}");
+            let all = [replay.rest.clone(), replay.layers.clone()].concat();
+            assert_eq!(read(&all), expected(start, replay.last.until), "seed {seed}, at {at}");
+        }
+    }
+}
+
+#[test]
+fn gap_is_no_damage_and_a_missing_segment_is() {
+    let (directory, place) = directory();
+    for bounds in [[0, 10, 20], [20, 20, 30], [30, 30, 40], [40, 50, 60]] {
+        assert!(append(&place, bounds, &[]));
+    }
+    let backups = [10, 50].map(|at| (place.clone(), backup(at)));
+    let survey = || Survey::new(&place.segments().unwrap(), &backups, true).unwrap();
+    let replay = |at| Replay::new(&place.segments().unwrap(), &backup(10), Timestamp(at));
+    assert_eq!(survey().gaps(), [(Timestamp(40), Timestamp(50))]);
+    assert!(survey().damage.is_empty() && replay(41).unwrap().is_none());
+    std::fs::remove_file(directory.path().join(format!("segments/{:020}.json", 20))).unwrap();
+    assert_eq!(survey().gaps(), [(Timestamp(20), Timestamp(50))]);
+    assert_eq!(survey().damage.len(), 1);
+    assert!(replay(20).unwrap().is_some() && replay(35).unwrap_err().is_damage());
+}
+
+#[test]
+fn segments_do_not_fork_even_after_a_prune() {
+    let (_directory, place) = directory();
+    for bounds in [[0, 10, 20], [20, 20, 30], [30, 30, 40]] {
+        assert!(append(&place, bounds, &[]));
+    }
+    assert!(!append(&place, [30, 30, 45], &[]));
+    place.segments().unwrap().delete_before(u64::MAX).unwrap();
+    let segments = place.segments().unwrap();
+    assert_eq!(segments.numbers(), [30]);
+    let late = Segment { until: 50, ..Segment::after_backup(&backup(20), 20) };
+    assert!(!segments.append(&late, Some(0)).unwrap());
+    assert!(!segments.append(&Segment { follows: 0, ..late }, None).unwrap());
+}

@@ -1,0 +1,101 @@
+//! Which instants a directory of backups and segments can restore.
+
+use crate::{Manifest, Place, Result, Segment, Segments};
+use isotherm_types::Timestamp;
+
+/// What the segments of a directory cover.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The first and the last timestamp of each period that can be restored, oldest first. Between them are gaps.
+    pub periods: Vec<(Timestamp, Timestamp)>,
+    /// A sentence for each segment that is missing or damaged.
+    pub damage: Vec<String>,
+    /// Size of all objects in bytes.
+    pub size: u64,
+    /// One of the segments, which says what they belong to.
+    source: Option<Segment>,
+}
+
+impl Survey {
+    /// Reads the manifests of all segments, and with `reads_objects` all their files. Blocks the thread.
+    pub fn new(
+        segments: &Segments,
+        backups: &[(Place, Manifest)],
+        reads_objects: bool,
+    ) -> Result<Self> {
+        let mut survey = Self::default();
+        let mut covered: Vec<(u64, u64)> = Vec::new();
+        // The end of the last segment; `None` after one that is unreadable.
+        let mut reached = None;
+        for segment in segments.since(0) {
+            let Some(segment) = survey.intact(segment)? else {
+                reached = None;
+                continue;
+            };
+            if let Some(end) = reached.replace(segment.until).filter(|end| *end < segment.follows) {
+                survey.damage.push(segments.missing(end, segment.follows).to_string());
+            }
+            let mut is_intact = true;
+            for object in &segment.objects {
+                survey.size = survey.size.saturating_add(object.size);
+                if reads_objects || !segments.has_file(&object.name) {
+                    is_intact &= survey.intact(segments.folder().check_object(object))?.is_some();
+                }
+            }
+            if is_intact {
+                extend(&mut covered, segment.after, segment.until);
+            }
+            survey.source.get_or_insert(segment);
+        }
+        let own = backups.iter().filter(|(_, manifest)| survey.is_for(manifest));
+        let mut starts: Vec<_> = own.map(|(_, manifest)| manifest.timestamp().get()).collect();
+        starts.sort_unstable();
+        // A prune keeps the segment in which the oldest backup lies.
+        if let (Some(&start), Some(&first)) = (starts.first(), segments.numbers().first())
+            && start < first
+        {
+            survey.damage.push(segments.missing(start, first).to_string());
+        }
+        for start in starts {
+            let around = covered.iter().find(|(after, until)| (*after..*until).contains(&start));
+            let end = around.map_or(start, |(_, until)| *until);
+            extend(&mut survey.periods, Timestamp(start), Timestamp(end));
+        }
+        Ok(survey)
+    }
+
+    /// The last instant that can be restored without a gap since `backup`; `None` if that is of another cluster or prefix.
+    pub fn end_after(&self, backup: &Manifest) -> Option<Timestamp> {
+        let at = backup.timestamp();
+        let period = self.periods.iter().find(|(first, last)| (*first..=*last).contains(&at));
+        period.filter(|_| self.is_for(backup)).map(|(_, last)| *last)
+    }
+
+    /// The last instant before each gap, and the first one after it.
+    pub fn gaps(&self) -> Vec<(Timestamp, Timestamp)> {
+        self.periods.windows(2).map(|pair| (pair[0].1, pair[1].0)).collect()
+    }
+
+    fn is_for(&self, backup: &Manifest) -> bool {
+        self.source.as_ref().is_none_or(|segment| segment.belongs_to(backup))
+    }
+
+    /// Notes damage. Other errors leave it unknown what can be restored.
+    fn intact<T>(&mut self, read: Result<T>) -> Result<Option<T>> {
+        match read {
+            Err(error) if error.is_damage() => {
+                self.damage.push(error.to_string());
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
+}
+
+/// Adds a period that begins no earlier than the others, and joins it with the last one if they touch.
+fn extend<T: Ord + Copy>(periods: &mut Vec<(T, T)>, first: T, last: T) {
+    match periods.last_mut() {
+        Some((_, end)) if first <= *end => *end = last.max(*end),
+        _ => periods.push((first, last)),
+    }
+}
