@@ -12,6 +12,8 @@ use std::time::Duration;
 pub enum BackupCommand {
     /// Copy all rows, or those with a prefix, as of one timestamp. Continues a copy that was interrupted
     Create(CreateBackup),
+    /// Keep copying every change into a directory of backups, so that `restore --at` can restore any instant
+    Follow(FollowBackup),
     /// List the backups in a directory, oldest first
     List {
         /// Directory with a backup in each of its subdirectories
@@ -24,7 +26,7 @@ pub enum BackupCommand {
     },
     /// Read all files of a backup, and of those that it is based on, and compare them with their checksums
     Verify {
-        /// Directory of the backup
+        /// Directory of the backup, or the directory of `backup follow` to check all its backups and segments
         place: String,
         /// Also decode every row, and compute the digest of all rows
         #[arg(long)]
@@ -74,15 +76,43 @@ pub struct CreateBackup {
     pub keep_history: Duration,
 }
 
+/// `backup follow`
+#[derive(Debug, ClapArgs)]
+pub struct FollowBackup {
+    /// Directory for the backups and the changes between them: a path, file:///PATH or s3://BUCKET/FOLDER
+    pub place: String,
+    /// Only keys with this prefix
+    #[arg(long)]
+    pub prefix: Option<String>,
+    /// How often the changes are written, from 100ms to 1m
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration(Duration::from_millis(100)..=60 * S))]
+    pub interval: Duration,
+    /// Make a new backup when the newest one has this age, from 1m to 30days
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration(60 * S..=30 * DAY))]
+    pub base_interval: Duration,
+    /// Copy only two ranges at a time for a backup. This takes longer, and delays other clients less
+    #[arg(long)]
+    pub gentle: bool,
+    /// How long the cluster keeps the changes that are not copied yet if this command stops, from 5m to 30days
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration(300 * S..=30 * DAY))]
+    pub keep_history: Duration,
+    /// Exit when all changes up to now are copied, or at the first failure
+    #[arg(long)]
+    pub once: bool,
+}
+
 /// `restore`
 #[derive(Debug, ClapArgs)]
 pub struct Restore {
     /// Directory of the backup: a path, file:///PATH or s3://BUCKET/FOLDER
     pub place: String,
     /// Restore the newest backup as of this time or earlier, of those in the directory: a timestamp, an age such as -2days,
-    /// or an RFC 3339 time
+    /// or an RFC 3339 time. In a directory of `backup follow`, restore exactly this instant
     #[arg(long, allow_hyphen_values = true)]
     pub at: Option<At>,
+    /// Restore the latest instant that the directory has
+    #[arg(long, conflicts_with = "at")]
+    pub latest: bool,
     /// Write the rows under this prefix, in place of the prefix that the backup was made with
     #[arg(long, value_name = "PREFIX")]
     pub into: Option<String>,

@@ -21,7 +21,7 @@ pub use admin::{
     ConfigCommand, CreateIndex, IndexCommand, NodeAdmin, OperationCommand, RangeCommand, RangeName,
     UpgradeCommand,
 };
-pub use backup::{BackupCommand, CreateBackup, Restore};
+pub use backup::{BackupCommand, CreateBackup, FollowBackup, Restore};
 pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Transfer, Workload};
 pub use bulk::{Export, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};

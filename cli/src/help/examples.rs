@@ -86,11 +86,20 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         "backup create",
         &["backup create backups/monday", "backup create backups/tuesday --base backups/monday"],
     ),
+    ("backup follow", &["backup follow backups", "backup follow s3://bucket/shop --interval 2s"]),
     ("backup list", &["backup list backups"]),
     ("backup show", &["backup show backups/monday"]),
     ("backup verify", &["backup verify backups/monday --deep"]),
     ("backup prune", &["backup prune backups --keep 7 --dry-run"]),
-    ("restore", &["restore backups/monday", "restore backups/monday --into copy/"]),
+    (
+        "restore",
+        &[
+            "restore backups/monday",
+            "restore backups/monday --into copy/",
+            "restore backups --at -10min",
+            "restore backups --latest",
+        ],
+    ),
     (
         "undo",
         &[

@@ -325,7 +325,7 @@ async fn cuts(client: &Client, span: &KeyRange) -> Result<Vec<Key>, Failure> {
 }
 
 /// The same address for processes with another working directory.
-fn absolute(address: &str) -> String {
+pub(super) fn absolute(address: &str) -> String {
     if address.contains("://") {
         return address.to_owned();
     }

@@ -3,15 +3,19 @@
 //! | file | what |
 //! |---|---|
 //! | `create.rs` | makes a backup of the rows of a span as of one timestamp |
+//! | `follow.rs` | keeps copying the changes of a span |
 //! | `prune.rs` | deletes old backups |
 //! | `restore.rs` | writes the rows of a backup |
 //! | `restore_failure.rs` | the exit codes and the advice of a restore that fails |
+//! | `segments.rs` | describes segments and their gaps |
 //! | `verify.rs` | reads the files of a backup |
 
 mod create;
+mod follow;
 mod prune;
 mod restore;
 mod restore_failure;
+mod segments;
 mod verify;
 
 pub use restore::restore;
@@ -20,7 +24,7 @@ use crate::args::{BackupCommand, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED, UNHEALTHY, USAGE};
 use crate::output::{self, Format};
 use crate::text::Encoding;
-use isotherm_backup::{BackupError, Manifest, Place};
+use isotherm_backup::{BackupError, Manifest, Place, Survey};
 use isotherm_copier::CopyError;
 use isotherm_types::limits;
 use serde_json::{Value, json};
@@ -29,6 +33,7 @@ use std::collections::HashSet;
 pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure> {
     match command {
         BackupCommand::Create(args) => create::run(global, args).await,
+        BackupCommand::Follow(args) => Box::pin(follow::run(global, args)).await,
         BackupCommand::List { place } => list(global, &Place::parse(&place)?),
         BackupCommand::Show { place } => show(global, &Place::parse(&place)?),
         BackupCommand::Verify { place, deep } => verify::run(global, &Place::parse(&place)?, deep),
@@ -132,10 +137,22 @@ fn warn_of_missing_bases(found: &[(Place, Manifest)]) {
 fn list(global: &Global, place: &Place) -> Result<(), Failure> {
     let found = backups(place)?;
     warn_of_missing_bases(&found);
+    let changes = place.segments()?;
+    let has_segments = !changes.numbers().is_empty();
+    let survey = has_segments.then(|| Survey::new(&changes, &found, false)).transpose()?;
+    for line in
+        survey.iter().flat_map(|survey| [survey.damage.clone(), segments::gaps(survey)]).flatten()
+    {
+        output::stderr_line(&line);
+    }
     if global.format() == Format::Json {
-        return found
-            .iter()
-            .try_for_each(|(place, manifest)| output::json(&facts(place, manifest)));
+        return found.iter().try_for_each(|(place, manifest)| {
+            let mut object = facts(place, manifest);
+            if let Some(end) = survey.as_ref().and_then(|survey| survey.end_after(manifest)) {
+                object["restorable_until"] = end.to_string().into();
+            }
+            output::json(&object)
+        });
     }
     let row = |(place, manifest): &(Place, Manifest)| {
         vec![
@@ -148,7 +165,9 @@ fn list(global: &Global, place: &Place) -> Result<(), Failure> {
         ]
     };
     let header = ["BACKUP", "AS OF", "ROWS", "DATA", "ON DISK", "BASED ON"];
-    output::table(&header, found.iter().map(row).collect())
+    output::table(&header, found.iter().map(row).collect())?;
+    let mut summary = survey.iter().flat_map(|survey| segments::summary(&changes, survey));
+    summary.try_for_each(|line| output::line(&line))
 }
 
 fn show(global: &Global, place: &Place) -> Result<(), Failure> {

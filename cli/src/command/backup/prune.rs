@@ -1,4 +1,4 @@
-//! `backup prune`: deletes old backups that no other one needs.
+//! `backup prune`: deletes old backups that no other one needs, and the segments before all remaining backups.
 //!
 //! A backup counts as kept only after all files of its chain were read and found intact. Nothing is deleted while it is
 //! unknown what a remaining backup needs.
@@ -8,7 +8,7 @@ use crate::args::Global;
 use crate::command::data::confirm;
 use crate::failure::{CONDITION, Failure, NOT_FOUND};
 use crate::output::{self, Format};
-use isotherm_backup::{BackupError, Manifest, Place};
+use isotherm_backup::{BackupError, Manifest, Place, Segments};
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -25,34 +25,67 @@ pub fn run(
 ) -> Result<(), Failure> {
     let mut checks = Checks { no_verify, ..Checks::default() };
     let mut old = unneeded(place, keep, &mut checks)?;
-    if !dry_run && let Some((_, newest)) = old.first() {
-        let count = output::count(old.len(), "backup");
-        confirm(&format!("delete {count}, up to the one of {}", newest.time), yes)?;
+    let segments = place.segments().map_err(refusal)?;
+    let mut needed = first_needed(place, &segments, &old)?;
+    let has_old_segments = segments.count_before(needed) > 0;
+    if has_old_segments {
+        segments.folder().check_deletion().map_err(refusal)?;
+    }
+    let counted = |backups: usize, needed: u64| match segments.count_before(needed) {
+        0 => output::count(backups, "backup"),
+        count => {
+            format!("{} and {}", output::count(backups, "backup"), output::count(count, "segment"))
+        }
+    };
+    if !dry_run && (has_old_segments || !old.is_empty()) {
+        let newest = old.first().map(|(_, newest)| format!(", up to the one of {}", newest.time));
+        confirm(
+            &format!("delete {}{}", counted(old.len(), needed), newest.unwrap_or_default()),
+            yes,
+        )?;
         // Backups can have begun or vanished while files were read and the user was asked.
         let confirmed = ids(&old);
         old = surplus(place, keep, &mut checks)?;
         old.retain(|(place, _)| confirmed.contains(&place.id()));
         spare_bases(place, &mut old)?;
+        needed = needed.min(first_needed(place, &segments, &old)?);
         for (done, (place, _)) in old.iter().enumerate() {
             place.delete().map_err(|error| {
                 let count = output::count(done, "backup");
                 with_note(error.into(), &format!("{count} deleted; files of {place} are left."))
             })?;
         }
+        if has_old_segments {
+            segments.delete_before(needed)?;
+        }
     }
     let places: Vec<_> = old.iter().map(|(place, _)| place.to_string()).collect();
-    let count = output::count(old.len(), "backup");
+    let count = counted(old.len(), needed);
     let deleted = if dry_run { 0 } else { old.len() };
     match global.plain() {
-        Format::Json => output::json(
-            &json!({"deleted": deleted, "unneeded": places, "damaged": checks.damaged}),
-        ),
+        Format::Json => {
+            let mut object =
+                json!({"deleted": deleted, "unneeded": places, "damaged": checks.damaged});
+            if !segments.numbers().is_empty() {
+                object["unneeded_segments"] = segments.count_before(needed).into();
+            }
+            output::json(&object)
+        }
         Format::Table if dry_run => {
             places.iter().try_for_each(|place| output::line(place))?;
             output::line(&format!("{count} would be deleted"))
         }
         Format::Table => output::line(&format!("{count} deleted")),
     }
+}
+
+/// The timestamp after which segments are needed when the backups `old` are gone: that of the oldest one that remains.
+fn first_needed(place: &Place, segments: &Segments, old: &[Backup]) -> Result<u64, Failure> {
+    let Some(newest) = segments.newest().map_err(refusal)? else { return Ok(0) };
+    let (leaving, mut backups) = (ids(old), place.readable_backups().map_err(refusal)?);
+    backups
+        .retain(|(place, manifest)| newest.belongs_to(manifest) && !leaving.contains(&place.id()));
+    Ok(backups.iter().map(|(_, manifest)| manifest.timestamp().get()).min().unwrap_or(0))
 }
 
 /// The backups to delete, newest first. Fails if that is uncertain, or if one of them may not be deleted.

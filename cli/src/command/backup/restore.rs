@@ -59,7 +59,14 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let mut shown = ProgressBar::hidden();
     let restored = plan.run(&stop, |event| show(event, &mut shown)).await;
     let restored = restored.map_err(|error| {
-        let failure = restore_failure::of_run(error, chosen, args.settings);
+        let mut failure = restore_failure::of_run(error, chosen, args.settings);
+        if backup.is_instant() {
+            let note = format!(
+                "To get the same instant again, name {} with --at {}.",
+                args.place, manifest.at
+            );
+            failure = with_note(failure, &note);
+        }
         match is_part {
             true => with_note(failure, "Keep --from and --to, or other rows are written over."),
             false => failure,
@@ -82,7 +89,10 @@ async fn check(
 ) -> Result<(ChosenBackup, RestorePlan), Failure> {
     let place = Place::parse(&args.place)?;
     let at = ReadTime::resolve(client, args.at.clone()).await?.at();
-    let backup = ChosenBackup::find(&place, at).await;
+    let backup = match args.latest {
+        true => ChosenBackup::latest(&place).await,
+        false => ChosenBackup::find(&place, at).await,
+    };
     let backup = backup.map_err(|error| restore_failure::of_find(error, &place))?;
     let options = RestoreOptions {
         into: args.into.as_deref().map(|prefix| encoding.parse(prefix)).transpose()?,

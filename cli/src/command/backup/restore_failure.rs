@@ -1,5 +1,6 @@
 //! The exit codes of `restore`, and its advice in terms of flags.
 
+use super::segments::instant;
 use super::with_note;
 use crate::command::at::time;
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNHEALTHY};
@@ -21,6 +22,21 @@ impl From<RestoreError> for Failure {
             RestoreError::NoBackupUntil(place, at) => {
                 let at = time(at.physical_ms());
                 Self::new(NOT_FOUND, format!("{place} has no backup as of {at} or earlier"))
+            }
+            RestoreError::Gap { before, after, ref damage } => {
+                let mut failure = match damage {
+                    Some(why) => Self::new(UNHEALTHY, why),
+                    None => Self::new(NOT_FOUND, &error),
+                };
+                for (which, at) in [("earlier", before), ("later", after)] {
+                    if let Some(at) = at.map(instant) {
+                        failure = with_note(
+                            failure,
+                            &format!("The nearest {which} time that can be restored is {at}."),
+                        );
+                    }
+                }
+                failure
             }
             RestoreError::OutsideBackup => {
                 Self::usage(format!("{error}: compare --from and --to with `isotherm backup show`"))
@@ -76,8 +92,11 @@ fn directory_note(place: &Place) -> Option<String> {
     let (newest, manifest) =
         readable.max_by_key(|(_, manifest)| manifest.at.parse::<u64>().unwrap_or_default())?;
     let which = if all.iter().all(Result::is_ok) { "newest" } else { "newest readable one" };
+    let has_segments = place.segments().is_ok_and(|found| !found.numbers().is_empty());
+    let instants =
+        if has_segments { " For an instant after it, add --at or --latest." } else { "" };
     Some(format!(
-        "It is a directory of {}. The {which} is {newest}, as of {}: name it, or another one in `isotherm backup list`.",
+        "It is a directory of {}. The {which} is {newest}, as of {}: name it, or another one in `isotherm backup list`.{instants}",
         output::count(all.len(), "backup"),
         manifest.time
     ))

@@ -1,38 +1,29 @@
-//! `backup verify`: reads the files of a backup, and of those that it is based on.
+//! `backup verify`: reads the files of a backup, and of those that it is based on, or all files of a directory with segments.
 
-use super::size;
+use super::{segments, size};
 use crate::args::Global;
 use crate::command::import::bar;
 use crate::failure::{Failure, UNHEALTHY};
 use crate::output::{self, Format};
-use isotherm_backup::{Manifest, Place, Rows};
+use isotherm_backup::{BackupError, Manifest, Place, Replay, Rows, Segments, Survey};
 use isotherm_client::KeyRange;
 use isotherm_client::aggregate::Digest;
+use isotherm_copier::restore::chain_at;
+use isotherm_types::Timestamp;
 use serde_json::json;
 
 pub fn run(global: &Global, place: &Place, deep: bool) -> Result<(), Failure> {
-    let chain = place.chain()?;
+    let chain = place.chain();
+    if matches!(chain, Err(BackupError::Incomplete(_))) {
+        let changes = place.segments()?;
+        if !changes.numbers().is_empty() {
+            return directory(global, place, &changes, deep);
+        }
+    }
+    let chain = chain?;
     let manifest = &chain[0].1;
     let objects = || chain.iter().flat_map(|(_, manifest)| &manifest.objects);
-    let bar = bar(Some(objects().count() as u64), "objects");
-    let mut damage = Vec::new();
-    for (place, manifest) in &chain {
-        for object in &manifest.objects {
-            damage.extend(place.check_object(object).err().map(|error| error.to_string()));
-            bar.inc(1);
-        }
-    }
-    bar.finish_and_clear();
-    if deep && damage.is_empty() {
-        match digest_of(&chain) {
-            Ok(found) if found == manifest.digest => {}
-            Ok(found) => damage.push(format!(
-                "the rows have the digest {found}, and not {} as in the manifest",
-                manifest.digest
-            )),
-            Err(error) => damage.push(error.to_string()),
-        }
-    }
+    let damage = damage_of(&chain, deep);
     match global.format() {
         Format::Json => output::json(&json!({"ok": damage.is_empty(), "damage": damage}))?,
         Format::Table => damage.iter().try_for_each(|why| output::line(why))?,
@@ -52,6 +43,91 @@ pub fn run(global: &Global, place: &Place, deep: bool) -> Result<(), Failure> {
             output::line(&format!("{count} with {} rows, {bytes}: no damage", manifest.rows))
         }
     }
+}
+
+/// Checks all backups and segments of a directory. A gap that the follower has left is no damage.
+fn directory(
+    global: &Global,
+    place: &Place,
+    changes: &Segments,
+    deep: bool,
+) -> Result<(), Failure> {
+    let mut backups: Vec<(Place, Manifest)> = Vec::new();
+    let mut damage: Vec<String> = Vec::new();
+    for found in place.backups()? {
+        match found.and_then(|backup| Ok((backup.0.chain()?, backup))) {
+            Ok((chain, backup)) => {
+                let own = damage_of(&chain, deep);
+                damage.extend(own.iter().map(|why| format!("in {}, {why}", backup.0)));
+                backups.extend(own.is_empty().then_some(backup));
+            }
+            Err(BackupError::Incomplete(_)) => {}
+            Err(error) => damage.push(error.to_string()),
+        }
+    }
+    if backups.is_empty() {
+        damage.push(format!("{place} has no intact backup that its segments could be applied to"));
+    }
+    backups.sort_by_key(|(_, manifest)| manifest.timestamp());
+    let survey = Survey::new(changes, &backups, true)?;
+    damage.extend_from_slice(&survey.damage);
+    for (index, (backup, manifest)) in backups.iter().enumerate().filter(|_| deep) {
+        let next = backups.get(index + 1).map_or(Timestamp::MAX, |(_, next)| next.timestamp());
+        let end = survey.end_after(manifest).map(|end| end.min(next));
+        if let Some(end) = end.filter(|end| *end > manifest.timestamp())
+            && let Some(replay) = Replay::new(changes, manifest, end)?
+        {
+            damage.extend(
+                chain_at(backup.chain()?, &replay, end).err().map(|error| error.to_string()),
+            );
+        }
+    }
+    match global.format() {
+        Format::Json => {
+            let gap = |(last, next): (Timestamp, Timestamp)| json!({"after": last.to_string(), "before": next.to_string()});
+            let gaps: Vec<_> = survey.gaps().into_iter().map(gap).collect();
+            let count = changes.numbers().len();
+            output::json(
+                &json!({"ok": damage.is_empty(), "damage": damage, "segments": count, "gaps": gaps}),
+            )?;
+        }
+        Format::Table => {
+            let lines =
+                [segments::summary(changes, &survey), segments::gaps(&survey), damage.clone()];
+            lines.iter().flatten().try_for_each(|line| output::line(line))?;
+        }
+    }
+    if !damage.is_empty() {
+        let count = output::count(damage.len(), "problem");
+        return Err(Failure::new(UNHEALTHY, format!("{count}: some instants cannot be restored")));
+    }
+    Ok(())
+}
+
+/// What is wrong with the files of a chain of backups.
+fn damage_of(chain: &[(Place, Manifest)], deep: bool) -> Vec<String> {
+    let manifest = &chain[0].1;
+    let objects = chain.iter().flat_map(|(_, manifest)| &manifest.objects);
+    let bar = bar(Some(objects.count() as u64), "objects");
+    let mut damage = Vec::new();
+    for (place, manifest) in chain {
+        for object in &manifest.objects {
+            damage.extend(place.check_object(object).err().map(|error| error.to_string()));
+            bar.inc(1);
+        }
+    }
+    bar.finish_and_clear();
+    if deep && damage.is_empty() {
+        match digest_of(chain) {
+            Ok(found) if found == manifest.digest => {}
+            Ok(found) => damage.push(format!(
+                "the rows have the digest {found}, and not {} as in the manifest",
+                manifest.digest
+            )),
+            Err(error) => damage.push(error.to_string()),
+        }
+    }
+    damage
 }
 
 /// Reads all rows of a chain of backups, and computes their digest.

@@ -6,7 +6,7 @@ use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_task::blocking;
 use isotherm_types::settings::{BACKUP_LAST, EXPIRY_CONFIRMED_TIME, EXPIRY_IN_USE, HISTORY_BEGINS};
-use isotherm_types::{HistoryProtection, KeyRange};
+use isotherm_types::{HistoryProtection, KeyRange, Timestamp};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::{Duration, UNIX_EPOCH};
@@ -61,11 +61,10 @@ impl BegunBackup {
 
     /// A manifest with what its reader wants to know about its origin.
     async fn describe(&self, client: &Client) -> Result<Manifest> {
-        let time = UNIX_EPOCH + Duration::from_millis(self.at.physical_ms());
         Ok(Manifest {
             cluster: client.admin().status().await?.cluster_id.get().to_string(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
-            time: humantime::format_rfc3339_seconds(time).to_string(),
+            time: time_of(self.at),
             settings: settings_to_copy(client).await?,
             base: self.plan.base().cloned(),
             ..Manifest::default()
@@ -89,8 +88,14 @@ pub async fn settings_to_copy(client: &Client) -> Result<BTreeMap<String, String
     Ok(settings.into_iter().map(|setting| (setting.name, setting.value)).collect())
 }
 
+/// The time of `at` as a manifest has it, in whole seconds.
+pub(crate) fn time_of(at: Timestamp) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(at.physical_ms());
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
 /// Raises [`BACKUP_LAST`] to `time`. Such times sort as texts.
-async fn note_last_backup(client: &Client, time: &str) -> Result<()> {
+pub(crate) async fn note_last_backup(client: &Client, time: &str) -> Result<()> {
     let settings = client.admin().settings_without_users().await?;
     if settings.iter().any(|setting| setting.name == BACKUP_LAST.name && *setting.value < *time) {
         client.admin().set_setting(BACKUP_LAST.name, time).await?;

@@ -4,6 +4,8 @@
 //! service if that command has ended ([`resume()`]). The nodes copy what they lead ([`Copier`]). Each piece needs only the
 //! files of the backup and a client, so that the command can copy what no node can write.
 //!
+//! [`follow`] writes every change between the backups, so that a restore reaches any instant.
+//!
 //! [`undo`] needs no backup: it takes old rows from the history of the cluster.
 
 mod begun;
@@ -12,6 +14,7 @@ mod completion;
 mod copier;
 mod digest;
 mod error;
+pub mod follow;
 mod pace;
 mod piece_writer;
 mod pieces;

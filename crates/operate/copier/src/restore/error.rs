@@ -27,6 +27,16 @@ pub enum RestoreError {
     /// This directory has no backup that is as old as this timestamp.
     #[error("{0} has no backup as of timestamp {1} or earlier")]
     NoBackupUntil(String, Timestamp),
+    /// The directory has segments, but they do not reach the chosen instant.
+    #[error("the backups and segments do not cover this time")]
+    Gap {
+        /// The last instant before it that can be restored.
+        before: Option<Timestamp>,
+        /// The first one after it.
+        after: Option<Timestamp>,
+        /// The missing or damaged segment, if that is the reason.
+        damage: Option<String>,
+    },
     /// The manifest has no valid span.
     #[error("the span of the backup is unreadable")]
     UnreadableSpan,

@@ -4,13 +4,14 @@
 //! the same rows twice changes nothing, so an interrupted restore can simply be repeated. At the end the cluster
 //! computes the digest of the span, which must be that of the rows of the backup that have not expired by then.
 //!
-//! [`ChosenBackup::find`] reads the manifests, and [`RestorePlan::check`] checks all that can be checked without a change.
+//! [`ChosenBackup::find`] reads the manifests and any segments, and [`RestorePlan::check`] checks all that can be checked without a change.
 //! Only [`RestorePlan::run`] writes, with the client and the options that were checked.
 
 mod chosen;
 mod error;
 mod event;
 mod expired;
+mod instant;
 mod options;
 mod plan;
 mod run;
@@ -19,6 +20,7 @@ mod settings;
 pub use chosen::ChosenBackup;
 pub use error::{RestoreError, RunError, Stage};
 pub use event::{Event, Warning};
+pub use instant::chain_at;
 pub use options::{ExistingRows, RestoreOptions};
 pub use plan::{Content, RestorePlan};
 pub use run::Restored;

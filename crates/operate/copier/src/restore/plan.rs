@@ -114,7 +114,7 @@ impl RestorePlan {
         }
         // A bound need not be the key of a row, so it can become too long although all rows fit.
         let mut bounds: Vec<Key> =
-            manifest.range_bounds().iter().map(|key| target.key(key)).collect();
+            backup.range_bounds().iter().map(|key| target.key(key)).collect();
         bounds
             .retain(|key| is_key(key) && options.span.contains(key) && key != options.span.start());
         let sets_prefixes = options.settings && manifest.settings.contains_key(REDIS_PREFIXES.name);
