@@ -5,6 +5,7 @@ mod deadlines;
 mod directory;
 mod failed_create;
 mod fixture;
+mod follow;
 mod hashes;
 mod library;
 mod memory;

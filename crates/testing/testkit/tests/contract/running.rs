@@ -298,6 +298,12 @@ pub const RUNNING: &[Row] = &[
     row("restore $DIR/backups/k --into copy/ --resume --yes", 0, "{…\"restored\":true,…}\n", ""),
     row("delete --prefix copy/ --yes", 0, "# keys removed\n", ""),
     row("backup prune $DIR/backups --keep 1", 0, "0 backups deleted\n", ""),
+    row("backup follow $DIR/backups --prefix k --once", 0, "{\"place\":\"$DIR/backups\",\"until\":\"#\"}\n", ""),
+    row("backup follow $DIR/backups --once", 5, "", "isotherm: …another cluster or prefix…"),
+    row("backup follow $DIR/backups/k --once", 5, "", "isotherm: $DIR/backups/k is a backup…"),
+    row("backup verify $DIR/backups --deep", 0, "{\"damage\":[],\"gaps\":[],\"ok\":true,\"segments\":1}\n", ""),
+    row("restore $DIR/backups --latest --into latest/ --dry-run", 0, "{…\"restored\":false,…}\n", ""),
+    row("restore $DIR/backups --at 1", 4, "", "isotherm: the backups and segments do not cover this time…"),
     // Certificates.
     row("cert create-ca $DIR/ca", 0, "certificate authority in $DIR/ca\n", ""),
     row("cert create-ca $DIR/ca", 5, "", "isotherm: $DIR/ca/ca.key: File exists…"),
