@@ -19,14 +19,15 @@ mkdir -p "$OUT"
 debug=$OUT/isotherm_${version}_${arch}.debug
 objcopy --only-keep-debug "$BIN" "$debug"
 objcopy --strip-debug --add-gnu-debuglink="$debug" "$root/usr/bin/isotherm"
-install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/isotherm-meta.service deploy/systemd/isotherm-node.service
-install -D -m 640 -t "$root/etc/isotherm" deploy/debian/meta.env deploy/debian/node.env
+install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/isotherm-meta.service deploy/systemd/isotherm-node.service \
+    deploy/systemd/isotherm-backup.service
+install -D -m 640 -t "$root/etc/isotherm" deploy/debian/meta.env deploy/debian/node.env deploy/debian/backup.env
 install -D -m 644 LICENSE "$root/usr/share/doc/isotherm/copyright"
 install -m 644 NOTICE "$root/usr/share/doc/isotherm/NOTICE"
 mkdir -p "$root/usr/share/bash-completion/completions"
 "$BIN" completions bash >"$root/usr/share/bash-completion/completions/isotherm"
 install -D -m 755 -t "$root/DEBIAN" deploy/debian/postinst deploy/debian/prerm
-printf '%s\n' /etc/isotherm/meta.env /etc/isotherm/node.env >"$root/DEBIAN/conffiles"
+printf '%s\n' /etc/isotherm/meta.env /etc/isotherm/node.env /etc/isotherm/backup.env >"$root/DEBIAN/conffiles"
 cat >"$root/DEBIAN/control" <<END
 Package: isotherm
 Version: $version

@@ -139,6 +139,10 @@ ALERTS = [
      f"sum by ({CLUSTER}, instance) (rate(isotherm_handshakes_failed_total[5m])) > 1"),
     ("BackupTooOld", "warning", "10m", "the last backup is {{ $value | humanizeDuration }} old",
      f"time() - max by ({CLUSTER}) (isotherm_meta_last_backup_timestamp_seconds > 0) > 26 * 3600"),
+    ("BackupLags", "warning", "2m", "the continuous backup is {{ $value | humanizeDuration }} behind",
+     f"time() - max by ({CLUSTER}) (isotherm_meta_last_backup_timestamp_seconds > 0) > 300"
+     # Only a follower advances the time so often. After 26 hours the alert above takes over.
+     f" and max by ({CLUSTER}) (max_over_time(changes(isotherm_meta_last_backup_timestamp_seconds[15m])[26h:5m])) >= 8"),
     ("AuditEventsDropped", "warning", "0s", "events are missing in the audit log",
      f"sum by ({CLUSTER}, instance) (increase(isotherm_audit_dropped_total[10m])) > 0"
      # `increase` misses the first value of a series.

@@ -25,6 +25,21 @@ tests:
           - { labels: '{alertname="IsothermBackupTooOld"}', value: 1 }
           - { labels: '{alertname="IsothermHistoryNotRemoved"}', value: 1 }
 
+  - name: a follower that stops raises an alert, and one that runs or a single backup does not
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_is_leader{cluster="runs"}', values: 1x60 }
+      - { series: 'isotherm_meta_last_backup_timestamp_seconds{cluster="runs"}', values: 1+60x60 }
+      - { series: 'isotherm_meta_is_leader{cluster="stops"}', values: 1x60 }
+      - { series: 'isotherm_meta_last_backup_timestamp_seconds{cluster="stops"}', values: 1+60x20 1201x39 }
+      - { series: 'isotherm_meta_is_leader{cluster="nightly"}', values: 1x60 }
+      - { series: 'isotherm_meta_last_backup_timestamp_seconds{cluster="nightly"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+        exp_samples:
+          - { labels: '{alertname="IsothermBackupLags",cluster="stops"}', value: 1 }
+
   - name: refusals of one kind are enough, and so is the absence of all members of the meta service
     interval: 1m
     input_series:

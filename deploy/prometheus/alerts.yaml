@@ -170,6 +170,14 @@ groups:
         annotations:
           summary: "the last backup is {{ $value | humanizeDuration }} old"
           runbook: docs/book/operating/troubleshooting.md#isothermbackuptooold
+      - alert: IsothermBackupLags
+        expr: time() - max by (cluster, namespace) (isotherm_meta_last_backup_timestamp_seconds > 0) > 300 and max by (cluster, namespace) (max_over_time(changes(isotherm_meta_last_backup_timestamp_seconds[15m])[26h:5m])) >= 8
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the continuous backup is {{ $value | humanizeDuration }} behind"
+          runbook: docs/book/operating/troubleshooting.md#isothermbackuplags
       - alert: IsothermAuditEventsDropped
         expr: sum by (cluster, namespace, instance) (increase(isotherm_audit_dropped_total[10m])) > 0 or sum by (cluster, namespace, instance) (isotherm_audit_dropped_total unless isotherm_audit_dropped_total offset 10m) > 0
         for: 0s
