@@ -33,7 +33,7 @@ pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
         let why = format!("{place} is a backup: name a directory for several backups");
         return Err(Failure::new(CONDITION, why));
     }
-    let follower = Follower::new(client.clone(), place.clone(), &prefix);
+    let follower = Follower::new(client.clone(), place.clone(), &prefix, args.keep_history);
     let job = Job { global, args, client, place, must_restart: Mutex::new(false) };
     let work = async {
         tokio::select! {
@@ -63,7 +63,7 @@ impl Job<'_> {
         loop {
             let step = follower.step(interval).await.map_err(Failure::from);
             if step.is_ok()
-                && let Err(error) = follower.announce(self.args.keep_history).await
+                && let Err(error) = follower.announce().await
             {
                 warn(&format!("the protected timestamp or backup.last was not advanced: {error}"));
             }
@@ -79,7 +79,12 @@ impl Job<'_> {
                     (pause, is_reported) = (RETRY_PAUSE_MIN, true);
                     continue;
                 }
-                Ok(Step::Overtaken) => continue,
+                Ok(Step::Behind) => continue,
+                Ok(Step::Overtaken) => {
+                    // If the cause is not another follower, it must not become a busy loop.
+                    sleep(RETRY_PAUSE_MIN).await;
+                    continue;
+                }
                 Ok(Step::Lost(at)) => {
                     warn(&format!(
                         "the cluster no longer has the changes after {}: there is a gap until the next backup",
@@ -133,13 +138,18 @@ impl Job<'_> {
         if backups.iter().any(|(_, manifest)| manifest.timestamp() > after) {
             return Ok(());
         }
+        let address = self.next_address()?;
+        // Every attempt renews the protection of its plan, which would hold the history for ever if they all fail.
+        let now = self.client.timestamp().await?;
+        let oldest = now.minus_ms(self.args.keep_history.as_millis() as u64);
+        let begun = Place::parse(&address)?.plan().ok().flatten().and_then(|plan| plan.at());
         let args = CreateBackup {
-            place: self.next_address()?,
+            place: address,
             base: None,
             prefix: self.args.prefix.clone(),
             at: None,
             gentle: self.args.gentle,
-            restart: *must_restart,
+            restart: *must_restart || begun.is_some_and(|at| at < oldest),
             keep_history: self.args.keep_history,
         };
         let made = Box::pin(create::run(self.global, args)).await;

@@ -79,13 +79,17 @@ pub fn run(
     }
 }
 
-/// The timestamp after which segments are needed when the backups `old` are gone: that of the oldest one that remains.
+/// The timestamp after which segments are needed when the backups `old` are gone: that of the oldest one that remains,
+/// complete or not.
 fn first_needed(place: &Place, segments: &Segments, old: &[Backup]) -> Result<u64, Failure> {
     let Some(newest) = segments.newest().map_err(refusal)? else { return Ok(0) };
+    // First, so that a backup that is completed meanwhile is in one of the lists.
+    let begun = place.unfinished_timestamps().map_err(refusal)?;
     let (leaving, mut backups) = (ids(old), place.readable_backups().map_err(refusal)?);
     backups
         .retain(|(place, manifest)| newest.belongs_to(manifest) && !leaving.contains(&place.id()));
-    Ok(backups.iter().map(|(_, manifest)| manifest.timestamp().get()).min().unwrap_or(0))
+    let oldest = backups.iter().map(|(_, manifest)| manifest.timestamp().get()).min().unwrap_or(0);
+    Ok(begun.into_iter().fold(oldest, |oldest, at| oldest.min(at.get())))
 }
 
 /// The backups to delete, newest first. Fails if that is uncertain, or if one of them may not be deleted.

@@ -36,6 +36,12 @@ impl From<RestoreError> for Failure {
                         );
                     }
                 }
+                if before.or(after).is_some() {
+                    failure = with_note(
+                        failure,
+                        "Give the timestamp to --at, because the time is rounded.",
+                    );
+                }
                 failure
             }
             RestoreError::OutsideBackup => {

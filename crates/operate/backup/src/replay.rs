@@ -3,6 +3,8 @@
 use crate::merger::Merger;
 use crate::{BackupError, Manifest, ObjectReader, Place, Result, Segment, Segments};
 use isotherm_types::Timestamp;
+use std::io;
+use std::path::Path;
 use tempfile::TempDir;
 
 /// Changes that are sorted in memory.
@@ -33,9 +35,7 @@ impl Replay {
         at: Timestamp,
         table_bytes: usize,
     ) -> Result<Option<Self>> {
-        let directory = TempDir::with_prefix("isotherm-restore-").map_err(|source| {
-            BackupError::File { path: std::env::temp_dir().display().to_string(), source }
-        })?;
+        let directory = temporary_directory(&std::env::temp_dir())?;
         let merger = |name: &str| {
             Merger::new(directory.path().join(name).display().to_string(), table_bytes)
         };
@@ -70,5 +70,26 @@ impl Replay {
             }
         }
         Ok(None)
+    }
+}
+
+fn temporary_directory(parent: &Path) -> Result<TempDir> {
+    TempDir::with_prefix_in("isotherm-restore-", parent).map_err(|error| {
+        // With its own kind, a missing directory would count as damage of the backup.
+        let source = io::Error::other(format!("{error}; set TMPDIR to a writable directory"));
+        BackupError::File { path: parent.display().to_string(), source }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn missing_temporary_directory_is_no_damage() {
+        let parent = tempfile::tempdir().unwrap();
+        let error = temporary_directory(&parent.path().join("missing")).unwrap_err();
+        assert!(!error.is_damage() && error.to_string().contains("TMPDIR"), "{error}");
     }
 }

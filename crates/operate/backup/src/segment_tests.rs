@@ -1,7 +1,7 @@
 //! Segments in a directory: their order, their gaps, and what they restore.
 #![allow(clippy::unwrap_used)]
 
-use crate::{Change, Manifest, ObjectWriter, Place, Replay, Rows, Segment, Survey};
+use crate::{Change, Manifest, ObjectWriter, Place, Plan, Replay, Rows, Segment, Survey};
 use bytes::Bytes;
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
@@ -105,4 +105,35 @@ fn segments_do_not_fork_even_after_a_prune() {
     let late = Segment { until: 50, ..Segment::after_backup(&backup(20), 20) };
     assert!(!segments.append(&late, Some(0)).unwrap());
     assert!(!segments.append(&Segment { follows: 0, ..late }, None).unwrap());
+}
+
+#[test]
+fn append_ignores_stray_files_and_leaves_no_objects_if_it_cannot_begin() {
+    let (directory, place) = directory();
+    let folder = directory.path().join("segments");
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("x.json"), "").unwrap();
+    assert!(append(&place, [0, 10, 20], &[]));
+    std::fs::write(folder.join(format!("{:020}.json", 0)), "damaged").unwrap();
+    let segments = place.segments().unwrap();
+    let mut segment = Segment { until: 30, ..Segment::after_backup(&backup(20), 20) };
+    let mut writer = ObjectWriter::default();
+    writer.push(b"k", Timestamp(25), None, ValueKind::String, None);
+    let (file, entry) = writer.finish(segment.next_object_name(1), b"", b"");
+    segments.folder().write_object(&entry.name, file).unwrap();
+    segment.objects.push(entry);
+    assert!(segments.append(&segment, Some(0)).unwrap_err().is_damage());
+    assert_eq!(segments.folder().names().unwrap().len(), 2);
+}
+
+#[test]
+fn backup_is_unfinished_until_it_has_a_manifest() {
+    let (directory, place) = directory();
+    let path = directory.path().join("base");
+    let base = Place::parse(path.to_str().unwrap()).unwrap();
+    base.create().unwrap();
+    base.begin(&Plan::new(1, Timestamp(7), &KeyRange::all(), &[], None)).unwrap();
+    assert_eq!(place.unfinished_timestamps().unwrap(), [Timestamp(7)]);
+    std::fs::write(path.join("manifest.json"), "{}").unwrap();
+    assert!(place.unfinished_timestamps().unwrap().is_empty());
 }

@@ -17,6 +17,7 @@ use crate::{BackupError, Manifest, ObjectEntry, ObjectReader, Piece, Plan, Resul
 #[cfg(feature = "s3")]
 use bucket::Bucket;
 use directory::Directory;
+use isotherm_types::Timestamp;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, HashSet};
@@ -123,6 +124,24 @@ impl Place {
             .into_iter()
             .filter(|found| !found.as_ref().is_err_and(is_unusable))
             .collect()
+    }
+
+    /// The timestamps of the backups in this directory that were begun and can still be completed.
+    pub fn unfinished_timestamps(&self) -> Result<Vec<Timestamp>> {
+        let mut found = Vec::new();
+        for place in [self.clone()].into_iter().chain(self.folders()?) {
+            let plan = match place.plan() {
+                Err(error) if error.is_damage() => None,
+                plan => plan?,
+            };
+            // An interruption can leave the plan of a complete backup.
+            if let Some(at) = plan.as_ref().and_then(Plan::at)
+                && !place.names()?.iter().any(|name| name == MANIFEST)
+            {
+                found.push(at);
+            }
+        }
+        Ok(found)
     }
 
     /// The last part of its address.

@@ -31,6 +31,11 @@ fn number_of(name: &str) -> Option<u64> {
     name.get(..NUMBER_DIGITS)?.parse().ok()
 }
 
+/// The number of the segment whose manifest has this name.
+fn manifest_number(name: &str) -> Option<u64> {
+    number_of(name).filter(|number| name_of(*number) == name)
+}
+
 impl Place {
     /// Lists the segments in this directory of backups.
     pub fn segments(&self) -> Result<Segments> {
@@ -47,8 +52,8 @@ impl Place {
             }
             files => files?,
         };
-        let number = |name: &String| number_of(name).filter(|number| name_of(*number) == *name);
-        let numbers: Vec<_> = files.iter().filter_map(number).collect();
+        let numbers: Vec<_> =
+            files.iter().map(String::as_str).filter_map(manifest_number).collect();
         let idle = idle.filter(|idle| numbers.last().is_some_and(|last| *last < idle.follows));
         Ok(Segments { folder, files, numbers, idle })
     }
@@ -79,8 +84,13 @@ impl Segments {
     pub fn newest(&self) -> Result<Option<Segment>> {
         match &self.idle {
             Some(idle) => Ok(Some(idle.clone())),
-            None => self.numbers.last().map(|number| self.read(*number)).transpose(),
+            None => self.last(),
         }
+    }
+
+    /// The newest segment that has a number.
+    pub fn last(&self) -> Result<Option<Segment>> {
+        self.numbers.last().map(|number| self.read(*number)).transpose()
     }
 
     fn read(&self, number: u64) -> Result<Segment> {
@@ -132,15 +142,11 @@ impl Segments {
     /// Completes a segment whose objects are written. `previous` is the number of the newest one that the caller knows.
     /// Returns `false` if another follower was faster.
     pub fn append(&self, segment: &Segment, previous: Option<u64>) -> Result<bool> {
-        // After a long pause the name can be free again, because of a prune. That deletes the previous segment first.
-        let is_current = match previous {
-            Some(number) => self.folder.segment(&name_of(number))?.is_some(),
-            None => {
-                self.folder.names()?.iter().all(|name| !name.ends_with(".json") || name == IDLE)
-            }
-        };
-        if !is_current {
-            return Ok(false);
+        let is_current = self.is_current(previous);
+        if !matches!(is_current, Ok(true)) {
+            // The next attempt writes its own objects.
+            let removed = self.remove_objects(segment);
+            return is_current.and(removed).map(|()| false);
         }
         self.folder.create()?;
         let name = name_of(segment.follows);
@@ -150,12 +156,24 @@ impl Segments {
                 if self.read(segment.follows)? == *segment {
                     return Ok(true);
                 }
-                let objects = segment.objects.iter().map(|object| object.name.clone()).collect();
-                self.folder.storage.remove(objects).map_err(self.folder.at(""))?;
+                self.remove_objects(segment)?;
                 Ok(false)
             }
             written => written.map(|()| true),
         }
+    }
+
+    /// After a long pause the name of a segment can be free again, because of a prune. That deletes `previous` first.
+    fn is_current(&self, previous: Option<u64>) -> Result<bool> {
+        Ok(match previous {
+            Some(number) => self.folder.segment(&name_of(number))?.is_some(),
+            None => self.folder.names()?.iter().all(|name| manifest_number(name).is_none()),
+        })
+    }
+
+    fn remove_objects(&self, segment: &Segment) -> Result<()> {
+        let objects = segment.objects.iter().map(|object| object.name.clone()).collect();
+        self.folder.storage.remove(objects).map_err(self.folder.at(""))
     }
 
     /// Records a segment without changes, until a longer one replaces it.

@@ -22,6 +22,9 @@ const BACKUP_HEAD_START_MS: u64 = 60_000;
 pub enum Step {
     /// All changes up to this timestamp are in the directory.
     Reached(Timestamp),
+    /// It has found where to continue, or has written a part of the changes. The caller can announce that before the next
+    /// step, which copies more.
+    Behind,
     /// Another follower has written the segment. The next step continues after it.
     Overtaken,
     /// The cluster no longer knows the changes after this timestamp, so there will be a gap.
@@ -39,6 +42,8 @@ struct Position {
     previous: Option<u64>,
     /// The next segment, as far as it is known to have no changes.
     next: Segment,
+    /// Where the copy that has begun ends. It stays fixed, so that new writes cannot keep the follower from reaching it.
+    target: Option<Timestamp>,
 }
 
 /// Appends the changes of all keys with a prefix to a directory of backups. Needs the role admin.
@@ -47,6 +52,8 @@ pub struct Follower {
     place: Place,
     /// The start of the span is the prefix.
     span: KeyRange,
+    /// How long an announcement protects the history.
+    keep: Duration,
     position: Option<Position>,
     /// A watch cannot begin at this timestamp or before it.
     lost: Timestamp,
@@ -55,39 +62,60 @@ pub struct Follower {
     /// Whether `needed` is for a backup that is not complete yet.
     awaits_backup: bool,
     announced: Option<Instant>,
+    /// The timestamp that it has protected last.
+    protected: Timestamp,
+    has_caught_up: bool,
 }
 
 impl Follower {
     /// The address of `place` must not depend on the working directory, because it identifies the protected timestamp.
-    pub fn new(client: Client, place: Place, prefix: &[u8]) -> Self {
+    pub fn new(client: Client, place: Place, prefix: &[u8], keep: Duration) -> Self {
         Self {
             client,
             place,
             span: KeyRange::prefix(prefix),
+            keep,
             position: None,
             lost: Timestamp::ZERO,
             needed: Timestamp::ZERO,
             awaits_backup: false,
             announced: None,
+            protected: Timestamp::ZERO,
+            has_caught_up: false,
         }
     }
 
-    /// Writes the changes up to `interval` from now. It can be called again after any result, and after it was dropped.
+    /// Writes at most one segment of the changes up to `interval` from now. It can be called again after any result, and
+    /// after it was dropped.
     pub async fn step(&mut self, interval: Duration) -> Result<Step> {
-        let mut position = match self.position.take() {
-            Some(position) => position,
-            None => match self.find_position().await? {
+        let Some(mut position) = self.position.take() else {
+            let position = match self.find_position().await? {
                 Ok(position) => position,
                 Err(step) => return Ok(step),
-            },
+            };
+            if self.awaits_backup {
+                // The protection can have expired while the backup was made.
+                self.announced = None;
+            }
+            // A follower that is always overtaken must not hold old history.
+            (self.needed, self.awaits_backup) = (Timestamp(position.next.until), false);
+            self.position = Some(position);
+            return Ok(Step::Behind);
         };
-        // A follower that is always overtaken must not hold old history.
-        (self.needed, self.awaits_backup) = (Timestamp(position.next.until), false);
         let copied = self.copy(&mut position, interval).await;
         let reached = Timestamp(position.next.until);
         match copied {
             Ok(true) => {
+                position.target = position.target.filter(|target| *target > reached);
+                let is_behind = position.target.is_some();
                 (self.position, self.needed) = (Some(position), reached);
+                if is_behind {
+                    return Ok(Step::Behind);
+                }
+                if !self.has_caught_up {
+                    // The caller may exit now, and has announced only where it began.
+                    (self.has_caught_up, self.announced) = (true, None);
+                }
                 Ok(Step::Reached(reached))
             }
             Ok(false) => Ok(Step::Overtaken),
@@ -100,14 +128,15 @@ impl Follower {
     }
 
     /// Makes the cluster keep the history that the next step needs for `keep` from now on, and advances `backup.last`. Does
-    /// nothing if it has done so in the last minute.
-    pub async fn announce(&mut self, keep: Duration) -> Result<()> {
+    /// nothing if it has done so in the last minute, or for the same timestamp: a follower that makes no progress must not
+    /// fill the disks of the cluster.
+    pub async fn announce(&mut self) -> Result<()> {
         let is_recent = self.announced.is_some_and(|last| last.elapsed() < ANNOUNCE_PAUSE);
-        if is_recent || self.needed == Timestamp::ZERO {
+        if is_recent || self.needed == self.protected {
             return Ok(());
         }
         self.announced = Some(Instant::now());
-        let until = later_by(self.client.timestamp().await?, keep);
+        let until = later_by(self.client.timestamp().await?, self.keep);
         let mut owner = format!("the follower of {}", self.place);
         let mut id = Digest::default();
         id.add(owner.as_bytes(), b"", &mut Vec::new());
@@ -115,6 +144,9 @@ impl Follower {
         let name = format!("{}follow-{:08x}", HistoryProtection::SETTING, id.0 as u32);
         let value = HistoryProtection { at: self.needed, until, owner }.to_string();
         let protected = self.client.admin().set_setting(&name, &value).await;
+        if protected.is_ok() {
+            self.protected = self.needed;
+        }
         if !self.awaits_backup && self.span == KeyRange::all() {
             note_last_backup(&self.client, &time_of(self.needed)).await?;
         }
@@ -127,7 +159,9 @@ impl Follower {
         let place = self.place.clone();
         let read = move || {
             let segments = place.segments()?;
-            let newest = segments.newest()?;
+            // An append reads it too, but only after the objects are written.
+            let last = segments.last()?;
+            let newest = segments.idle().cloned().or(last);
             Result::Ok((Arc::new(segments), newest, place.readable_backups()?))
         };
         let (segments, newest, backups) = blocking(read).await??;
@@ -142,13 +176,19 @@ impl Follower {
         let mut previous = segments.numbers().last().copied();
         if let Some(newest) = newest.filter(|_| end > self.lost.get() && backup.is_some()) {
             let next = if segments.idle().is_some() { newest } else { newest.successor() };
-            return Ok(Ok(Position { segments, previous, next }));
+            return Ok(Ok(Position { segments, previous, next, target: None }));
         }
         let too_old = self.lost.max(Timestamp(end));
         let Some(backup) = backup.filter(|backup| backup.timestamp() > too_old) else {
             // The backup can take longer than the cluster keeps its history.
             if !self.awaits_backup {
-                self.needed = self.client.timestamp().await?.minus_ms(BACKUP_HEAD_START_MS);
+                let place = self.place.clone();
+                let begun = blocking(move || place.unfinished_timestamps()).await??;
+                let now = self.client.timestamp().await?;
+                // An unfinished backup is continued as of its own time, unless it is too old.
+                let oldest = too_old.max(now.minus_ms(self.keep.as_millis() as u64));
+                let usable = begun.into_iter().filter(|at| *at > oldest);
+                self.needed = usable.fold(now.minus_ms(BACKUP_HEAD_START_MS), Ord::min);
                 (self.awaits_backup, self.announced) = (true, None);
             }
             return Ok(Err(Step::NeedsBackup(too_old)));
@@ -161,18 +201,23 @@ impl Follower {
             }
             previous = Some(follows);
         }
-        Ok(Ok(Position { segments, previous, next: Segment::after_backup(&backup, end) }))
+        let next = Segment::after_backup(&backup, end);
+        Ok(Ok(Position { segments, previous, next, target: None }))
     }
 
-    /// Advances `position` with every segment that it writes. Returns `false` if another follower was faster.
+    /// Advances `position` by one segment. Returns `false` if another follower was faster.
     async fn copy(&self, position: &mut Position, interval: Duration) -> Result<bool> {
         let after = Timestamp(position.next.until);
         // A watch resolves its end in time even if nothing changes.
-        let until = later_by(self.client.timestamp().await?, interval).max(after.next());
+        let until = match position.target {
+            Some(target) => target,
+            None => later_by(self.client.timestamp().await?, interval).max(after.next()),
+        };
+        position.target = Some(until);
         let options = WatchOptions::new(self.span.clone()).after(after).until(until);
         let mut watch = self.client.watch(options.with_previous());
         let folder = position.segments.folder().clone();
-        let mut open = OpenSegment::new(folder.clone(), position.next.clone());
+        let mut open = OpenSegment::new(folder, position.next.clone());
         while let Some(message) = watch.next().await? {
             open.add(message.changes).await?;
             let Some(end) = message.resolved.filter(|end| *end >= until || open.is_full()) else {
@@ -190,7 +235,7 @@ impl Follower {
                 }
                 (position.previous, position.next) = (Some(follows), next);
             }
-            open = OpenSegment::new(folder.clone(), position.next.clone());
+            return Ok(true);
         }
         Ok(true)
     }

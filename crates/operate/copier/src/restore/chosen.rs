@@ -85,8 +85,8 @@ impl ChosenBackup {
         at: Timestamp,
     ) -> Result<Self, RestoreError> {
         let before = newest(backups, |manifest| manifest.timestamp() <= at);
-        let listed = newest(backups, |manifest| is_listed_as(manifest, at));
         let Some(segments) = segments else {
+            let listed = newest(backups, |manifest| is_listed_as(manifest, at));
             let none = || RestoreError::NoBackupUntil(place.to_string(), at);
             return Self::of(&listed.or(before).ok_or_else(none)?.0);
         };
@@ -95,13 +95,12 @@ impl ChosenBackup {
             Some((_, manifest)) => Replay::new(segments, manifest, at),
             None => Ok(None),
         };
-        match (replay, before, listed) {
-            (Ok(Some(replay)), Some((backup, _)), _) => {
+        match (replay, before) {
+            (Ok(Some(replay)), Some((backup, _))) => {
                 let chain = chain_at(backup.chain()?, &replay, at)?;
                 Ok(Self { chain: chain.into(), replay: Some(Arc::new(replay)) })
             }
-            (Ok(None), _, Some((backup, _))) => Self::of(backup),
-            (replay, ..) => Err(gap(segments, backups, at, replay.err())),
+            (replay, _) => Err(gap(segments, backups, at, replay.err())),
         }
     }
 }
