@@ -270,6 +270,6 @@ mod tests {
             }
         }
         assert!(counts.iter().all(|count| *count > 9), "{counts:?}");
-        assert!(!allowed(Role::Node, "/isotherm.v1.Kv/Watch") && !allowed(Role::Node, "nothing"));
+        assert!(!allowed(Role::Node, "/isotherm.v1.Kv/Other") && !allowed(Role::Node, "nothing"));
     }
 }

@@ -5,7 +5,7 @@
 
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, read_changes};
-use super::{Completed, Context, Operation, Running, busy, response};
+use super::{Completed, Context, Operation, Running, busy, joined, response, spawned};
 use crate::service::convert::{
     check_key, numbered_request, page_read, page_result, point_reads, transaction, write_body,
     write_request, write_result,
@@ -102,23 +102,6 @@ fn bulk_operation(
         context.account(id, body, RangeError::Indeterminate)
     };
     spawned(id, operation).boxed()
-}
-
-/// Runs an operation in its own task. It makes progress while the stream waits for its client, so that its
-/// response, which may be large, is accounted for as soon as it exists.
-pub(super) async fn spawned(
-    id: u64,
-    operation: impl Future<Output = Completed> + Send + 'static,
-) -> Completed {
-    joined(id, AbortOnDropHandle::new(tokio::spawn(operation))).await
-}
-
-async fn joined(id: u64, task: AbortOnDropHandle<Completed>) -> Completed {
-    task.await.unwrap_or_else(|_| Completed {
-        responses: vec![response(id, Err(RangeError::Indeterminate))],
-        held: None,
-        rest: Vec::new(),
-    })
 }
 
 /// The operation of a group of small writes.

@@ -40,6 +40,7 @@ use prost::Message;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 /// Approximate memory of an operation, in addition to its request.
@@ -199,6 +200,23 @@ pub(super) fn response(id: u64, body: Result<range_response::Body, RangeError>) 
 
 fn busy() -> RangeError {
     RangeError::Busy { retry_after: BUSY_PAUSE }
+}
+
+/// Runs an operation in its own task. It makes progress while the stream waits for its client, so that its
+/// response, which may be large, is accounted for as soon as it exists.
+async fn spawned(
+    id: u64,
+    operation: impl Future<Output = Completed> + Send + 'static,
+) -> Completed {
+    joined(id, AbortOnDropHandle::new(tokio::spawn(operation))).await
+}
+
+async fn joined(id: u64, task: AbortOnDropHandle<Completed>) -> Completed {
+    task.await.unwrap_or_else(|_| Completed {
+        responses: vec![response(id, Err(RangeError::Indeterminate))],
+        held: None,
+        rest: Vec::new(),
+    })
 }
 
 /// Serves one stream until the client closes it.

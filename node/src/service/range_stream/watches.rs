@@ -1,7 +1,6 @@
 //! The operations of watches: reading changes, and waiting for them.
 
-use super::dispatch::spawned;
-use super::{Context, Operation, busy};
+use super::{Context, Operation, busy, spawned};
 use crate::service::convert::{key_range, row_message};
 use futures::FutureExt;
 use isotherm_proto::internal::{self as pb, range_response};

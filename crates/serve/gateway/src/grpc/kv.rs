@@ -2,7 +2,8 @@
 
 use super::call::{Malformed, Reply, authorize, read_between};
 use super::kv_convert::{
-    aggregate_options, batch_write, cas_response, request_id, scan_options, write_outcomes,
+    aggregate_options, batch_write, cas_response, key_value, request_id, scan_options, value_type,
+    write_outcomes,
 };
 use super::live::Live;
 use super::refusal::{invalid, refused};
@@ -18,7 +19,7 @@ use isotherm_client::{AggregateOptions, Deleted, Entry, Incremented, Ttl, Write,
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_server::Kv;
 use isotherm_transport::Principal;
-use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
+use isotherm_types::{Key, KeyRange, Timestamp};
 use prost::Message;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
@@ -263,13 +264,6 @@ fn expiry_response(TtlSet { ts, existed, had_deadline }: TtlSet) -> pb::ExpiryRe
     pb::ExpiryResponse { ts: ts.get(), existed, had_deadline }
 }
 
-fn value_type(kind: ValueKind) -> pb::ValueType {
-    match kind {
-        ValueKind::String => pb::ValueType::String,
-        ValueKind::Hash => pb::ValueType::Hash,
-    }
-}
-
 fn get_response(row: Option<Entry>) -> pb::GetResponse {
     match row {
         Some(row) => pb::GetResponse {
@@ -294,15 +288,5 @@ impl StreamMessage for pb::ScanPage {
 impl ScanMessage for pb::ScanPage {
     fn page(at: Timestamp, rows: Vec<(Key, Entry)>, resume_key: Option<Key>) -> Self {
         Self { at: at.get(), rows: rows.into_iter().map(key_value).collect(), resume_key }
-    }
-}
-
-pub(super) fn key_value((key, row): (Key, Entry)) -> pb::KeyValue {
-    pb::KeyValue {
-        key,
-        value: row.value,
-        ts: row.ts.get(),
-        expires_at: row.expires_at.map(Timestamp::get),
-        value_type: value_type(row.kind).into(),
     }
 }

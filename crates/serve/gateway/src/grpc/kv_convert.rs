@@ -5,11 +5,11 @@ use crate::execute::check_bounds;
 use bytes::Bytes;
 use isotherm_aggregate::QueryText;
 use isotherm_client::{
-    AggregateOptions, CasOutcome, ClientError, Deleted, ErrorKind, Incremented, RequestId,
+    AggregateOptions, CasOutcome, ClientError, Deleted, Entry, ErrorKind, Incremented, RequestId,
     ScanOptions, Write, WriteResult,
 };
 use isotherm_proto::v1::{self as pb, write_outcome};
-use isotherm_types::{KeyRange, Timestamp, limits};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind, limits};
 use std::time::Duration;
 use tonic::Status;
 
@@ -144,6 +144,23 @@ pub(super) fn aggregate_options(request: pb::AggregateRequest) -> Result<Aggrega
 pub(super) fn key_range(start: Bytes, end: Bytes) -> Result<KeyRange, Status> {
     check_bounds(&start, &end)?;
     KeyRange::new(start, end).map_err(|e| invalid(e.to_string()))
+}
+
+pub(super) fn value_type(kind: ValueKind) -> pb::ValueType {
+    match kind {
+        ValueKind::String => pb::ValueType::String,
+        ValueKind::Hash => pb::ValueType::Hash,
+    }
+}
+
+pub(super) fn key_value((key, row): (Key, Entry)) -> pb::KeyValue {
+    pb::KeyValue {
+        key,
+        value: row.value,
+        ts: row.ts.get(),
+        expires_at: row.expires_at.map(Timestamp::get),
+        value_type: value_type(row.kind).into(),
+    }
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! `Watch` of the public API.
 
 use super::call::{Malformed, read_between};
-use super::kv::key_value;
-use super::kv_convert::key_range;
+use super::kv_convert::{key_range, key_value};
 use super::refusal::invalid;
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
