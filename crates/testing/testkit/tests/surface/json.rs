@@ -130,6 +130,8 @@ fn describe(path: &str, value: &Value, lines: &mut Lines) {
         }
         Value::Object(fields) => {
             for (name, field) in fields {
+                // The name of a protected timestamp differs from run to run.
+                let name = if name.starts_with("protected.") { "protected.NAME" } else { name };
                 describe(&format!("{path}.{name}"), field, lines);
             }
             Some("object")
