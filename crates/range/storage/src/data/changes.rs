@@ -4,14 +4,14 @@
 //! change, and a row expires at its deadline whether or not it was swept.
 
 use super::DataSnapshot;
+use super::cursor::{Cursor, Item};
 use super::database::{HISTORY, LIVE};
 use super::raw_snapshot::RawSnapshot;
 use super::row::{Kind, RawRow, Row};
 use super::versions::cost;
 use crate::Result;
 use crate::key::{self, bounds, decode_whole};
-use isotherm_types::{Key, KeyRange, Timestamp};
-use rocksdb::DBRawIterator;
+use isotherm_types::{Key, KeyRange, Timestamp, fault};
 use std::ops::ControlFlow;
 
 /// What a change counts beside its key and its values, in bytes.
@@ -78,7 +78,9 @@ struct Reader<'a> {
     span: &'a KeyRange,
     window: ChangeWindow,
     bytes_max: usize,
-    history: Option<DBRawIterator<'a>>,
+    history: Option<Cursor<'a>>,
+    /// Whether the key that is examined has older versions.
+    has_history: bool,
     changes: Vec<Change>,
     /// Also of values that were read and left out.
     bytes: usize,
@@ -103,6 +105,7 @@ impl DataSnapshot {
             window,
             bytes_max,
             history: None,
+            has_history: false,
             changes,
             bytes: 0,
             cut_at: None,
@@ -145,7 +148,11 @@ impl<'a> Reader<'a> {
         let (live, window, before) = (RawRow::decode(stored)?, self.window, self.bytes);
         let may_have_changed =
             live.ts > window.after || live.expires_at.is_some_and(|end| window.contains(end));
-        if may_have_changed {
+        self.has_history = may_have_changed && {
+            let newest = self.history().first_from(key::history(encoded, Timestamp::MAX))?;
+            newest.is_some_and(|(key, _)| key::history_start(key, encoded).is_some())
+        };
+        if self.has_history || (may_have_changed && live.ts <= window.until) {
             let key = Key::from(decode_whole(encoded)?);
             match window.coalesce {
                 true => self.add_last(&key, encoded, live)?,
@@ -166,7 +173,9 @@ impl<'a> Reader<'a> {
         let previous = previous.filter(|old| old.end > window.after).map(|old| old.row);
         self.bytes += last.omitted_bytes;
         if last.end <= window.until {
-            self.add_removal(key, &last, previous);
+            if last.row.ts <= window.after || !fault!(WatchDropsBriefKeys) {
+                self.add_removal(key, &last, previous);
+            }
         } else {
             self.add(key, last.row.ts, Some(last.row), false, previous);
         }
@@ -228,9 +237,10 @@ impl<'a> Reader<'a> {
         if live.kind == Kind::Value && live.ts <= at {
             return Ok(newest(live, with_value));
         }
-        let history = self.history();
-        history.seek(key::history(encoded, at));
-        older(history, encoded, with_value)
+        if !self.has_history {
+            return Ok(None);
+        }
+        older(self.history().first_from(key::history(encoded, at))?, encoded, with_value)
     }
 
     /// The first version after `current` that begins within the window or later.
@@ -245,20 +255,19 @@ impl<'a> Reader<'a> {
         if live.ts < from {
             return Ok(None);
         }
-        if current.is_none_or(|current| current.end < live.ts) {
+        if self.has_history && current.is_none_or(|current| current.end < live.ts) {
             // Later versions sort first.
-            let history = self.history();
-            history.seek_for_prev(key::history(encoded, from));
-            if let Some(version) = older(history, encoded, with_value)? {
+            let found = self.history().last_until(&key::history(encoded, from))?;
+            if let Some(version) = older(found, encoded, with_value)? {
                 return Ok(Some(version));
             }
         }
         Ok(newest(live, with_value))
     }
 
-    fn history(&mut self) -> &mut DBRawIterator<'a> {
+    fn history(&mut self) -> &mut Cursor<'a> {
         let (snapshot, span) = (self.snapshot, self.span);
-        self.history.get_or_insert_with(|| snapshot.iterate(HISTORY, bounds(span)))
+        self.history.get_or_insert_with(|| Cursor::new(snapshot.iterate(HISTORY, bounds(span))))
     }
 }
 
@@ -276,12 +285,9 @@ fn newest(live: RawRow<'_>, with_value: bool) -> Option<Version> {
     version(live, live.expires_at.unwrap_or(Timestamp::MAX), with_value)
 }
 
-/// The version at the position of `history`, if it is one of the key `encoded`.
-fn older(history: &DBRawIterator<'_>, encoded: &[u8], with_value: bool) -> Result<Option<Version>> {
-    let Some((key, value)) = history.item() else {
-        history.status()?;
-        return Ok(None);
-    };
+/// The version in a row of `history`, if it is one of the key `encoded`.
+fn older(found: Option<Item<'_>>, encoded: &[u8], with_value: bool) -> Result<Option<Version>> {
+    let Some((key, value)) = found else { return Ok(None) };
     let Some(start) = key::history_start(key, encoded) else { return Ok(None) };
     let raw = RawRow::decode(value)?;
     Ok(version(RawRow { ts: start, ..raw }, raw.ts, with_value))

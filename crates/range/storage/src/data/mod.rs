@@ -22,6 +22,7 @@ mod changes;
 mod changes_tests;
 mod collector;
 mod compaction_space;
+mod cursor;
 mod database;
 mod engine;
 #[cfg(test)]

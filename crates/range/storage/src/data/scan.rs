@@ -1,5 +1,6 @@
 //! Scans of a span in key order, at one timestamp.
 
+use super::cursor::Cursor;
 use super::database::{HISTORY, LIVE};
 use super::raw_snapshot::RawSnapshot;
 use super::row::{RawRow, Row};
@@ -33,7 +34,7 @@ pub struct MvccScan<'a> {
     reverse: bool,
     keys_only: bool,
     live: DBRawIterator<'a>,
-    history: Option<DBRawIterator<'a>>,
+    history: Option<Cursor<'a>>,
 }
 
 impl<'a> MvccScan<'a> {
@@ -79,9 +80,9 @@ impl<'a> MvccScan<'a> {
                 let value = if self.keys_only { &[][..] } else { live.value };
                 RawRow { value, ..live }.visible()
             } else {
-                let history = self
-                    .history
-                    .get_or_insert_with(|| self.snapshot.iterate(HISTORY, bounds(&self.span)));
+                let history = self.history.get_or_insert_with(|| {
+                    Cursor::new(self.snapshot.iterate(HISTORY, bounds(&self.span)))
+                });
                 version_at(history, key, self.at)?
             };
             let older = row.as_ref().filter(|_| has_sought).map_or(0, |row| row.value.len());

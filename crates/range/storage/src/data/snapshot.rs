@@ -1,5 +1,6 @@
 //! Consistent snapshots of the data engine, with MVCC reads.
 
+use super::cursor::Cursor;
 use super::database::{Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::export::SnapshotExport;
 use super::raw_snapshot::RawSnapshot;
@@ -78,7 +79,7 @@ impl DataSnapshot {
         match at {
             Some(at) if live.ts > at => {
                 let bounds = key::history(encoded, at)..key::history_end(encoded);
-                version_at(&mut self.raw.iterate(HISTORY, bounds), encoded, at)
+                version_at(&mut Cursor::new(self.raw.iterate(HISTORY, bounds)), encoded, at)
             }
             Some(at) if live.is_expired(self.expired_upto(at)) => Ok(None),
             _ => Ok(live.visible()),

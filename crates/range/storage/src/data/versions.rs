@@ -1,14 +1,14 @@
 //! Finds the version of a row at a timestamp, and rates what that costs.
 
+use super::cursor::Cursor;
 use super::row::{RawRow, Row};
 use crate::Result;
 use crate::key;
 use isotherm_types::Timestamp;
-use rocksdb::DBRawIterator;
 
 /// Cost of a row without its bytes, in units of one byte read.
 const ROW_COST: u64 = 64;
-/// Cost of a lookup in `history`, which is a seek.
+/// Cost of a lookup in `history`, which can be a seek.
 const SEEK_COST: u64 = 1024;
 
 /// Cost of examining a row of `bytes` bytes.
@@ -19,7 +19,7 @@ pub(super) fn cost(bytes: usize, has_sought: bool) -> u64 {
 /// The version of `encoded` at `at`, from an iterator over `history`. Its deadline needs no check, because no version
 /// ends after it.
 pub(super) fn version_at(
-    history: &mut DBRawIterator<'_>,
+    history: &mut Cursor<'_>,
     encoded: &[u8],
     at: Timestamp,
 ) -> Result<Option<Row>> {
@@ -28,16 +28,13 @@ pub(super) fn version_at(
 
 /// The same without copying the value.
 pub(super) fn raw_version_at<'i>(
-    history: &'i mut DBRawIterator<'_>,
+    history: &'i mut Cursor<'_>,
     encoded: &[u8],
     at: Timestamp,
 ) -> Result<Option<RawRow<'i>>> {
-    history.seek(key::history(encoded, at));
-    if !history.valid() {
-        history.status()?;
+    let Some((key, value)) = history.first_from(key::history(encoded, at))? else {
         return Ok(None);
-    }
-    let Some((key, value)) = history.item() else { return Ok(None) };
+    };
     let Some(start) = key::history_start(key, encoded) else { return Ok(None) };
     let row = RawRow::decode(value)?;
     let end = row.ts;

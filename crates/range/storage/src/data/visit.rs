@@ -1,5 +1,6 @@
 //! Visits the rows of a span without copying them.
 
+use super::cursor::Cursor;
 use super::database::{HISTORY, LIVE};
 use super::row::{Kind, RawRow};
 use super::snapshot::DataSnapshot;
@@ -7,7 +8,7 @@ use super::versions::{cost, raw_version_at};
 use crate::Result;
 use crate::key::{self, bounds};
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
-use rocksdb::{DBRawIterator, ReadOptions};
+use rocksdb::ReadOptions;
 use std::ops::ControlFlow;
 
 /// An examined row.
@@ -63,7 +64,7 @@ impl DataSnapshot {
     ) -> Result<Option<Key>> {
         let mut live = self.raw.iterate_with(LIVE, bounds(span), options(is_large));
         live.seek_to_first();
-        let mut history: Option<DBRawIterator<'_>> = None;
+        let mut history: Option<Cursor<'_>> = None;
         let mut unescaped = Vec::new();
         while let Some((encoded, bytes)) = live.item() {
             let row = RawRow::decode(bytes)?;
@@ -88,7 +89,7 @@ impl DataSnapshot {
                 })
             } else {
                 let history = history.get_or_insert_with(|| {
-                    self.raw.iterate_with(HISTORY, bounds(span), options(is_large))
+                    Cursor::new(self.raw.iterate_with(HISTORY, bounds(span), options(is_large)))
                 });
                 let row = raw_version_at(history, encoded, at)?.filter(|row| visible(*row));
                 let value = row.map(|row| row.value);
