@@ -196,9 +196,9 @@ impl Connection {
         let traffic = match body {
             range_request::Body::Step(_) => Traffic::Steps,
             range_request::Body::Scripts(_) => Traffic::Scripts,
-            range_request::Body::ReadChanges(_) | range_request::Body::AwaitChanges(_) => {
-                Traffic::Watches
-            }
+            range_request::Body::ReadChanges(_)
+            | range_request::Body::AwaitChanges(_)
+            | range_request::Body::ListWakes(_) => Traffic::Watches,
             _ => Traffic::Requests,
         };
         let mut links = self.links.lock();

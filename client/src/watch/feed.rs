@@ -6,13 +6,14 @@
 use super::hints::Hints;
 use super::history::check_history;
 use super::memory::{Taken, WatchMemory};
+use super::quiet::Quiet;
 use super::ready::Ready;
 use super::round::{Gathered, Round, SORTED_BYTES_MAX, Sorted};
 use super::types::{Change, ChangeKind, Changes, WatchOptions, WatchStart};
 use crate::client::Client;
 use crate::{ClientError, Entry, ErrorKind, ProtectedTimestamp, Scan, ScanOptions};
 use futures::future::BoxFuture;
-use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, RangeId, Timestamp, fault};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -20,10 +21,12 @@ use tokio::time::{Instant, sleep_until};
 /// After a round with so many changes the next one pauses, so that rounds cost the writers little.
 const BUSY_CHANGES: usize = 8;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
-/// A round costs about 50 µs for each range, changed or not. Each range beyond so many adds to the pause, which keeps that below
-/// a twentieth of a core.
+/// A round costs about 50 µs for each range that it reads, changed or not. Each one beyond so many adds to the pause, which keeps
+/// that below a twentieth of a core.
 const RANGES_WITHOUT_PAUSE: usize = 16;
 const PAUSE_PER_RANGE: Duration = Duration::from_micros(1250);
+/// The same for a quiet range, at which only the wait for a hint looks.
+const PAUSE_PER_QUIET_RANGE: Duration = Duration::from_micros(20);
 
 /// The history after a snapshot is kept for at most this time after its last row. A slow consumer must not fill the disks.
 const CATCH_UP_MAX: Duration = Duration::from_secs(600);
@@ -53,6 +56,7 @@ pub struct Watch {
     after: Timestamp,
     ready: Option<(Ready, Taken)>,
     hints: Hints,
+    quiet: Quiet,
     /// Ranges that no recovery after `after` has created.
     known: BTreeSet<RangeId>,
     /// Keeps the history after a snapshot, until the watch has caught up or the time has come.
@@ -83,6 +87,7 @@ impl Client {
             phase: Phase::Begin,
             after: Timestamp::ZERO,
             ready: None,
+            quiet: Quiet::default(),
             known: BTreeSet::new(),
             hold: None,
         }
@@ -124,7 +129,8 @@ impl Watch {
                         if not_before > Instant::now() {
                             sleep_until(not_before).await;
                         }
-                        let hint = self.hints.wait(self.after, self.options.until).await;
+                        let hint =
+                            self.hints.wait(&self.quiet, self.after, self.options.until).await;
                         self.read_round(hint, u64::MAX).await?;
                     }
                     Phase::Streaming { ref left, until } => {
@@ -157,7 +163,12 @@ impl Watch {
         // An empty round makes the leaders record their changes, so that the first real one scans nothing.
         let round =
             Round { connection: &connection, options: &self.options, after: now, until: now };
-        round.gather(&mut Taken::first_page(self.memory.clone()).await).await?;
+        let (all, mut taken) =
+            (vec![self.options.span.clone()], Taken::first_page(self.memory.clone()).await);
+        if let Gathered::Sorted(sorted) = round.gather(all, &mut taken).await? {
+            self.quiet.add(sorted.promises);
+        }
+        drop(taken);
         let at = self.now().await?.min(self.options.until.unwrap_or(Timestamp::MAX));
         if self.options.start == WatchStart::Snapshot {
             let (span, keys_only) = (self.options.span.clone(), self.options.keys_only);
@@ -235,8 +246,13 @@ impl Watch {
         self.phase = Phase::Behind(width);
         let (connection, mut taken) =
             (self.client.connection.clone(), Taken::first_page(self.memory.clone()).await);
+        if !fault!(WatchAsksEarly) {
+            let woken = self.quiet.check(&connection, &self.options.span, until).await;
+            self.known.extend(woken);
+        }
+        let (spans, skipped) = (self.quiet.unread(&self.options.span), self.quiet.count());
         let round = Round { connection: &connection, options: &self.options, after, until };
-        let sorted = match round.gather(&mut taken).await? {
+        let mut sorted = match round.gather(spans, &mut taken).await? {
             Gathered::Sorted(sorted) => sorted,
             Gathered::TooMany(until) => {
                 self.phase = Phase::Streaming { left: self.options.span.clone(), until };
@@ -246,10 +262,16 @@ impl Watch {
         if !sorted.ranges.is_subset(&self.known) {
             check_history(&connection, after).await?;
         }
+        self.quiet.add(std::mem::take(&mut sorted.promises));
+        let awake = sorted.ranges.len().saturating_sub(self.quiet.count() - skipped);
+        let pause = pause_after(sorted.changes.len(), awake, self.quiet.count());
+        if fault!(WatchAsksEarly) {
+            self.quiet.check(&connection, &self.options.span, until).await;
+        }
         if sorted.until < end {
             self.phase = Phase::Behind(next_width(&sorted, after));
         } else {
-            (self.phase, self.hold) = (Phase::Live(Instant::now() + pause_after(&sorted)), None);
+            (self.phase, self.hold) = (Phase::Live(Instant::now() + pause), None);
         }
         (self.after, self.known) = (sorted.until, sorted.ranges);
         self.set_ready(sorted.changes, Some(sorted.until), taken);
@@ -302,8 +324,9 @@ fn next_width(sorted: &Sorted, after: Timestamp) -> u64 {
     ((width * 0.9 * SORTED_BYTES_MAX as f64 / sorted.bytes as f64) as u64).max(1)
 }
 
-fn pause_after(sorted: &Sorted) -> Duration {
-    let for_ranges =
-        PAUSE_PER_RANGE * sorted.ranges.len().saturating_sub(RANGES_WITHOUT_PAUSE) as u32;
-    if sorted.changes.len() >= BUSY_CHANGES { for_ranges.max(BUSY_PAUSE) } else { for_ranges }
+/// The pause after a round with so many changes, if the next one will read so many ranges and leave out so many.
+fn pause_after(changes: usize, awake: usize, quiet: usize) -> Duration {
+    let beyond = |ranges: usize| ranges.saturating_sub(RANGES_WITHOUT_PAUSE) as u32;
+    let for_ranges = PAUSE_PER_RANGE * beyond(awake) + PAUSE_PER_QUIET_RANGE * beyond(quiet);
+    if changes >= BUSY_CHANGES { for_ranges.max(BUSY_PAUSE) } else { for_ranges }
 }

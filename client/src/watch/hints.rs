@@ -1,5 +1,6 @@
 //! Waits until a span may have changed. A missing hint only delays a round, and a wrong one wastes it.
 
+use super::quiet::Quiet;
 use crate::connection::Connection;
 use crate::request::rest;
 use futures::future::BoxFuture;
@@ -43,13 +44,18 @@ impl Hints {
 
     /// Waits for a change above `after`, but not beyond the timestamp `end`. Returns an issued timestamp up to which rows may have
     /// been written. `None`: a round at a new timestamp is due.
-    pub async fn wait(&mut self, after: Timestamp, end: Option<Timestamp>) -> Option<Timestamp> {
+    pub async fn wait(
+        &mut self,
+        quiet: &Quiet,
+        after: Timestamp,
+        end: Option<Timestamp>,
+    ) -> Option<Timestamp> {
         let (known, known_at) = self.clock;
         let left = |end: Timestamp| {
             Duration::from_millis(end.physical_ms().saturating_sub(known.physical_ms()) + 1)
         };
         let until = known_at + end.map_or(IDLE_MAX, left).min(IDLE_MAX);
-        let Some(leaders) = self.leaders() else {
+        let Some(leaders) = self.leaders(quiet) else {
             sleep(POLL_PAUSE).await;
             return None;
         };
@@ -72,12 +78,13 @@ impl Hints {
     }
 
     /// `None`: a route is not known. The next round looks it up.
-    fn leaders(&self) -> Option<BTreeSet<NodeId>> {
-        let (mut leaders, mut left) = (BTreeSet::new(), Some(self.span.clone()));
-        while let Some(span) = left {
+    fn leaders(&self, quiet: &Quiet) -> Option<BTreeSet<NodeId>> {
+        let (mut leaders, mut left): (BTreeSet<_>, _) =
+            (quiet.nodes().collect(), quiet.unread(&self.span));
+        while let Some(span) = left.pop() {
             let route = self.connection.router.cached(span.start())?;
             leaders.insert(route.target());
-            left = rest(&span, &route.descriptor.span.intersect(&span)?, false).ok()?;
+            left.extend(rest(&span, &route.descriptor.span.intersect(&span)?, false).ok()?);
         }
         Some(leaders)
     }

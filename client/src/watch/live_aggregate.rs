@@ -1,6 +1,7 @@
 //! Totals that are computed again when their rows may have changed.
 
 use super::hints::Hints;
+use super::quiet::Quiet;
 use crate::client::Client;
 use crate::{AggregateOptions, Aggregated, ClientError, ErrorKind};
 use futures::future::BoxFuture;
@@ -20,12 +21,14 @@ pub struct Refresh {
     client: Client,
     /// The hints about the last total, its timestamp, and the end of its pause.
     last: Option<(Hints, Timestamp, Instant)>,
+    /// How long the last total took.
+    took: Duration,
 }
 
 impl Refresh {
     /// For a total that was not computed yet.
     pub fn new(client: Client) -> Self {
-        Self { client, last: None }
+        Self { client, last: None, took: Duration::ZERO }
     }
 
     /// Notes a total over `span` at the new timestamp `at`, which has just ended and `took` so long.
@@ -35,7 +38,9 @@ impl Refresh {
             kept.unwrap_or_else(|| Hints::new(self.client.connection.clone(), span.clone()));
         let now = Instant::now();
         hints.set_clock(at, now.checked_sub(took).unwrap_or(now));
-        self.last = Some((hints, at, now + PAUSE_MIN.max(took * PAUSE_FACTOR)));
+        // One slow total says little: it may have waited for a write, or have filled a cache.
+        let usual = took.min(std::mem::replace(&mut self.took, took));
+        self.last = Some((hints, at, now + PAUSE_MIN.max(usual * PAUSE_FACTOR)));
     }
 
     /// Waits until the total may be different, but for ten seconds at most after its pause.
@@ -43,7 +48,7 @@ impl Refresh {
         Box::pin(async move {
             if let Some((hints, at, not_before)) = &mut self.last {
                 sleep_until(*not_before).await;
-                hints.wait(*at, None).await;
+                hints.wait(&Quiet::default(), *at, None).await;
             }
         })
     }

@@ -9,6 +9,7 @@
 //! | `feed.rs` | the loop |
 //! | `hints.rs` | when a round is worth it |
 //! | `round.rs`, `memory.rs` | reads the changes of a round, within a limit |
+//! | `quiet.rs` | which sleeping ranges it can leave out |
 //! | `ready.rs` | divides them into messages |
 //! | `history.rs` | ends a watch whose changes a recovery may have dropped |
 //! | `live_aggregate.rs`, `live_query.rs` | totals |
@@ -19,6 +20,7 @@ mod history;
 mod live_aggregate;
 mod live_query;
 mod memory;
+mod quiet;
 mod ready;
 mod round;
 mod types;

@@ -1,6 +1,7 @@
 //! Reads the changes between two timestamps from all ranges of a span.
 
 use super::memory::Taken;
+use super::quiet::Promise;
 use super::types::{Change, ChangeKind, WatchOptions};
 use crate::connection::Connection;
 use crate::request::{entry_of, rest, retry_read, retry_routing, unexpected_response};
@@ -9,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryFutureExt};
 use isotherm_proto::internal::{self as pb, range_request, range_response};
 use isotherm_types::limits::CHANGE_PAGE_BYTES;
-use isotherm_types::{KeyRange, RangeId, Timestamp};
+use isotherm_types::{KeyRange, NodeId, RangeId, Timestamp, fault};
 use std::collections::BTreeSet;
 
 /// Most bytes of changes that are sorted together.
@@ -33,6 +34,7 @@ pub(super) struct Page {
     /// The last key and a timestamp, if its later changes did not fit.
     pub cut: Option<(KeyRange, Timestamp)>,
     pub left: Option<KeyRange>,
+    pub promise: Option<Promise>,
 }
 
 /// What became of a round.
@@ -48,12 +50,16 @@ pub(super) struct Sorted {
     pub changes: Vec<Change>,
     pub bytes: usize,
     pub until: Timestamp,
+    /// Those that were read.
     pub ranges: BTreeSet<RangeId>,
+    /// Of those among them that sleep.
+    pub promises: Vec<Promise>,
 }
 
 impl Sorted {
     fn add(&mut self, page: Page) {
         self.ranges.insert(page.range);
+        self.promises.extend(page.promise);
 
         // A request that was sent before the end was lowered returns later changes, too.
         for change in page.changes.into_iter().filter(|change| change.ts <= self.until) {
@@ -78,11 +84,15 @@ impl Sorted {
 }
 
 impl Round<'_> {
-    /// Reads all ranges at the same time. When the memory is full, it drops the newer half and goes on with an earlier end.
-    pub async fn gather(self, memory: &mut Taken) -> Result<Gathered, ClientError> {
+    /// Reads all ranges of `spans` at the same time. When the memory is full, it drops the newer half and goes on with an earlier end.
+    pub async fn gather(
+        self,
+        spans: Vec<KeyRange>,
+        memory: &mut Taken,
+    ) -> Result<Gathered, ClientError> {
         let mut sorted = Sorted { until: self.until, ..Sorted::default() };
-        let (mut open, mut requests) =
-            (vec![(self.options.span.clone(), self.after)], FuturesUnordered::new());
+        let mut open: Vec<_> = spans.into_iter().map(|span| (span, self.after)).collect();
+        let mut requests = FuturesUnordered::new();
         loop {
             while let Some((span, after)) = open.pop_if(|_| {
                 let bytes = sorted.bytes + (requests.len() + 1) * CHANGE_PAGE_BYTES;
@@ -98,6 +108,8 @@ impl Round<'_> {
             let Some((mut page, after)) = requests.next().await.transpose()? else { break };
             open.extend(page.left.take().map(|left| (left, after)));
             open.extend(page.cut.take().filter(|(_, at)| *at < sorted.until));
+            // It would not cover the earlier changes of a key that was cut.
+            page.promise.take_if(|_| after != self.after);
             sorted.add(page);
             if sorted.bytes > SORTED_BYTES_MAX || !memory.grow_to(sorted.bytes) {
                 let median = sorted.median_ts();
@@ -178,6 +190,8 @@ impl Round<'_> {
             }
             _ => return Err(unexpected_response()),
         };
+        let ignores_rest =
+            page.changes.is_empty() && self.after < self.until && fault!(WatchIgnoresSplits);
         let change = |pb::RowChange { key, ts, row, previous, is_expiry }| {
             if !covered.contains(&key) || !is_in_window(Timestamp(ts)) {
                 return Err(unexpected_response());
@@ -199,7 +213,12 @@ impl Round<'_> {
             })
         };
         let changes = page.changes.into_iter().map(change).collect::<Result<_, _>>()?;
-        Ok(Page { range, changes, cut, left: rest(span, &covered, false)? })
+        let left = rest(span, &covered, false)?.filter(|_| !ignores_rest);
+        let promise = page.quiet.map(|pb::Quiet { nodes, deadline }| {
+            let (nodes, deadline) = (nodes.into_iter().map(NodeId).collect(), Timestamp(deadline));
+            Promise { range, span: covered, nodes, deadline }
+        });
+        Ok(Page { range, changes, cut, left, promise })
     }
 
     fn explained(self, mut error: ClientError) -> ClientError {

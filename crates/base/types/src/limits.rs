@@ -183,6 +183,8 @@ pub const SAMPLE_KEYS_MAX: usize = 512;
 pub const SAMPLE_BYTES_MAX: usize = 32 * 1024;
 /// Most followers on one node that are put to sleep by one request.
 pub const SLEEP_ORDERS_MAX: usize = 1000;
+/// Most wakes of ranges that a node remembers for watches.
+pub const WAKES_MAX: usize = 4096;
 /// Most leaderships that one request between two nodes confirms.
 pub const VOTE_CHECKS_MAX: usize = 1000;
 /// Most ranges of which one request between two nodes asks how far their logs are replicated.

@@ -8,8 +8,9 @@ use isotherm_types::limits::{
     GATHERED_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX,
     PARTIAL_BYTES_MAX, PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX,
     PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX, RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX,
-    READ_KEYS_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX,
-    SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
+    READ_KEYS_MAX, REPLICAS_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX,
+    SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX,
+    VOTE_CHECKS_MAX, WAKES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -246,6 +247,12 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.SleepRefusals.positions",
         Items(SLEEP_ORDERS_MAX),
         "crates/range/rangestore/src/store/hibernation/sleep_orders.rs",
+    ),
+    ("isotherm.internal.v1.Quiet.nodes", Items(REPLICAS_MAX), "the voters of a range"),
+    (
+        "isotherm.internal.v1.WakeList.range_ids",
+        Items(WAKES_MAX),
+        "crates/range/rangestore/src/context/wakes.rs",
     ),
     (
         "isotherm.internal.v1.VoteChecks.checks",

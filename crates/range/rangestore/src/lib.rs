@@ -30,14 +30,14 @@ mod testing;
 
 pub use context::{
     DiskRoom, OracleError, Progress, RangeError, SpanOverlap, StoreError, StoreEvent, StoreOptions,
-    StoreTuning, TimestampSource, Wait, disk_margin,
+    StoreTuning, TimestampSource, Wait, WakePosition, disk_margin,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
 pub use isotherm_rangestate::ops::Op;
 pub use isotherm_rangestate::state::{AppliedEntry, observe_applied_entries};
 pub use replica::{
-    ChangePage, ChangeRead, Page, PageRead, PointRead, RangeWaits, ReplicaStatus, StatusVersion,
-    Unfinished,
+    ChangePage, ChangeRead, Page, PageRead, PointRead, Quiet, RangeWaits, ReplicaStatus,
+    StatusVersion, Unfinished,
 };
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{

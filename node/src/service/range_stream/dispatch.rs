@@ -4,7 +4,7 @@
 //! request of that group.
 
 use super::reads::{Reads, held_reads, read_many};
-use super::watches::{await_changes, read_changes};
+use super::watches::{await_changes, list_wakes, read_changes};
 use super::{Completed, Context, Operation, Running, busy, joined, response, spawned};
 use crate::service::convert::{
     check_key, numbered_request, page_read, page_result, point_reads, transaction, write_body,
@@ -287,6 +287,9 @@ fn operation(
         }
         Some(range_request::Body::AwaitChanges(request)) => {
             await_changes(context.clone(), id, request, timeout).map(Some)
+        }
+        Some(range_request::Body::ListWakes(request)) => {
+            Ok(Some(list_wakes(context.clone(), id, &request)))
         }
         None => Err(RangeError::Invalid(format!("{UNSUPPORTED} request"))),
     }

@@ -341,7 +341,11 @@ fn start(
 fn is_background(request: &RangeRequest) -> bool {
     match &request.body {
         Some(range_request::Body::Write(batch)) => batch.bulk,
-        Some(range_request::Body::ReadChanges(_) | range_request::Body::AwaitChanges(_)) => true,
+        Some(
+            range_request::Body::ReadChanges(_)
+            | range_request::Body::AwaitChanges(_)
+            | range_request::Body::ListWakes(_),
+        ) => true,
         _ => false,
     }
 }

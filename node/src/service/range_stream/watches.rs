@@ -1,10 +1,10 @@
-//! The operations of watches: reading changes, and waiting for them.
+//! The operations of watches: reading changes, waiting for them, and listing the ranges that have woken.
 
 use super::{Context, Operation, busy, spawned};
 use crate::service::convert::{key_range, row_message};
 use futures::FutureExt;
 use isotherm_proto::internal::{self as pb, range_response};
-use isotherm_rangestore::{Awaited, ChangePage, ChangeRead, RangeError};
+use isotherm_rangestore::{Awaited, ChangePage, ChangeRead, Quiet, RangeError, WakePosition};
 use isotherm_storage::{Change, ChangeWindow};
 use isotherm_types::{Key, RangeId, Timestamp};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(super) fn read_changes(
     Ok(operation.boxed())
 }
 
-fn page_body(ChangePage { covered, cut_at, changes }: ChangePage) -> range_response::Body {
+fn page_body(ChangePage { covered, cut_at, changes, quiet }: ChangePage) -> range_response::Body {
     let change = |Change { key, ts, row, is_expiry, previous }| pb::RowChange {
         key,
         ts: ts.get(),
@@ -50,6 +50,10 @@ fn page_body(ChangePage { covered, cut_at, changes }: ChangePage) -> range_respo
         covered,
         cut_at: cut_at.map(Timestamp::get),
         changes,
+        quiet: quiet.map(|Quiet { nodes, deadline }| pb::Quiet {
+            nodes: nodes.iter().map(|node| node.get()).collect(),
+            deadline: deadline.get(),
+        }),
     })
 }
 
@@ -72,4 +76,21 @@ pub(super) fn await_changes(
         context.account(id, body, busy())
     };
     Ok(operation.boxed())
+}
+
+pub(super) fn list_wakes(context: Context, id: u64, request: &pb::ListWakes) -> Operation {
+    let after = request.after.map(|pb::WakePosition { boot, count }| WakePosition { boot, count });
+    let issued = Timestamp(request.issued);
+    let operation = async move {
+        let listed = context.stream.store.list_wakes(after, issued).await;
+        let body = listed.map(|(WakePosition { boot, count }, ranges)| {
+            range_response::Body::Wakes(pb::WakeList {
+                end: Some(pb::WakePosition { boot, count }),
+                is_complete: ranges.is_some(),
+                range_ids: ranges.into_iter().flatten().map(RangeId::get).collect(),
+            })
+        });
+        context.account(id, body, busy())
+    };
+    operation.boxed()
 }

@@ -37,7 +37,7 @@ impl LogStore {
             is_damaged: AtomicBool::new(false),
             flushed: watch::Sender::new(durable),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(shared), on_vote: None })
     }
 }
 

@@ -16,9 +16,15 @@ use tokio::sync::oneshot;
 /// The log of one replica, owned by one consensus instance.
 pub struct LogStore {
     pub(super) shared: Arc<Shared>,
+    pub(super) on_vote: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl LogStore {
+    /// Calls `on_vote` when [`LogView::has_voted_for`] shows a new vote, and before the vote counts.
+    pub fn on_vote(self, on_vote: impl Fn() + Send + Sync + 'static) -> Self {
+        Self { on_vote: Some(Box::new(on_vote)), ..self }
+    }
+
     /// A handle of the log for other components.
     pub fn view(&self) -> LogView {
         LogView::new(self.shared.clone())
@@ -83,6 +89,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let synced = done.await.map_err(|_| io::Error::other("the log engine has stopped"))?;
         synced.map_err(io::Error::other)?;
         self.shared.state.lock().vote = Some(*vote);
+        if let Some(on_vote) = &self.on_vote {
+            on_vote();
+        }
         Ok(())
     }
 

@@ -18,6 +18,7 @@
 //! | `store_method.rs` | requests between stores, with their numbers on the wire |
 //! | `payload.rs` | the two forms of their payloads |
 //! | `vote_checks.rs` | asks the followers of many ranges at once whether they recognize their leaders |
+//! | `watchers.rs`, `wakes.rs` | for watches: the requests that wait for a change; the ranges that have woken |
 //! | `synced_records.rs` | small synced records of replicas |
 //! | `events.rs` | events for the node's heartbeat |
 //!
@@ -44,6 +45,7 @@ mod store_context;
 mod store_method;
 mod synced_records;
 mod vote_checks;
+mod wakes;
 mod watchers;
 mod write_stall;
 
@@ -66,5 +68,6 @@ pub use span_table::{SpanOverlap, SpanTable};
 pub use store_context::StoreContext;
 pub use store_method::StoreMethod;
 pub use vote_checks::{VoteCheck, VoteChecks, answer_vote_checks};
+pub use wakes::{WakePosition, Wakes};
 pub use watchers::Watchers;
 pub use write_stall::WriteStall;

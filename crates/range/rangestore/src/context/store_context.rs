@@ -3,7 +3,7 @@
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
     PeerRooms, RateLimiter, SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning,
-    TimestampSource, VoteChecks, Watchers, WriteStall,
+    TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_raft::PeerSender;
@@ -75,6 +75,8 @@ pub struct StoreContext {
     pub large_results: Arc<LargeResults>,
     /// The requests that wait for changes.
     pub watchers: Watchers,
+    /// The ranges that have woken lately.
+    pub wakes: Arc<Wakes>,
     /// Threads for long reads.
     pub scans: ScanPool,
     /// The memory for the cached columns of all replicas.
@@ -119,7 +121,7 @@ impl StoreContext {
     ) -> Arc<Self> {
         let StoreOptions { node, timing, tuning, .. } = options;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let faults = Faults::default();
+        let (faults, liveness) = (Faults::default(), Liveness::new(timing.shortened()));
         Arc::new(Self {
             node,
             timing,
@@ -151,7 +153,8 @@ impl StoreContext {
             staging,
             vote_checks: VoteChecks::new(sender.clone(), tasks.clone(), stop.clone()),
             sender,
-            liveness: Liveness::new(timing.shortened()),
+            wakes: Arc::new(Wakes::new(liveness.ping().boot)),
+            liveness,
             clock: Clock::start(timing),
             spans: SpanTable::default(),
             claims: Claims::default(),

@@ -75,7 +75,7 @@ mod tombstone;
 mod write_cost;
 
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
-pub use feed::{ChangePage, ChangeRead};
+pub use feed::{ChangePage, ChangeRead, Quiet};
 pub use hibernation::{Hibernation, Phase, WakeReason};
 pub use host::{AppliedSplit, Host};
 pub use indexes::{IndexWork, WorkEnd};

@@ -73,6 +73,8 @@ impl Replica {
         let (engine, current) = (ctx.log.clone(), self.generation.clone());
         let log = LogStore::open(engine, self.key(), current, generation, applied)
             .map_err(|e| self.unreadable(&e))?;
+        let (wakes, range) = (ctx.wakes.clone(), self.range);
+        let log = log.on_vote(move || wakes.note(range));
         if !replays {
             log.skip_replay();
         }

@@ -2,7 +2,7 @@
 
 use super::Store;
 use super::read::timed_out;
-use crate::context::RangeError;
+use crate::context::{RangeError, WakePosition};
 use crate::replica::{ChangePage, ChangeRead};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
@@ -38,6 +38,19 @@ impl Store {
         let page = tokio::time::timeout(timeout, replica.read_changes(version, read));
         let page = page.instrument(replica.request_span("changes")).await;
         page.map_err(|_| timed_out(&replica))?.map_err(|e| self.with_neighbours(e))
+    }
+
+    /// The current position in the wakes of this node, and the ranges that have woken after an earlier one, if they are known.
+    ///
+    /// Fails unless the timestamp `issued` is known here: a node that a recovery has excluded does not notice that its ranges were
+    /// replaced.
+    pub async fn list_wakes(
+        &self,
+        after: Option<WakePosition>,
+        issued: Timestamp,
+    ) -> Result<(WakePosition, Option<Vec<RangeId>>), RangeError> {
+        self.ctx.oracle.check_issued(issued).await?;
+        Ok(self.ctx.wakes.after(after))
     }
 
     /// Waits at most `wait` until a replica on this node changes `span` above `after`. `now` is the caller's estimate of the

@@ -36,6 +36,7 @@ impl UsesData for internal::RangeRequest {
             Some(Body::Scan(read)) => return vec![read_of(read.span.as_ref())],
             Some(Body::ReadChanges(read)) => return vec![read_of(read.span.as_ref())],
             Some(Body::AwaitChanges(wait)) => return vec![read_of(wait.span.as_ref())],
+            Some(Body::ListWakes(list)) => return vec![read_of(list.span.as_ref())],
             Some(Body::Write(batch)) => &batch.ops[..],
             Some(Body::NumberedWrite(numbered)) => {
                 numbered.batch.as_ref().map_or(&[][..], |batch| &batch.ops)

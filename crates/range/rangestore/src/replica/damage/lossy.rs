@@ -90,6 +90,7 @@ impl Replica {
     /// Excludes the replica from elections.
     pub(crate) fn set_voting_disabled(&self) {
         self.damage.is_voting_disabled.store(true, Ordering::Release);
+        self.ctx.wakes.note(self.range);
         if let Some(instance) = self.instance() {
             instance.set_elections(false);
         }

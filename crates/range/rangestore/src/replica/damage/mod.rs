@@ -62,6 +62,8 @@ impl Replica {
     /// Marks the replica as damaged, so that it does not campaign any more. Returns whether that is new.
     pub(super) fn set_damaged(&self) -> bool {
         let is_new = !self.damage.damaged.swap(true, Ordering::AcqRel);
+        // A recovery can replace the range from now on, without waking it or excluding this node.
+        self.ctx.wakes.note(self.range);
         if let Some(instance) = self.instance() {
             instance.set_elections(false);
         }

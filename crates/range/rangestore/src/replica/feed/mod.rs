@@ -4,15 +4,18 @@
 //! |---|---|
 //! | `recent.rs` | the keys that have changed lately |
 //! | `read.rs` | reads the changes between two timestamps |
+//! | `quiet.rs` | lets a watch skip a sleeping range |
 
+mod quiet;
 mod read;
 mod recent;
 
+pub use quiet::Quiet;
 pub use read::{ChangePage, ChangeRead};
 
 use super::Replica;
 use isotherm_rangestate::state::{ChangeConsumer, ReplicaState};
-use isotherm_types::{KeyRange, RowChange, Timestamp};
+use isotherm_types::{KeyRange, RowChange, Timestamp, fault};
 use parking_lot::Mutex;
 use recent::{Batch, KEPT_MS, Recent};
 use std::ops::ControlFlow;
@@ -71,6 +74,7 @@ impl Replica {
     /// Begins an apply, under the lock of the state. `gains_rows`: the range gets rows whose changes it has not seen.
     pub(super) fn record_changes(&self, gains_rows: bool) -> Recorder<'_> {
         let until = self.feed.watched_until_ms.load(Ordering::Relaxed);
+        let gains_rows = gains_rows && !fault!(WatchIgnoresMerges);
         let is_recording = !gains_rows && until > 0 && self.ctx.clock.now_ms() < until;
         if !is_recording {
             // Before the apply, because a read goes on as soon as an intent or a deadline is gone.

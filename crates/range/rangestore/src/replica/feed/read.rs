@@ -3,11 +3,12 @@
 //! A read at a timestamp waits for the pending writes and the intents up to it, so the rows up to it are final afterwards. That is
 //! all that a watch needs: a live one and one that catches up differ only in how the changed keys are found.
 
+use super::quiet::Quiet;
 use super::recent::Batch;
 use crate::context::RangeError;
 use crate::metrics as names;
-use crate::replica::Replica;
 use crate::replica::read::WhenAsleep;
+use crate::replica::{Phase, Replica};
 use isotherm_query::SliceBudget;
 use isotherm_storage::{Change, ChangeWindow, Changes, DataSnapshot, StorageError};
 use isotherm_types::limits::CHANGE_PAGE_BYTES;
@@ -40,6 +41,8 @@ pub struct ChangePage {
     pub cut_at: Option<Timestamp>,
     /// In the order of their keys, and then of their timestamps.
     pub changes: Vec<Change>,
+    /// Set if the range sleeps.
+    pub quiet: Option<Quiet>,
 }
 
 /// Keys among which all changed ones are.
@@ -79,6 +82,8 @@ impl Replica {
     ) -> Result<ChangePage, RangeError> {
         let span = self.descriptor().span.intersect(&span).ok_or_else(|| self.epoch_mismatch())?;
         self.note_watched();
+        // First, and under the lock of the phase: whatever happens afterwards is noted as a wake.
+        let is_asleep = self.hibernation.phase() == Phase::Leading;
         if !fault!(WatchIgnoresPending) {
             self.wait_for_writes_until(window.until).await?;
         }
@@ -88,10 +93,17 @@ impl Replica {
             (!is_unchanged).then(|| (candidates, self.rows.snapshot()))
         };
         let covers = |owned: &KeyRange| owned.covers(&span);
-        let taken =
-            self.read_resolved(version, WhenAsleep::SleepOn, &span, window.until, covers, take);
-        let Some((candidates, snapshot)) = taken.await? else {
-            return Ok(ChangePage { covered: span, cut_at: None, changes: Vec::new() });
+        let resolved = if fault!(WatchIgnoresIntents) { Timestamp::ZERO } else { window.until };
+        let taken = match fault!(WatchTrustsLeader) {
+            false => {
+                self.read_resolved(version, WhenAsleep::SleepOn, &span, resolved, covers, take)
+                    .await?
+            }
+            true => take(),
+        };
+        let Some((candidates, snapshot)) = taken else {
+            let quiet = if is_asleep { self.quiet(&span, window.after).await } else { None };
+            return Ok(ChangePage { covered: span, cut_at: None, changes: Vec::new(), quiet });
         };
         let snapshot = snapshot.map_err(|error| self.rows_failed(error))?;
         // A watch that was idle for longer than history is kept needs none from before the first change.
@@ -109,7 +121,9 @@ impl Replica {
             self.ctx.scans.run(read).await?
         };
         let page = page.map_err(|error| self.read_failed(error))?;
-        self.ctx.safe_point.check(oldest)?;
+        if !fault!(WatchChecksSafePointOnce) {
+            self.ctx.safe_point.check(oldest)?;
+        }
         Ok(page)
     }
 
@@ -164,5 +178,50 @@ fn page_of(
             .expect("a key of the span lies inside it"),
         None => span.clone(),
     };
-    Ok(ChangePage { covered, cut_at, changes })
+    Ok(ChangePage { covered, cut_at, changes, quiet: None })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::{Cluster, put};
+    use futures::FutureExt;
+    use tokio::sync::RwLock;
+
+    #[tokio::test]
+    async fn read_of_changes_fails_if_the_safe_point_passes_it_meanwhile() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        let replica = cluster.store(1).replica(range.id).unwrap();
+        let (ctx, version) = (&replica.ctx, range.epoch.version);
+        let after = ctx.oracle.timestamp().await.unwrap();
+        cluster.write(vec![put("k", "v")]).await;
+        let until = ctx.oracle.timestamp().await.unwrap();
+        let window = ChangeWindow { after, until, ..ChangeWindow::default() };
+        let read = || replica.read_changes(version, ChangeRead { span: KeyRange::all(), window });
+        assert_eq!(read().await.unwrap().changes.len(), 1);
+
+        // The write was not recorded, so the read needs a scan thread.
+        let gate = Arc::new(RwLock::new(()));
+        let closed = gate.write().await;
+        let mut blockers = Vec::new();
+        for _ in 0..ctx.scans.threads() {
+            let gate = gate.clone();
+            let mut blocker = Box::pin(ctx.scans.run(move |_| drop(gate.blocking_read())));
+            assert!(blocker.as_mut().now_or_never().is_none());
+            blockers.push(blocker);
+        }
+        let mut begun = Box::pin(read());
+        assert!(begun.as_mut().now_or_never().is_none());
+        ctx.safe_point.raise(until).unwrap();
+        drop(closed);
+        for result in [begun.await, read().await] {
+            assert!(matches!(result, Err(RangeError::SnapshotTooOld { .. })), "{result:?}");
+        }
+        drop(blockers);
+        cluster.stop().await;
+    }
 }

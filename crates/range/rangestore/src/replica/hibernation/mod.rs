@@ -25,6 +25,7 @@
 mod sleep;
 mod wake;
 
+use super::Replica;
 use isotherm_types::{NodeId, ReplicaId};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -129,14 +130,20 @@ pub struct Hibernation {
     changes: AtomicU64,
 }
 
-impl Hibernation {
+impl Replica {
     /// Changes the locked phase.
-    fn set(&self, phase: &mut Phase, to: Phase) {
+    fn set_phase(&self, phase: &mut Phase, to: Phase) {
+        if *phase == Phase::Leading {
+            // Before a write can see the new phase.
+            self.ctx.wakes.note(self.range);
+        }
         *phase = to;
-        self.number.store(to.number(), Ordering::SeqCst);
-        self.changes.fetch_add(1, Ordering::Relaxed);
+        self.hibernation.number.store(to.number(), Ordering::SeqCst);
+        self.hibernation.changes.fetch_add(1, Ordering::Relaxed);
     }
+}
 
+impl Hibernation {
     fn number(&self) -> u8 {
         self.number.load(Ordering::SeqCst)
     }

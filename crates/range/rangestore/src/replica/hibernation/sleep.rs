@@ -78,11 +78,11 @@ impl Replica {
             return false;
         }
         let lease_breaks = self.lease.breaks();
-        hibernation.set(&mut phase, Phase::Drowsy);
+        self.set_phase(&mut phase, Phase::Drowsy);
         // Checked only after the phase has changed: this check sees earlier uses, and later ones see the
         // phase.
         let Some((leadership, _)) = self.may_sleep(idle) else {
-            hibernation.set(&mut phase, Phase::Awake);
+            self.set_phase(&mut phase, Phase::Awake);
             return false;
         };
         // The whole log is applied, so that reads need only a quorum that has not voted for a later leader.
@@ -98,7 +98,7 @@ impl Replica {
         let mut phase = self.hibernation.phase.lock();
         let sleeps = *phase == Phase::Drowsy;
         if sleeps {
-            self.hibernation.set(&mut phase, Phase::Leading);
+            self.set_phase(&mut phase, Phase::Leading);
         }
         sleeps
     }
@@ -135,7 +135,7 @@ impl Replica {
             return Err("not everything is applied");
         }
         drop(status);
-        self.hibernation.set(&mut phase, Phase::Following { leader, node });
+        self.set_phase(&mut phase, Phase::Following { leader, node });
         instance.set_clock(false);
         Ok(())
     }

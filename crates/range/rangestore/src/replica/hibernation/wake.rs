@@ -23,7 +23,7 @@ impl Replica {
     pub(in crate::replica) fn begin(&self, ticks: bool) {
         let mut phase = self.hibernation.phase.lock();
         let phase_at_start = if ticks { Phase::Awake } else { Phase::UNLED };
-        self.hibernation.set(&mut phase, phase_at_start);
+        self.set_phase(&mut phase, phase_at_start);
         let now = self.ctx.clock.now_ms();
         self.hibernation.used_ms.store(now, Ordering::SeqCst);
         self.hibernation.woke_ms.store(now, Ordering::Relaxed);
@@ -48,7 +48,7 @@ impl Replica {
                 return;
             }
             hibernation.woke_ms.store(self.ctx.clock.now_ms(), Ordering::Relaxed);
-            hibernation.set(&mut phase, Phase::Awake);
+            self.set_phase(&mut phase, Phase::Awake);
             if let Some(instance) = self.instance() {
                 instance.set_clock(true);
             }

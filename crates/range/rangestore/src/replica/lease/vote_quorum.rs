@@ -38,6 +38,13 @@ impl Replica {
     /// The leadership of this replica, if its clock is stopped and a quorum confirms it. Everything that was committed when this was
     /// called is applied here. `None`: the range has to wake, or another replica leads.
     pub(crate) async fn leadership_while_asleep(self: &Arc<Self>) -> Option<CommittedLeaderId> {
+        self.vote_quorum().await.map(|(leadership, _)| leadership)
+    }
+
+    /// The same, and the ids of the replicas that have confirmed it.
+    pub(crate) async fn vote_quorum(
+        self: &Arc<Self>,
+    ) -> Option<(CommittedLeaderId, BTreeSet<u64>)> {
         let ensured = self.lease.ensured()?;
         let leadership = ensured.leadership;
         let leads = || {
@@ -71,7 +78,7 @@ impl Replica {
                 Ok(Some((_, false)) | None) | Err(_) => checks.extend(others.by_ref().map(ask)),
             }
         }
-        leads().map(|_| leadership)
+        leads().map(|_| (leadership, confirmed))
     }
 }
 

@@ -200,6 +200,8 @@ impl Proposer {
         }
         replica.ctx.oracle.check_available()?;
         let number = replica.pending.begin(keys);
+        // It may have fallen asleep meanwhile, and cannot from now on. Watches rely on a wake before the timestamp.
+        replica.touch();
         loop {
             match replica.ctx.oracle.timestamp().await {
                 // An entry whose timestamp is not above the last proposed one would be a no-op.
