@@ -202,7 +202,7 @@ BENCH = BIN=$(DIST_BIN) benches/run
 INDEX_BENCHMARKS := totals index-ranges index-writers index-rebuild index-cost index-sleeping
 WRITE_BENCHMARKS := messages syncs failover increments values cpu ranges aggregates import keys restart steady
 
-bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows port-load rocksdb-scan
+bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows port-load rocksdb-scan watch-load
 bench: dist ## Measure: measure puts, gets, aggregates and indexes, or only PARTS
 	@$(BENCH) $(or $(PARTS),load scan aggregates $(INDEX_BENCHMARKS))
 
@@ -259,7 +259,8 @@ else
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} $(JEPSEN) --workload $(or $(WORKLOAD),register) \
 	  --nemesis $(or $(NEMESIS),kill) --seconds $(SECONDS) --seed $(or $(SEED),1) --keep-failed $(RESULTS)/failed \
 	  $(if $(HISTORY),--history $(HISTORY)) $(if $(NODES),--nodes $(NODES)) $(if $(RANGES),--ranges $(RANGES)) \
-	  $(if $(META_NODES),--meta-nodes $(META_NODES)) $(if $(filter-out 0,$(LULLS)),--lulls)
+	  $(if $(META_NODES),--meta-nodes $(META_NODES)) $(if $(filter-out 0,$(LULLS)),--lulls) \
+	  $(if $(filter-out 0,$(WATCHES)),--watches)
 endif
 
 # Runs every fault once, with all workloads in turn, in about 20 minutes: JOBS runs at a time, for SECONDS (25) each.
@@ -283,13 +284,14 @@ jepsen jepsen-sample: faults
 # With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.
 # With SHORTAGES=1 or SHORTAGES=KIND each cluster lacks a quorum, room for intents or disk space.
 # With TRANSACTIONS=1 the clients use transactions and expiry, and the run prints what it has covered.
+# With WATCHES=1 watchers and a continuous backup run beside the clients.
 seeds: build ## Faults: simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
 	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
 	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES))) \
 	  $(if $(filter-out 0,$(LOSSES)),--losses $(filter-out 1,$(LOSSES))) \
 	  $(if $(filter-out 0,$(SHORTAGES)),--shortages $(filter-out 1,$(SHORTAGES))) \
-	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions)
+	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions) $(if $(filter-out 0,$(WATCHES)),--watches)
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
 abuse: build ## Faults: misbehaving clients, and memory over time

@@ -56,5 +56,11 @@ expect 0 backup prune s3://backups/cluster --keep 1 --yes
 expect 0 backup create s3://backups/cluster/wednesday
 expect 0 backup prune s3://backups/cluster --keep 1 --yes
 expect 4 backup verify s3://backups/cluster/monday
+expect 0 backup follow s3://backups/continuous --once
+expect 0 put row/000002 later
+expect 0 backup follow s3://backups/continuous --once
+expect 0 backup verify s3://backups/continuous --deep
+expect 0 restore s3://backups/continuous --latest --into copy/
+[ "$("$BIN" get copy/row/000002)" = later ]
 expect 1 backup create s3://no-such-bucket/monday
 echo "backups in a bucket work"

@@ -27,6 +27,7 @@ mod model;
 pub mod nemesis;
 pub mod operation;
 pub mod options;
+pub mod patience;
 mod preparation;
 mod redis;
 pub mod report;
@@ -35,6 +36,7 @@ mod runs;
 mod sql_totals;
 pub mod target;
 pub mod transaction;
+pub mod watches;
 pub mod workload;
 
 #[cfg(test)]

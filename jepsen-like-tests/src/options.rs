@@ -47,6 +47,8 @@ pub struct RunOptions {
     pub reading: Reading,
     /// How often the clients work. With lulls, idle ranges also hibernate soon.
     pub pace: Pace,
+    /// Whether watchers, a continuous backup and a live total run beside the clients.
+    pub watches: bool,
     /// Longest time without a success while no fault has an effect; it is also added to the longest interruption
     /// by each fault.
     pub calm_max: Duration,
@@ -72,6 +74,7 @@ impl RunOptions {
             clients: 8,
             reading: Reading::default(),
             pace: Pace::default(),
+            watches: false,
             calm_max: CALM_MAX,
             binary: None,
             node_env: BTreeMap::new(),
@@ -93,9 +96,10 @@ impl RunOptions {
         };
         let rate = self.pace.rate.map(|rate| format!(" --rate {rate}")).unwrap_or_default();
         let lulls = if self.pace.lulls { " --lulls" } else { "" };
+        let watches = if self.watches { " --watches" } else { "" };
         format!(
             "jepsen --workload {} --nemesis {} --seconds {seconds} --seed {seed} --nodes {nodes} \
-             --meta-nodes {meta_nodes} --ranges {ranges} --clients {clients}{reading}{rate}{lulls}",
+             --meta-nodes {meta_nodes} --ranges {ranges} --clients {clients}{reading}{rate}{lulls}{watches}",
             self.workload.name(),
             self.nemesis_names(),
         )

@@ -36,6 +36,9 @@ pub struct Report {
     /// The reads under faults that shared a request or went through a relay, if the workload has hot keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hot_reads: Option<HotReads>,
+    /// What the watchers have compared, if there were any.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub watches: BTreeMap<String, u64>,
     /// Whether every check passed. Never true for a run that was skipped.
     pub valid: bool,
     /// Whether the checker could not decide; then the run is not valid, and no violation was found either.
@@ -72,6 +75,7 @@ impl Report {
             fail: 0,
             info: 0,
             hot_reads: None,
+            watches: BTreeMap::new(),
             valid: false,
             undecided: false,
             reason: None,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use isotherm_testkit::{LogAlarm, Member, ProcessCluster, faults_binary, unsupported};
 
@@ -21,6 +22,7 @@ use crate::options::RunOptions;
 use crate::preparation::prepare;
 use crate::redis::Ports;
 use crate::report::Report;
+use crate::watches::{Plan, USUAL_RETENTION};
 use crate::workload::{Running, Workload};
 
 /// Limit on the first start, for a machine that is busy with other tests.
@@ -71,7 +73,7 @@ async fn run_once(options: &RunOptions) -> anyhow::Result<Report> {
     let disk = DiskWatch::start().context("watch the disk")?;
     cluster.wait_ready(START_MAX).await.context("start the cluster")?;
     let recorder = Arc::new(Recorder::default());
-    let checked = work(options, &mut cluster, &recorder, &mut report).await?;
+    let checked = watched_work(options, &mut cluster, &recorder, &mut report).await?;
     report.disk_stalls = disk.stalls_ms(recorder.start());
     let (events, meta) = (recorder.events(), meta(options));
     if let Some(path) = &options.history {
@@ -88,9 +90,8 @@ async fn run_once(options: &RunOptions) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Runs the workload, the faults, and the checks of the healed cluster. The inner error is a fault of
-/// the store.
-async fn work(
+/// Does the [`work`], beside watchers if the options ask for them. Their failure is a fault of the store.
+async fn watched_work(
     options: &RunOptions,
     cluster: &mut ProcessCluster,
     recorder: &Arc<Recorder>,
@@ -99,6 +100,39 @@ async fn work(
     let meta = cluster.meta_addresses();
     let last = ClusterTarget::connect(&meta, Timeouts::Final)?;
     prepare(last.client(), options.workload, options.pace.lulls).await?;
+    if !options.watches {
+        return work(options, cluster, last, recorder, report).await;
+    }
+    let is_short = options.workload == Workload::Reinsert;
+    let retention = if is_short { Duration::from_secs(1) } else { USUAL_RETENTION };
+    let (plan, client) =
+        (Plan { seed: options.seed, retention, ..Plan::default() }, last.client().clone());
+    let mut worked = Ok(Ok(()));
+    let mut working = async {
+        worked = work(options, cluster, last, recorder, report).await;
+        // The watchers cannot catch up with a cluster that is broken.
+        anyhow::ensure!(matches!(worked, Ok(Ok(()))));
+        Ok(())
+    }
+    .boxed_local();
+    if options.workload == Workload::Ledger {
+        working = plan.with_total(&client, working).boxed_local();
+    }
+    let watched = plan.during(&meta, working).boxed_local().await;
+    report.watches.append(&mut plan.counts.lock());
+    Ok(worked?.and(watched.map_err(|error| format!("{error:#}"))))
+}
+
+/// Runs the workload, the faults, and the checks of the healed cluster. The inner error is a fault of
+/// the store.
+async fn work(
+    options: &RunOptions,
+    cluster: &mut ProcessCluster,
+    last: ClusterTarget,
+    recorder: &Arc<Recorder>,
+    report: &mut Report,
+) -> anyhow::Result<Result<(), String>> {
+    let meta = cluster.meta_addresses();
     let redis = if options.workload.is_redis() {
         Some(Ports::prepare(cluster, last.client(), options.workload).await?)
     } else {

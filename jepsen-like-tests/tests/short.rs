@@ -86,9 +86,10 @@ async fn transfers_across_ranges_are_exact_while_ranges_split() {
     let mut options = RunOptions::new(Workload::Ledger, &[Fault::Split], 5, 8);
     // All clients share the accounts, so one stalled process holds up all of them, until its intents are aborted.
     options.calm_max = std::time::Duration::from_secs(3);
+    options.watches = true;
     let report = run(&options).await.unwrap();
     println!("{}", report.line());
-    assert!(report.valid, "{}", report.line());
+    assert!(report.valid && report.watches["watch: scan"] > 0, "{}", report.line());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -79,6 +79,9 @@ struct RunArgs {
     /// Clients pause regularly and idle ranges hibernate soon, so that ranges hibernate and wake often.
     #[arg(long)]
     lulls: bool,
+    /// Watchers, a continuous backup and a live total run beside the clients, and are compared with scans.
+    #[arg(long)]
+    watches: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -154,6 +157,7 @@ impl RunArgs {
             clients: self.clients,
             reading: self.reading,
             pace: Pace { rate: self.rate, lulls: self.lulls },
+            watches: self.watches,
             ..RunOptions::new(self.workload, &[], self.seconds, 0)
         }
     }

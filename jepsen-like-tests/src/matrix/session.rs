@@ -135,6 +135,7 @@ async fn run_cell(options: &SessionOptions, pair: Pair) -> anyhow::Result<Report
     run_options.keep_failed = Some(options.results.join(FAILED));
     run_options.pace.rate = Some(pair.workload.matrix_rate());
     run_options.calm_max = CALM_MAX;
+    run_options.watches = options.sample;
     let longest = Duration::from_secs(seconds) + OVERHEAD_MAX;
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();

@@ -22,6 +22,7 @@
 //! | `situations/late_removal.rs` | a late descriptor lacks a new replica | `current-map` |
 //! | `situations/deposed_oracle.rs` | a former leader is asked for timestamps | `timestamp-confirmation` |
 //! | `situations/refusing_leader.rs` | clients reach a leader that gets no timestamps | `rerouting`, `evacuation` |
+//! | `situations/disturbed_watch.rs` | a range changes in one of several ways between two rounds of a watch | `watch-leader`, `watch-splits`, `watch-merges`, `quiet-…` |
 //! | `sleeping.rs` | the leader of sleeping ranges fails | `sleeping-lease`, `failover` |
 //!
 //! ```text
@@ -80,6 +81,7 @@ use crate::shortages::Shortage;
 use crate::situations::Situation;
 use clap::Parser;
 use isotherm_jepsen::lives::Record;
+use isotherm_jepsen::watches::{Plan, USUAL_RETENTION};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -251,11 +253,12 @@ fn main() -> ExitCode {
     let shortage = args.shortages.map(|kind| kind.unwrap_or(Shortage::of(seed)));
     if args.watches {
         let is_short = shortage.is_some_and(Shortage::is_of_space);
-        let retention = if is_short { Duration::from_secs(1) } else { watches::USUAL_RETENTION };
-        watches::enable(watches::Plan {
+        let retention = if is_short { Duration::from_secs(1) } else { USUAL_RETENTION };
+        watches::enable(Plan {
             seed,
             retention,
             loses_writes: loss.is_some_and(Loss::is_of_ranges),
+            ..Plan::default()
         });
     }
     // A new thread, which has not used any randomness yet.

@@ -20,12 +20,16 @@ impl Rule {
     /// The situation in which every life ends while this rule is broken; `None`: a random one, as usual. It is for a
     /// situation that comes about too rarely to be left to chance.
     pub fn situation(&self) -> Option<Situation> {
+        if ROUND_RULES.iter().any(|rule| rule.name == self.name) {
+            return Some(Situation::DisturbedWatch);
+        }
         (self.name == SNAPSHOT_REFUSAL).then_some(Situation::LateCreation)
     }
 
     /// Whether it matters only in lives with transactions.
     pub fn needs_transactions(&self) -> bool {
-        self.name == WATCH_DEADLINES || TRANSACTION_RULES.iter().any(|rule| rule.name == self.name)
+        [WATCH_DEADLINES, WATCH_INTENTS].contains(&self.name)
+            || TRANSACTION_RULES.iter().any(|rule| rule.name == self.name)
     }
 
     /// Whether it matters only in lives with watchers.
@@ -63,6 +67,7 @@ const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
 const DISK_BUDGET: &str = "disk-budget";
 const WATCH_DEADLINES: &str = "watch-deadlines";
+const WATCH_INTENTS: &str = "watch-intents";
 const WATCH_RECOVERY: &str = "watch-recovery";
 
 /// The rules that can be broken without `--transactions`.
@@ -127,10 +132,21 @@ const WATCH_RULES: &[Rule] = &[
     Rule { name: WATCH_DEADLINES, switches: &[(Fault::WatchIgnoresDeadlines, 1)] },
     Rule { name: "watch-gaps", switches: &[(Fault::WatchIgnoresGaps, 1)] },
     Rule { name: WATCH_RECOVERY, switches: &[(Fault::WatchAfterRecovery, 1)] },
+    Rule { name: WATCH_INTENTS, switches: &[(Fault::WatchIgnoresIntents, 1)] },
+];
+
+/// The rules of watches that [`Situation::DisturbedWatch`] needs.
+const ROUND_RULES: &[Rule] = &[
+    Rule { name: "watch-leader", switches: &[(Fault::WatchTrustsLeader, 1)] },
+    Rule { name: "watch-merges", switches: &[(Fault::WatchIgnoresMerges, 1)] },
+    Rule { name: "watch-splits", switches: &[(Fault::WatchIgnoresSplits, 1)] },
+    Rule { name: "quiet-order", switches: &[(Fault::WatchAsksEarly, 1)] },
+    Rule { name: "quiet-quorum", switches: &[(Fault::WatchAsksOnlyLeader, 1)] },
+    Rule { name: "quiet-deadlines", switches: &[(Fault::WatchSkipsDeadlines, 1)] },
 ];
 
 fn all() -> impl Iterator<Item = &'static Rule> {
-    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES)
+    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES).chain(ROUND_RULES)
 }
 
 /// Finds the rule `name`. Fails if there is none.

@@ -2,9 +2,10 @@
 
 use isotherm_testkit::{PortBlock, isotherm_binary, skip};
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
 /// First port of the cluster in the README.
@@ -85,6 +86,24 @@ impl Sandbox {
     }
 
     fn run(&self, command: &str) -> Output {
+        self.shell(command).output().unwrap()
+    }
+
+    /// Runs a live command, and interrupts it after so many lines. The command `beside` runs once it has printed something.
+    fn run_live(&self, command: &str, beside: &str, lines: usize) -> Output {
+        let mut shell = self.shell(&format!("exec timeout 60 {command}"));
+        let mut live = shell.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let (mut printed, mut text) = (BufReader::new(live.stdout.take().unwrap()), String::new());
+        printed.read_line(&mut text).unwrap();
+        assert!(self.run(beside).status.success(), "{beside}");
+        for _ in 1..lines {
+            printed.read_line(&mut text).unwrap();
+        }
+        self.run(&format!("kill -INT {}", live.id()));
+        Output { stdout: text.into_bytes(), ..live.wait_with_output().unwrap() }
+    }
+
+    fn shell(&self, command: &str) -> Command {
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.root.path().join("bin").display());
         let mut shell = Command::new("sh");
@@ -99,7 +118,7 @@ impl Sandbox {
         // Tables as on a terminal, and ports that no other test uses.
         shell.env("ISOTHERM_OUTPUT", "table").env("ISOTHERM_BASE_PORT", self.base_port.to_string());
         shell.env("ISOTHERM_META", format!("127.0.0.1:{}", self.base_port));
-        shell.output().unwrap()
+        shell
     }
 
     /// The printed lines, with the directory and the ports of the README.
@@ -241,8 +260,18 @@ fn page_on_transactions_quotes_the_ledger_example() {
 fn assert_prints_as_shown(steps: &[Step]) {
     let sandbox = Sandbox::new();
     let mut wrong = Vec::new();
+    let mut background = "";
     for Step { command, shown } in steps {
-        let output = sandbox.run(command);
+        if let Some(job) = command.strip_suffix(" &") {
+            background = job;
+            continue;
+        }
+        let (shown, output) = match shown.split_last() {
+            Some((last, shown)) if last == "^C" => {
+                (shown, sandbox.run_live(command, background, shown.len()))
+            }
+            _ => (&shown[..], sandbox.run(command)),
+        };
         let printed = sandbox.printed(&output);
         println!("$ {command}\n{}", printed.join("\n"));
         if !output.status.success() || !is_as_shown(shown, &printed) {

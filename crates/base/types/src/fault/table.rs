@@ -231,6 +231,26 @@ faults! {
     WatchIgnoresGaps = WATCH_IGNORES_GAPS;
     /// A recovery does not move the beginning of the history, so watches continue across it.
     WatchAfterRecovery = WATCH_AFTER_RECOVERY;
+    /// A read of changes does not wait for intents.
+    WatchIgnoresIntents = WATCH_IGNORES_INTENTS;
+    /// A replica serves a read of changes without a proof that it leads.
+    WatchTrustsLeader = WATCH_TRUSTS_LEADER;
+    /// The recent changes of a replica count as complete after it has absorbed a range.
+    WatchIgnoresMerges = WATCH_IGNORES_MERGES;
+    /// A watch does not ask again for the keys that a range has lost in a split.
+    WatchIgnoresSplits = WATCH_IGNORES_SPLITS;
+    /// A watch asks for the wakes of quiet ranges before the timestamp of its round is issued.
+    WatchAsksEarly = WATCH_ASKS_EARLY;
+    /// A watch asks only the node of the leader whether a quiet range has woken.
+    WatchAsksOnlyLeader = WATCH_ASKS_ONLY_LEADER;
+    /// A range stays quiet for a watch when one of its rows expires.
+    WatchSkipsDeadlines = WATCH_SKIPS_DEADLINES;
+    /// A read of changes checks the safe point only before it reads the rows.
+    WatchChecksSafePointOnce = WATCH_CHECKS_SAFE_POINT_ONCE,
+        found by read_of_changes_fails_if_the_safe_point_passes_it_meanwhile;
+    /// A coalesced watch leaves out a key that has come and gone within a round.
+    WatchDropsBriefKeys = WATCH_DROPS_BRIEF_KEYS,
+        found by changes_are_the_differences_between_reads_at_neighbouring_timestamps;
 
     // Indexes, only in unit tests
 

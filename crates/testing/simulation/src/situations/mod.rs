@@ -7,6 +7,7 @@
 
 mod chosen_range;
 mod deposed_oracle;
+mod disturbed_watch;
 mod frozen_leader;
 mod inherited_split;
 mod late_absorb;
@@ -31,6 +32,7 @@ use fastrand::Rng;
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub enum Situation {
     DeposedOracle,
+    DisturbedWatch,
     FrozenLeader,
     InheritedSplit,
     LateAbsorb,
@@ -45,7 +47,8 @@ pub enum Situation {
 }
 
 impl Situation {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
+        Self::DisturbedWatch,
         Self::DeposedOracle,
         Self::FrozenLeader,
         Self::InheritedSplit,
@@ -69,6 +72,7 @@ impl Situation {
     pub fn name(self) -> &'static str {
         match self {
             Self::DeposedOracle => "deposed oracle",
+            Self::DisturbedWatch => "disturbed watch",
             Self::FrozenLeader => "frozen leader",
             Self::InheritedSplit => "inherited split",
             Self::LateAbsorb => "late absorb",
@@ -87,6 +91,7 @@ impl Situation {
     pub async fn check(self, cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<()> {
         match self {
             Self::DeposedOracle => deposed_oracle::check(cluster, rng).await,
+            Self::DisturbedWatch => disturbed_watch::check(cluster, rng).await,
             Self::FrozenLeader => frozen_leader::check(cluster, rng).await,
             Self::InheritedSplit => inherited_split::check(cluster, rng).await,
             Self::LateAbsorb => late_absorb::check(cluster, rng).await,

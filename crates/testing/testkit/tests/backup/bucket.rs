@@ -148,3 +148,22 @@ fn bucket_without_tls_needs_no_ca_files() {
     let env = [("SSL_CERT_FILE", "/dev/null"), ("SSL_CERT_DIR", none.path().to_str().unwrap())];
     assert_list(&MockS3::start(), &env, 4, EMPTY);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn continuous_backup_in_a_bucket_restores_an_instant_and_outlasts_a_lost_response() {
+    let (s3, f) = start().await;
+    let follow = "backup follow s3://bucket/b --once";
+    f.ok(follow);
+    f.ok("put a 2");
+    let instant = f.client.timestamp().await.unwrap();
+    f.ok("put a 3");
+    s3.state().faults = vec![("PUT /bucket/b/segments/0", Fault::LostResponse); 2];
+    f.ok(follow);
+    assert!(s3.state().faults.is_empty());
+    assert_eq!(f.ok("backup verify s3://bucket/b --deep").json()["gaps"], serde_json::json!([]));
+    f.ok(&format!("restore s3://bucket/b --at {instant} --into then/"));
+    f.ok("restore s3://bucket/b --latest --into now/");
+    for (key, value) in [("then/a", "2"), ("now/a", "3")] {
+        assert_eq!(f.client.get(key).await.unwrap().unwrap().value, value);
+    }
+}

@@ -1,7 +1,7 @@
 //! The rows that the messages of a watch add up to, and the rules that each message must follow.
 
 use super::agreement::Interval;
-use super::{CHANGE, count};
+use super::plan::{CHANGE, Plan};
 use anyhow::{Context, bail, ensure};
 use isotherm_client::{Change, ChangeKind, Changes, Entry};
 use isotherm_types::{Key, Timestamp};
@@ -11,6 +11,7 @@ pub type Rows = BTreeMap<Key, Entry>;
 
 /// The state of a consumer that applies changes only when they are resolved.
 pub struct Replay {
+    plan: Plan,
     coalesces: bool,
     with_previous: bool,
     /// The timestamp of `rows`; `None` until a snapshot is complete.
@@ -23,9 +24,9 @@ pub struct Replay {
 
 impl Replay {
     /// For a watch with these options, which begins with a snapshot.
-    pub fn new(coalesces: bool, with_previous: bool) -> Self {
+    pub fn new(plan: Plan, coalesces: bool, with_previous: bool) -> Self {
         let (rows, unresolved, intervals) = (Rows::new(), Vec::new(), Vec::new());
-        Self { coalesces, with_previous, resolved: None, rows, unresolved, intervals }
+        Self { plan, coalesces, with_previous, resolved: None, rows, unresolved, intervals }
     }
 
     /// The timestamp after which a new watch continues; `None`: it needs a snapshot.
@@ -51,7 +52,7 @@ impl Replay {
 
     /// Checks the next message, and applies what it resolves.
     pub fn add(&mut self, message: Changes) -> anyhow::Result<()> {
-        count("watch: message", 1);
+        self.plan.count("watch: message", 1);
         let after = self.resolved;
         ensure!(message.is_snapshot == after.is_none(), "after {after:?} comes {message:?}");
         self.unresolved.extend(message.changes);
@@ -85,7 +86,7 @@ impl Replay {
                 self.resolved
             );
         }
-        count("watch: scan", 1);
+        self.plan.count("watch: scan", 1);
         Ok(())
     }
 
@@ -131,12 +132,12 @@ impl Replay {
     fn record(&mut self, after: Option<Timestamp>, until: Timestamp, changes: Vec<Change>) {
         if let Some(interval) = self.intervals.last_mut().filter(|_| after.is_some()) {
             let expiries = changes.iter().filter(|change| change.kind == ChangeKind::Expire);
-            count("watch: expiry", expiries.count());
-            count(CHANGE, changes.len());
+            self.plan.count("watch: expiry", expiries.count());
+            self.plan.count(CHANGE, changes.len());
             interval.until = until;
             interval.changes.extend(changes);
         } else {
-            count("watch: snapshot", 1);
+            self.plan.count("watch: snapshot", 1);
             self.intervals.push(Interval { after: until, until, changes: Vec::new() });
         }
     }

@@ -1,7 +1,7 @@
 //! Transfers never change the live total of a bank.
 
+use super::plan::Plan;
 use super::watcher::is_passing;
-use super::{PLAN, count};
 use anyhow::{bail, ensure};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -13,21 +13,23 @@ use tokio::time::sleep;
 
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Runs `work`. In a life with watchers and a `bank`, the sum of all numbers must stay the same once there are rows.
-pub async fn with_total<T>(
-    bank: Option<&Client>,
-    work: LocalBoxFuture<'_, anyhow::Result<T>>,
-) -> anyhow::Result<T> {
-    let Some(client) = bank.filter(|_| PLAN.get().is_some()) else { return work.await };
-    tokio::select! {
-        biased;
-        ended = work => ended,
-        Err(error) = follow(client).boxed_local() => Err(error),
+impl Plan {
+    /// Runs `work`. Meanwhile the sum of all numbers in the `bank` must stay the same, once there are rows.
+    pub async fn with_total<T>(
+        &self,
+        bank: &Client,
+        work: LocalBoxFuture<'_, anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        tokio::select! {
+            biased;
+            ended = work => ended,
+            Err(error) = follow(self, bank).boxed_local() => Err(error),
+        }
     }
 }
 
 /// Ends only with an error.
-async fn follow(client: &Client) -> anyhow::Result<()> {
+async fn follow(plan: &Plan, client: &Client) -> anyhow::Result<()> {
     let (functions, value) = ("sum".to_owned(), "text".to_owned());
     let query = QueryText { functions, value, ..QueryText::default() };
     let options = AggregateOptions { span: KeyRange::all(), query, at: None, no_index: false };
@@ -44,7 +46,7 @@ async fn follow(client: &Client) -> anyhow::Result<()> {
                     "a live total was {first:?}, and is {sum:?} at {}",
                     total.at
                 );
-                count("watch: total", 1);
+                plan.count("watch: total", 1);
             }
             // A step of a clock can age the timestamp of a total that has just begun.
             Err(error) if is_passing(&error) || error.kind == ErrorKind::SnapshotTooOld => {}

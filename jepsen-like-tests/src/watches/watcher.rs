@@ -1,9 +1,10 @@
 //! A consumer of all changes, which pauses, crashes and resumes, and compares its rows with scans.
 
 use super::agreement::Interval;
+use super::backups::Scanned;
+use super::plan::Plan;
 use super::replay::{Replay, Rows};
-use super::{Plan, count};
-use crate::operator::wait_for;
+use crate::patience::wait_for;
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
 use isotherm_client::{Changes, Client, ClientError, ErrorKind, ScanOptions, Watch, WatchOptions};
@@ -34,6 +35,12 @@ pub struct Habits {
     pub with_previous: bool,
 }
 
+/// All changes that a watcher has got, and the scans that were equal to its rows.
+pub struct Seen {
+    pub intervals: Vec<Interval>,
+    pub scans: Vec<Scanned>,
+}
+
 /// A consumer with a client of its own.
 pub struct Watcher {
     client: Client,
@@ -41,6 +48,7 @@ pub struct Watcher {
     habits: Habits,
     rng: Rng,
     replay: Replay,
+    scans: Vec<Scanned>,
     /// A timestamp from before its current snapshot.
     began: Timestamp,
     /// A difference from a scan that a recovery may explain, and a later timestamp. The watch must end before it gets there.
@@ -49,16 +57,25 @@ pub struct Watcher {
 
 impl Watcher {
     /// A watcher that has sent no request yet.
-    pub fn new(client: Client, plan: Plan, habits: Habits, rng: Rng) -> Self {
-        let replay = Replay::new(habits.coalesces, habits.with_previous);
-        Self { client, plan, habits, rng, replay, began: Timestamp::ZERO, doubt: None }
+    pub fn new(client: Client, plan: &Plan, habits: Habits, rng: Rng) -> Self {
+        let replay = Replay::new(plan.clone(), habits.coalesces, habits.with_previous);
+        Self {
+            client,
+            plan: plan.clone(),
+            habits,
+            rng,
+            replay,
+            scans: Vec::new(),
+            began: Timestamp::ZERO,
+            doubt: None,
+        }
     }
 
-    /// Watches until `end` is set and resolved, and the rows equal a scan. Returns all changes.
-    pub async fn run(mut self, end: &Cell<Option<Timestamp>>) -> anyhow::Result<Vec<Interval>> {
+    /// Watches until `end` is set and resolved, and the rows equal a scan.
+    pub async fn run(mut self, end: &Cell<Option<Timestamp>>) -> anyhow::Result<Seen> {
         let habits = self.habits;
         self.follow(end).await.with_context(|| format!("the watcher with {habits:?}"))?;
-        Ok(self.replay.into_intervals())
+        Ok(Seen { intervals: self.replay.into_intervals(), scans: self.scans })
     }
 
     async fn follow(&mut self, end: &Cell<Option<Timestamp>>) -> anyhow::Result<()> {
@@ -73,7 +90,7 @@ impl Watcher {
                 Some(watch.next().await)
             };
             match returned {
-                None => count("watch: dropped call", 1),
+                None => self.plan.count("watch: dropped call", 1),
                 Some(Ok(message)) => {
                     let message = message.context("a watch without an end has ended")?;
                     let is_done = self.accept(message, end.get()).await?;
@@ -88,7 +105,7 @@ impl Watcher {
                 }
             }
             if is_interrupted && self.rng.bool() {
-                count("watch: crash", 1);
+                self.plan.count("watch: crash", 1);
                 self.replay.discard_unresolved();
                 watch = self.open();
                 self.maybe_pause(DOWN_MAX_MS).await;
@@ -127,7 +144,10 @@ impl Watcher {
         };
         let Some(scanned) = scanned.filter(|_| self.doubt.is_none()) else { return Ok(false) };
         match self.replay.compare(&scanned) {
-            Ok(()) => Ok(is_last),
+            Ok(()) => {
+                self.scans.push(Scanned::new(at, &scanned));
+                Ok(is_last)
+            }
             Err(difference) if self.plan.loses_writes && !is_last => {
                 self.doubt = Some((difference, now(&self.client).await?));
                 Ok(false)
@@ -150,7 +170,7 @@ impl Watcher {
             age >= self.plan.retention || self.plan.loses_writes,
             "a watch is too old at {position}, only {age:?} ago: {error}"
         );
-        count("watch: too old", 1);
+        self.plan.count("watch: too old", 1);
         self.replay.begin_again();
         (self.began, self.doubt) = (present, None);
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! A scan cannot show this: it misses a change that a later one has replaced.
 
-use super::count;
+use super::plan::Plan;
 use anyhow::ensure;
 use isotherm_client::Change;
 use isotherm_types::Timestamp;
@@ -24,7 +24,7 @@ impl Interval {
 }
 
 /// Fails if the intervals of two watchers differ where they overlap.
-pub fn check(first: &[Interval], second: &[Interval]) -> anyhow::Result<()> {
+pub fn check(plan: &Plan, first: &[Interval], second: &[Interval]) -> anyhow::Result<()> {
     for one in first {
         for other in second {
             let (ours, theirs) = (one.common(other), other.common(one));
@@ -32,7 +32,7 @@ pub fn check(first: &[Interval], second: &[Interval]) -> anyhow::Result<()> {
                 let (our, their) = (ours.get(at), theirs.get(at));
                 ensure!(our == their, "one watch has {our:?} where another one has {their:?}");
             }
-            count("watch: change that two agree on", ours.len());
+            plan.count("watch: change that two agree on", ours.len());
         }
     }
     Ok(())
