@@ -92,6 +92,7 @@ impl DataBatch {
             LocalKey::Applied(range),
             LocalKey::RowCount(range),
             LocalKey::EarliestDeadline(range),
+            LocalKey::Survey(range),
         ];
         rows.iter().for_each(|row| self.delete_local(row));
     }
@@ -133,16 +134,24 @@ impl DataBatch {
         })
     }
 
+    /// The encoded keys that it sets in `live`.
+    pub(super) fn live_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.ops.iter().filter_map(|op| match op {
+            Op::Put(LIVE, key, _) => Some(key.as_slice()),
+            _ => None,
+        })
+    }
+
     /// The rows of the batch that will become garbage.
     pub fn garbage(&self) -> Garbage {
         self.garbage
     }
 
-    pub(super) fn into_rocksdb(self, db: &Database) -> rocksdb::WriteBatch {
+    pub(super) fn to_rocksdb(&self, db: &Database) -> rocksdb::WriteBatch {
         // Batches are large, and would be copied again and again while they grow.
         let bytes = self.bytes + self.rows() * ROW_HEAD_BYTES;
         let mut batch = rocksdb::WriteBatch::with_capacity_bytes(bytes);
-        for op in self.ops {
+        for op in &self.ops {
             match op {
                 Op::Put(cf, key, value) => batch.put_cf(db.cf(cf), key, value),
                 Op::Delete(cf, key) => batch.delete_cf(db.cf(cf), key),
@@ -152,7 +161,7 @@ impl DataBatch {
             }
         }
         let lock = db.cf(LOCK);
-        for (key, value) in self.locks {
+        for (key, value) in &self.locks {
             match value {
                 Some(value) => batch.put_cf(lock, key, value),
                 None => batch.delete_cf(lock, key),

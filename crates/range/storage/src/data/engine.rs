@@ -2,6 +2,7 @@
 
 use super::collector::{Collectors, Family, HookSlot};
 use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
+use super::deleted_runs::DeletedRuns;
 use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
@@ -86,6 +87,7 @@ pub struct DataEngine {
     pub(super) file_bytes: u64,
     pub(super) compacts: Arc<AtomicBool>,
     pub(super) step_hook: HookSlot,
+    deleted_runs: Arc<DeletedRuns>,
 }
 
 /// Position at which the next call of [`DataEngine::verify`] continues.
@@ -198,6 +200,7 @@ impl DataEngine {
             file_bytes: options.file_bytes,
             compacts: Arc::new(AtomicBool::new(options.compacts)),
             step_hook,
+            deleted_runs: Arc::default(),
         })
     }
 
@@ -222,7 +225,8 @@ impl DataEngine {
         options.disable_wal(true);
         self.unflushed.note(batch.user_rows());
         let bytes = batch.size_bytes() as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
-        let mut written = self.db.write_opt(batch.into_rocksdb(&self.db), &options);
+        let mut written = self.db.write_opt(batch.to_rocksdb(&self.db), &options);
+        self.deleted_runs.cut(batch.live_keys());
         self.written.fetch_add(bytes, Ordering::SeqCst);
         if bytes > UNCOUNTED_BYTES_MAX {
             // RocksDB stops counting the size of a memtable when it is full, until the next write replaces it.
@@ -233,7 +237,7 @@ impl DataEngine {
 
     /// A consistent snapshot of the current state.
     pub fn snapshot(&self) -> DataSnapshot {
-        DataSnapshot::new(self.db.clone())
+        DataSnapshot::new(self.db.clone(), self.deleted_runs.clone())
     }
 
     /// Makes earlier writes durable, atomically over all column families (an atomic flush covers only those that are
@@ -250,6 +254,7 @@ impl DataEngine {
         let flushed = self.db.flush_cfs_opt(&families.iter().collect::<Vec<_>>(), &options);
         flushed.map_err(|source| StorageError::EngineStopped { source })?;
         self.unflushed.end_flush();
+        self.deleted_runs.forget_old();
         self.flushed.fetch_max(written, Ordering::SeqCst);
         metrics::counter!(names::DATA_FLUSHES).increment(1);
         metrics::histogram!(names::DATA_FLUSH_SECONDS).record(started.elapsed().as_secs_f64());
@@ -357,7 +362,10 @@ impl DataEngine {
         for cf in SnapshotCf::ALL {
             let paths: Vec<_> = files.iter().filter(|f| f.cf == cf).map(|f| &f.path).collect();
             if !paths.is_empty() {
-                self.db.ingest_external_file_cf_opts(self.cf(cf.name()), &options, paths)?;
+                let ingested =
+                    self.db.ingest_external_file_cf_opts(self.cf(cf.name()), &options, paths);
+                self.deleted_runs.clear();
+                ingested?;
             }
         }
         Ok(())

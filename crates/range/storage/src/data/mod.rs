@@ -24,6 +24,9 @@ mod collector;
 mod compaction_space;
 mod cursor;
 mod database;
+mod deleted_runs;
+#[cfg(test)]
+mod deleted_runs_tests;
 mod engine;
 #[cfg(test)]
 mod expiry_tests;
@@ -31,6 +34,7 @@ mod export;
 #[cfg(test)]
 mod fuzz_tests;
 mod garbage;
+mod live_rows;
 #[cfg(test)]
 mod lock_tests;
 mod overlay;

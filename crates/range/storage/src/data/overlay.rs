@@ -1,5 +1,6 @@
 //! Pending writes over the data engine, which later operations and log entries read through.
 
+use super::cursor::Cursor;
 use super::database::LIVE;
 use super::row::{Kind, RawRow, Row};
 use super::row_memory::RowMemory;
@@ -195,6 +196,36 @@ impl Overlay {
             self.keep(user_key, current);
         }
         Ok(())
+    }
+
+    /// Reads `keys` into memory, until their values have `bytes_max`. Returns how many are there. It is for neighbours in ascending
+    /// order, which an iterator finds sooner than lookups.
+    pub fn prefetch_neighbours(&mut self, keys: &[Key], bytes_max: u64) -> Result<usize> {
+        let engine = self.engine.clone();
+        let mut options = rocksdb::ReadOptions::default();
+        options.fill_cache(false);
+        // Otherwise the search for an absent key could pass any number of dropped rows.
+        options.set_iterate_upper_bound(
+            keys.iter().max().map(|last| key::history_end(&key::encode(last))).unwrap_or_default(),
+        );
+        let (mut rows, mut bytes) =
+            (Cursor::new(engine.db.raw_iterator_cf_opt(engine.cf(LIVE), options)), 0);
+        for (count, user_key) in keys.iter().enumerate() {
+            if bytes >= bytes_max {
+                return Ok(count);
+            }
+            if self.has(user_key) {
+                bytes += self.value_bytes(user_key)?;
+                continue;
+            }
+            let found = rows.first_from(key::encode(user_key))?;
+            let stored =
+                found.filter(|(found, _)| key::with_encoded(user_key, |wanted| wanted == *found));
+            let current = stored.map(|(_, row)| Version::decode(row)).transpose()?;
+            bytes += current.as_ref().map_or(0, |version| version.value.len() as u64);
+            self.keep(user_key, current);
+        }
+        Ok(keys.len())
     }
 
     /// Whether the newest version of a key is in memory. If so, it is among the used ones afterwards.

@@ -1,6 +1,6 @@
 //! A snapshot of the database that owns what it reads from.
 
-use super::database::Database;
+use super::database::{Database, LIVE};
 use crate::Result;
 use isotherm_types::KeyRange;
 use rocksdb::{DBIterator, DBPinnableSlice, DBRawIterator, IteratorMode, ReadOptions, Snapshot};
@@ -46,6 +46,11 @@ impl RawSnapshot {
     pub fn rows(&self, cf: &str, bounds: Range<Vec<u8>>) -> DBIterator<'_> {
         let options = within(bounds, ReadOptions::default());
         self.inner.iterator_cf_opt(self.db.cf(cf), options, IteratorMode::Start)
+    }
+
+    /// Approximate size on disk of the newest versions in a span, in bytes.
+    pub fn live_size(&self, span: &KeyRange) -> u64 {
+        self.db.size_of(LIVE, span)
     }
 
     /// Approximate size of a span on disk, in bytes.

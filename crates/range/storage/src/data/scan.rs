@@ -1,7 +1,8 @@
 //! Scans of a span in key order, at one timestamp.
 
 use super::cursor::Cursor;
-use super::database::{HISTORY, LIVE};
+use super::database::HISTORY;
+use super::live_rows::LiveRows;
 use super::raw_snapshot::RawSnapshot;
 use super::row::{RawRow, Row};
 use super::versions::{cost, version_at};
@@ -9,7 +10,6 @@ use crate::Result;
 use crate::key::{bounds, decode_whole};
 use bytes::Bytes;
 use isotherm_types::{Key, KeyRange, Timestamp};
-use rocksdb::DBRawIterator;
 use std::ops::ControlFlow;
 
 /// Result of a step of a scan.
@@ -31,9 +31,8 @@ pub struct MvccScan<'a> {
     at: Timestamp,
     /// Rows with a deadline up to this are not visible.
     expired_upto: Timestamp,
-    reverse: bool,
     keys_only: bool,
-    live: DBRawIterator<'a>,
+    live: LiveRows<'a>,
     history: Option<Cursor<'a>>,
 }
 
@@ -43,25 +42,11 @@ impl<'a> MvccScan<'a> {
         span: &KeyRange,
         at: Timestamp,
         expired_upto: Timestamp,
-        reverse: bool,
+        live: LiveRows<'a>,
         keys_only: bool,
     ) -> Self {
-        let mut live = snapshot.iterate(LIVE, bounds(span));
-        if reverse {
-            live.seek_to_last();
-        } else {
-            live.seek_to_first();
-        }
         let span = span.clone();
-        Self { snapshot, span, at, expired_upto, reverse, keys_only, live, history: None }
-    }
-
-    fn step(&mut self) {
-        if self.reverse {
-            self.live.prev();
-        } else {
-            self.live.next();
-        }
+        Self { snapshot, span, at, expired_upto, keys_only, live, history: None }
     }
 
     /// Returns the next visible row. `spend` is called with the cost of each examined row, visible or not.
@@ -70,8 +55,7 @@ impl<'a> MvccScan<'a> {
         &mut self,
         mut spend: impl FnMut(u64) -> ControlFlow<()>,
     ) -> Result<Scanned> {
-        while let Some((key, value)) = self.live.item() {
-            let live = RawRow::decode(value)?;
+        while let Some(((key, value), live)) = self.live.row()? {
             let has_sought = live.ts > self.at;
             let read = value.len();
             let row = if live.is_expired(self.expired_upto) {
@@ -91,7 +75,7 @@ impl<'a> MvccScan<'a> {
                 None if !is_over => None,
                 _ => Some(Key::from(decode_whole(key)?)),
             };
-            self.step();
+            self.live.step();
             match (key, row) {
                 (Some(key), Some(mut row)) => {
                     if self.keys_only {
@@ -103,7 +87,6 @@ impl<'a> MvccScan<'a> {
                 (None, _) => {}
             }
         }
-        self.live.status()?;
         Ok(Scanned::End)
     }
 }

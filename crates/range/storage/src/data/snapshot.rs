@@ -2,7 +2,9 @@
 
 use super::cursor::Cursor;
 use super::database::{Database, HISTORY, LIVE, LOCAL, LOCK};
+use super::deleted_runs::DeletedRuns;
 use super::export::SnapshotExport;
+use super::live_rows::LiveRows;
 use super::raw_snapshot::RawSnapshot;
 use super::row::{Kind, RawRow, Row};
 use super::scan::MvccScan;
@@ -10,8 +12,9 @@ use super::versions::version_at;
 use crate::key::{self, LocalKey, bounds};
 use crate::{Result, StorageError};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
-use rocksdb::DBIterator;
+use rocksdb::{DBIterator, ReadOptions};
 use std::path::Path;
+use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
 /// A hash over the newest values of a span, expired or not, and over its intents and transaction records.
@@ -43,11 +46,31 @@ pub(super) fn decode_locks(rows: DBIterator<'_>) -> impl Iterator<Item = Result<
 pub struct DataSnapshot {
     pub(super) raw: RawSnapshot,
     shows_expired: bool,
+    /// With the value of their clock.
+    deleted_runs: (Arc<DeletedRuns>, u64),
 }
 
 impl DataSnapshot {
-    pub(super) fn new(db: Database) -> Self {
-        Self { raw: RawSnapshot::new(db), shows_expired: false }
+    pub(super) fn new(db: Database, runs: Arc<DeletedRuns>) -> Self {
+        let clock = runs.clock();
+        Self { raw: RawSnapshot::new(db), shows_expired: false, deleted_runs: (runs, clock) }
+    }
+
+    /// The rows of `live` in `span`, for a read at `at`.
+    pub(super) fn live_rows(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        is_reversed: bool,
+        options: ReadOptions,
+    ) -> LiveRows<'_> {
+        let (runs, clock) = &self.deleted_runs;
+        LiveRows::new(
+            self.raw.iterate_with(LIVE, bounds(span), options),
+            (runs, *clock),
+            at,
+            is_reversed,
+        )
     }
 
     /// Makes reads ignore deadlines, so that a row is visible until its deletion is written. Indexes and the number of
@@ -94,7 +117,8 @@ impl DataSnapshot {
         reverse: bool,
         keys_only: bool,
     ) -> MvccScan<'_> {
-        MvccScan::new(&self.raw, span, at, self.expired_upto(at), reverse, keys_only)
+        let live = self.live_rows(span, at, reverse, ReadOptions::default());
+        MvccScan::new(&self.raw, span, at, self.expired_upto(at), live, keys_only)
     }
 
     /// The rows of `lock` in a span, ascending by user key and then by suffix.

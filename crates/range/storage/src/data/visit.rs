@@ -31,7 +31,8 @@ pub struct Visited<'a> {
 }
 
 impl DataSnapshot {
-    /// Calls `see` for every examined row of `span` in key order, visible at `at` or not, until it breaks.
+    /// Calls `see` for every examined row of `span` in key order, visible at `at` or not, until it breaks. One
+    /// deleted row can stand for a run of them.
     /// Returns the key at which it broke. `is_large` keeps the blocks out of the cache, because rows that
     /// are read once must not evict rows that are read often.
     pub fn visit(
@@ -62,12 +63,10 @@ impl DataSnapshot {
         is_large: bool,
         mut see: impl FnMut(Visited<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>> {
-        let mut live = self.raw.iterate_with(LIVE, bounds(span), options(is_large));
-        live.seek_to_first();
+        let mut live = self.live_rows(span, at, false, options(is_large));
         let mut history: Option<Cursor<'_>> = None;
         let mut unescaped = Vec::new();
-        while let Some((encoded, bytes)) = live.item() {
-            let row = RawRow::decode(bytes)?;
+        while let Some(((encoded, bytes), row)) = live.row()? {
             let changed_at = row.ts;
             let newest =
                 (row.kind == Kind::Value).then_some((row.value, row.value_kind, row.expires_at));
@@ -110,13 +109,12 @@ impl DataSnapshot {
             if step.is_break() {
                 return Ok(Some(Key::copy_from_slice(key::borrow(encoded, &mut unescaped)?)));
             }
-            live.next();
+            live.step();
         }
-        live.status()?;
         Ok(None)
     }
 
-    /// Keys that split `span` into about `parts` parts of equal size on disk. Returns fewer keys, or none,
+    /// Keys that split `span` into about `parts` parts whose newest rows are equally large on disk. Returns fewer keys, or none,
     /// if there is too little data on disk.
     pub fn cuts(&self, span: &KeyRange, parts: usize) -> Result<Vec<Key>> {
         let (Some(first), Some(last)) = (self.edge(span, true)?, self.edge(span, false)?) else {
@@ -134,7 +132,7 @@ impl DataSnapshot {
         let (low, high) = (number(&first), number(&last));
         let key_at = |number: u64| Key::from([&first[..shared], &number.to_be_bytes()].concat());
         let size_to = |number: u64| match KeyRange::new(first.clone(), key_at(number)) {
-            Ok(span) => self.approximate_size(&span),
+            Ok(span) => self.raw.live_size(&span),
             Err(_) => 0,
         };
         let whole = size_to(high);
