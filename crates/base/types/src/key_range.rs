@@ -114,6 +114,13 @@ impl KeyRange {
         Some(KeyRange { start, end })
     }
 
+    /// The smallest span that covers both.
+    pub fn hull(&self, other: &KeyRange) -> KeyRange {
+        let is_unbounded = self.end.is_empty() || other.end.is_empty();
+        let end = if is_unbounded { Key::new() } else { self.end.clone().max(other.end.clone()) };
+        KeyRange { start: self.start.clone().min(other.start.clone()), end }
+    }
+
     /// Splits the span at `keys` into `keys.len() + 1` spans. `None` unless the keys are ascending and
     /// strictly inside.
     pub fn split_at(&self, keys: &[Key]) -> Option<Vec<KeyRange>> {

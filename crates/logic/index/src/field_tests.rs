@@ -25,7 +25,7 @@ fn index_of_a_field_follows_changes_of_value_and_type() {
         let query = definition.query();
         let mut indexes = RangeIndexes::new(all.clone());
         indexes.set_definitions(std::slice::from_ref(&definition));
-        let build = indexes.next_build(None).unwrap();
+        let build = indexes.next_builds(None).pop().unwrap();
         let mut ts = Timestamp(1);
         let mut builder = IndexBuilder::new(build.clone(), ts);
         assert!(builder.add_typed(&key, &versions[0].0, versions[0].1));

@@ -57,7 +57,7 @@ impl Model {
 
     /// Reads the rows of the next build or repair.
     fn begin_work(&self, indexes: &mut RangeIndexes, at: Timestamp) -> Option<Finish> {
-        if let Some(build) = indexes.next_build(None) {
+        if let Some(build) = indexes.next_builds(None).pop() {
             let mut builder = IndexBuilder::new(build.clone(), at).with_leaf_rows(4);
             assert!(self.rows(&build.span, at).iter().all(|(key, value)| builder.add(key, value)));
             return Some(Box::new(move |indexes: &mut RangeIndexes| {

@@ -21,6 +21,10 @@ pub const CHANGES_KEPT_MS: u64 = 5_000;
 pub const CHANGES_BYTES_MAX: usize = 8 << 20;
 /// Most memory of the changes that wait for the end of a build, in bytes.
 pub const WAITING_BYTES_MAX: usize = 32 << 20;
+/// More rows take longer to read, so their build may keep so much for each of them instead, up to 8 times that limit.
+pub const WAITING_BYTES_PER_ROW: usize = 8;
+/// Most builds of one pass over the rows. Their memory counts against the limit of the node only when they end.
+pub const SHARED_BUILDS_MAX: usize = 8;
 /// So many waiting changes can be applied while writes wait.
 pub const WAITING_FEW: usize = 1_000;
 /// Most groups of an index in one range. Beyond that, its rows are scanned.

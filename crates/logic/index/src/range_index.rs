@@ -3,7 +3,7 @@
 use crate::answer::span_of;
 use crate::definition::IndexDefinition;
 use crate::item_change::ItemChange;
-use crate::limits::WAITING_BYTES_MAX;
+use crate::limits::{WAITING_BYTES_MAX, WAITING_BYTES_PER_ROW};
 use crate::retry::Retry;
 use crate::span_index::SpanIndex;
 use crate::status::{IndexState, IndexStatus};
@@ -22,6 +22,8 @@ pub struct RangeIndex {
     pub read_at: Timestamp,
     /// Number of the last build that was begun.
     pub last_build: u64,
+    /// Whether that build has not come to its end.
+    pub is_unfinished: bool,
     pub retry: Retry,
 }
 
@@ -55,6 +57,14 @@ pub struct Building {
     pub earlier: Option<Box<SpanIndex>>,
 }
 
+impl Building {
+    /// Most memory of the waiting changes.
+    pub fn bytes_max(&self) -> usize {
+        let of_rows = (self.range_rows.unwrap_or(0) as usize).saturating_mul(WAITING_BYTES_PER_ROW);
+        of_rows.clamp(WAITING_BYTES_MAX, 8 * WAITING_BYTES_MAX)
+    }
+}
+
 impl RangeIndex {
     /// An index that is to be built.
     pub fn new(definition: Arc<IndexDefinition>, span: KeyRange) -> Self {
@@ -64,6 +74,7 @@ impl RangeIndex {
             state: State::Missing,
             read_at: Timestamp::ZERO,
             last_build: 0,
+            is_unfinished: false,
             retry: Retry::default(),
         }
     }
@@ -125,7 +136,7 @@ impl RangeIndex {
                     building.bytes += change.size_bytes();
                     building.waiting.push(change);
                 }
-                if building.bytes > WAITING_BYTES_MAX {
+                if building.bytes > building.bytes_max() {
                     // Too much was written meanwhile: another build begins later.
                     self.abandon_build();
                 }

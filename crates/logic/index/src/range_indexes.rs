@@ -4,7 +4,7 @@ use crate::answer::Answer;
 use crate::build::Build;
 use crate::definition::IndexDefinition;
 use crate::item_change::ItemChange;
-use crate::limits::WAITING_FEW;
+use crate::limits::{SHARED_BUILDS_MAX, WAITING_FEW};
 use crate::no_answer::NoAnswer;
 use crate::range_index::{Building, RangeIndex, State};
 use crate::repair::Repair;
@@ -18,7 +18,7 @@ use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
 use std::sync::Arc;
 
 /// The indexes of a range that a replica keeps. The owner gives it every change of a row, every split and every merge,
-/// and reads the rows that [`Self::next_build`] and [`Self::next_repair`] name.
+/// and reads the rows that [`Self::next_builds`] and [`Self::next_repair`] name.
 #[derive(Debug)]
 pub struct RangeIndexes {
     span: KeyRange,
@@ -183,15 +183,37 @@ impl RangeIndexes {
         }
     }
 
-    /// Begins the next build that is due. The caller reads the rows from a snapshot that has all changes which were
-    /// applied until now, and no others. `range_rows`: the number of rows of the range, to compute the progress.
-    pub fn next_build(&mut self, range_rows: Option<u64>) -> Option<Build> {
-        // In turn, so that a build which is given up repeatedly does not keep the others waiting.
-        let due = self.indexes.iter_mut().filter(|index| index.is_build_due());
-        let index = due.min_by_key(|index| index.last_build)?;
+    /// Begins the next builds that are due, as many as can share one pass over the rows: their keys have no gap. The caller reads
+    /// the rows from a snapshot that has all changes which were applied until now, and no others. `range_rows`: the number of
+    /// rows of the range, to compute the progress.
+    pub fn next_builds(&mut self, range_rows: Option<u64>) -> Vec<Build> {
+        let mut shared: Vec<(usize, &RangeIndex)> = Vec::new();
+        for (position, index) in self.due().take(SHARED_BUILDS_MAX) {
+            // A shared pass takes longer, which can be why its last build was given up.
+            let shares = |(_, other): &(_, &RangeIndex)| {
+                !other.is_unfinished && other.span.overlaps(&index.span)
+            };
+            if shared.is_empty() || (!index.is_unfinished && shared.iter().any(shares)) {
+                shared.push((position, index));
+            }
+        }
+        let positions: Vec<_> = shared.into_iter().map(|(position, _)| position).collect();
+        positions.into_iter().map(|position| self.begin_build(position, range_rows)).collect()
+    }
+
+    /// The indexes that are to be built, with their positions. In turn, so that a build which is given up repeatedly does not
+    /// keep the others waiting.
+    fn due(&self) -> impl Iterator<Item = (usize, &RangeIndex)> {
+        let mut due: Vec<_> =
+            self.indexes.iter().enumerate().filter(|(_, index)| index.is_build_due()).collect();
+        due.sort_by_key(|(_, index)| index.last_build);
+        due.into_iter()
+    }
+
+    fn begin_build(&mut self, position: usize, range_rows: Option<u64>) -> Build {
         self.last_number += 1;
-        let number = self.last_number;
-        index.last_build = number;
+        let (index, number) = (&mut self.indexes[position], self.last_number);
+        (index.last_build, index.is_unfinished) = (number, true);
         index.retry.may_fit = false;
         let earlier = match std::mem::take(&mut index.state) {
             State::Ready(ready) => Some(ready),
@@ -199,7 +221,15 @@ impl RangeIndexes {
         };
         index.state =
             State::Building(Building { number, range_rows, earlier, ..Building::default() });
-        Some(Build { number, definition: index.definition.clone(), span: index.span.clone() })
+        Build { number, definition: index.definition.clone(), span: index.span.clone() }
+    }
+
+    /// Whether so many changes wait for a build that it should not pause.
+    pub fn is_build_urgent(&self) -> bool {
+        let is_urgent = |building: &Building| building.bytes > building.bytes_max() / 4;
+        self.indexes
+            .iter()
+            .any(|index| matches!(&index.state, State::Building(building) if is_urgent(building)))
     }
 
     /// The state of the index of a build. `None` if it was dropped meanwhile, or has other keys.
@@ -234,6 +264,8 @@ impl RangeIndexes {
             WaitingChanges(building.waiting).apply_to(&mut built);
             *state = State::Ready(Box::new(built));
         }
+        let finished = self.indexes.iter_mut().filter(|index| index.last_build == number);
+        finished.for_each(|index| index.is_unfinished = false);
         true
     }
 

@@ -71,7 +71,7 @@ impl Model {
 
     /// Builds what is due, with leaves of `leaf_rows`. The rows are read at the beginning; `during` happens meanwhile.
     fn build(&mut self, leaf_rows: u64, during: impl FnOnce(&mut Self)) {
-        let Some(build) = self.indexes.next_build(None) else { return during(self) };
+        let Some(build) = self.indexes.next_builds(None).pop() else { return during(self) };
         let (rows, at) = (self.versions.last().unwrap().clone(), self.now());
         during(self);
         let mut builder = IndexBuilder::new(build.clone(), at).with_leaf_rows(leaf_rows);
@@ -188,7 +188,7 @@ fn rows_in_the_order_of_their_keys_fill_one_leaf_after_the_other() {
     let span = KeyRange::new(key(35), key(75)).unwrap();
     let answer = model.indexes.read(&span, model.now(), &query("count", "")).unwrap().unwrap();
     assert_eq!(answer.known[0].1.rows(), 30, "three leaves of ten rows");
-    assert!(model.indexes.next_build(None).is_none());
+    assert!(model.indexes.next_builds(None).is_empty());
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn queue_needs_only_as_many_leaves_as_it_has_rows() {
                 new_kind: ValueKind::String,
             }]);
         }
-        if let Some(build) = indexes.next_build(None) {
+        if let Some(build) = indexes.next_builds(None).pop() {
             let mut builder = IndexBuilder::new(build.clone(), ts).with_leaf_rows(10);
             assert!(rows.iter().all(|(key, value)| builder.add(key, value)));
             assert!(indexes.finish_build(build.number, Some(builder.finish())));
@@ -255,13 +255,13 @@ fn leaf_that_has_become_large_is_divided_by_another_build() {
 fn index_with_too_many_groups_is_refused() {
     let mut indexes = RangeIndexes::new(KeyRange::all());
     indexes.set_definitions(&[definition("count", "prefix:9")]);
-    let build = indexes.next_build(None).unwrap();
+    let build = indexes.next_builds(None).pop().unwrap();
     let mut builder = IndexBuilder::new(build.clone(), Timestamp(1));
     let fits = (0..=100_000).all(|n: u32| builder.add(format!("{n:09}").as_bytes(), b""));
     assert!(!fits);
     indexes.finish_build(build.number, None);
     assert_eq!(indexes.status()[0].state, IndexState::TooManyGroups);
-    assert!(indexes.next_build(None).is_none());
+    assert!(indexes.next_builds(None).is_empty());
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn refused_index_is_retried_only_after_removals_and_ever_less_often() {
     let next_build = |model: &mut Model| {
         (1..200_u32).find_map(|ticks| {
             model.indexes.retry_refused();
-            Some((ticks, model.indexes.next_build(None)?))
+            Some((ticks, model.indexes.next_builds(None).pop()?))
         })
     };
     let (_, mut build) = next_build(&mut model).unwrap();
@@ -298,7 +298,7 @@ fn split_and_merge_keep_all_leaves_but_the_one_that_is_cut() {
     let span = |from, to| KeyRange::new(bound(from), bound(to)).unwrap();
     let (now, mut left) = (model.now(), model.indexes);
     let unknown = |indexes: &mut RangeIndexes, span| {
-        assert!(indexes.next_build(None).is_none());
+        assert!(indexes.next_builds(None).is_empty());
         indexes.read(&span, now, &sum).unwrap().unwrap().unknown
     };
     let mut right = left.split_off(&key(55), now);
@@ -325,9 +325,13 @@ fn build_that_was_given_up_lets_another_one_go_first() {
     let (sum, max) = (definition("sum", ""), definition("max", ""));
     let mut indexes = Model::new(&sum).indexes;
     indexes.set_definitions(&[sum, max]);
-    let first = indexes.next_build(None).unwrap();
-    indexes.abandon_builds();
-    assert_ne!(indexes.next_build(None).unwrap().definition, first.definition);
+    assert_eq!(indexes.next_builds(None).len(), 2, "they share a pass at first");
+    let mut alone = || {
+        indexes.abandon_builds();
+        let [build] = indexes.next_builds(None).try_into().ok().unwrap();
+        build.definition
+    };
+    assert_ne!(alone(), alone());
 }
 
 #[test]
@@ -346,7 +350,7 @@ fn merged_range_has_the_definitions_of_both_and_builds_what_one_lacked() {
 #[test]
 fn build_reports_its_progress() {
     let mut indexes = Model::new(&definition("sum", "")).indexes;
-    let build = indexes.next_build(Some(500)).unwrap();
+    let build = indexes.next_builds(Some(500)).pop().unwrap();
     assert!(indexes.note_progress(build.number, 200));
     assert_eq!(indexes.status()[0].percent, 40);
     indexes.set_definitions(&[]);

@@ -16,7 +16,7 @@ fn index_allocates_a_fraction_of_a_byte_for_each_row() {
         let mut indexes = RangeIndexes::new(KeyRange::all());
         indexes.set_definitions(std::slice::from_ref(&definition));
         let allocated = allocation_counter::measure(|| {
-            let build = indexes.next_build(None).unwrap();
+            let build = indexes.next_builds(None).pop().unwrap();
             let mut builder = IndexBuilder::new(build.clone(), Timestamp(1));
             assert!((0..ROWS).all(|n| builder.add(format!("orders/{n:017}").as_bytes(), b"1.5")));
             indexes.finish_build(build.number, Some(builder.finish()));

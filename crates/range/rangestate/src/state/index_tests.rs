@@ -61,13 +61,19 @@ impl Replica {
         if let Some(finish) = self.running.take() {
             finish(&mut indexes);
         }
-        if let Some(build) = indexes.next_build(None) {
+        let mut built = Vec::new();
+        for build in indexes.next_builds(None) {
             let mut builder = IndexBuilder::new(build.clone(), at).with_leaf_rows(leaf_rows);
             assert!(
                 self.scan(data, &build.span, at).iter().all(|(key, value)| builder.add(key, value))
             );
+            built.push((build.number, builder));
+        }
+        if !built.is_empty() {
             self.running = Some(Box::new(move |indexes| {
-                indexes.finish_build(build.number, Some(builder.finish()));
+                for (number, builder) in built {
+                    indexes.finish_build(number, Some(builder.finish()));
+                }
             }));
         } else if let Some(repair) = indexes.next_repair() {
             let mut aggregate = repair.begin();

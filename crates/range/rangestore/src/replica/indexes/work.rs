@@ -2,7 +2,7 @@
 
 use crate::metrics as names;
 use crate::replica::Replica;
-use isotherm_index::{IndexBuilder, IndexDefinition, Repair};
+use isotherm_index::{Build, IndexBuilder, IndexDefinition, Repair};
 use isotherm_storage::DataSnapshot;
 use isotherm_types::{Fault, KeyRange, Timestamp, ValueKind};
 use std::sync::Arc;
@@ -18,17 +18,30 @@ pub struct IndexWork {
 
 /// What becomes of the rows.
 pub enum WorkRows {
-    Build(u64, IndexBuilder),
+    Builds(Vec<SharedBuild>),
     Repair(Repair, isotherm_index::LiveAggregate),
     /// So many rows were counted.
     Count(u64),
 }
 
+/// One of the builds of a pass over the rows.
+pub struct SharedBuild {
+    number: u64,
+    span: KeyRange,
+    /// `None`: the rows have too many groups.
+    builder: Option<IndexBuilder>,
+}
+
 impl WorkRows {
-    /// Adds the next row. `false`: the index cannot take it.
+    /// Adds the next row. `false`: no index can take more.
     pub fn add(&mut self, key: &[u8], value: &[u8], kind: ValueKind) -> bool {
         match self {
-            Self::Build(_, builder) => builder.add_typed(key, value, kind),
+            Self::Builds(builds) => {
+                for build in builds.iter_mut().filter(|build| build.span.contains(key)) {
+                    build.builder.take_if(|builder| !builder.add_typed(key, value, kind));
+                }
+                builds.iter().any(|build| build.builder.is_some())
+            }
             Self::Repair(repair, aggregate) => {
                 repair.add_typed(aggregate, key, value, kind);
                 true
@@ -41,8 +54,8 @@ impl WorkRows {
     }
 }
 
-/// How a piece of work has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How a piece of work has ended, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WorkEnd {
     /// More can follow at once.
     Done,
@@ -77,7 +90,7 @@ impl Replica {
         self.state.lock().indexes.lock().set_definitions(definitions);
     }
 
-    /// Begins the next build or repair. Blocking: it waits for a running apply.
+    /// Begins the next builds, or a repair. Blocking: it waits for a running apply.
     pub(crate) fn next_index_work(&self) -> Option<IndexWork> {
         let state = self.state.lock();
         // On an error the state is loaded again, and the work begins anew.
@@ -85,10 +98,17 @@ impl Replica {
         let at = state.applied.last_ts;
         let range_rows = self.rows.count_at(at);
         let mut indexes = self.indexes();
-        let (span, rows) = match (indexes.next_build(range_rows), indexes.next_repair()) {
-            (Some(build), _) => {
-                let (number, span) = (build.number, build.span.clone());
-                (span, WorkRows::Build(number, IndexBuilder::new(build, at)))
+        let builds = indexes.next_builds(range_rows);
+        let span =
+            builds.iter().map(|build| build.span.clone()).reduce(|all, span| all.hull(&span));
+        let (span, rows) = match (span, indexes.next_repair()) {
+            (Some(span), _) => {
+                let begin = |build: Build| SharedBuild {
+                    number: build.number,
+                    span: build.span.clone(),
+                    builder: Some(IndexBuilder::new(build, at)),
+                };
+                (span, WorkRows::Builds(builds.into_iter().map(begin).collect()))
             }
             (None, Some(repair)) => {
                 let aggregate = repair.begin();
@@ -104,40 +124,39 @@ impl Replica {
     }
 
     /// Notes how far the work is. Returns whether its rows are still needed.
-    pub(crate) fn note_index_progress(&self, rows: &WorkRows) -> bool {
+    pub(crate) fn note_index_progress(&self, rows: &mut WorkRows) -> bool {
         match rows {
             _ if self.stop.is_cancelled() => false,
-            WorkRows::Build(number, builder) => {
-                self.indexes().note_progress(*number, builder.rows())
+            WorkRows::Builds(builds) => {
+                let rows =
+                    |build: &SharedBuild| build.builder.as_ref().map_or(0, IndexBuilder::rows);
+                builds.retain(|build| self.indexes().note_progress(build.number, rows(build)));
+                !builds.is_empty()
             }
             WorkRows::Repair(..) => true,
             WorkRows::Count(_) => self.rows.is_counting(),
         }
     }
 
-    /// Ends a build or a repair whose rows were read. `is_complete`: it took all of them. Blocking: it applies the
-    /// changes that waited.
-    pub(crate) fn finish_index_work(
-        &self,
-        rows: WorkRows,
-        at: Timestamp,
-        is_complete: bool,
-    ) -> WorkEnd {
+    fn finish_build(&self, SharedBuild { number, builder, .. }: SharedBuild) -> WorkEnd {
+        metrics::counter!(names::INDEX_BUILDS).increment(1);
+        let mut built = builder.map(IndexBuilder::finish);
+        while let Some(built) = &mut built
+            && let Some(waiting) = { self.indexes().take_waiting(number) }
+        {
+            waiting.apply_to(built);
+        }
+        let end = if built.is_some() { WorkEnd::Done } else { WorkEnd::Refused };
+        if self.indexes().finish_build(number, built) { end } else { WorkEnd::Costly }
+    }
+
+    /// Ends work whose rows were read. Blocking: it applies the changes that waited.
+    pub(crate) fn finish_index_work(&self, rows: WorkRows, at: Timestamp) -> WorkEnd {
         match rows {
-            WorkRows::Build(number, builder) => {
-                metrics::counter!(names::INDEX_BUILDS).increment(1);
-                let mut built = is_complete.then(|| builder.finish());
-                while let Some(built) = &mut built
-                    && let Some(waiting) = { self.indexes().take_waiting(number) }
-                {
-                    waiting.apply_to(built);
-                }
-                match self.indexes().finish_build(number, built) {
-                    false => WorkEnd::Costly,
-                    true if is_complete => WorkEnd::Done,
-                    true => WorkEnd::Refused,
-                }
-            }
+            WorkRows::Builds(builds) => builds
+                .into_iter()
+                .map(|build| self.finish_build(build))
+                .fold(WorkEnd::Done, Ord::max),
             WorkRows::Repair(repair, aggregate) => {
                 metrics::counter!(names::INDEX_REPAIRS).increment(1);
                 let is_repaired = self.indexes().finish_repair(&repair, aggregate, at);

@@ -3,7 +3,7 @@
 //!
 //! The definitions come from the cluster's settings. The rows are read on the scan threads, in slices of some
 //! milliseconds. After each slice the indexer pauses twice as long as the slice took, so that it uses a third of one
-//! thread at most. Until an index is built, its rows are scanned.
+//! thread, unless the writes that wait for a build near their limit. Until an index is built, its rows are scanned.
 
 mod memory;
 mod verifier;
@@ -187,14 +187,14 @@ impl Indexer {
         work: IndexWork,
     ) -> Result<WorkEnd, RangeError> {
         let IndexWork { span, mut snapshot, at, mut rows } = work;
-        let (mut rest, mut is_complete) = (Some(span), true);
+        let mut rest = Some(span);
         while let Some(span) = rest.take() {
             // Building all indexes can take minutes.
             if self.definitions.has_changed().unwrap_or(false) {
                 self.update_definitions().await;
             }
             self.limit_memory();
-            if !replica.note_index_progress(&rows) {
+            if !replica.note_index_progress(&mut rows) {
                 return Ok(WorkEnd::Costly);
             }
             let begun = Instant::now();
@@ -209,12 +209,13 @@ impl Indexer {
             let (next, fits);
             (next, fits, snapshot, rows) = read.await?;
             let next = next.map_err(|error| replica.read_failed(error))?;
-            is_complete &= fits;
             rest = next.filter(|_| fits);
-            tokio::time::sleep(begun.elapsed() * 2).await;
+            if !replica.indexes().is_build_urgent() {
+                tokio::time::sleep(begun.elapsed() * 2).await;
+            }
         }
         let replica = replica.clone();
-        blocking(move || replica.finish_index_work(rows, at, is_complete)).await
+        blocking(move || replica.finish_index_work(rows, at)).await
     }
 }
 

@@ -171,6 +171,37 @@ async fn totals_of_indexes_equal_scans_while_ranges_and_leaders_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn indexes_of_one_pass_take_only_their_own_keys() {
+    let cluster = Cluster::start(1, StoreTuning::default()).await;
+    let range = cluster.seed(&[("", "")]).await.remove(0);
+    cluster.write((0..500).map(|n| put(&format!("{n:03}"), &n.to_string())).collect()).await;
+    let spans = [("100", "300"), ("250", ""), ("000", "110")]
+        .map(|(start, end)| KeyRange::new(start, end).unwrap());
+    let define =
+        |span: &KeyRange| Arc::new(IndexDefinition::new(span.clone(), "sum", "i64", "").unwrap());
+    cluster.store(1).set_indexes(spans.iter().map(define).collect());
+    let replica = cluster.store(1).replica(range.id).unwrap();
+    let ready = || {
+        replica
+            .indexes()
+            .status()
+            .into_iter()
+            .filter(|index| index.state == isotherm_index::IndexState::Ready)
+    };
+    cluster.wait_for("three indexes", || ready().count() == 3).await;
+    assert_eq!(ready().map(|index| index.rows).collect::<Vec<_>>(), [200, 250, 110]);
+    for span in spans {
+        assert!(
+            compare_totals(&cluster, &RangeDescriptor { span, ..range.clone() }, &query("sum"))
+                .await
+                .unwrap()
+                > 0
+        );
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn number_of_rows_is_known_without_an_index() {
     let mut cluster = Cluster::start(3, StoreTuning::default()).await;
     let range = cluster.seed(&[("", "")]).await.remove(0).id;
