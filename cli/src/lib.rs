@@ -30,7 +30,8 @@ mod repeated_flags;
 mod surface_tests;
 mod text;
 
-use clap::{CommandFactory, FromArgMatches};
+use clap::{Command, CommandFactory, FromArgMatches};
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 /// Also used by RocksDB: with the system allocator, memory freed by many threads stays allocated, hundreds of
@@ -71,18 +72,33 @@ fn check_processor() -> Result<(), failure::Failure> {
     Ok(())
 }
 
+/// Empties the commands that `command_line` cannot call. Naming their variables, and cloning and building them, would take longer
+/// than most commands run.
+fn only_named(root: Command, command_line: &[OsString]) -> Command {
+    root.mut_subcommands(|command| {
+        let is_named = |name: &str| command_line.iter().any(|arg| arg == name);
+        if is_named(command.get_name()) || command.get_all_aliases().any(is_named) {
+            return command;
+        }
+        // clap needs names of the lifetime `'static`.
+        Command::new(&*command.get_name().to_owned().leak())
+    })
+}
+
 fn run_command_line() -> Result<(), failure::Failure> {
     check_processor()?;
     let command_line: Vec<_> = std::env::args_os().collect();
-    let command = environment::name_variables(args::Args::command());
+    let mut command = environment::name_variables(only_named(args::Args::command(), &command_line));
     let command_line = leading_comment::indent(&command, command_line);
     let all_args = config_file::add_flags(command.clone(), command_line)?;
     let all_args = environment::add_flags(command.clone(), all_args);
-    let matches = match help::parse(command.clone(), &all_args) {
-        Ok(matches) => matches,
-        // Also for help and version, which clap prints to stdout with exit code 0.
-        Err(error) => error.exit(),
-    };
+    let matches = help::parse(command.clone(), &all_args).or_else(|_| {
+        // Help and suggestions need all commands. The file is not read again, because it may be a pipe.
+        command = environment::name_variables(args::Args::command());
+        help::parse(command.clone(), &all_args)
+    });
+    // Also for help and version, which clap prints to stdout with exit code 0.
+    let matches = matches.unwrap_or_else(|error| error.exit());
     repeated_flags::check(&command, &matches, &all_args)?;
     let mut args = args::Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if let (args::Command::Meta(meta), Some((_, given))) = (&mut args.command, matches.subcommand())
