@@ -106,7 +106,7 @@ pub use request::{
     TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
 #[doc(hidden)]
-pub use request::{PlanReader, PlanResult, RowReader};
+pub use request::{DeleteKind, DeleteProgress, PlanReader, PlanResult, RowReader};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
 pub use watch::{

@@ -58,7 +58,7 @@ impl Parts {
         let registry = Arc::new(Registry::new(meta.clone()));
         let log_positions = Arc::new(LogPositions::new(meta.clone(), registry.clone()));
         let leaders = Arc::new(RangeLeaders::new(meta.clone(), registry.clone(), nodes));
-        let operations = Arc::new(Driver::new(meta.clone(), leaders.clone()));
+        let operations = Arc::new(Driver::new(meta.clone(), registry.clone(), leaders.clone()));
         let recorder = Arc::new(Recorder::new(meta.clone(), registry.clone(), history));
         let clocks = Arc::new(ClockWatch::new(meta.clone(), oracle.clone(), members.clone()));
         Self {

@@ -401,8 +401,12 @@ mod tests {
         let written = Settings::parse(&all.collect(), Some(&FOUNDING));
         let unchanged = Settings::parse(&BTreeMap::new(), Some(&FOUNDING));
         let scheduler = isotherm_scheduler::Settings { ranges_min: 4, ..Default::default() };
-        let explicit =
-            isotherm_scheduler::Settings { splits_by_threshold: true, ..scheduler.clone() };
+        let explicit = isotherm_scheduler::Settings {
+            splits_by_threshold: true,
+            splits_grow: false,
+            merges_grow: false,
+            ..scheduler.clone()
+        };
         assert_eq!((written.retention, &written.scheduler), (RETENTION_DEFAULT, &explicit));
         assert_eq!((unchanged.retention, &unchanged.scheduler), (RETENTION_DEFAULT, &scheduler));
     }

@@ -196,7 +196,7 @@ impl Reports {
             spans.push(status.is_leader.then(|| status.descriptor.span.clone()));
         }
         for (report, size) in reports.iter_mut().zip(sizes(store, spans).await) {
-            report.size_bytes = size;
+            (report.size_bytes, report.history_bytes) = size;
         }
         let changes = ReportedChanges { ranges, gone: self.gone(store) };
         Collected { replicas, leaders, reports, has_more, changes }
@@ -212,6 +212,7 @@ impl Reports {
             split_children: children.into_iter().flatten().map(Into::into).collect(),
             live_replicas: status.intact_replicas().iter().map(|id| id.get()).collect(),
             size_bytes: 0,
+            history_bytes: 0,
             replica_id: status.replica.get(),
             is_established: self.known.is_empty() && self.last_event.elapsed() >= ESTABLISHED_AFTER,
             frozen_into: status.frozen_into.map_or(0, |(range, _)| range.get()),
@@ -227,11 +228,13 @@ impl Reports {
     }
 }
 
-/// Approximate size of each span in bytes; 0 for `None`.
-async fn sizes(store: &Arc<Store>, spans: Vec<Option<KeyRange>>) -> Vec<u64> {
+/// Approximate size of each span in bytes, and that of its older versions; 0 for `None`.
+async fn sizes(store: &Arc<Store>, spans: Vec<Option<KeyRange>>) -> Vec<(u64, u64)> {
     let store = store.clone();
-    let size =
-        move |span: &Option<KeyRange>| span.as_ref().map_or(0, |span| store.approximate_size(span));
+    let size = move |span: &Option<KeyRange>| {
+        span.as_ref()
+            .map_or((0, 0), |span| (store.approximate_size(span), store.history_size(span)))
+    };
     let sizes = isotherm_task::blocking(move || spans.iter().map(size).collect());
     sizes.await.unwrap_or_default()
 }

@@ -20,7 +20,8 @@ const LISTED_WITHIN: Duration = Duration::from_secs(2);
 const LISTED_POLL: Duration = Duration::from_millis(20);
 
 pub async fn status(global: &Global) -> Result<(), Failure> {
-    let health = client(global)?.admin().health().await?;
+    let client = client(global)?;
+    let health = client.admin().health().await?;
     let (status, redundancy) = (&health.status, health.redundancy.as_ref());
     let healthy = status.is_healthy();
     match global.format() {
@@ -71,6 +72,7 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
             output::line("")?;
             output::table(&NODE_HEADER, status.nodes.iter().map(node_row).collect())?;
             show_waits(global, &health.waits)?;
+            operation::show_slow(&client).await?;
         }
     }
     if healthy { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }

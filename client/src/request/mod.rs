@@ -5,6 +5,7 @@ mod aggregate;
 mod batch;
 mod bulk;
 mod coordinator;
+mod delete_span;
 mod expiry;
 mod front_end;
 mod identity;
@@ -32,6 +33,7 @@ pub(crate) use sql::{
 pub use action::Action;
 pub use aggregate::{AggregateOptions, Aggregated, AggregatedGroups};
 pub use bulk::BulkPace;
+pub use delete_span::{DeleteKind, DeleteProgress};
 pub use expiry::Ttl;
 pub use plans::{PlanReader, PlanResult};
 pub use protected_timestamp::{Holding, ProtectedTimestamp};

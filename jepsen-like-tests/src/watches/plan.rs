@@ -1,7 +1,7 @@
 //! What the checks of watches know about their run, and what they have counted.
 
-use crate::lives::Counts;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub struct Plan {
     /// Whether a recovery may drop writes.
     pub loses_writes: bool,
     /// What they have compared.
-    pub counts: Arc<Mutex<Counts>>,
+    pub counts: Arc<Mutex<BTreeMap<String, u64>>>,
 }
 
 impl Plan {

@@ -5,6 +5,7 @@ use super::operation::{Change, Operation};
 use super::plan::{Next, Plan, Work};
 use super::step_runner::StepRunner;
 use crate::member::Meta;
+use crate::registry::Registry;
 use crate::state::Ledger;
 use crate::steps::{NodeError, RangeLeaders};
 use isotherm_task::guarded;
@@ -26,6 +27,7 @@ type Paused = HashMap<u64, Option<Instant>>;
 /// Starts, lists and executes operations.
 pub(crate) struct Driver {
     pub(super) meta: Arc<Meta>,
+    pub(super) registry: Arc<Registry>,
     pub(super) steps: StepRunner,
 }
 
@@ -52,8 +54,12 @@ fn plan<T: Plan>(
 }
 
 impl Driver {
-    pub(crate) fn new(meta: Arc<Meta>, leaders: Arc<RangeLeaders>) -> Self {
-        Self { meta, steps: StepRunner::new(leaders) }
+    pub(crate) fn new(
+        meta: Arc<Meta>,
+        registry: Arc<Registry>,
+        leaders: Arc<RangeLeaders>,
+    ) -> Self {
+        Self { meta, registry, steps: StepRunner::new(leaders) }
     }
 
     /// Executes operations as the leader of `term`, until dropped.

@@ -5,7 +5,7 @@ use super::operation::{Change, Operation, now_ms};
 use crate::member::unexpected;
 use crate::request_error::{Reason, RequestError};
 use crate::state::{Command, MergeCommand, MoveCommand, Reply, Undo};
-use isotherm_types::limits::OPERATIONS_LISTED_MAX;
+use isotherm_types::limits::{OPERATIONS_LISTED_MAX, transfer_time};
 use isotherm_types::{NodeId, RangeId};
 use std::time::Duration;
 
@@ -46,19 +46,19 @@ fn not_found(why: String) -> RequestError {
 }
 
 impl NewOperation {
-    /// `limit`: `None` for the default.
-    fn command(self, limit: Option<Duration>) -> Command {
+    /// `limit`: `None` for the default, to which a move adds the time for the `bytes` of its range.
+    fn command(self, limit: Option<Duration>, bytes: impl Fn(RangeId) -> u64) -> Command {
         let now_ms = now_ms();
         let millis = |default: Duration| {
             u64::try_from(limit.unwrap_or(default).as_millis()).unwrap_or(u64::MAX)
         };
         match self {
             Self::Move { range, from, to } => {
-                let limit_ms = millis(MOVE_LIMIT);
+                let limit_ms = millis(MOVE_LIMIT + transfer_time(bytes(range)));
                 Command::Move(MoveCommand::Move { range, from, to, now_ms, limit_ms })
             }
             Self::Add { range, to } => {
-                let limit_ms = millis(MOVE_LIMIT);
+                let limit_ms = millis(MOVE_LIMIT + transfer_time(bytes(range)));
                 Command::Move(MoveCommand::Add { range, to, now_ms, limit_ms })
             }
             Self::Merge { left, right } => {
@@ -79,7 +79,11 @@ impl Driver {
         term: Option<u64>,
     ) -> Result<u64, RequestError> {
         self.check_exists(new)?;
-        let id = self.order(new.command(limit), term).await?;
+        let bytes = |range| {
+            self.registry.view().reports.leaders.of(range).map_or(0, |leader| leader.size_bytes)
+        };
+        let command = new.command(limit, bytes);
+        let id = self.order(command, term).await?;
         tracing::info!(operation = id, ?new, "operation started");
         Ok(id)
     }

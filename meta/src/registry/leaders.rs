@@ -27,6 +27,8 @@ pub struct LeaderReport {
     /// The live voters that need a snapshot or many entries.
     pub catching_up: Vec<ReplicaId>,
     pub size_bytes: u64,
+    /// The part of it that older versions take.
+    pub history_bytes: u64,
     /// The leader is not new, although this is its first report.
     pub is_established: bool,
     /// If the range is frozen for a merge: the range that may absorb it, and at which epoch.

@@ -164,6 +164,7 @@ impl Views {
             descriptor,
             leader: health.leader.map(|leader| leader.node),
             size_bytes: health.leader.map_or(0, |leader| leader.size_bytes),
+            history_bytes: health.leader.map_or(0, |leader| leader.history_bytes),
             catching_up: health
                 .live
                 .iter()

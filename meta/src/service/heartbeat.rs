@@ -46,6 +46,7 @@ fn replica_report(node: NodeId, report: pb::RangeReport) -> Result<ReplicaReport
         live: report.live_replicas.into_iter().map(ReplicaId).collect(),
         catching_up: report.catching_up.into_iter().map(ReplicaId).collect(),
         size_bytes: report.size_bytes,
+        history_bytes: report.history_bytes,
         is_established: report.is_established,
         frozen_into: report
             .frozen_into_epoch

@@ -66,6 +66,8 @@ impl ClusterVersion {
     pub const STREAMED_SCRIPTS: Self = Self::CONTAINMENT;
     /// Nodes serve watches, and every leader of the meta service keeps `history.begins`.
     pub const WATCHES: Self = Self::CONTAINMENT;
+    /// Ranges grow with the data, replicas store their surveys, and leaders delete the keys of a span themselves.
+    pub const LARGE_RANGES: Self = Self::CONTAINMENT;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(11);

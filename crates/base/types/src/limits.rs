@@ -183,6 +183,12 @@ pub const SAMPLE_KEYS_MAX: usize = 512;
 pub const SAMPLE_BYTES_MAX: usize = 32 * 1024;
 /// Most followers on one node that are put to sleep by one request.
 pub const SLEEP_ORDERS_MAX: usize = 1000;
+/// A page of a delete of a span takes no further key at this size in bytes.
+pub const DELETE_PAGE_BYTES: u32 = 256 << 10;
+/// What a move or a snapshot of so many bytes may take beyond its fixed time limit: a second for each 4 MiB.
+pub const fn transfer_time(bytes: u64) -> std::time::Duration {
+    std::time::Duration::from_secs(bytes >> 22)
+}
 /// Most wakes of ranges that a node remembers for watches.
 pub const WAKES_MAX: usize = 4096;
 /// Most leaderships that one request between two nodes confirms.

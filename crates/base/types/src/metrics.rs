@@ -125,6 +125,8 @@ catalogue! {
             "Safe point up to which history may be dropped, in Unix time";
         Counter COLLECTIONS = "isotherm_collections_total",
             "Collections of history, one for each part of a range";
+        Counter SURVEYS = "isotherm_surveys_total",
+            "Times that all rows of a replica were read to find its garbage";
         Histogram COLLECTION_SECONDS = "isotherm_collection_seconds",
             "Time of one collection of history";
         Gauge SCRUB_COMPLETED_TIMESTAMP_SECONDS = "isotherm_scrub_completed_timestamp_seconds",

@@ -74,7 +74,7 @@ fn labels(round: &SchedulingRound<'_>, i: usize) -> String {
 fn load_and_size(round: &SchedulingRound<'_>, i: usize) -> String {
     let range = round.range(i);
     let hot = threshold(range, round.view, round.settings);
-    let (is, large) = (Bytes(range.size_bytes), Bytes(round.settings.split_bytes));
+    let (is, large) = (Bytes(range.live_bytes()), Bytes(round.settings.split_bytes));
     let (cores, shared) = (range.load.fast.cores, shared_reads(range));
     format!("{cores:.2} cores of {hot:.2}: not hot; {is} of {large}: not large{shared}")
 }

@@ -54,7 +54,13 @@ impl Scheduler {
     pub fn explain(&self, view: &ClusterView, range: RangeId) -> Vec<Decision> {
         let mut copy = self.clone();
         let mut decisions = copy.round(view, Some(range));
-        crate::explain::add_missing(&self.settings, &mut copy.memory, view, range, &mut decisions);
+        crate::explain::add_missing(
+            &self.settings.grown(view),
+            &mut copy.memory,
+            view,
+            range,
+            &mut decisions,
+        );
         decisions
     }
 
@@ -70,7 +76,8 @@ impl Scheduler {
             self.memory.trials.discard_running(view.now_ms);
             return Vec::new();
         }
-        let mut round = SchedulingRound::new(view, &self.settings, &mut self.memory, focus);
+        let settings = self.settings.grown(view);
+        let mut round = SchedulingRound::new(view, &settings, &mut self.memory, focus);
         for rule in [
             surplus::run,
             repair::run,

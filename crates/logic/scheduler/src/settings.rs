@@ -1,10 +1,16 @@
 //! Limits of the scheduler: what is hot, cold, large, dead or uneven.
 
+use crate::{ClusterView, Intent};
 use isotherm_types::settings;
 use std::collections::BTreeMap;
 
 /// A resource with this utilization limits the throughput.
 pub(crate) const SATURATED: f64 = 0.8;
+
+/// Ranges grow until a node has about so many of them, and up to so many times their first size. Only the writes to one range share
+/// a log entry, but a larger range takes longer to move.
+const RANGES_PER_NODE: u64 = 16;
+const GROWTH_MAX: u64 = 16;
 
 /// Limits that the rules apply; they come from the cluster settings.
 #[derive(Debug, Clone, PartialEq)]
@@ -17,8 +23,12 @@ pub struct Settings {
     /// Whether hot ranges are split whatever the predicted gain is. Then there are no trials, and only cold
     /// ranges merge.
     pub splits_by_threshold: bool,
-    /// A larger range is split.
+    /// A range whose newest rows are larger is split.
     pub split_bytes: u64,
+    /// Whether `split_bytes` grows with the data.
+    pub splits_grow: bool,
+    /// Whether `merge_bytes` grows with it.
+    pub merges_grow: bool,
     /// Load in cores below which a range is cold.
     pub cold_cores: f64,
     /// Two neighbours are merged after both have been cold for this long.
@@ -62,15 +72,42 @@ impl Settings {
         self.cold_cores > 0.0
     }
 
+    /// These settings with the sizes for the data of `view`.
+    pub(crate) fn grown(&self, view: &ClusterView) -> Self {
+        if !self.splits_grow {
+            return self.clone();
+        }
+        let nodes = view
+            .nodes
+            .values()
+            .filter(|node| node.intent != Intent::Decommissioning)
+            .count()
+            .max(1);
+        let rows = view.ranges.iter().map(|range| range.live_bytes()).fold(0, u64::saturating_add);
+        let of_node =
+            rows.saturating_mul(view.replicas_wanted.clamp(1, nodes) as u64) / nodes as u64;
+        let split_bytes = (of_node / RANGES_PER_NODE)
+            .clamp(self.split_bytes, self.split_bytes.saturating_mul(GROWTH_MAX));
+        let growth = if self.merges_grow { split_bytes / self.split_bytes.max(1) } else { 1 };
+        Self {
+            split_bytes,
+            merge_bytes: self.merge_bytes.saturating_mul(growth.max(1)),
+            ..self.clone()
+        }
+    }
+
     /// The limits of a cluster with these `changed` settings, which started with `ranges_min` ranges.
     pub fn new(changed: &BTreeMap<String, String>, ranges_min: usize) -> Self {
         let threshold = settings::SPLIT_HOT_CORES.given(changed).flatten();
+        let fixed_size = settings::SPLIT_SIZE.given(changed).flatten();
         let hot_cores = threshold.or(settings::SPLIT_HOT_CORES.default_value());
         Self {
             enabled: settings::SCHEDULER_ENABLED.get(changed),
             hot_cores: hot_cores.expect("the default is not empty"),
             splits_by_threshold: threshold.is_some(),
-            split_bytes: settings::SPLIT_SIZE.get(changed),
+            split_bytes: fixed_size.unwrap_or(settings::SPLIT_FIRST_SIZE.get(changed)),
+            splits_grow: fixed_size.is_none(),
+            merges_grow: settings::MERGE_SIZE.given(changed).is_none(),
             cold_cores: settings::MERGE_COLD_CORES.get(changed),
             merge_after_ms: settings::MERGE_AFTER_MS.get(changed),
             merge_bytes: settings::MERGE_SIZE.get(changed),

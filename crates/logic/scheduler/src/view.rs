@@ -84,11 +84,20 @@ pub struct RangeView {
     pub is_automatic: bool,
     /// Approximate size on disk.
     pub size_bytes: u64,
+    /// The part of it that older versions take.
+    pub history_bytes: u64,
     /// Whether the range may split again: all live replicas have applied the last split of its lineage.
     pub may_split: bool,
     /// A key with about half of the bytes on each side, if it is known. A range that is too large is split
     /// there, or else at the median of the load sample.
     pub middle: Option<Key>,
+}
+
+impl RangeView {
+    /// The size that decides about splits. History leaves by itself, and no split divides that of one key.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        self.size_bytes.saturating_sub(self.history_bytes)
+    }
 }
 
 /// A move (or addition) of a replica that was ordered and has not ended.

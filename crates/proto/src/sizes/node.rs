@@ -4,13 +4,13 @@ use super::bound::Bound::{Bytes, Cut, Items, Texts, Within};
 use super::bound::{FieldLimit, MessageLimit};
 use super::common::{CHANGE, ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, BOUND_BYTES_MAX, BULK_OPS_MAX, CHANGE_PAGE_BYTES, FILTER_BYTES_MAX,
-    GATHERED_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX, MESSAGE_BYTES_MAX, NODES_MAX,
-    PARTIAL_BYTES_MAX, PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX,
-    PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX, RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX,
-    READ_KEYS_MAX, REPLICAS_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX,
-    SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX,
-    VOTE_CHECKS_MAX, WAKES_MAX,
+    BATCH_OPS_MAX, BOUND_BYTES_MAX, BULK_OPS_MAX, CHANGE_PAGE_BYTES, DELETE_PAGE_BYTES,
+    FILTER_BYTES_MAX, GATHERED_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX,
+    MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX, PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX,
+    PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
+    RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
+    REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX,
+    SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX, WAKES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -61,6 +61,12 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.ChangePage.changes",
         Within(2 * CHANGE_PAGE_BYTES + 2 * CHANGE),
         "crates/range/storage/src/data/changes.rs",
+    ),
+    ("isotherm.internal.v1.KeyVersion.key", Bytes(KEY_BYTES_MAX), "a key that was written"),
+    (
+        "isotherm.internal.v1.DeletedPage.left",
+        Within(2 * DELETE_PAGE_BYTES as usize),
+        "crates/range/rangestore/src/store/delete_span.rs",
     ),
     ("isotherm.internal.v1.RowChange.key", Bytes(KEY_BYTES_MAX), "a key that was written"),
     ("isotherm.internal.v1.Row.key", Bytes(KEY_BYTES_MAX), "a key that was written"),

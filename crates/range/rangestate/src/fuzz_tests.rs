@@ -47,7 +47,7 @@ fn bodies() -> Vec<Body> {
         WriteRequest { id, ops: (0..).zip(writes()).map(numbered).collect() },
     ];
     let steps = "prepare 1 add a 1 min=0 ttl=5 , check b = 1 | commit 1 get a , expire a with b | abort 1 failed=0 \
-                 | resolve 1 at=5 a want 0 | forget 1 | sweep a | cas a 1 2 until=9 | HDEL a f , SET a 1 ttl=5";
+                 | resolve 1 at=5 a want 0 | forget 1 | sweep a | remove 3 a b | cas a 1 2 until=9 | HDEL a f , SET a 1 ttl=5";
     requests.extend(parse::requests(&steps.split(' ').collect::<Vec<_>>(), ts));
     let children = vec![SplitChild { range: into, replicas: [1, 2, 3].map(ReplicaId).into() }];
     vec![

@@ -4,7 +4,7 @@ pub use crate::ops::attempt::{
     Age, Attempt, AttemptId, Conflict, GuardFailure, GuardReason, Outcome, Position, Settlement,
 };
 pub use crate::ops::result::StepReply;
-pub use crate::ops::step::{STEP_KEYS_MAX, TxnOp, TxnStep};
+pub use crate::ops::step::{REMOVE_KEYS_MAX, STEP_KEYS_MAX, TxnOp, TxnStep};
 
 use crate::ops::Op;
 use isotherm_types::{Key, Timestamp};

@@ -41,6 +41,6 @@ pub use replica::{
 };
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
-    Awaited, ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates, Store,
-    StoreSnapshot, distrust_all,
+    Awaited, DeletedPage, ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates,
+    SpanDelete, Store, StoreSnapshot, distrust_all,
 };

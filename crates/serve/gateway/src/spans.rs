@@ -4,17 +4,14 @@ use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::{Gateway, check_bounds};
 use crate::request::{Access, UsesData};
-use isotherm_client::{
-    AggregateOptions, AggregatedGroups, BulkPace, ClientError, Scan, ScanOptions, Write,
-};
+pub use isotherm_client::DeleteProgress;
+use isotherm_client::{AggregateOptions, AggregatedGroups, DeleteKind, Scan, ScanOptions};
 use isotherm_types::{Key, KeyRange};
+use std::ops::ControlFlow;
 use tokio::sync::SemaphorePermit;
 
-/// Bytes of the keys that are deleted together, and the memory for them with their actions and results.
-const DELETE_PAGE_BYTES: u32 = 256 << 10;
+/// The memory for the keys that leaders leave to this node, with their actions and results.
 const DELETE_MEMORY: u32 = 4 << 20;
-/// More deletes than these yield to other clients. Fewer are not worth the wait.
-const PROMPT_DELETES_MAX: usize = 256;
 
 /// Deletes every key that begins with one of these prefixes.
 #[derive(Debug)]
@@ -24,15 +21,6 @@ impl UsesData for DeletePrefixes {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
         self.0.iter().map(|prefix| (Access::Write, KeyRange::prefix(prefix))).collect()
     }
-}
-
-/// How far a [`DeletePrefixes`] has got.
-#[derive(Debug, Default, Clone, Copy)]
-pub struct DeleteProgress {
-    /// Keys whose deletion was acknowledged.
-    pub deleted: usize,
-    /// Further keys that may have been deleted.
-    pub unknown: usize,
 }
 
 impl Gateway {
@@ -75,38 +63,10 @@ impl Gateway {
             check_bounds(prefix, &[])?;
         }
         let _memory = self.reserve(DELETE_MEMORY).await?;
-        let pace = BulkPace::default();
         for prefix in prefixes {
-            // A scan refuses a page with a key outside of its span.
-            let mut scan = self.client.scan(ScanOptions {
-                span: KeyRange::prefix(&prefix),
-                keys_only: true,
-                page_bytes_max: DELETE_PAGE_BYTES,
-                ..ScanOptions::default()
-            });
-            let mut hold = None;
-            while let Some(page) = scan.next_page().await? {
-                // The scan protects its timestamp only at its next page, which can be too late after many deletes.
-                if hold.is_none() && page.rows.len() > PROMPT_DELETES_MAX && scan.left().is_some() {
-                    // Without the protection, the scan still succeeds within the retention time.
-                    hold = Some(self.client.hold(page.at).await.ok());
-                }
-                let deletes: Vec<_> =
-                    page.rows.into_iter().map(|(key, _)| Write::delete(key)).collect();
-                progress.unknown = deletes.len();
-                self.delete_page(deletes, &pace).await?;
-                progress.deleted += std::mem::take(&mut progress.unknown);
-            }
-        }
-        Ok(())
-    }
-
-    /// Both calls divide a page whose values are too large for one entry, or for the free disk space.
-    async fn delete_page(&self, deletes: Vec<Write>, pace: &BulkPace) -> Result<(), ClientError> {
-        if deletes.len() > PROMPT_DELETES_MAX {
-            self.client.write_bulk(deletes, pace).await?;
-        } else if !deletes.is_empty() {
-            self.client.write_all(deletes).await?;
+            let (span, mut go_on) = (KeyRange::prefix(&prefix), |_| ControlFlow::Continue(()));
+            // It cannot have been stopped.
+            let _ = self.client.delete_span(span, DeleteKind::Flush, progress, &mut go_on).await?;
         }
         Ok(())
     }

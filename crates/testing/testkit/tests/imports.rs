@@ -164,7 +164,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // The tests of all other crates use it.
     ("isotherm-fuzz", &["codec"]),
     ("isotherm-compat", &["codec"]),
-    ("isotherm-jepsen", &["client", "testkit", "types"]),
+    ("isotherm-jepsen", &["backup", "client", "copier", "testkit", "types"]),
     // Runs whole clusters inside of one process, and sends some requests as other processes would.
     (
         "isotherm-simulation",

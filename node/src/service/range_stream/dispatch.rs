@@ -3,6 +3,7 @@
 //! A read or write that waits for a transaction leaves its group: the transaction may need the response to another
 //! request of that group.
 
+use super::delete_span::delete_page;
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, list_wakes, read_changes};
 use super::{Completed, Context, Operation, Running, busy, joined, response, spawned};
@@ -290,6 +291,10 @@ fn operation(
         }
         Some(range_request::Body::ListWakes(request)) => {
             Ok(Some(list_wakes(context.clone(), id, &request)))
+        }
+        Some(range_request::Body::DeleteSpan(delete)) => {
+            delete_page(context.clone(), id, (range, version), delete, timeout, scans.clone())
+                .map(Some)
         }
         None => Err(RangeError::Invalid(format!("{UNSUPPORTED} request"))),
     }

@@ -13,6 +13,7 @@
 //! whose response does not fit is already applied: it is reported as `Indeterminate`, and its retry gets
 //! the result that the range has recorded.
 
+mod delete_span;
 mod dispatch;
 mod reads;
 mod watches;
@@ -341,6 +342,7 @@ fn start(
 fn is_background(request: &RangeRequest) -> bool {
     match &request.body {
         Some(range_request::Body::Write(batch)) => batch.bulk,
+        Some(range_request::Body::DeleteSpan(delete)) => delete.yields,
         Some(
             range_request::Body::ReadChanges(_)
             | range_request::Body::AwaitChanges(_)

@@ -1,7 +1,7 @@
 //! The settings of a cluster, each with its name, default, parser and help text.
 //!
 //! The meta service stores the values as text, and every response to a heartbeat contains them. Both sides read
-//! them through the keys in this file: `SPLIT_SIZE.get(&values)` is a number of bytes.
+//! them through the keys in this file: `MERGE_SIZE.get(&values)` is a number of bytes.
 
 mod key;
 mod value;
@@ -116,7 +116,8 @@ settings! {
         name: "merge.size",
         default: "64MiB",
         parse: size,
-        help: "Cold neighbours that would be larger than this together stay two; at least 1MiB.",
+        help: "Cold neighbours that would be larger than this together stay two; at least 1MiB. Unless \
+               this is set, it grows with the limit for splits.",
     }
     REPLICA_DEAD_AFTER_MS: u64 {
         name: "replica.dead_after",
@@ -142,11 +143,19 @@ settings! {
                and warm ranges do not merge; an empty value restores the default. A key whose reads \
                would cost as much is read through all nodes.",
     }
-    SPLIT_SIZE: u64 {
+    SPLIT_SIZE: Option<u64> {
         name: "split.size",
         default: "256MiB",
+        parse: |value| (!value.is_empty()).then(|| size(value)).transpose(),
+        help: "A range whose newest rows are larger on disk is cut in two; at least 1MiB. Unless this is set, \
+               the limit grows with the data, from split.first_size on. An empty value restores that.",
+    }
+    SPLIT_FIRST_SIZE: u64 {
+        name: "split.first_size",
+        default: "256MiB",
         parse: size,
-        help: "A range that is larger on disk is cut in two; at least 1MiB.",
+        help: "Unless split.size is set, a range is cut in two at a 16th of the data of a node, but at least at \
+               this size and at most at 16 times as much; at least 1MiB.",
     }
     RANGE_HIBERNATE_AFTER: Option<Duration> {
         name: "range.hibernate_after",

@@ -55,7 +55,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         let range = round.range(i);
         let hot = threshold(range, round.view, round.settings);
         range.load.fast.cores.max(range.load.slow.cores) > hot
-            || range.size_bytes > round.settings.split_bytes
+            || range.live_bytes() > round.settings.split_bytes
     };
     let mut due: Vec<usize> = (0..round.view.ranges.len()).filter(is_due).collect();
     due.sort_by(|&a, &b| {
@@ -74,7 +74,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             round.memory.saturated_since.insert(id, since);
         }
         let plan = match plan_for_load(round, model.as_ref(), i, nodes, mean) {
-            Err(Some(why)) if round.range(i).size_bytes <= round.settings.split_bytes => Err(why),
+            Err(Some(why)) if round.range(i).live_bytes() <= round.settings.split_bytes => Err(why),
             Err(_) => plan_for_size(round, i),
             Ok(plan) => Ok(plan),
         };
@@ -357,7 +357,7 @@ fn growing_end(
 fn plan_for_size(round: &SchedulingRound<'_>, i: usize) -> Result<Plan, String> {
     let (range, history, now) = (round.range(i), round.history(i), round.view.now_ms);
     let summary =
-        format!("{}, large is {}", Bytes(range.size_bytes), Bytes(round.settings.split_bytes));
+        format!("{}, large is {}", Bytes(range.live_bytes()), Bytes(round.settings.split_bytes));
     let cooldown = round.settings.cooldown_ms.saturating_mul(3);
     let age = history.and_then(|history| history.split_ms).map(|at| now.saturating_sub(at));
     if let Some(age) = age.filter(|&age| age < cooldown) {

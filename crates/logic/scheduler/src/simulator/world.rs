@@ -94,6 +94,7 @@ impl Setup {
                 has_columns: false,
                 is_automatic: true,
                 size_bytes: self.bytes,
+                history_bytes: 0,
                 may_split: true,
                 middle: None,
             }

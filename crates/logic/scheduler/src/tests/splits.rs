@@ -165,6 +165,33 @@ fn a_range_on_a_small_node_is_hot_at_lower_load() {
 }
 
 #[test]
+fn history_does_not_make_a_range_large() {
+    let mut world = hot(0.1, &[]);
+    let range = world.get(1);
+    (range.size_bytes, range.history_bytes, range.middle) =
+        (900 << 20, 890 << 20, Some("m".into()));
+    expect(&world.decided_by(Rule::Split), "");
+}
+
+#[test]
+fn sizes_grow_with_the_data_of_a_node_unless_they_are_set() {
+    let mebibytes = |nodes, gibibytes: u64, set: &[(&str, &str)]| {
+        let mut world = World::new(nodes);
+        world.range("", &[1, 2, 3]).size_bytes = gibibytes << 30;
+        let set = set.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        let grown = Settings::new(&set, 1).grown(&world.view);
+        (grown.split_bytes >> 20, grown.merge_bytes >> 20)
+    };
+    assert_eq!(mebibytes(3, 1, &[]), (256, 64));
+    assert_eq!(mebibytes(3, 16, &[]), (1024, 256));
+    assert_eq!(mebibytes(6, 16, &[]), (512, 128));
+    assert_eq!(mebibytes(3, 1000, &[]), (4096, 1024));
+    assert_eq!(mebibytes(3, 1000, &[("split.size", "256MiB")]), (256, 64));
+    assert_eq!(mebibytes(3, 1000, &[("split.size", "")]), (4096, 1024));
+    assert_eq!(mebibytes(3, 1000, &[("merge.size", "8MiB")]), (4096, 8));
+}
+
+#[test]
 fn a_large_range_is_split_in_its_middle() {
     let mut world = hot(0.1, &[]);
     world.get(1).size_bytes = 300 << 20;

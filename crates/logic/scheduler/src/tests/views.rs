@@ -132,6 +132,7 @@ fn range() -> impl Strategy<Value = Part> {
                 has_columns: weight.is_multiple_of(5),
                 is_automatic: weight.is_multiple_of(2),
                 size_bytes,
+                history_bytes: 0,
                 may_split,
                 middle: middle.map(Key::from),
             };

@@ -95,6 +95,7 @@ impl World {
             has_columns: false,
             is_automatic: true,
             size_bytes: 1 << 20,
+            history_bytes: 0,
             may_split: true,
             middle: None,
         });

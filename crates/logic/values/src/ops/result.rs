@@ -125,6 +125,14 @@ pub enum StepReply {
     Done,
     /// The step is blocked and may not wait: abort, and retry with the same age. Only the store replies this.
     Yield(Conflict),
+    /// The reply to Remove.
+    Removed {
+        /// The number of rows that it has deleted.
+        count: u32,
+        /// The positions of the keys that may still have a row: a newer one, one that a transaction uses, or one beyond the limit
+        /// on replaced values.
+        left: Vec<u32>,
+    },
 }
 
 /// Why an operation was refused when it was applied.

@@ -13,6 +13,9 @@ use std::collections::BTreeSet;
 /// Most keys that a step lists outside of a bulk transaction, and most records of a Forget.
 pub const STEP_KEYS_MAX: usize = TRANSACTION_KEYS_MAX;
 
+/// Most keys of a Remove. Together they have at most as many bytes as those of a transaction.
+pub const REMOVE_KEYS_MAX: usize = 4096;
+
 /// One operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnOp {
@@ -29,7 +32,7 @@ impl AsRef<Op> for TxnOp {
     }
 }
 
-/// What nodes ask of one range for transactions and expiry. Every step may be repeated.
+/// What nodes ask of one range for transactions, expiry and deletes of spans. Every step may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnStep {
     /// Stores an undecided intent for each key, or none.
@@ -88,6 +91,13 @@ pub enum TxnStep {
         /// Keys whose rows may have expired.
         keys: Vec<Key>,
     },
+    /// Deletes the rows that were not written after a timestamp. Since [`ClusterVersion::LARGE_RANGES`].
+    Remove {
+        /// Neighbours, ascending.
+        keys: Vec<Key>,
+        /// The timestamp.
+        upto: Timestamp,
+    },
 }
 
 impl TxnStep {
@@ -99,7 +109,9 @@ impl TxnStep {
             Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => {
                 home = Some(&attempt.home)
             }
-            Self::Resolve { keys, .. } | Self::Sweep { keys } => listed = Some(keys),
+            Self::Resolve { keys, .. } | Self::Sweep { keys } | Self::Remove { keys, .. } => {
+                listed = Some(keys)
+            }
             Self::Forget { records } => homes = Some(records),
         }
         home.into_iter()
@@ -150,7 +162,9 @@ impl TxnStep {
     }
 
     pub(super) fn since(&self) -> ClusterVersion {
-        let own = if self.has_usual_size() {
+        let own = if matches!(self, Self::Remove { .. }) {
+            ClusterVersion::LARGE_RANGES
+        } else if self.has_usual_size() {
             ClusterVersion::TRANSACTIONS
         } else {
             ClusterVersion::CONTAINMENT
@@ -163,6 +177,10 @@ impl TxnStep {
             Self::Resolve { keys, results, .. } => (keys.len(), results.len()),
             Self::Sweep { keys } => (keys.len(), 0),
             Self::Forget { records } => (records.len(), 0),
+            Self::Remove { keys, .. } => {
+                return keys.len() <= REMOVE_KEYS_MAX
+                    && keys.iter().map(Key::len).sum::<usize>() <= TRANSACTION_BYTES_MAX;
+            }
             _ => (self.foreign_keys().len(), self.ops().len()),
         };
         keys <= STEP_KEYS_MAX
@@ -232,6 +250,7 @@ impl TxnStep {
             Self::Resolve { .. } => "resolve",
             Self::Forget { .. } => "forget",
             Self::Sweep { .. } => "sweep",
+            Self::Remove { .. } => "remove",
         };
         Dump { kind, value: None }
     }

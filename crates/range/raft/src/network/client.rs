@@ -178,7 +178,8 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
         option: RPCOption,
     ) -> Result<SnapshotResponse, StreamingError> {
         let Snapshot { meta, snapshot } = snapshot;
-        let timeout = option.hard_ttl().max(SNAPSHOT_TIMEOUT);
+        let timeout =
+            option.hard_ttl().max(SNAPSHOT_TIMEOUT) + self.snapshots.extra_time(&snapshot);
         let header = self.header(Method::Snapshot);
         let send = async {
             let failed = |e| StreamingError::from(rpc_error(e));

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_types::NodeId;
 use std::io;
+use std::time::Duration;
 
 /// Splits a snapshot into chunks.
 ///
@@ -28,6 +29,11 @@ pub trait SnapshotSender: Send + Sync + 'static {
         to: NodeId,
         header: FrameHeader,
     ) -> BoxFuture<'static, Result<Self::SnapshotSlot, SendError>>;
+
+    /// What the transfer of `data` may take beyond the time limit of every snapshot.
+    fn extra_time(&self, _data: &Self::SnapshotData) -> Duration {
+        Duration::ZERO
+    }
 
     /// The chunks, produced on demand while `slot` is held. If the snapshot cannot be completed, the stream
     /// ends early, and the receiver must detect that.

@@ -1,4 +1,4 @@
-//! The steps of transactions, and sweeps of expired rows.
+//! The steps of transactions, sweeps of expired rows, and deletes of spans.
 
 use super::bounds::REPLACED_BYTES_MAX;
 use super::entry::Entry;
@@ -67,6 +67,7 @@ impl Entry<'_> {
                 self.sweep(&keys)?;
                 Ok(StepReply::Done)
             }
+            TxnStep::Remove { keys, upto } => Ok(self.remove(&keys, upto, index)?),
         };
         Ok(match reply {
             Ok(reply) => {
@@ -176,6 +177,30 @@ impl Entry<'_> {
                 Outcome::Aborted
             }
         })
+    }
+
+    /// Deletes the rows of `keys` that were written up to `upto`, as far as no transaction uses them.
+    fn remove(
+        &mut self,
+        keys: &[Key],
+        upto: Timestamp,
+        index: u32,
+    ) -> Result<StepReply, StorageError> {
+        let read = self.overlay.prefetch_neighbours(keys, REPLACED_BYTES_MAX)?;
+        let (mut count, mut left) = (0, Vec::new());
+        for (position, key) in (0..).zip(keys) {
+            if position as usize >= read || self.table.queue(key).is_some() {
+                left.push(position);
+            } else if let Some(row) = self.overlay.get_at_write(key, self.ts)? {
+                if row.ts > upto {
+                    left.push(position);
+                } else {
+                    self.overlay.set(key, None, self.ts, index)?;
+                    count += 1;
+                }
+            }
+        }
+        Ok(StepReply::Removed { count, left })
     }
 
     /// Deletes the expired rows among `keys`. It ends early after many large values, and the leader sweeps again.

@@ -52,6 +52,7 @@ mod row_count;
 mod session_memory;
 mod sessions;
 mod step;
+mod survey_stored;
 mod value_sizes;
 
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
@@ -68,6 +69,7 @@ pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
 pub use sessions::{DedupRow, Sessions};
 pub use step::{ApplyRules, Step, Structural, TxnFaults, Work};
+pub use survey_stored::StoredSurvey;
 pub use value_sizes::{SMALL_VALUE_BYTES_MAX, ValueSizes};
 
 use crate::command::{NotApplied, RangeReply};

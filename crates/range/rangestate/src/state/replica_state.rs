@@ -130,6 +130,7 @@ impl ReplicaState {
         let locks = Arc::new(Locks::load(&snapshot, &descriptor.span)?);
         let state = Self { locks, ..Self::new(descriptor, applied, sessions) };
         state.load_deadlines(data)?;
+        state.load_value_sizes(data)?;
         Ok(Some(state))
     }
 

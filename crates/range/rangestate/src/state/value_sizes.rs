@@ -1,4 +1,4 @@
-//! Whether a replica may hold a large value. Only in memory: replicas can differ in it, so it may decide how entries are
+//! Whether a replica may hold a large value. Replicas can differ in it, so it may decide how entries are
 //! formed and scheduled, but never their effect.
 
 use crate::command::WriteRequest;
@@ -24,6 +24,8 @@ struct Known {
     largest: Largest,
     /// Increased when the replica gets other rows, which voids a running survey.
     generation: u64,
+    /// Whether the disk may say that values are small.
+    is_stored_as_small: bool,
 }
 
 /// What is known about the largest value of a replica. By default nothing.
@@ -74,8 +76,30 @@ impl ValueSizes {
 
     /// Adds what is known about `other` rows.
     pub(super) fn include(&self, other: &Self) {
-        let other = other.0.lock().largest;
-        self.change(|own| own.max(other));
+        let Known { largest, is_stored_as_small, .. } = *other.0.lock();
+        self.change(|own| own.max(largest));
+        self.0.lock().is_stored_as_small |= is_stored_as_small;
+    }
+
+    /// Takes over what the disk says.
+    pub(super) fn load(&self, are_small: bool) {
+        self.change(|_| if are_small { Largest::Small } else { Largest::Large });
+        self.0.lock().is_stored_as_small = are_small;
+    }
+
+    /// Whether values are small, if that is known. The caller stores it.
+    pub(super) fn store(&self) -> Option<bool> {
+        let mut known = self.0.lock();
+        let are_small =
+            (known.largest != Largest::Unknown).then_some(known.largest == Largest::Small)?;
+        known.is_stored_as_small = are_small;
+        Some(are_small)
+    }
+
+    /// Whether the caller has to delete what was stored.
+    pub(super) fn take_outdated(&self) -> bool {
+        let mut known = self.0.lock();
+        known.largest != Largest::Small && std::mem::take(&mut known.is_stored_as_small)
     }
 
     fn change(&self, to: impl FnOnce(Largest) -> Largest) {

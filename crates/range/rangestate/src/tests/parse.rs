@@ -127,6 +127,12 @@ fn step(words: &[&str]) -> Option<TxnStep> {
     let keys = |words: &[&str]| words.iter().copied().map(bytes).collect::<Vec<_>>();
     let (kind, n, mut words) = match words {
         ["sweep", listed @ ..] => return Some(TxnStep::Sweep { keys: keys(listed) }),
+        ["remove", upto, listed @ ..] => {
+            return Some(TxnStep::Remove {
+                keys: keys(listed),
+                upto: Timestamp::from_physical_ms(number(upto)),
+            });
+        }
         [kind @ ("prepare" | "commit" | "abort" | "resolve" | "forget"), n, rest @ ..] => {
             (*kind, number::<u64>(n), rest.to_vec())
         }

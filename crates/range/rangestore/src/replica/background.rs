@@ -1,8 +1,8 @@
-//! What background work of the store reads from the applied state.
+//! What background work of the store reads from the applied state, or stores beside it.
 
 use super::Replica;
 use isotherm_rangestate::state::ReplicaState;
-use isotherm_storage::Garbage;
+use isotherm_storage::{DataBatch, Garbage};
 use isotherm_types::{RangeId, Timestamp};
 use parking_lot::MutexGuard;
 use std::time::Duration;
@@ -36,6 +36,20 @@ impl Replica {
     pub(crate) fn begin_value_survey(&self, version: u64) -> Option<u64> {
         let state = self.state_in_turn()?;
         state.value_sizes.begin_survey().filter(|_| state.descriptor.epoch.version == version)
+    }
+
+    /// Stores `garbage` and the sizes of the values for the next start, if the range is still at `version`. Returns whether it did.
+    /// Blocking.
+    pub(crate) fn store_survey(&self, version: u64, garbage: Garbage) -> bool {
+        let Some(state) = self.state_in_turn() else { return false };
+        // An ended replica must leave no record behind.
+        let is_current =
+            state.descriptor.epoch.version == version && !self.is_ending() && !self.is_retired();
+        let mut batch = DataBatch::new();
+        is_current
+            && self.rows.write().is_ok()
+            && state.persist_survey_into(garbage, &mut batch)
+            && self.ctx.data.write(batch).is_ok()
     }
 
     /// The remembered results that the range still needs on disk. `None` if the replica is busy. Blocking.

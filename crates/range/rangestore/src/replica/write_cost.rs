@@ -40,8 +40,11 @@ impl Footprint {
     /// That of `request`.
     pub fn of(request: &WriteRequest) -> Self {
         let mut keys: BTreeMap<Key, bool> = BTreeMap::new();
-        if let Some(TxnStep::Sweep { .. } | TxnStep::Resolve { commit: Some(_), .. }) =
-            request.as_step()
+        if let Some(
+            TxnStep::Sweep { .. }
+            | TxnStep::Remove { .. }
+            | TxnStep::Resolve { commit: Some(_), .. },
+        ) = request.as_step()
         {
             keys.extend(request.keys().map(|key| (key.clone(), false)));
         }
@@ -78,6 +81,7 @@ fn replaced_max(request: &WriteRequest) -> u64 {
         None => REPLACED_BYTES_MAX,
         // Apply checks the limit only after every 16 keys.
         Some(TxnStep::Sweep { .. }) => REPLACED_BYTES_MAX + 16 * VALUE_BYTES_MAX as u64,
+        Some(TxnStep::Remove { .. }) => REPLACED_BYTES_MAX + VALUE_BYTES_MAX as u64,
         Some(_) => u64::MAX,
     }
 }

@@ -3,8 +3,8 @@
 //! Compaction filters drop garbage only when a compaction reads it, and a node with few writes rarely
 //! compacts. RocksDB's periodic compaction would rewrite all data again and again, current data included.
 //! This task therefore compacts only spans that contain enough garbage. New garbage is counted when it is
-//! written (`ReplicaState::garbage`); garbage from before the start of the process is found by one survey of
-//! each range, which is repeated after a split, a merge or a snapshot.
+//! written (`ReplicaState::garbage`); garbage from before the start of the process is known from the stored
+//! survey of each range. Without one, as after a split, a merge or a snapshot, a survey reads the rows.
 //!
 //! ```text
 //! survey ─► garbage ──(safe point passes `until`)──► enough? ─► compact, garbage = 0
@@ -24,10 +24,11 @@ use super::replica_table::ReplicaTable;
 use crate::context::{DiskRoom, Floor, Purpose, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
+use isotherm_rangestate::state::StoredSurvey;
 use isotherm_storage::{
     COMPACTION_BYTES_MAX, CompactionSizer, DataEngine, Family, Garbage, StorageError,
 };
-use isotherm_types::{KeyRange, RangeId, Timestamp};
+use isotherm_types::{ClusterVersion, KeyRange, RangeDescriptor, RangeId, Timestamp};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -43,6 +44,9 @@ const COMPACTION_BYTES: u64 = 256 << 20;
 /// Least garbage that is compacted while the disk is nearly full.
 const MIN_BYTES_DISK_NEARLY_FULL: u64 = 64 << 10;
 
+/// The survey of a smaller range is not worth a flush.
+const FLUSHED_SURVEY_BYTES: u64 = 8 << 20;
+
 /// The known garbage of one range.
 ///
 /// Invariant: all versions and tombstones in `garbage` were replaced or written at or before `until`.
@@ -54,11 +58,15 @@ struct RangeGarbage {
     counter: Garbage,
     /// Version of the span that was surveyed.
     version: u64,
+    /// Whether it goes back to a stored survey, which can lack some garbage.
+    is_loaded: bool,
+    /// What is stored: the garbage, and whether values are small.
+    stored: Option<(Garbage, bool)>,
 }
 
 impl RangeGarbage {
     fn new(garbage: Garbage, counter: Garbage, until: Timestamp, version: u64) -> Self {
-        Self { garbage, until, counter, version }
+        Self { garbage, until, counter, version, is_loaded: false, stored: None }
     }
 
     /// Whether the counter was reset, because a snapshot replaced the state of the range.
@@ -223,24 +231,57 @@ impl Collector {
         // One value for the round: a range whose garbage is passed later must get its turn before `until` moves on.
         let safe_point = self.ctx.safe_point.get();
         if is_urgent {
+            self.found.retain(|_, known| !known.is_loaded);
             // Learns of the newest hidden values, and moves no `until`.
-            self.update(&replicas, Timestamp::ZERO).await;
+            self.update(&replicas, Timestamp::ZERO, true).await;
         }
         for family in [Family::History, Family::Live] {
             self.collect(family, &replicas, Round { safe_point, is_urgent }).await;
         }
-        self.update(&replicas, safe_point).await;
+        self.update(&replicas, safe_point, is_urgent).await;
     }
 
-    async fn update(&mut self, replicas: &[Arc<Replica>], safe_point: Timestamp) {
+    async fn update(&mut self, replicas: &[Arc<Replica>], safe_point: Timestamp, is_urgent: bool) {
+        let mut surveyed = Vec::new();
         for replica in replicas {
             if replica.take_replaced_rows() {
                 self.found.remove(&replica.range);
+            } else if !is_urgent && !self.found.contains_key(&replica.range) {
+                self.found.extend(self.load(replica).await.map(|known| (replica.range, known)));
             }
-            if let Some(known) = self.updated(replica, safe_point).await {
+            if let Some(mut known) = self.updated(replica, safe_point).await {
+                let is_new = known.stored.is_none();
+                if !is_urgent && store(replica, &mut known).await && is_new {
+                    surveyed.push(replica.descriptor());
+                }
                 self.found.insert(replica.range, known);
             }
         }
+        if !surveyed.is_empty() && self.ctx.disk.can_flush() {
+            let ctx = self.ctx.clone();
+            // No other flush follows on an idle node. The next one reports an error.
+            let _ = isotherm_task::blocking(move || flush_surveys(&ctx, &surveyed)).await;
+        }
+    }
+
+    /// The garbage from before the start, if it was stored.
+    async fn load(&self, replica: &Arc<Replica>) -> Option<RangeGarbage> {
+        let (data, replica) = (self.ctx.data.clone(), replica.clone());
+        let load = move || {
+            let (descriptor, (counter, last_ts)) =
+                (replica.descriptor(), replica.written_garbage()?);
+            let StoredSurvey { version, tombstone_bytes, hidden_bytes, has_small_values } =
+                StoredSurvey::load(&data, &descriptor).ok()??;
+            let stored = Garbage { history_bytes: 0, tombstone_bytes, hidden_bytes };
+            let older = Garbage { history_bytes: data.history_size(&descriptor.span), ..stored };
+            let known = RangeGarbage::new(older + counter, counter, last_ts, version);
+            Some(RangeGarbage {
+                is_loaded: true,
+                stored: Some((stored, has_small_values)),
+                ..known
+            })
+        };
+        isotherm_task::blocking(load).await.ok()?
     }
 
     /// Compacts the spans of `family` that contain enough garbage. `replicas` are in the order of their keys.
@@ -328,6 +369,7 @@ impl Collector {
         }
         let (data, begun) = (self.ctx.data.clone(), Instant::now());
         let survey = isotherm_task::blocking(move || data.survey(&descriptor.span)).await.ok()?;
+        metrics::counter!(names::SURVEYS).increment(1);
         let (mut found, largest) = survey
             .inspect_err(|error| {
                 replica.disk_failed(error);
@@ -344,6 +386,28 @@ impl Collector {
         pause(begun.elapsed()).await;
         Some(RangeGarbage::new(found, counter, last_ts, version))
     }
+}
+
+/// Stores the garbage of a range if it has changed. Returns whether it did.
+async fn store(replica: &Arc<Replica>, known: &mut RangeGarbage) -> bool {
+    if replica.version() < ClusterVersion::LARGE_RANGES {
+        return false;
+    }
+    let (replica, before) = (replica.clone(), *known);
+    let store = move || {
+        let all = before.garbage + replica.rows().garbage().since(before.counter);
+        let now = (Garbage { history_bytes: 0, ..all }, replica.value_sizes().are_small());
+        (before.stored != Some(now) && replica.store_survey(before.version, now.0)).then_some(now)
+    };
+    let stored = isotherm_task::blocking(store).await.ok().flatten();
+    known.stored = stored.or(known.stored);
+    stored.is_some()
+}
+
+/// Makes the surveys of `ranges` durable, if they have taken long. Blocking.
+fn flush_surveys(ctx: &StoreContext, ranges: &[Arc<RangeDescriptor>]) -> Result<(), StorageError> {
+    let bytes: u64 = ranges.iter().map(|range| ctx.data.live_size(&range.span)).sum();
+    if bytes < FLUSHED_SURVEY_BYTES { Ok(()) } else { ctx.data_flushes.flush() }
 }
 
 async fn pause(compaction: Duration) {

@@ -35,6 +35,7 @@ mod columns;
 mod compaction_watch;
 mod coordinate;
 mod create;
+mod delete_span;
 mod destroy;
 mod distrust;
 mod expiry;
@@ -73,6 +74,7 @@ mod write;
 
 pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
+pub use delete_span::{DeletedPage, SpanDelete};
 pub use distrust::distrust_all;
 pub use feed::Awaited;
 pub use force::ForcedRange;

@@ -86,6 +86,11 @@ impl Store {
         self.ctx.data.approximate_size_with_memory(span)
     }
 
+    /// Approximate size on disk of the older versions in a span, in bytes.
+    pub fn history_size(&self, span: &KeyRange) -> u64 {
+        self.ctx.data.history_size(span)
+    }
+
     /// A sample of the keys of `range` that were used in the last seconds, weighted by cost.
     pub fn sampled_keys(&self, range: RangeId) -> Vec<KeySample> {
         self.replica(range).map(|replica| replica.load().sampler.sample()).unwrap_or_default()

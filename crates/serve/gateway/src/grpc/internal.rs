@@ -37,6 +37,11 @@ impl UsesData for internal::RangeRequest {
             Some(Body::ReadChanges(read)) => return vec![read_of(read.span.as_ref())],
             Some(Body::AwaitChanges(wait)) => return vec![read_of(wait.span.as_ref())],
             Some(Body::ListWakes(list)) => return vec![read_of(list.span.as_ref())],
+            // Its response can have keys.
+            Some(Body::DeleteSpan(delete)) => {
+                let read = read_of(delete.span.as_ref());
+                return vec![(Access::Write, read.1.clone()), read];
+            }
             Some(Body::Write(batch)) => &batch.ops[..],
             Some(Body::NumberedWrite(numbered)) => {
                 numbered.batch.as_ref().map_or(&[][..], |batch| &batch.ops)

@@ -27,7 +27,7 @@ pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
     let weight: usize = match step {
         // The limit on intents covers the values that a Resolve replaces.
         TxnStep::Resolve { keys, results, .. } => keys.len().max(results.len() * light),
-        TxnStep::Sweep { keys } => keys.len() * light,
+        TxnStep::Sweep { keys } | TxnStep::Remove { keys, .. } => keys.len() * light,
         TxnStep::Forget { records } => records.len() / RECORDS_PER_WEIGHT,
         _ => step.ops().iter().map(|op| of(&op.op)).sum(),
     };

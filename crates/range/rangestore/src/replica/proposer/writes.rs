@@ -248,6 +248,7 @@ fn keys_of(writes: &[WriteRequest]) -> (Vec<&Key>, usize) {
         match write.as_step() {
             None => keys.extend(write.ops.iter().map(|op| op.key())),
             Some(TxnStep::Commit { ops, .. }) => keys.extend(ops.iter().map(|op| op.op.key())),
+            Some(TxnStep::Remove { keys: removed, .. }) => keys.extend(removed),
             Some(TxnStep::Prepare { ops, .. }) => prepared.extend(ops.iter().map(|op| op.op.key())),
             Some(_) => {}
         }

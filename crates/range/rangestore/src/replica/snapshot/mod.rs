@@ -56,7 +56,7 @@ pub struct Snapshots {
 }
 
 impl Replica {
-    pub(super) fn catch_ups(&self) -> &CatchUps {
+    pub(crate) fn catch_ups(&self) -> &CatchUps {
         &self.snapshots.catch_ups
     }
 

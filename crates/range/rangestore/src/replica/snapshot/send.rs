@@ -16,10 +16,11 @@ use isotherm_raft::types::{SnapshotMeta, Vote};
 use isotherm_raft::{FrameHeader, SendError};
 use isotherm_rangestate::state::AppliedState;
 use isotherm_storage::{DataSnapshot, SnapshotFile};
-use isotherm_types::limits::SNAPSHOT_CHUNK_BYTES;
+use isotherm_types::limits::{SNAPSHOT_CHUNK_BYTES, transfer_time};
 use isotherm_types::{NodeId, RangeId, ReplicaId, Timestamp};
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc::error::TrySendError;
@@ -65,6 +66,11 @@ impl SnapshotSender for SnapshotSource {
         Box::pin(async move { Ok((reserve_slots(&ctx, to, header).await?, header.to_replica)) })
     }
 
+    fn extra_time(&self, data: &SnapshotData) -> Duration {
+        let SnapshotData::Outgoing(outgoing) = data else { return Duration::ZERO };
+        transfer_time(outgoing.data.approximate_size(&outgoing.header.descriptor.span))
+    }
+
     fn chunks(
         &self,
         (slot, follower): Self::SnapshotSlot,
@@ -76,7 +82,8 @@ impl SnapshotSender for SnapshotSource {
             return Err(io::Error::other("only the current snapshot can be sent"));
         };
         let Outgoing { header, data } = *outgoing;
-        self.catch_ups.begin(follower, header.applied.index());
+        let bytes = data.approximate_size(&header.descriptor.span);
+        let sent = self.catch_ups.begin(follower, header.applied.index(), bytes);
         let preamble = Preamble { vote, meta, header };
         // In a simulation nothing is read until all chunks are there.
         let ahead = if isotherm_task::is_simulated() { CHUNKS_MAX } else { CHUNKS_AHEAD };
@@ -87,7 +94,7 @@ impl SnapshotSender for SnapshotSource {
             let _slot = slot;
             let dir = new_dir(&ctx, "out");
             let sent = dir.and_then(|dir| {
-                let export = Export { ctx: &ctx, host: &host, sender: &sender };
+                let export = Export { ctx: &ctx, host: &host, sender: &sender, sent: &sent };
                 let sent = export.run(&dir, &preamble, &data);
                 let _ = std::fs::remove_dir_all(&dir);
                 sent
@@ -130,6 +137,8 @@ struct Export<'a> {
     ctx: &'a StoreContext,
     host: &'a Weak<dyn Host>,
     sender: &'a mpsc::Sender<Bytes>,
+    /// Bytes so far.
+    sent: &'a AtomicU64,
 }
 
 impl Export<'_> {
@@ -142,6 +151,7 @@ impl Export<'_> {
             }
             Err(TrySendError::Closed(_)) => return Err(closed()),
         }
+        self.sent.fetch_add(body.len() as u64, Ordering::Relaxed);
         metrics::counter!(names::SNAPSHOT_SENT_BYTES).increment(body.len() as u64);
         Ok(())
     }

@@ -215,6 +215,13 @@ impl RangeAdmin {
         if wait_until(timeout, close).await {
             return Ok(());
         }
+        if let Some((sent, bytes)) = change.replica.catch_ups().progress(learner) {
+            // The size is an estimate.
+            let percent = (sent.saturating_mul(100) / bytes.max(1)).min(99);
+            return Err(RangeError::condition(format!(
+                "the learner {learner} has {percent} % of its snapshot"
+            )));
+        }
         Err(RangeError::condition(match change.lag(learner) {
             Some(lag) => format!("the learner {learner} is {lag} entries behind"),
             None => format!("the learner {learner} has not responded yet"),

@@ -125,7 +125,7 @@ impl Store {
             return self.write(range, version, request, timeout).await;
         }
         let (admission, arrived) = (&self.admission, Instant::now());
-        let bytes = ENTRY_COST + request.ops.len() * ROW_COST + request.size_bytes();
+        let bytes = ENTRY_COST + request.keys().count() * ROW_COST + request.size_bytes();
         let grant = admission.admit(bytes, timeout / WAIT_PART).await;
         let (began, is_contended) = (Instant::now(), self.is_contended());
         let left = timeout.saturating_sub(began - arrived);

@@ -4,9 +4,10 @@ use crate::context::{RangeError, StoreTuning};
 use crate::replica::{Page, PageRead, PointRead};
 use crate::store::Store;
 use crate::testing::{Cluster, put, value};
+use isotherm_rangestate::state::StoredSurvey;
 use isotherm_storage::Garbage;
 use isotherm_types::request::Write;
-use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
+use isotherm_types::{ClusterVersion, Key, KeyRange, NodeId, RangeId, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -287,6 +288,39 @@ async fn snapshot_includes_safe_point_of_its_sender() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_is_collected_also_after_a_restart() {
+    collect_before_and_after_a_restart(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn garbage_is_collected_by_the_stored_survey() {
+    collect_before_and_after_a_restart(Some(ClusterVersion::LARGE_RANGES)).await;
+}
+
+/// The stored survey of the only range of `store`.
+fn stored(cluster: &Cluster, store: &Store) -> Option<StoredSurvey> {
+    StoredSurvey::load(&store.ctx.data, &cluster.locate(b"k")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_survey_never_calls_values_small_beside_a_large_one() {
+    let tuning = StoreTuning { collect_interval: Duration::from_millis(20), ..tuning() };
+    let mut cluster = Cluster::start(1, tuning).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.raise_version(ClusterVersion::LARGE_RANGES).await;
+    let is_small = |cluster: &Cluster| {
+        stored(cluster, cluster.store(1)).is_some_and(|stored| stored.has_small_values)
+    };
+    cluster.wait_for("a stored survey", || is_small(&cluster)).await;
+    cluster.stop_node(1).await;
+    cluster.start_node(1).await;
+    assert!(cluster.store(1).replica(RangeId(1)).unwrap().value_sizes().are_small());
+    cluster.write(vec![Write::Put { key: Key::from_static(b"k"), value: value(200 << 10) }]).await;
+    cluster.store(1).write_rows();
+    assert!(!is_small(&cluster));
+    cluster.stop().await;
+}
+
+async fn collect_before_and_after_a_restart(version: Option<ClusterVersion>) {
     let tuning = StoreTuning {
         collect_interval: Duration::from_millis(50),
         collect_bytes: 16 << 10,
@@ -294,6 +328,9 @@ async fn garbage_is_collected_also_after_a_restart() {
     };
     let mut cluster = Cluster::start(3, tuning).await;
     cluster.seed(&[("", "")]).await;
+    if let Some(version) = version {
+        cluster.raise_version(version).await;
+    }
     for restarted in [false, true] {
         for _ in 0..100 {
             // Random data does not compress: the test compares sizes on disk.
@@ -305,6 +342,11 @@ async fn garbage_is_collected_also_after_a_restart() {
         let last = cluster.write(keys.iter().map(|k| delete(k)).collect()).await.ts;
         if restarted {
             for node in 1..=3 {
+                let is_stored = || {
+                    stored(&cluster, cluster.store(node))
+                        .is_some_and(|stored| stored.tombstone_bytes > 16_000)
+                };
+                cluster.wait_for("a stored survey", || version.is_none() || is_stored()).await;
                 cluster.store(node).write_rows();
                 cluster.store(node).ctx.data.flush().unwrap();
                 cluster.crash_node(node).await;

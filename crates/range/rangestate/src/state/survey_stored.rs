@@ -1,0 +1,64 @@
+//! What a survey of the rows would find, on disk, so that a restart need not read them.
+//!
+//! It is not a part of the replicated state. The garbage is an estimate, which lacks the last seconds before a crash. That values are
+//! small is exact: the batch with the first large one deletes the record. Older software would not do that, so a range stores it only
+//! from [`ClusterVersion::LARGE_RANGES`] on. Code that replaces the rows has to delete it.
+
+use super::ReplicaState;
+use isotherm_codec as codec;
+use isotherm_storage::{DataBatch, DataEngine, Garbage, LocalKey, StorageError};
+use isotherm_types::{ClusterVersion, RangeDescriptor};
+use serde::{Deserialize, Serialize};
+
+/// Persisted under `LocalKey::Survey`.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredSurvey {
+    /// That of the range. A split or a merge outdates the record.
+    pub version: u64,
+    /// As in [`Garbage`].
+    pub tombstone_bytes: u64,
+    /// As in [`Garbage`].
+    pub hidden_bytes: u64,
+    /// Whether the range has no large value.
+    pub has_small_values: bool,
+}
+
+impl StoredSurvey {
+    /// The record of a range, unless it is missing or outdated.
+    pub fn load(data: &DataEngine, range: &RangeDescriptor) -> Result<Option<Self>, StorageError> {
+        let stored = data.local(&LocalKey::Survey(range.id))?;
+        let stored = stored.map(|bytes| codec::decode::<Self, _>(&bytes)).transpose()?;
+        Ok(stored.filter(|stored| stored.version == range.epoch.version))
+    }
+}
+
+impl ReplicaState {
+    /// Completes a loaded state by the stored sizes of its values.
+    pub(super) fn load_value_sizes(&self, data: &DataEngine) -> Result<(), StorageError> {
+        if let Some(stored) = StoredSurvey::load(data, &self.descriptor)? {
+            self.value_sizes.load(stored.has_small_values);
+        }
+        Ok(())
+    }
+
+    /// Adds the record to `batch`, if the sizes of the values are known. The engine must have all applied changes, and get the batch
+    /// before the state is unlocked.
+    pub fn persist_survey_into(&self, garbage: Garbage, batch: &mut DataBatch) -> bool {
+        let is_allowed = self.applied.apply_version >= ClusterVersion::LARGE_RANGES;
+        let Some(has_small_values) = is_allowed.then(|| self.value_sizes.store()).flatten() else {
+            return false;
+        };
+        let (Garbage { tombstone_bytes, hidden_bytes, .. }, version) =
+            (garbage, self.descriptor.epoch.version);
+        let stored = StoredSurvey { version, tombstone_bytes, hidden_bytes, has_small_values };
+        batch.put_local(&LocalKey::Survey(self.descriptor.id), &codec::encode(&stored));
+        true
+    }
+
+    /// Deletes a record that says that values are small, if that is no longer true.
+    pub(super) fn outdate_survey_in(&self, batch: &mut DataBatch) {
+        if self.value_sizes.take_outdated() {
+            batch.delete_local(&LocalKey::Survey(self.descriptor.id));
+        }
+    }
+}
