@@ -8,7 +8,7 @@ import os
 import signal
 import subprocess
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -79,6 +79,10 @@ class Cluster:
     def cpu_seconds(self, kind: str = "nodes") -> float:
         return sum(cpu_seconds(node["pid"]) for node in self.nodes(kind))
 
+    def disk_mb(self) -> float:
+        """The space of the largest node."""
+        return max(allocated_bytes(Path(node["data_dir"])) for node in self.nodes()) / 1e6
+
     def metric(self, name: str, label: str = "") -> float:
         return sum(metric(node, name, label) for node in self.nodes())
 
@@ -88,6 +92,15 @@ def result(command: Command, code: int = 0) -> Any:
     out, err = command.communicate(timeout=COMMAND_MAX_S)
     require(command.returncode == code, f"{command.args!r} ended with {command.returncode}: {err}")
     return json.loads(out or "null")
+
+
+def allocated_bytes(folder: Path) -> int:
+    total = 0
+    for path in folder.rglob("*"):
+        # Compactions delete files meanwhile.
+        with suppress(FileNotFoundError):
+            total += path.stat().st_blocks * 512
+    return total
 
 
 def kill(node: Json, how: signal.Signals = signal.SIGKILL) -> None:

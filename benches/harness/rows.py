@@ -13,6 +13,7 @@ from harness.run import Run
 
 FUNCTIONS = ("--fn", "count,sum,min,max")
 ALL = ("--prefix", "row/")
+CHUNK_ROWS = 1000
 LETTERS = [chr(letter) for letter in range(0x21, 0x7F) if chr(letter) not in '\\"']
 
 
@@ -91,3 +92,19 @@ def by_index(cluster: Cluster, seconds: int, *query: object) -> Figures:
     load = totals(cluster, seconds, *query)
     latencies = {"p50, ms": loads.ms(load, "p50"), "p99, ms": loads.ms(load, "p99")}
     return latencies | {"rows read beside the index": check_index(cluster, *query)}
+
+
+def records(path: Path, count: int, prefix: str = "row/") -> Rows:
+    """JSON records of about 100 bytes, whose keys are spread like those of `bench`. The total is that of `amount`."""
+    total = 0
+    with path.open("w") as file:
+        for begin in range(0, count, CHUNK_ROWS):
+            letter = LETTERS[begin * len(LETTERS) // count]
+            mixed = [(n, n * 0x9E3779B97F4A7C15 % (1 << 64)) for n in range(begin, min(begin + CHUNK_ROWS, count))]
+            total += sum(bits % 100_000 for _, bits in mixed)
+            file.writelines(
+                f'{prefix}{letter}{n:09}\t{{"id":{n},"customer":"c{bits % 999_983}","amount":{bits % 100_000},'
+                f'"status":"shipped","ref":"{bits:x}"}}\n'
+                for n, bits in mixed
+            )
+    return Rows(path, count, Decimal(total))

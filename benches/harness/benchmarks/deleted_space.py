@@ -9,34 +9,19 @@ import base64
 import random
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 from harness import rows
-from harness.cluster import Cluster
 from harness.results import Figures
 from harness.run import Run, Variant
-
-
-def allocated_bytes(folder: Path) -> int:
-    total = 0
-    for path in folder.rglob("*"):
-        # Compactions delete files meanwhile.
-        with suppress(FileNotFoundError):
-            total += path.stat().st_blocks * 512
-    return total
-
-
-def used_mb(cluster: Cluster) -> float:
-    return max(allocated_bytes(Path(node["data_dir"])) for node in cluster.nodes()) / 1e6
 
 
 def turn(run: Run, binary: Path, value_bytes: int) -> Figures:
     count, rng = run.count("BENCH_MB", 400) * 1_000_000 // value_bytes, random.Random(7)
     with run.new_cluster(binary) as cluster:
         cluster.run("config", "set", "history.retention", "1s")
-        new, path = used_mb(cluster), cluster.dir / "rows.tsv"
+        new, path = cluster.disk_mb(), cluster.dir / "rows.tsv"
         with path.open("w") as file:
             for n in range(count):
                 value = base64.b64encode(rng.randbytes(value_bytes))[:value_bytes].decode()
@@ -44,10 +29,10 @@ def turn(run: Run, binary: Path, value_bytes: int) -> Figures:
         cluster.run("import", path, "--timeout", "60s")
         path.unlink()
         rows.check_count(cluster, count)
-        written = used_mb(cluster)
+        written = cluster.disk_mb()
         cluster.run("delete", "--all", "--yes", "--timeout", "60s")
         time.sleep(run.seconds(120))
-        left = used_mb(cluster)
+        left = cluster.disk_mb()
         rows.check_count(cluster, 0)
     return {"MB after the delete": left - new, "MB before it": written - new, "MB of a new node": new}
 

@@ -15,7 +15,6 @@ from functools import partial
 from pathlib import Path
 
 from harness import rows
-from harness.benchmarks.deleted_space import used_mb
 from harness.cluster import Cluster, Json, metric
 from harness.process import background, require, resident_mib, wait_until
 from harness.results import Figures
@@ -66,7 +65,7 @@ def peak_mib(node: Json) -> float:
 
 def turn(run: Run, binary: Path, folder: Path, count: int) -> Figures:
     with run.new_cluster(binary) as cluster:
-        new = used_mb(cluster)
+        new = cluster.disk_mb()
         cluster.run("import", folder / "staying.tsv")
         cluster.run("index", "create", "total", "--fn", "count,sum")
         first = time.time() + run.count("BENCH_LOAD_SECONDS", 20)
@@ -78,7 +77,7 @@ def turn(run: Run, binary: Path, folder: Path, count: int) -> Figures:
                 time.sleep(0.2)
             require(writer.poll() is not None, "the rows were not written in time: raise BENCH_LOAD_SECONDS")
             require(writer.returncode == 0, "the rows could not be written")
-        written, resident = used_mb(cluster) - new, max(resident_mib(node["pid"]) for node in cluster.nodes())
+        written, resident = cluster.disk_mb() - new, max(resident_mib(node["pid"]) for node in cluster.nodes())
         wait_until("all rows are swept", observer.is_swept, 120)
         figures = {"first deadline to last sweep, s": time.time() - first, "longest total, ms": observer.longest_ms}
         for ms in (-1, 0, SPREAD_MS // 2, SPREAD_MS - 1):
@@ -86,7 +85,7 @@ def turn(run: Run, binary: Path, folder: Path, count: int) -> Figures:
                 observer.total("count,sum", "--at", (observer.first_ms + ms) << LOGICAL_BITS, *way)
         cluster.run("config", "set", "history.retention", "1s")
         released, limit = time.monotonic(), run.seconds(120)
-        while (left := used_mb(cluster) - new) > written / 10 and time.monotonic() < released + limit:
+        while (left := cluster.disk_mb() - new) > written / 10 and time.monotonic() < released + limit:
             time.sleep(1)
         observer.total("count,sum", "--no-index")
         return figures | {

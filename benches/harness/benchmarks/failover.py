@@ -20,18 +20,23 @@ def leaders_of(cluster: Cluster) -> list[int | None]:
     return [part["leader"] for part in cluster.run("range", "list")]
 
 
+def kill_a_leader(cluster: Cluster, *flags: object) -> Figures:
+    """`flags` are those of the puts."""
+    loads.bench(cluster, 1, "put", "--clients", 64, *flags)
+    leaders = leaders_of(cluster)
+    node = max(cluster.nodes(), key=lambda node: leaders.count(node["id"]))
+    load = loads.start(cluster, "put", "--clients", 64, *flags, *loads.UNTIL_INTERRUPTED)
+    time.sleep(1)
+    kill(node)
+    wait_until("all ranges have new leaders", lambda: not {node["id"], None} & set(leaders_of(cluster)), 60)
+    # The load completes the puts that still wait.
+    puts = loads.interrupt(load)
+    return {"longest put, ms": loads.ms(puts, "max"), "leaders on the killed node": leaders.count(node["id"])}
+
+
 def longest_put(run: Run, binary: Path, ranges: int) -> Figures:
     with run.new_cluster(binary, ranges=ranges) as cluster:
-        loads.bench(cluster, 1, "put", "--clients", 64)
-        leaders = leaders_of(cluster)
-        node = max(cluster.nodes(), key=lambda node: leaders.count(node["id"]))
-        load = loads.start(cluster, "put", "--clients", 64, *loads.UNTIL_INTERRUPTED)
-        time.sleep(1)
-        kill(node)
-        wait_until("all ranges have new leaders", lambda: not {node["id"], None} & set(leaders_of(cluster)), 60)
-        # The load completes the puts that still wait.
-        puts = loads.interrupt(load)
-    return {"longest put, ms": loads.ms(puts, "max"), "leaders on the killed node": leaders.count(node["id"])}
+        return kill_a_leader(cluster)
 
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:

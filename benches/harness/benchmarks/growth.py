@@ -1,0 +1,123 @@
+"""The same work on few and on many JSON records, with default settings.
+
+The gets read 10,000 keys, which fit the caches. The total sums a field of all rows, without an index. A restart follows a
+kill during puts, and a node is idle once all nodes use less than 0.2 cores. A replaced node begins with an empty disk. In the
+end, a backup must verify, and the total must still be that of the import.
+"""
+
+import shutil
+import time
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from harness import loads, rows
+from harness.benchmarks.failover import kill_a_leader
+from harness.cluster import Cluster, kill
+from harness.process import has_ended, read_bytes, require, resident_mib, wait_until
+from harness.results import CURRENT, Figures
+from harness.run import Run, Variant
+
+PARTS = ("put", "get", "scan", "total", "failover", "restart", "replace", "size", "backup")
+KEYS = (*rows.ALL, "--keys", 10_000)
+# The garbage collector looks at every range in this time.
+SURVEY_S = 7
+
+
+def speed(cluster: Cluster, seconds: int, *args: object) -> Figures:
+    return loads.speed(loads.bench(cluster, seconds, *args))
+
+
+def total(cluster: Cluster, imported: rows.Rows) -> Figures:
+    begun = time.monotonic()
+    # The rows of the puts are not JSON.
+    query = ("--fn", "count,sum", "--value", "json:amount", "--where", "json:amount >= 0")
+    found = cluster.run("aggregate", *rows.ALL, *query, "--timeout", "10m")
+    imported.check(found["count"], found["sum"])
+    return {"total, s": time.monotonic() - begun}
+
+
+def wait_for_health(cluster: Cluster) -> None:
+    wait_until("the cluster is healthy", lambda: cluster.succeeds("status"), 3600)
+
+
+def failover(cluster: Cluster) -> Figures:
+    figures = kill_a_leader(cluster, *KEYS)
+    cluster.up()
+    wait_for_health(cluster)
+    return figures
+
+
+def restart(run: Run, cluster: Cluster) -> Figures:
+    kill_a_leader(cluster, *KEYS)
+    [index] = [n for n, node in enumerate(cluster.nodes()) if has_ended(node["pid"])]
+    begun = time.monotonic()
+    cluster.up()
+    ready = time.monotonic() - begun
+    run.wait_for_idle(600)
+    idle = time.monotonic() - begun
+    time.sleep(max(0, SURVEY_S - idle))
+    read = read_bytes(cluster.nodes()[index]["pid"]) / 1e6
+    return {"ready, s": ready, "idle, s": idle, "MB read": read, "% of its disk": 100 * read / cluster.disk_mb()}
+
+
+def replace(cluster: Cluster) -> Figures:
+    node = cluster.nodes()[0]
+    kill(node)
+    shutil.rmtree(node["data_dir"])
+    begun = time.monotonic()
+    cluster.up()
+    cluster.run("node", "decommission", node["id"], "--wait")
+    wait_for_health(cluster)
+    return {"replaced, s": time.monotonic() - begun}
+
+
+def size(cluster: Cluster) -> Figures:
+    memory = max(resident_mib(node["pid"]) for node in cluster.nodes())
+    return {"memory, MiB": memory, "disk, MB": cluster.disk_mb(), "ranges": len(cluster.run("range", "list"))}
+
+
+def backup(cluster: Cluster, imported: rows.Rows) -> Figures:
+    folder, begun = cluster.dir / "backup", time.monotonic()
+    cluster.run("backup", "create", folder, "--timeout", "60s")
+    seconds = time.monotonic() - begun
+    require(cluster.succeeds("backup", "verify", folder), "the backup does not verify")
+    shutil.rmtree(folder)
+    total(cluster, imported)
+    return {"backup, s": seconds}
+
+
+def filled(run: Run, count: int) -> tuple[Cluster, rows.Rows]:
+    cluster = run.cluster(run.binaries[CURRENT], ranges=None)
+    imported = rows.records(cluster.dir / "rows.tsv", count)
+    cluster.run("import", imported.path, "--timeout", "60s")
+    imported.path.unlink()
+    loads.bench(cluster, 1, "get", *KEYS)
+    run.wait_for_idle(600)
+    time.sleep(SURVEY_S)
+    return cluster, imported
+
+
+def measure(run: Run) -> None:
+    sizes, parts, seconds = run.counts("BENCH_SIZES", "5000000 50000000"), run.choices("BENCH_PARTS", PARTS), run.seconds(2)
+    clusters = {count: filled(run, count) for count in sizes}
+    run.keeps_going = True
+
+    def variants(part: str) -> Iterator[Variant]:
+        for count, (cluster, imported) in clusters.items():
+            turns = {
+                "put": partial(speed, cluster, seconds, *loads.PUTS, *KEYS),
+                "get": partial(speed, cluster, seconds, "get", "--no-load", *KEYS),
+                "scan": partial(speed, cluster, seconds, "scan", "--no-load", *KEYS),
+                "total": partial(total, cluster, imported),
+                "failover": partial(failover, cluster),
+                "restart": partial(restart, run, cluster),
+                "replace": partial(replace, cluster),
+                "size": partial(size, cluster),
+                "backup": partial(backup, cluster, imported),
+            }
+            yield Variant(f"{part}, {count:,} rows", turns[part], f"{part}, {sizes[0]:,} rows")
+
+    for part in parts:
+        is_once = part in ("total", "replace", "size", "backup")
+        run.take_turns({CURRENT: variants(part)}, 1 if is_once else run.count("BENCH_ROUNDS", 5))
