@@ -21,6 +21,9 @@ use tokio::time::{Instant, sleep_until};
 /// After a round with so many changes the next one pauses, so that rounds cost the writers little.
 const BUSY_CHANGES: usize = 8;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
+/// After so many, the pause grows with the changes up to a limit, and no hint is needed to know that more will follow.
+const HEAVY_CHANGES: usize = 200;
+const HEAVY_PAUSE_MAX: Duration = Duration::from_millis(40);
 /// A round costs about 50 µs for each range that it reads, changed or not. Each one beyond so many adds to the pause, which keeps
 /// that below a twentieth of a core.
 const RANGES_WITHOUT_PAUSE: usize = 16;
@@ -39,6 +42,8 @@ enum Phase {
     Behind(u64),
     /// The next round waits for this time, and then for a hint.
     Live(Instant),
+    /// The next round waits only for this time.
+    Heavy(Instant),
     /// It reads the keys that are left of a round, page by page.
     Streaming {
         left: KeyRange,
@@ -132,6 +137,10 @@ impl Watch {
                         let hint =
                             self.hints.wait(&self.quiet, self.after, self.options.until).await;
                         self.read_round(hint, u64::MAX).await?;
+                    }
+                    Phase::Heavy(not_before) => {
+                        sleep_until(not_before).await;
+                        self.read_round(None, u64::MAX).await?;
                     }
                     Phase::Streaming { ref left, until } => {
                         self.stream(left.clone(), until).await?
@@ -271,7 +280,9 @@ impl Watch {
         if sorted.until < end {
             self.phase = Phase::Behind(next_width(&sorted, after));
         } else {
-            (self.phase, self.hold) = (Phase::Live(Instant::now() + pause), None);
+            let phase =
+                if sorted.changes.len() >= HEAVY_CHANGES { Phase::Heavy } else { Phase::Live };
+            (self.phase, self.hold) = (phase(Instant::now() + pause), None);
         }
         (self.after, self.known) = (sorted.until, sorted.ranges);
         self.set_ready(sorted.changes, Some(sorted.until), taken);
@@ -328,5 +339,8 @@ fn next_width(sorted: &Sorted, after: Timestamp) -> u64 {
 fn pause_after(changes: usize, awake: usize, quiet: usize) -> Duration {
     let beyond = |ranges: usize| ranges.saturating_sub(RANGES_WITHOUT_PAUSE) as u32;
     let for_ranges = PAUSE_PER_RANGE * beyond(awake) + PAUSE_PER_QUIET_RANGE * beyond(quiet);
-    if changes >= BUSY_CHANGES { for_ranges.max(BUSY_PAUSE) } else { for_ranges }
+    let for_changes = BUSY_PAUSE
+        .mul_f64(changes as f64 / HEAVY_CHANGES as f64)
+        .clamp(BUSY_PAUSE, HEAVY_PAUSE_MAX);
+    if changes >= BUSY_CHANGES { for_ranges.max(for_changes) } else { for_ranges }
 }
