@@ -22,7 +22,7 @@ use crate::options::RunOptions;
 use crate::preparation::prepare;
 use crate::redis::Ports;
 use crate::report::Report;
-use crate::watches::{Plan, USUAL_RETENTION};
+use crate::watches::{CHANGE, Plan, USUAL_RETENTION};
 use crate::workload::{Running, Workload};
 
 /// Limit on the first start, for a machine that is busy with other tests.
@@ -120,7 +120,11 @@ async fn watched_work(
     }
     let watched = plan.during(&meta, working).boxed_local().await;
     report.watches.append(&mut plan.counts.lock());
-    Ok(worked?.and(watched.map_err(|error| format!("{error:#}"))))
+    let seen = match report.watches.get(CHANGE) {
+        None | Some(0) => Err("the watchers have got no change in the whole run".to_owned()),
+        Some(_) => Ok(()),
+    };
+    Ok(worked?.and(watched.map_err(|error| format!("{error:#}"))).and(seen))
 }
 
 /// Runs the workload, the faults, and the checks of the healed cluster. The inner error is a fault of

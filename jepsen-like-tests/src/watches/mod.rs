@@ -15,16 +15,15 @@ mod replay;
 mod total;
 mod watcher;
 
-pub use plan::{Plan, USUAL_RETENTION};
+pub use plan::{CHANGE, Plan, USUAL_RETENTION};
 
 use crate::cluster_target::{ClusterTarget, Timeouts};
 use crate::patience::{RECOVERY_MAX, wait_for};
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use backups::Backups;
 use fastrand::Rng;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, try_join, try_join3};
-use plan::CHANGE;
 use std::cell::Cell;
 use tokio::time::timeout;
 use watcher::{Habits, Watcher};
@@ -56,8 +55,6 @@ impl Plan {
             ended = work => ended?,
             Err(error) = &mut watchers => return Err(error),
         };
-        let changes = self.counts.lock().get(CHANGE).copied().unwrap_or(0);
-        ensure!(changes > 0, "the watchers have got no change in the whole run");
         let finish = async {
             end.set(Some(
                 wait_for("a timestamp", async || anyhow::Ok(client.timestamp().await?)).await?,

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 /// The default of the setting `history.retention`.
 pub const USUAL_RETENTION: Duration = Duration::from_secs(600);
-/// The event that counts resolved changes, without the rows of snapshots.
-pub(super) const CHANGE: &str = "watch: change";
+/// The event that counts resolved changes, without the rows of snapshots. A run without any proves nothing.
+pub const CHANGE: &str = "watch: change";
 
 /// What the watchers must know about their run. Clones share the counts.
 #[derive(Debug, Clone, Default)]

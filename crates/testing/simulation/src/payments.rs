@@ -85,7 +85,9 @@ impl Payment {
         let has_expired = [false, false, self.expires_at <= at];
         for (position, key) in self.keys.iter().enumerate() {
             if let Some(row) = found[position] {
-                let is_once = row.value == "1" && Some(row.ts) == committed;
+                // A survivor may have led while it was cut off. Then its log has an earlier attempt in the place of the lost commit.
+                let is_of_commit = Some(row.ts) == committed || self.may_lack.get()[position];
+                let is_once = row.value == "1" && is_of_commit;
                 ensure!(is_once, "a retry is applied twice: {key:?} is {row:?}");
                 ensure!(!has_expired[position], "{key:?} has outlived its deadline at {at:?}");
             } else {

@@ -138,6 +138,10 @@ impl Runner {
                 return Ok(ExitCode::FAILURE);
             }
         }
+        if failed == 0 && self.watches && coverage.lacks_changes() {
+            println!("the seeds have covered too little: changes of watches");
+            return Ok(ExitCode::FAILURE);
+        }
         if failed == 0 && hot.lives > 0 {
             println!("{hot}");
             if hot.is_thin() {

@@ -1,6 +1,7 @@
 //! What the lives of a run have covered together. A run in which too little has happened proves nothing, and fails.
 
 use isotherm_jepsen::lives::{Counts, Summary};
+use isotherm_jepsen::watches::CHANGE;
 use std::fmt;
 
 /// The least numbers in a hundred lives. They are far below the averages, so that chance does not fail a short run.
@@ -56,6 +57,11 @@ impl Coverage {
         for (name, count) in &life.events {
             *self.counts.entry(name.clone()).or_default() += count;
         }
+    }
+
+    /// Whether watchers have had fewer changes than there were lives. In a single life, faults can delay their first snapshot to its end.
+    pub fn lacks_changes(&self) -> bool {
+        self.lives >= LIVES_MIN && self.counts.get(CHANGE).copied().unwrap_or(0) < self.lives
     }
 
     /// The events that were too rare.
