@@ -120,9 +120,14 @@ async fn disturb(
     match disturbance {
         Disturbance::Write => {}
         Disturbance::Expiry => {
-            sleep(TTL + Duration::from_secs(1)).await;
+            let left = deadline
+                .context("the key has no deadline")?
+                .physical_ms()
+                .saturating_sub(client.timestamp().await?.physical_ms());
+            // The round must come before the sweep, which wakes the range.
+            sleep(Duration::from_millis(left + 2)).await;
             // Timestamps hardly advance after a clock was set back.
-            return Ok(client.timestamp().await? >= deadline.context("the key has no deadline")?);
+            return Ok(Some(client.timestamp().await?) >= deadline);
         }
         Disturbance::Failover => {
             cluster.isolate(chosen.leader, &chosen.followers);
