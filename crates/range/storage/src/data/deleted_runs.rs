@@ -145,8 +145,8 @@ fn position(runs: &[Run], key: &[u8]) -> Option<usize> {
 
 /// Makes `right` a part of `left`, if that is possible.
 fn join(right: &mut Run, left: &mut Run) -> bool {
-    let is_settled = |run: &Run| run.is_proven && run.since.1.elapsed() >= JOINED_AFTER;
-    let are_joined = left.keys.end == right.keys.start && is_settled(left) && is_settled(right);
+    let may_join = |run: &Run| run.is_proven && run.since.1.elapsed() >= JOINED_AFTER;
+    let are_joined = left.keys.end == right.keys.start && may_join(left) && may_join(right);
     if are_joined {
         left.keys.end = std::mem::take(&mut right.keys.end);
         (left.newest, left.since) = (left.newest.max(right.newest), left.since.max(right.since));
