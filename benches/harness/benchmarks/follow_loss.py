@@ -22,6 +22,7 @@ PAUSE_S = 0.005
 
 
 def lose_everything(run: Run, binary: Path, seconds: float) -> Figures:
+    acknowledged: list[float]
     folder, acknowledged = run.folder(), []
     with run.new_cluster(binary, "--redis") as lost, resp.connect(lost.nodes()[0]["redis"]) as port:
         follower = lost.start("backup", "follow", folder)

@@ -9,7 +9,6 @@ import shutil
 import time
 from collections.abc import Iterator
 from functools import partial
-from pathlib import Path
 
 from harness import loads, rows
 from harness.benchmarks.failover import kill_a_leader
