@@ -186,20 +186,9 @@ impl Entry<'_> {
         upto: Timestamp,
         index: u32,
     ) -> Result<StepReply, StorageError> {
-        let read = self.overlay.prefetch_neighbours(keys, REPLACED_BYTES_MAX)?;
-        let (mut count, mut left) = (0, Vec::new());
-        for (position, key) in (0..).zip(keys) {
-            if position as usize >= read || self.table.queue(key).is_some() {
-                left.push(position);
-            } else if let Some(row) = self.overlay.get_at_write(key, self.ts)? {
-                if row.ts > upto {
-                    left.push(position);
-                } else {
-                    self.overlay.set(key, None, self.ts, index)?;
-                    count += 1;
-                }
-            }
-        }
+        let is_used = |key: &Key| self.table.queue(key).is_some();
+        let (count, left) =
+            self.overlay.remove_all(keys, upto, (self.ts, index), REPLACED_BYTES_MAX, is_used)?;
         Ok(StepReply::Removed { count, left })
     }
 

@@ -4,11 +4,13 @@
 //! that key whose timestamp was already requested. A snapshot read at `T` waits for every batch that was
 //! pending when it arrived, until the batch is done or its timestamp is known to be above `T`.
 
+use foldhash::HashMap;
+use foldhash::quality::RandomState;
 use isotherm_types::{Timestamp, fault};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::collections::hash_map::{Entry, HashMap};
-use std::hash::{BuildHasher, RandomState};
+use std::collections::hash_map::Entry;
+use std::hash::BuildHasher;
 use tokio::sync::Notify;
 
 /// The pending batches of one replica.

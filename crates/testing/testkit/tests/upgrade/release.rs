@@ -99,6 +99,7 @@ impl Rollout {
             self.add_user();
             self.old.ok(TOTAL);
             self.check_sql().await;
+            self.delete_span();
             let (mut redis, restarts) = (self.old.redis(&self.cluster).await, self.users.len());
             // An increment and a read of several keys take forms that an older leader does not know.
             for line in ["HINCRBY stats restarts 1", "INCR restarts"] {
@@ -131,6 +132,13 @@ impl Rollout {
                 "{error:?}"
             ),
         }
+    }
+
+    /// An older leader refuses the request of a limited user as one that needs all rights.
+    fn delete_span(&self) {
+        let shop = self.new.acting_as("shop");
+        shop.ok("put count/gone/1 0");
+        assert_eq!(shop.ok("delete --prefix count/gone/ --yes -o json").json()["deleted"], 1);
     }
 
     /// Changes the state of the meta service, with the commands of both versions in turn.

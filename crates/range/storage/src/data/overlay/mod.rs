@@ -1,14 +1,18 @@
 //! Pending writes over the data engine, which later operations and log entries read through.
 
-use super::cursor::Cursor;
+mod removal;
+#[cfg(test)]
+mod removal_tests;
+
 use super::database::LIVE;
 use super::row::{Kind, RawRow, Row};
 use super::row_memory::RowMemory;
 use super::{DataBatch, DataEngine, RowCount};
 use crate::{Result, key};
 use bytes::Bytes;
+use foldhash::HashMap;
 use isotherm_types::{Key, RowChange, Timestamp, ValueKind};
-use std::collections::HashMap;
+use removal::Removed;
 
 /// Memory that a row takes beside its key and its value, roughly, in bytes.
 const ROW_BYTES: usize = 200;
@@ -39,6 +43,8 @@ pub struct Overlay {
     unused: HashMap<Key, KeyState>,
     /// Keys with pending writes.
     changed: Vec<Key>,
+    /// Pending deletes that precede all other pending writes of their keys, ascending.
+    removed: Vec<Removed>,
     /// Size of the pending writes.
     bytes: usize,
     /// Size of the rows that were read since the pending writes were last taken.
@@ -132,8 +138,9 @@ impl Overlay {
     pub fn new(engine: &DataEngine) -> Self {
         Self {
             engine: engine.clone(),
-            rows: HashMap::new(),
-            unused: HashMap::new(),
+            rows: HashMap::default(),
+            unused: HashMap::default(),
+            removed: Vec::new(),
             changed: Vec::new(),
             bytes: 0,
             read_bytes: 0,
@@ -198,39 +205,13 @@ impl Overlay {
         Ok(())
     }
 
-    /// Reads `keys` into memory, until their values have `bytes_max`. Returns how many are there. It is for neighbours in ascending
-    /// order, which an iterator finds sooner than lookups.
-    pub fn prefetch_neighbours(&mut self, keys: &[Key], bytes_max: u64) -> Result<usize> {
-        let engine = self.engine.clone();
-        let mut options = rocksdb::ReadOptions::default();
-        options.fill_cache(false);
-        // Otherwise the search for an absent key could pass any number of dropped rows.
-        options.set_iterate_upper_bound(
-            keys.iter().max().map(|last| key::history_end(&key::encode(last))).unwrap_or_default(),
-        );
-        let (mut rows, mut bytes) =
-            (Cursor::new(engine.db.raw_iterator_cf_opt(engine.cf(LIVE), options)), 0);
-        for (count, user_key) in keys.iter().enumerate() {
-            if bytes >= bytes_max {
-                return Ok(count);
-            }
-            if self.has(user_key) {
-                bytes += self.value_bytes(user_key)?;
-                continue;
-            }
-            let found = rows.first_from(key::encode(user_key))?;
-            let stored =
-                found.filter(|(found, _)| key::with_encoded(user_key, |wanted| wanted == *found));
-            let current = stored.map(|(_, row)| Version::decode(row)).transpose()?;
-            bytes += current.as_ref().map_or(0, |version| version.value.len() as u64);
-            self.keep(user_key, current);
-        }
-        Ok(keys.len())
-    }
-
     /// Whether the newest version of a key is in memory. If so, it is among the used ones afterwards.
     fn has(&mut self, user_key: &[u8]) -> bool {
         if self.rows.contains_key(user_key) {
+            return true;
+        }
+        if let Some(tombstone) = self.tombstone_of(user_key) {
+            self.keep(user_key, Some(tombstone));
             return true;
         }
         let Some((key, key_state)) = self.unused.remove_entry(user_key) else { return false };
@@ -284,7 +265,12 @@ impl Overlay {
 
     /// What is known without the engine about a key at `at`, or about its newest version, whatever its deadline.
     pub fn in_memory(&self, user_key: &[u8], at: Option<Timestamp>) -> InMemory {
-        let Some(key_state) = self.rows.get(user_key) else { return InMemory::InEngine };
+        let Some(key_state) = self.rows.get(user_key) else {
+            return match self.tombstone_of(user_key) {
+                Some(tombstone) if at.is_none_or(|at| at >= tombstone.ts) => InMemory::Known(None),
+                _ => InMemory::InEngine,
+            };
+        };
         match &key_state.current {
             Some(newest) if at.is_some_and(|at| newest.ts > at) => match key_state.changed {
                 true => InMemory::Pending,
@@ -332,7 +318,7 @@ impl Overlay {
         }
     }
 
-    /// Every change of a row passes through here. Only a value has a deadline, which is above `ts`.
+    /// Every change of a row passes through here, or through `removal.rs`. Only a value has a deadline, which is above `ts`.
     fn replace(
         &mut self,
         user_key: &Key,
@@ -413,7 +399,7 @@ impl Overlay {
 
     /// Whether the ranges of the node together use all memory for rows, pending writes included.
     pub fn is_memory_exhausted(&mut self) -> bool {
-        let pending = self.bytes + self.changed.len() * ROW_BYTES;
+        let pending = self.bytes + (self.changed.len() + self.removed.len()) * ROW_BYTES;
         self.share.set(self.memory.0 + self.memory.1 + pending);
         self.share.left() == 0
     }
@@ -423,27 +409,18 @@ impl Overlay {
     pub fn drain_into(&mut self, batch: &mut DataBatch) {
         self.changed.sort_unstable();
         let safe_point = self.engine.safe_point();
+        std::mem::take(&mut self.removed).into_iter().for_each(|row| row.write(batch, safe_point));
         for user_key in self.changed.drain(..) {
             let key_state = self.rows.get_mut(&user_key).expect("a changed key is in use");
-            let encoded = key::encode(&user_key);
             let newest = key_state.current.as_ref().expect("a changed key has a version");
-            if let Some((old, _)) = key_state.history.first()
-                && newest.value.len() * MUCH_SMALLER < old.value.len()
-            {
-                batch.note_hidden(encoded.len() + old.value.len());
-            }
-            for (old, end) in std::mem::take(&mut key_state.history) {
-                // Otherwise the next compaction would drop it. So a late delete needs no disk space.
-                if end > safe_point {
-                    batch.put_history(key::history(&encoded, old.ts), old.encode(end));
-                }
-            }
+            write_versions(
+                batch,
+                &user_key,
+                &std::mem::take(&mut key_state.history),
+                newest,
+                safe_point,
+            );
             key_state.changed = false;
-            let row = newest.encode(newest.ts);
-            match newest.kind {
-                Kind::Value => batch.put_live(encoded, row),
-                Kind::Tombstone => batch.put_tombstone(encoded, row),
-            }
         }
         self.changed.shrink_to(CHANGED_KEPT);
         (self.bytes, self.read_bytes) = (0, 0);
@@ -468,9 +445,39 @@ impl Overlay {
 
     /// Forgets all rows in memory. There must be no pending writes.
     pub fn forget(&mut self) {
-        assert!(self.changed.is_empty(), "pending writes cannot be forgotten");
+        assert!(
+            self.changed.is_empty() && self.removed.is_empty(),
+            "pending writes cannot be forgotten"
+        );
         (self.rows, self.unused, self.changed) = Default::default();
         self.memory = (0, 0);
         self.share.set(0);
+    }
+}
+
+/// Adds the `newest` version of a key to `batch`, and the versions that it has replaced, each with its end.
+fn write_versions(
+    batch: &mut DataBatch,
+    user_key: &[u8],
+    history: &[(Version, Timestamp)],
+    newest: &Version,
+    safe_point: Timestamp,
+) {
+    let encoded = key::encode(user_key);
+    if let Some((old, _)) = history.first()
+        && newest.value.len() * MUCH_SMALLER < old.value.len()
+    {
+        batch.note_hidden(encoded.len() + old.value.len());
+    }
+    for (old, end) in history {
+        // Otherwise the next compaction would drop it. So a late delete needs no disk space.
+        if *end > safe_point {
+            batch.put_history(key::history(&encoded, old.ts), old.encode(*end));
+        }
+    }
+    let row = newest.encode(newest.ts);
+    match newest.kind {
+        Kind::Value => batch.put_live(encoded, row),
+        Kind::Tombstone => batch.put_tombstone(encoded, row),
     }
 }
