@@ -3,7 +3,7 @@
 use super::hot_keys::{hot_keys_json, show_hot_keys};
 use super::node::{NODE_HEADER, node_row};
 use super::transaction_waits::{show_waits, waits_json};
-use super::{checksum, client, hot, operation};
+use super::{checksum, client, hot, long_work, operation};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
@@ -72,7 +72,7 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
             output::line("")?;
             output::table(&NODE_HEADER, status.nodes.iter().map(node_row).collect())?;
             show_waits(global, &health.waits)?;
-            operation::show_slow(&client).await?;
+            long_work::show(&client).await?;
         }
     }
     if healthy { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }

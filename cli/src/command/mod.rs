@@ -24,6 +24,7 @@ mod import;
 mod index;
 mod live;
 mod local;
+mod long_work;
 mod members;
 mod node;
 mod operation;

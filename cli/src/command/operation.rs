@@ -7,14 +7,12 @@ use crate::failure::{CONDITION, Failure};
 use crate::output::{self, Format};
 use isotherm_client::{Client, ClientError, Operation};
 use isotherm_console::json;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Interval at which `--wait` polls the operation.
 const POLL: Duration = Duration::from_millis(100);
-/// `status` shows the operations that have run longer.
-const SLOW: Duration = Duration::from_secs(2);
 
-fn operation_row(o: &Operation) -> Vec<String> {
+pub fn operation_row(o: &Operation) -> Vec<String> {
     let took = |ms: u64| format!("{:.1} s", ms as f64 / 1000.0);
     let places = match o.right {
         Some(right) => format!("{right} -> {}", o.range),
@@ -33,31 +31,13 @@ fn operation_row(o: &Operation) -> Vec<String> {
     ]
 }
 
-const HEADER: [&str; 7] = ["OPERATION", "KIND", "RANGE", "FROM -> TO", "STATE", "TOOK", "NOTE"];
+pub const HEADER: [&str; 7] = ["OPERATION", "KIND", "RANGE", "FROM -> TO", "STATE", "TOOK", "NOTE"];
 
 fn show(global: &Global, operation: &Operation) -> Result<(), Failure> {
     match global.format() {
         Format::Json => output::json(&json::operation(operation)),
         Format::Table => output::table(&HEADER, vec![operation_row(operation)]),
     }
-}
-
-/// Prints the operations that have taken a while, for `status`. Prints nothing if they cannot be listed at once.
-pub async fn show_slow(client: &Client) -> Result<(), Failure> {
-    let admin = client.admin();
-    let Ok(Ok(operations)) = tokio::time::timeout(SLOW, admin.operations()).await else {
-        return Ok(());
-    };
-    let is_slow = |o: &&Operation| {
-        let age = (UNIX_EPOCH + Duration::from_millis(o.started_ms)).elapsed();
-        o.ended_ms == 0 && age.is_ok_and(|age| age > SLOW)
-    };
-    let rows: Vec<_> = operations.iter().filter(is_slow).map(operation_row).collect();
-    if rows.is_empty() {
-        return Ok(());
-    }
-    output::line("")?;
-    output::table(&HEADER, rows)
 }
 
 pub async fn run(global: &Global, command: OperationCommand) -> Result<(), Failure> {

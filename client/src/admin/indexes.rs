@@ -94,11 +94,8 @@ impl Admin<'_> {
             .iter()
             .map(|index| Ok(index.definition()?.to_string()))
             .collect::<Result<_, ClientError>>()?;
-        let nodes = self.nodes().await?;
-        let is_up = |node: &&NodeStatus| matches!(node.state, NodeState::Up | NodeState::ReadOnly);
-        let replicas = nodes.iter().filter(is_up).map(|node| self.led_replicas(node.id));
         let mut found = vec![BTreeMap::new(); indexes.len()];
-        for (node, replicas) in futures::future::join_all(replicas).await.into_iter().flatten() {
+        for (node, replicas) in self.leaders().await? {
             for pb::ReplicaInfo { descriptor, indexes: built, .. } in replicas {
                 let Some(descriptor) = descriptor else { continue };
                 let RangeDescriptor { id: range, span, .. } = descriptor.try_into()?;
@@ -125,6 +122,22 @@ impl Admin<'_> {
             }
         }
         Ok(found.into_iter().map(|ranges| ranges.into_values().collect()).collect())
+    }
+
+    /// For each range whose leader does not know the number of its rows yet, how many it has counted. Until then, a total has to
+    /// read them. Not a stable API.
+    #[doc(hidden)]
+    pub async fn unfinished_counts(&self) -> Result<Vec<u64>, ClientError> {
+        let replicas = self.leaders().await?.into_iter().flat_map(|(_, replicas)| replicas);
+        Ok(replicas.filter_map(|replica| replica.rows_counted).collect())
+    }
+
+    /// The replicas that lead their range, for each node that responds.
+    async fn leaders(&self) -> Result<Vec<(NodeId, Vec<pb::ReplicaInfo>)>, ClientError> {
+        let nodes = self.nodes().await?;
+        let is_up = |node: &&NodeStatus| matches!(node.state, NodeState::Up | NodeState::ReadOnly);
+        let replicas = nodes.iter().filter(is_up).map(|node| self.led_replicas(node.id));
+        Ok(futures::future::join_all(replicas).await.into_iter().flatten().collect())
     }
 
     /// The replicas of `node` that lead their range. `None` if it does not respond.

@@ -210,6 +210,7 @@ impl RangeService for RangeRpc {
         let store = &self.ready()?.store;
         let replicas = replicas.into_iter().map(|r| pb::ReplicaInfo {
             indexes: store.index_status(r.descriptor.id).into_iter().map(index_info).collect(),
+            rows_counted: store.count_progress(r.descriptor.id),
             descriptor: Some((&r.descriptor).into()),
             replica_id: r.replica.get(),
             is_leader: r.is_leader,

@@ -45,6 +45,7 @@ mod index_groups;
 mod indexes;
 mod large_reads;
 mod live_totals;
+mod long_work;
 mod losses;
 mod lost_meta;
 mod memory;

@@ -16,7 +16,7 @@ use isotherm_storage::{
 use isotherm_types::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Entries are usually applied faster than this, so that a read can wait for it on an async thread …
@@ -35,6 +35,8 @@ pub struct Rows {
     is_behind: AtomicBool,
     /// Whether the number of rows is known.
     is_counted: AtomicBool,
+    /// How many rows the running count has read.
+    counted: AtomicU64,
 }
 
 /// The newest rows of some keys, at one moment.
@@ -80,7 +82,7 @@ impl Rows {
     pub fn new(data: &DataEngine) -> Self {
         let buffer = Mutex::new(RowBuffer::new(data));
         let [is_behind, is_counted] = [false; 2].map(AtomicBool::new);
-        Self { data: data.clone(), buffer, is_behind, is_counted }
+        Self { data: data.clone(), buffer, is_behind, is_counted, counted: AtomicU64::new(0) }
     }
 
     /// Calls `change`, which applies entries. Writes them to the engine if more than `bytes_max` are waiting, or if the
@@ -112,6 +114,16 @@ impl Rows {
     /// Whether the number of rows is known.
     pub fn is_counted(&self) -> bool {
         self.is_counted.load(Ordering::Acquire)
+    }
+
+    /// Notes that the running count has read so many `rows`; 0 at its end.
+    pub fn note_counted(&self, rows: u64) {
+        self.counted.store(rows, Ordering::Relaxed);
+    }
+
+    /// How many rows the running count has read; `None` if their number is known.
+    pub fn count_progress(&self) -> Option<u64> {
+        (!self.is_counted()).then(|| self.counted.load(Ordering::Relaxed))
     }
 
     /// Begins to count the rows of `state`, which the caller has locked. Returns what to count; `None`: the number is

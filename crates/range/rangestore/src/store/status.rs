@@ -52,6 +52,11 @@ impl Store {
         self.replica(range).map(|replica| replica.index_status()).unwrap_or_default()
     }
 
+    /// How many rows of a range this node has counted so far; `None` once it knows their number.
+    pub fn count_progress(&self, range: RangeId) -> Option<u64> {
+        self.replica(range)?.rows().count_progress()
+    }
+
     /// The current status of the replicas whose range overlaps `span`.
     pub fn replicas_in(&self, span: &KeyRange) -> Vec<ReplicaStatus> {
         let all = self.all();

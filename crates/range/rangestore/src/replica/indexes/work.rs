@@ -134,7 +134,10 @@ impl Replica {
                 !builds.is_empty()
             }
             WorkRows::Repair(..) => true,
-            WorkRows::Count(_) => self.rows.is_counting(),
+            WorkRows::Count(rows) => {
+                self.rows.note_counted(*rows);
+                self.rows.is_counting()
+            }
         }
     }
 

@@ -153,6 +153,7 @@ impl Indexer {
             if let Err(error) = self.count(&replica).await {
                 tracing::debug!(range_id = %replica.range, %error, "rows were not counted");
             }
+            replica.rows().note_counted(0);
             if !replica.rows().is_counted() {
                 self.resting.insert(replica.range, Instant::now() + REST);
             }
