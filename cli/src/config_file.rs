@@ -10,15 +10,14 @@ use clap::Command;
 use std::ffi::OsString;
 
 /// Adds the flags of the configuration file, if one is given, to `args`.
-pub fn add_flags(mut command: Command, args: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
+pub fn add_flags(command: &Command, args: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
     let Some(path) = config_path(&args) else { return Ok(args) };
     let shown = path.to_string_lossy().into_owned();
     let text = std::fs::read_to_string(&path)
         .map_err(|e| Failure::usage(format!("cannot read the configuration {shown}: {e}")))?;
     let file: toml::Table =
         text.parse().map_err(|e| Failure::usage(format!("{shown} is not TOML: {e}")))?;
-    command.build();
-    let (at, sub) = subcommand(&command, &args);
+    let (at, sub) = subcommand(command, &args);
     let mut added = Vec::new();
     for (key, value) in file {
         let known = |c: &Command| c.get_arguments().find(|a| a.get_long() == Some(&key)).cloned();
@@ -101,7 +100,8 @@ mod tests {
         std::fs::write(&tmp, file).unwrap();
         let mut all: Vec<OsString> = args.iter().map(OsString::from).collect();
         all.extend(["--config".into(), tmp.clone().into_os_string()]);
-        let done = add_flags(crate::args::Args::command(), all);
+        let done =
+            add_flags(&crate::environment::name_variables(crate::args::Args::command()), all);
         std::fs::remove_file(tmp).unwrap();
         let done = done.map_err(|failure| failure.message)?;
         Ok(done.iter().map(|a| a.to_string_lossy().into_owned()).collect())

@@ -61,10 +61,15 @@ pub fn is_command_line_only(command: &str, flag: &str) -> bool {
     COMMAND_LINE_ONLY.contains(&(command, flag))
 }
 
-/// Assigns a variable to every flag that has none yet.
-pub fn name_variables(command: Command) -> Command {
+/// Builds the commands, which have no flags before, and assigns a variable to every flag that has none yet.
+pub fn name_variables(mut root: Command) -> Command {
+    root.build();
+    with_all_variables(root)
+}
+
+fn with_all_variables(command: Command) -> Command {
     let name = command.get_name().to_owned();
-    command.mut_args(|arg| with_variable(&name, arg)).mut_subcommands(name_variables)
+    command.mut_args(|arg| with_variable(&name, arg)).mut_subcommands(with_all_variables)
 }
 
 fn with_variable(command: &str, arg: Arg) -> Arg {
@@ -108,9 +113,8 @@ fn argument(arg: &Arg, value: Option<OsString>) -> Option<OsString> {
 }
 
 /// Adds the flags that environment variables set to `args`.
-pub fn add_flags(mut command: Command, args: Vec<OsString>) -> Vec<OsString> {
-    command.build();
-    with_variables(&command, args, |name| std::env::var_os(name))
+pub fn add_flags(command: &Command, args: Vec<OsString>) -> Vec<OsString> {
+    with_variables(command, args, |name| std::env::var_os(name))
 }
 
 fn with_variables(
@@ -171,7 +175,9 @@ mod tests {
         let named = command.get_arguments().filter_map(|a| Some((a, a.get_long()?)));
         let is_command_line_only = |long| COMMAND_LINE_ONLY.contains(&(command.get_name(), long));
         let missing = named.filter(|(a, long)| {
-            a.get_env().is_none() && *long != "help" && !is_command_line_only(long)
+            a.get_env().is_none()
+                && !matches!(*long, "help" | "version")
+                && !is_command_line_only(long)
         });
         let mut found: Vec<_> =
             missing.map(|(_, long)| format!("{} --{long}", command.get_name())).collect();
@@ -182,13 +188,11 @@ mod tests {
     #[test]
     fn every_flag_has_a_variable() {
         let command = name_variables(crate::args::Args::command());
-        command.clone().debug_assert();
         assert_eq!(flags_without_variable(&command), Vec::<String>::new());
     }
 
     fn completed(variables: &[(&str, &str)], args: &[&str]) -> Vec<String> {
-        let mut command = name_variables(crate::args::Args::command());
-        command.build();
+        let command = name_variables(crate::args::Args::command());
         let args = args.iter().map(OsString::from).collect();
         let all = with_variables(&command, args, |variable| {
             let found = variables.iter().find(|(name, _)| *name == variable);

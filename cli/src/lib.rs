@@ -72,8 +72,7 @@ fn check_processor() -> Result<(), failure::Failure> {
     Ok(())
 }
 
-/// Empties the commands that `command_line` cannot call. Naming their variables, and cloning and building them, would take longer
-/// than most commands run.
+/// Empties the commands that `command_line` cannot call. Building them would take longer than most commands run.
 fn only_named(root: Command, command_line: &[OsString]) -> Command {
     root.mut_subcommands(|command| {
         let is_named = |name: &str| command_line.iter().any(|arg| arg == name);
@@ -90,8 +89,8 @@ fn run_command_line() -> Result<(), failure::Failure> {
     let command_line: Vec<_> = std::env::args_os().collect();
     let mut command = environment::name_variables(only_named(args::Args::command(), &command_line));
     let command_line = leading_comment::indent(&command, command_line);
-    let all_args = config_file::add_flags(command.clone(), command_line)?;
-    let all_args = environment::add_flags(command.clone(), all_args);
+    let all_args = config_file::add_flags(&command, command_line)?;
+    let all_args = environment::add_flags(&command, all_args);
     let matches = help::parse(command.clone(), &all_args).or_else(|_| {
         // Help and suggestions need all commands. The file is not read again, because it may be a pipe.
         command = environment::name_variables(args::Args::command());

@@ -48,8 +48,7 @@ fn describe(path: &str, command: &Command, lines: &mut Lines) {
 }
 
 fn surface(command: Command) -> Lines {
-    let mut command = name_variables(command);
-    command.build();
+    let command = name_variables(command);
     let mut lines = Lines::new();
     describe("isotherm", &command, &mut lines);
     lines

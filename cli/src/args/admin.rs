@@ -11,7 +11,7 @@ fn node(text: &str) -> Result<u64, String> {
     number.parse().map_err(|_| "not a node id such as n3 or 3".to_owned())
 }
 
-/// `node …`, except for running one.
+// `node …`, except for running one.
 #[derive(Debug, Subcommand)]
 pub enum NodeAdmin {
     /// List the nodes
@@ -71,7 +71,6 @@ pub struct RangeName {
     pub key: Option<String>,
 }
 
-/// `range …`
 #[derive(Debug, Subcommand)]
 pub enum RangeCommand {
     /// List the ranges in key order
@@ -136,7 +135,6 @@ pub enum RangeCommand {
     Explain(RangeName),
 }
 
-/// `operation …`
 #[derive(Debug, Subcommand)]
 pub enum OperationCommand {
     /// List operations, the newest first
@@ -147,7 +145,6 @@ pub enum OperationCommand {
     Cancel { id: u64 },
 }
 
-/// `upgrade …`
 #[derive(Debug, Subcommand)]
 pub enum UpgradeCommand {
     /// Show the cluster version, the versions that the processes support, and the next step
@@ -156,7 +153,6 @@ pub enum UpgradeCommand {
     Finalize,
 }
 
-/// `index …`
 #[derive(Debug, Subcommand)]
 pub enum IndexCommand {
     /// Keep aggregates of a span of keys up to date, so that `aggregate` need not read the rows
@@ -187,7 +183,6 @@ pub struct CreateIndex {
     pub group_by: Option<String>,
 }
 
-/// `config …`
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
     /// Show all settings

@@ -7,7 +7,7 @@ use crate::text::At;
 use clap::{Args as ClapArgs, Subcommand};
 use std::time::Duration;
 
-/// `backup`
+// `backup`
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     /// Copy all rows, or those with a prefix, as of one timestamp. Continues a copy that was interrupted
@@ -101,7 +101,6 @@ pub struct FollowBackup {
     pub once: bool,
 }
 
-/// `restore`
 #[derive(Debug, ClapArgs)]
 pub struct Restore {
     /// Directory of the backup: a path, file:///PATH or s3://BUCKET/FOLDER

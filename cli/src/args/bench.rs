@@ -55,13 +55,12 @@ pub enum Distribution {
     Hotspot,
 }
 
-/// `bench`
 #[derive(Debug, ClapArgs)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct Bench {
     #[command(subcommand)]
     pub tool: Option<BenchTool>,
-    #[arg(required = true)]
+    #[arg(required = true, hide_possible_values = true)]
     pub workload: Option<Workload>,
     /// Start operations at this fixed rate per second, from 0.001 to 10000000, with at most --clients at a
     /// time; a latency counts from the scheduled start. By default each client starts its next operation
@@ -75,7 +74,7 @@ pub struct Bench {
     pub options: LoadOptions,
 }
 
-/// The tools of `bench`.
+// The tools of `bench`.
 #[derive(Debug, Subcommand)]
 pub enum BenchTool {
     /// Measure latencies at rising rates, up to the capacity of the cluster, and find the best rate
@@ -96,6 +95,7 @@ pub enum BenchTool {
 /// `bench sweep`
 #[derive(Debug, ClapArgs)]
 pub struct Sweep {
+    #[arg(hide_possible_values = true)]
     pub workload: Workload,
     /// Number of rates, from 2 to 100
     #[arg(long, default_value_t = 10, value_parser = number(2..=100_u32))]
@@ -138,7 +138,7 @@ pub struct Transfer {
     pub seed: u64,
 }
 
-/// How a load is done.
+// How a load is done.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct LoadOptions {
     /// Number of concurrent operations, from 1 to 10000
@@ -176,7 +176,7 @@ pub struct LoadOptions {
     #[arg(long, default_value_t = 50, value_parser = number(0..=100_u8))]
     pub read_percent: u8,
     /// Distribution of the operations over the keys
-    #[arg(long, default_value = "uniform")]
+    #[arg(long, default_value = "uniform", hide_possible_values = true)]
     pub dist: Distribution,
     /// Split the keys into this many ranges first, from 1 to 10000
     #[arg(long, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]

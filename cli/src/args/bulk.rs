@@ -22,13 +22,12 @@ pub enum FileFormat {
     Jsonl,
 }
 
-/// `import`
 #[derive(Debug, ClapArgs)]
 pub struct Import {
     /// File to read, also with gzip or zstd; - is stdin
     pub file: PathBuf,
     /// Format of the file [default: by its extension or first line, else tsv]
-    #[arg(long)]
+    #[arg(long, hide_possible_values = true)]
     pub format: Option<FileFormat>,
     /// Column or JSON field of the key: a name, or for columns a number (the first is 1)
     #[arg(long)]
@@ -253,7 +252,7 @@ impl Import {
     }
 }
 
-/// How fast `import` and `restore` write.
+// How fast `import` and `restore` write.
 #[derive(Debug, Clone, Copy, ClapArgs)]
 pub struct Speed {
     /// Write one small batch at a time, with pauses. This takes much longer, and delays other clients less
@@ -264,7 +263,6 @@ pub struct Speed {
     pub max_rate: Option<u32>,
 }
 
-/// `export`
 #[derive(Debug, ClapArgs)]
 pub struct Export {
     #[command(flatten)]
@@ -273,7 +271,7 @@ pub struct Export {
     #[arg(long, allow_hyphen_values = true)]
     pub at: Option<At>,
     /// Format of the output
-    #[arg(long, default_value = "jsonl")]
+    #[arg(long, default_value = "jsonl", hide_possible_values = true)]
     pub format: FileFormat,
     /// With --format csv: put ' before cells such as =1+1, so that a spreadsheet keeps them as text
     #[arg(long)]

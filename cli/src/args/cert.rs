@@ -4,7 +4,7 @@ use crate::numbers::number;
 use clap::{Args as ClapArgs, Subcommand};
 use std::path::PathBuf;
 
-/// `cert`
+// `cert`
 #[derive(Debug, Subcommand)]
 pub enum CertCommand {
     /// Create a certificate authority, whose key signs all certificates of a cluster: keep it off the nodes

@@ -4,7 +4,6 @@ use crate::numbers::number;
 use clap::{Args as ClapArgs, Subcommand};
 use std::path::PathBuf;
 
-/// `debug …`
 #[derive(Debug, Subcommand)]
 pub enum DebugCommand {
     /// Show what is in the data directory of a process that has ended, without changing it

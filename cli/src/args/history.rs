@@ -4,7 +4,6 @@ use super::Span;
 use crate::text::At;
 use clap::Args as ClapArgs;
 
-/// `watch`
 #[derive(Debug, ClapArgs)]
 pub struct Watch {
     #[command(flatten)]
@@ -29,7 +28,6 @@ pub struct Watch {
     pub keys_only: bool,
 }
 
-/// `undo`
 #[derive(Debug, ClapArgs)]
 pub struct Undo {
     /// Undo the changes of the keys with this prefix

@@ -14,8 +14,8 @@ fn meta_nodes(text: &str) -> Result<usize, String> {
     }
 }
 
-/// `up`. The flags describe a new cluster. An existing one keeps the values it was created with: flags that
-/// differ from them are refused.
+// `up`. The flags describe a new cluster. An existing one keeps the values it was created with: flags that
+// differ from them are refused.
 #[derive(Debug, ClapArgs)]
 pub struct Up {
     /// Number of data nodes, from 1 to 64 [default: 3]
@@ -50,7 +50,6 @@ pub struct Up {
     pub detach: bool,
 }
 
-/// `down`
 #[derive(Debug, ClapArgs)]
 pub struct Down {
     /// Directory of the cluster, which contains cluster.json

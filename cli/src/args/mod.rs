@@ -71,7 +71,7 @@ pub struct Global {
     pub meta: Vec<String>,
     /// Output format. By default a table on a terminal and JSON elsewhere; keys and values are printed
     /// unchanged in both cases, and results of sql as a table
-    #[arg(short, long, global = true, env = "ISOTHERM_OUTPUT")]
+    #[arg(short, long, global = true, env = "ISOTHERM_OUTPUT", hide_possible_values = true)]
     pub output: Option<Output>,
     /// Time limit, from 1ms to 1day: of the command, or of each request of a long-running one [default: 10s;
     /// none with --wait]
@@ -143,7 +143,10 @@ impl Global {
 }
 
 /// The commands.
+// Only the command that is called gets its flags. So the structs and enums within these variants cannot have doc comments:
+// clap would read them later, and show them instead of those of the variants.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 pub enum Command {
     /// Run a local cluster of real processes
     Up(Up),

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The subcommands of `meta`.
+// The subcommands of `meta`.
 #[derive(Debug, Subcommand)]
 pub enum MetaAdmin {
     /// List the members, and a change that is under way
@@ -47,7 +47,7 @@ fn member(typed: &str) -> Result<(u64, String), String> {
     Ok((number(1..=65_535_u64)(id)?, address(at)?))
 }
 
-/// `meta`: runs a member, or has a subcommand that manages the members.
+// `meta`: runs a member, or has a subcommand that manages the members.
 #[derive(Debug, ClapArgs)]
 #[command(
     args_override_self = true,
@@ -101,7 +101,7 @@ pub struct Meta {
     pub disk_stall_limit: Option<Duration>,
 }
 
-/// `node`: runs a data node, or has a subcommand that manages nodes.
+// `node`: runs a data node, or has a subcommand that manages nodes.
 #[derive(Debug, ClapArgs)]
 #[command(args_override_self = true, args_conflicts_with_subcommands = true)]
 pub struct NodeCommand {
@@ -111,7 +111,7 @@ pub struct NodeCommand {
     pub run: Box<Node>,
 }
 
-/// `node --listen …`
+// `node --listen …`
 #[derive(Debug, ClapArgs)]
 pub struct Node {
     /// Address to listen on
@@ -207,7 +207,7 @@ pub struct Node {
     pub verify_indexes: bool,
 }
 
-/// Flags of both kinds of processes.
+// Flags of both kinds of processes.
 #[derive(Debug, ClapArgs)]
 pub struct Security {
     /// Listen on an address that other machines reach although there are no certificates: every machine that reaches

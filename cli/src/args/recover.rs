@@ -4,7 +4,7 @@ use super::recover_meta::RecoverMeta;
 use clap::Subcommand;
 use std::path::PathBuf;
 
-/// The commands that recover from the loss of quorums.
+// The commands that recover from the loss of quorums.
 #[derive(Debug, Subcommand)]
 pub enum RecoverCommand {
     /// Continue a meta service without a quorum, from a surviving member or from the nodes

@@ -4,7 +4,6 @@ use crate::numbers::number;
 use crate::text::At;
 use clap::Args as ClapArgs;
 
-/// `delete`
 #[derive(Debug, ClapArgs)]
 pub struct Delete {
     #[arg(required_unless_present_any = ["prefix", "all"], conflicts_with_all = ["prefix", "all"])]
@@ -20,7 +19,7 @@ pub struct Delete {
     pub yes: bool,
 }
 
-/// A span of keys: those with a prefix, those between two bounds, or all.
+// A span of keys: those with a prefix, those between two bounds, or all.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Span {
     /// Only keys with this prefix
@@ -34,7 +33,6 @@ pub struct Span {
     pub to: Option<String>,
 }
 
-/// `scan`
 #[derive(Debug, ClapArgs)]
 pub struct Scan {
     #[command(flatten)]
@@ -53,7 +51,6 @@ pub struct Scan {
     pub at: Option<At>,
 }
 
-/// `aggregate`
 #[derive(Debug, ClapArgs)]
 pub struct Aggregate {
     #[command(flatten)]
@@ -94,7 +91,6 @@ pub struct Aggregate {
     pub watch: bool,
 }
 
-/// `top`
 #[derive(Debug, ClapArgs)]
 pub struct Top {
     /// Name of an index with groups

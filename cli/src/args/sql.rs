@@ -3,7 +3,6 @@
 use crate::text::At;
 use clap::Args as ClapArgs;
 
-/// `sql`
 #[derive(Debug, ClapArgs)]
 pub struct Sql {
     /// SELECT, EXPLAIN or DESCRIBE. Without it, statements that end with ; are read from a prompt or from stdin

@@ -15,7 +15,6 @@ nothing is written and the exit code is 5. Quote words as 'text' or as a \"JSON 
   expire KEY TIME
   persist KEY";
 
-/// `txn`
 #[derive(Debug, ClapArgs)]
 pub struct Txn {
     #[arg(default_value = "-", help = FILE_HELP)]

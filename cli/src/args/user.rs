@@ -4,7 +4,7 @@ use crate::numbers::number;
 use clap::{Args as ClapArgs, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// `user`
+// `user`
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
     /// Create a user without rights: see grant and token create
@@ -26,18 +26,19 @@ pub enum Right {
     Admin,
 }
 
-/// `grant` and `revoke`
+// `grant` and `revoke`
 #[derive(Debug, ClapArgs)]
 pub struct ChangeRight {
     /// Name of the user
     pub user: String,
+    #[arg(hide_possible_values = true)]
     pub right: Right,
     /// Only for keys with this prefix; without it for all keys
     #[arg(long)]
     pub prefix: Option<String>,
 }
 
-/// `token`
+// `token`
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
     /// Create a token for a user, and print it: it is not stored, and cannot be shown again

@@ -91,11 +91,14 @@ pub fn run(args: Args) -> Result<(), Failure> {
     if let Some(dir) = global.certs.as_ref().filter(|_| uses_certificates) {
         isotherm_net::secure(dir).map_err(Failure::usage)?;
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|e| Failure::new(crate::failure::UNEXPECTED, e))?;
     let limit = limit(&command, &global);
+    // For a few requests, starting threads and waking them takes longer than the work.
+    let mut builder = match limit.is_some() || is_brief(&command) {
+        true => tokio::runtime::Builder::new_current_thread(),
+        false => tokio::runtime::Builder::new_multi_thread(),
+    };
+    let runtime =
+        builder.enable_all().build().map_err(|e| Failure::new(crate::failure::UNEXPECTED, e))?;
     let result = runtime.block_on(async move {
         let done = dispatch(&global, command);
         let Some((limit, code)) = limit else { return done.await };
@@ -109,6 +112,14 @@ pub fn run(args: Args) -> Result<(), Failure> {
     // Work on a file system that does not respond would keep the process from ending.
     runtime.shutdown_timeout(END_MAX);
     result.map_err(with_cause)
+}
+
+/// Whether a command without a time limit is usually done after a few requests, and prints only then.
+fn is_brief(command: &Command) -> bool {
+    match command {
+        Command::Aggregate(args) => !args.watch,
+        command => matches!(command, Command::Version),
+    }
 }
 
 /// The time limit of a command that consists of a single request, and its exit code after that time. `None`

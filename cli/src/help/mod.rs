@@ -16,6 +16,8 @@ use std::ffi::OsString;
 const GLOBAL_HEADING: &str = "Global options";
 
 /// Parses `args`, which contain the flags of environment variables already. As in clap, help is returned as an error.
+///
+/// `command` must be built. That gives each command its own copy of the global flags, which can be hidden there alone.
 pub fn parse(command: Command, args: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let command = show_in_help(command);
     // The layout is applied only for help: clap would also leave the flags that it hides out of usage errors.
@@ -28,14 +30,12 @@ pub fn parse(command: Command, args: &[OsString]) -> Result<ArgMatches, clap::Er
 }
 
 fn with_layout(root: Command) -> Command {
-    let mut root = with_compact_values(root);
-    // Gives each command its own copy of the global flags, which can then be hidden there alone.
-    root.build();
-    lay_out("", root)
+    lay_out("", with_compact_values(root))
 }
 
 /// Moves the meanings of values into the text of their argument. If clap lists them, it spreads every flag of the
-/// command over three lines or more.
+/// command over three lines or more. It decides that when it builds the command, so such an argument needs
+/// `hide_possible_values`.
 fn with_compact_values(command: Command) -> Command {
     let compact = |arg: Arg| {
         let values = values(&arg);
@@ -46,7 +46,7 @@ fn with_compact_values(command: Command) -> Command {
         // clap would append it to the meaning of the last value.
         text.extend(default_of(&arg).map(|value| format!(" [default: {value}]")));
         text.extend(values.iter().map(|(name, meaning)| format!("\n  {name}: {meaning}")));
-        arg.help(text).hide_possible_values(true).hide_default_value(true)
+        arg.help(text).hide_default_value(true)
     };
     command.mut_args(compact).mut_subcommands(with_compact_values)
 }

@@ -72,8 +72,7 @@ fn describe(page: &mut Page, parent: &str, command: &Command) {
 
 #[test]
 fn reference_page_is_up_to_date() {
-    let mut root = name_variables(Args::command()).bin_name("isotherm");
-    root.build();
+    let root = name_variables(Args::command());
     let commands = subcommands(&root);
     let links: Vec<_> = commands.iter().map(|c| format!("[{0}](#{0})", c.get_name())).collect();
     let mut page = Page::new("Commands", "cli/src/args and cli/src/help");

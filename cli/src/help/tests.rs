@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::examples::{self, EXAMPLES};
-use super::parse;
+use super::{is_global, parse};
 use crate::args::Args;
 use crate::environment::name_variables;
 use clap::error::ErrorKind;
@@ -10,13 +10,13 @@ use std::ffi::OsString;
 
 /// With a fixed width, because clap asks the terminal of the test otherwise.
 fn root() -> Command {
-    name_variables(Args::command()).term_width(100)
+    name_variables(Args::command().term_width(100))
 }
 
 /// A command and all commands below it, each with its path.
 fn tree(path: &str, command: &Command) -> Vec<(String, Command)> {
     let mut all = vec![(path.to_owned(), command.clone())];
-    for inner in command.get_subcommands() {
+    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
         all.extend(tree(&examples::path_of(path, inner), inner));
     }
     all
@@ -70,11 +70,12 @@ fn every_example_parses_as_its_command() {
 fn help_shows_examples_then_own_flags_then_global_flags() {
     for (path, command) in tree("", &root()) {
         let text = help(root(), &format!("{path} --help"));
+        assert_eq!(text, help(root(), &format!("{path} -h")), "see `with_compact_values`");
         let lines = examples::shown(&path, &command).join("\n  ");
         assert!(!lines.is_empty() && !text.contains("\n\n\n"), "{text}");
         let (_, rest) = text.split_once(&format!("Examples:\n  {lines}\n")).expect(&text);
         let (own, global) = rest.split_once("Global options:").expect(&text);
-        let flags = command.get_arguments().filter(|a| !a.is_global_set() && !a.is_hide_set());
+        let flags = command.get_arguments().filter(|a| !is_global(a) && !a.is_hide_set());
         for flag in flags.filter_map(Arg::get_long) {
             assert!(own.contains(&format!(" --{flag}")), "{flag}: {text}");
         }
@@ -100,7 +101,7 @@ fn group_without_a_subcommand_shows_its_help_and_fails() {
 
 #[test]
 fn examples_stay_on_one_line_in_a_narrow_terminal() {
-    let text = help(root().term_width(40), "aggregate --help");
+    let text = help(name_variables(Args::command().term_width(40)), "aggregate --help");
     assert!(text.contains(&examples::own("aggregate")[0]), "{text}");
 }
 
@@ -116,7 +117,9 @@ fn help_names_a_variable_without_its_value() {
     let variable = "CARGO_MANIFEST_DIR";
     let secret = std::env::var(variable).unwrap();
     let flag = Arg::new("secret").long("secret").env(variable);
-    let root = root().mut_subcommand("put", |put| put.arg(flag.clone())).arg(flag);
+    let root = name_variables(
+        Args::command().mut_subcommand("put", |put| put.arg(flag.clone())).arg(flag),
+    );
     for line in ["--help", "put --help"] {
         let text = help(root.clone(), line);
         assert!(text.contains(&format!("{variable}]")) && !text.contains(&secret), "{text}");

@@ -140,6 +140,24 @@ impl Client {
         })
     }
 
+    /// A timestamp for a read of `span`. A new client looks up the routes while it waits.
+    async fn timestamp_for(&self, span: &KeyRange) -> Result<Timestamp, ClientError> {
+        // Otherwise the timestamp may come first, and a lookup that is dropped makes the client forget the meta leader.
+        if !self.connection.router.nodes().is_empty() {
+            return self.timestamp().await;
+        }
+        let routes = async {
+            // The read repeats a lookup that fails.
+            let _ = self.connection.router.locate(span.start()).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            at = self.timestamp() => at,
+            never = routes => never,
+        }
+    }
+
     fn coordinate<'a>(
         &'a self,
         options: AggregateOptions,
@@ -160,7 +178,7 @@ impl Client {
         check_at(options.at)?;
         let at = match options.at {
             Some(at) => at,
-            None => self.timestamp().await?,
+            None => self.timestamp_for(&options.span).await?,
         };
         self.mark(TracePart::Timestamp);
         let mut keeper = Keeper::new(self.clone(), options.at.is_some());
