@@ -71,6 +71,11 @@ def resident_mib(pid: int) -> float:
     return int(stat(pid)[21]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20)
 
 
+def peak_mib(pid: int) -> float:
+    """The most memory that a process has had resident."""
+    return int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
+
+
 def read_bytes(pid: int) -> int:
     """What a process has read from files, also from the page cache."""
     return int(Path(f"/proc/{pid}/io").read_text().split()[1])

@@ -1,7 +1,8 @@
-"""Deletes of a prefix, and reads behind deleted rows.
+"""Deletes of a prefix, and reads behind deleted or replaced rows.
 
 A turn of `span` imports JSON records into a default cluster, and deletes them with `delete --prefix`. In `queue`, one client
-reads the first row of a prefix, either directly or behind 300,000 deleted rows.
+reads the first row of a prefix, either directly or behind 300,000 deleted rows. A `total` scans as many records, either now or
+as they were before all of them were replaced.
 """
 
 import itertools
@@ -39,6 +40,23 @@ def head(cluster: Cluster, seconds: int, prefix: str) -> Figures:
     return {"p50, ms": loads.ms(load, "p50"), "longest, ms": loads.ms(load, "max")}
 
 
+def total(cluster: Cluster, imported: rows.Rows, *at: object) -> Figures:
+    query = ("--prefix", "past/", "--fn", "count,sum", "--value", "json:amount", "--no-index")
+    begun = time.monotonic()
+    found = cluster.run("aggregate", *query, *at, "--timeout", "60s")
+    imported.check(found["count"], found["sum"])
+    return {"time, ms": (time.monotonic() - begun) * 1000}
+
+
+def totals(cluster: Cluster) -> Iterator[Variant]:
+    imported = rows.records(cluster.dir / "past.tsv", DELETED_ROWS, "past/")
+    cluster.run("import", imported.path, "--timeout", "60s")
+    before = cluster.run("aggregate", "--prefix", "past/", "--fn", "count")["at"]
+    cluster.run("import", imported.path, "--timeout", "60s")
+    yield Variant("total, now", partial(total, cluster, imported))
+    yield Variant("total, in the past", partial(total, cluster, imported, "--at", before), "total, now")
+
+
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     cluster, queues = run.cluster(binary, ranges=None), run.cluster(binary)
     yield Variant("span", partial(span, cluster, itertools.count(), run.count("BENCH_ROWS", 500_000)))
@@ -51,6 +69,7 @@ def variants(run: Run, binary: Path) -> Iterator[Variant]:
     run.note(f"Before the rounds, the slowest read behind the deleted rows took {max(first):.0f} ms with {build}.")
     yield Variant("queue, fresh", partial(head, queues, run.seconds(1), "fresh/"))
     yield Variant("queue, behind deleted rows", partial(head, queues, run.seconds(1), "used/"), "queue, fresh")
+    yield from totals(queues)
 
 
 def measure(run: Run) -> None:

@@ -1,8 +1,9 @@
-"""The same work on few and on many JSON records, with default settings.
+"""The same work on few and on many JSON records, with default settings and 2 GiB of memory for each node.
 
 The gets read 10,000 keys, which fit the caches. The total sums a field of all rows, without an index. A restart follows a
-kill during puts, and a node is idle once all nodes use less than 0.2 cores. A replaced node begins with an empty disk. In the
-end, a backup must verify, and the total must still be that of the import.
+kill during puts, and a node is idle once all nodes use less than 0.2 cores. A replaced node begins with an empty disk.
+`double` imports as many rows again, while a node is killed and misses 10 seconds. Then all replicas must have equal
+checksums, both totals must be those of the files, and a backup must have the digest that the cluster computes.
 """
 
 import shutil
@@ -12,26 +13,40 @@ from functools import partial
 
 from harness import loads, rows
 from harness.benchmarks.failover import kill_a_leader
-from harness.cluster import Cluster, kill
-from harness.process import has_ended, read_bytes, require, resident_mib, wait_until
+from harness.cluster import Cluster, kill, result
+from harness.process import cpu_seconds, has_ended, peak_mib, read_bytes, require, wait_until
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
 
-PARTS = ("put", "get", "scan", "total", "failover", "restart", "replace", "size", "backup")
+PARTS = ("put", "get", "scan", "total", "size", "failover", "restart", "replace", "double")
 KEYS = (*rows.ALL, "--keys", 10_000)
 # The garbage collector looks at every range in this time.
 SURVEY_S = 7
+MEMORY_BYTES, OUTAGE_S = 2 << 30, 10
+TIMESTAMP_REQUESTS = "isotherm_timestamp_requests_total"
 
 
 def speed(cluster: Cluster, seconds: int, *args: object) -> Figures:
     return loads.speed(loads.bench(cluster, seconds, *args))
 
 
-def total(cluster: Cluster, imported: rows.Rows) -> Figures:
+def put(cluster: Cluster, seconds: int) -> Figures:
+    requests, cpu = cluster.metric(TIMESTAMP_REQUESTS), cpu_of_members(cluster)
+    figures = speed(cluster, seconds, *loads.PUTS, *KEYS)
+    requests = cluster.metric(TIMESTAMP_REQUESTS) - requests
+    used = max(after - before for before, after in zip(cpu, cpu_of_members(cluster), strict=True))
+    return figures | {"timestamp requests/s": requests / seconds, "CPU of the oracle, µs each": used * 1e6 / requests}
+
+
+def cpu_of_members(cluster: Cluster) -> list[float]:
+    return [cpu_seconds(member["pid"]) for member in cluster.nodes("meta")]
+
+
+def total(cluster: Cluster, imported: rows.Rows, prefix: str = "row/") -> Figures:
     begun = time.monotonic()
     # The rows of the puts are not JSON.
     query = ("--fn", "count,sum", "--value", "json:amount", "--where", "json:amount >= 0")
-    found = cluster.run("aggregate", *rows.ALL, *query, "--timeout", "10m")
+    found = cluster.run("aggregate", "--prefix", prefix, *query, "--timeout", "10m")
     imported.check(found["count"], found["sum"])
     return {"total, s": time.monotonic() - begun}
 
@@ -72,22 +87,35 @@ def replace(cluster: Cluster) -> Figures:
 
 
 def size(cluster: Cluster) -> Figures:
-    memory = max(resident_mib(node["pid"]) for node in cluster.nodes())
-    return {"memory, MiB": memory, "disk, MB": cluster.disk_mb(), "ranges": len(cluster.run("range", "list"))}
+    memory = max(peak_mib(node["pid"]) for node in cluster.nodes())
+    return {"peak memory, MiB": memory, "disk, MB": cluster.disk_mb(), "ranges": len(cluster.run("range", "list"))}
 
 
-def backup(cluster: Cluster, imported: rows.Rows) -> Figures:
+def double(cluster: Cluster, imported: rows.Rows) -> Figures:
+    more = rows.records(cluster.dir / "more.tsv", imported.count, "more/")
+    running = cluster.start("import", more.path, "--timeout", "60s")
+    time.sleep(imported.count / 500_000)
+    require(running.poll() is None, "the import has ended before a node was killed")
+    kill(cluster.nodes()[1])
+    time.sleep(OUTAGE_S)
+    cluster.up()
+    rate = result(running)["rows_per_s"]
+    more.path.unlink()
+    wait_for_health(cluster)
+    require(cluster.succeeds("range", "checksum", "--all", "--timeout", "10m"), "the replicas differ")
+    total(cluster, imported)
+    total(cluster, more, "more/")
     folder, begun = cluster.dir / "backup", time.monotonic()
+    # It fails unless its rows have the digest that the cluster computes.
     cluster.run("backup", "create", folder, "--timeout", "60s")
     seconds = time.monotonic() - begun
-    require(cluster.succeeds("backup", "verify", folder), "the backup does not verify")
     shutil.rmtree(folder)
-    total(cluster, imported)
-    return {"backup, s": seconds}
+    return {"imported rows/s": rate, "backup, s": seconds} | size(cluster)
 
 
 def filled(run: Run, count: int) -> tuple[Cluster, rows.Rows]:
-    cluster = run.cluster(run.binaries[CURRENT], ranges=None)
+    env = {"ISOTHERM_MEMORY_BYTES": str(MEMORY_BYTES)}
+    cluster = run.stack.enter_context(run.new_cluster(run.binaries[CURRENT], ranges=None, env=env))
     imported = rows.records(cluster.dir / "rows.tsv", count)
     cluster.run("import", imported.path, "--timeout", "60s")
     imported.path.unlink()
@@ -105,7 +133,7 @@ def measure(run: Run) -> None:
     def variants(part: str) -> Iterator[Variant]:
         for count, (cluster, imported) in clusters.items():
             turns = {
-                "put": partial(speed, cluster, seconds, *loads.PUTS, *KEYS),
+                "put": partial(put, cluster, seconds),
                 "get": partial(speed, cluster, seconds, "get", "--no-load", *KEYS),
                 "scan": partial(speed, cluster, seconds, "scan", "--no-load", *KEYS),
                 "total": partial(total, cluster, imported),
@@ -113,10 +141,10 @@ def measure(run: Run) -> None:
                 "restart": partial(restart, run, cluster),
                 "replace": partial(replace, cluster),
                 "size": partial(size, cluster),
-                "backup": partial(backup, cluster, imported),
+                "double": partial(double, cluster, imported),
             }
             yield Variant(f"{part}, {count:,} rows", turns[part], f"{part}, {sizes[0]:,} rows")
 
     for part in parts:
-        is_once = part in ("total", "replace", "size", "backup")
+        is_once = part in ("replace", "size", "double")
         run.take_turns({CURRENT: variants(part)}, 1 if is_once else run.count("BENCH_ROUNDS", 5))
