@@ -30,7 +30,7 @@ mod repeated_flags;
 mod surface_tests;
 mod text;
 
-use clap::{Command, CommandFactory, FromArgMatches};
+use clap::{Args, Command, CommandFactory, FromArgMatches};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -72,22 +72,22 @@ fn check_processor() -> Result<(), failure::Failure> {
     Ok(())
 }
 
-/// Empties the commands that `command_line` cannot call. Building them would take longer than most commands run.
-fn only_named(root: Command, command_line: &[OsString]) -> Command {
-    root.mut_subcommands(|command| {
-        let is_named = |name: &str| command_line.iter().any(|arg| arg == name);
-        if is_named(command.get_name()) || command.get_all_aliases().any(is_named) {
-            return command;
-        }
-        // clap needs names of the lifetime `'static`.
-        Command::new(&*command.get_name().to_owned().leak())
-    })
+/// The commands that `command_line` can call. Building the others would take longer than most commands run, even without their own
+/// flags, because each gets a copy of the global ones. It serves only to parse a valid line.
+fn only_named(command_line: &[OsString]) -> Command {
+    let (all, is_named) =
+        (args::Args::command(), |name: &str| command_line.iter().any(|arg| arg == name));
+    let named = all
+        .get_subcommands()
+        .filter(|command| is_named(command.get_name()) || command.get_all_aliases().any(is_named));
+    let root = Command::new("isotherm").args_override_self(true).subcommand_required(true);
+    args::Global::augment_args(root).subcommands(named.cloned())
 }
 
 fn run_command_line() -> Result<(), failure::Failure> {
     check_processor()?;
     let command_line: Vec<_> = std::env::args_os().collect();
-    let mut command = environment::name_variables(only_named(args::Args::command(), &command_line));
+    let mut command = environment::name_variables(only_named(&command_line));
     let command_line = leading_comment::indent(&command, command_line);
     let all_args = config_file::add_flags(&command, command_line)?;
     let all_args = environment::add_flags(&command, all_args);
