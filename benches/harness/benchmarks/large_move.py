@@ -1,6 +1,6 @@
 """The move of a replica of 2 GiB, beside 2 MB/s of puts to its range.
 
-The values do not compress. The run fails if a put fails.
+The values do not compress. The run fails if a put fails, or if the move needs a second snapshot.
 """
 
 import time
@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness import loads
 from harness.cluster import Cluster
+from harness.process import require
 from harness.results import Figures
 from harness.run import Run, Variant
 
@@ -25,9 +26,10 @@ def move(cluster: Cluster) -> Figures:
     snapshots, begun = cluster.metric(SNAPSHOTS), time.monotonic()
     cluster.run("range", "move", part["id"], "--from", min(holders - {part["leader"]}), "--to", target, "--wait")
     seconds, puts = time.monotonic() - begun, loads.interrupt(load)
+    snapshots = cluster.metric(SNAPSHOTS) - snapshots
+    require(snapshots == 1, f"the move needed {snapshots:.0f} snapshots")
     return {
         "move, s": seconds,
-        "snapshots": cluster.metric(SNAPSHOTS) - snapshots,
         "p99 of the puts, ms": loads.ms(puts, "p99"),
         "GiB": part["size"] / (1 << 30),
     }

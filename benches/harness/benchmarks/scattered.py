@@ -25,7 +25,9 @@ def puts(cluster: Cluster, seconds: int) -> Figures:
 
 
 def fill(cluster: Cluster, keys: int) -> None:
-    loads.bench(cluster, 1, "get", "--keys", keys, "--value-size", VALUE_BYTES)
+    """By puts, whose values do not compress."""
+    while keys > 0:
+        keys -= loads.bench(cluster, 5, *loads.PUTS, "--keys", 10**9, "--value-size", VALUE_BYTES)["ops"]
 
 
 def split(run: Run, binary: Path, keys: int) -> Cluster:

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use isotherm_raft::consensus::ChangeMembersError;
 use isotherm_raft::types::{CommittedLeaderId, Host, LogId, Membership};
 use isotherm_rangestate::state::{is_joint, uniform};
-use isotherm_types::{NodeId, RangeDescriptor, ReplicaDescriptor, ReplicaId};
+use isotherm_types::{NodeId, RangeDescriptor, ReplicaDescriptor, ReplicaId, ReplicaRole};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -52,10 +52,11 @@ impl Replica {
         (!was_locked).then(|| MembersLock(self.clone()))
     }
 
-    /// Whether two sets of voters vote, as in the middle of a replacement.
+    /// Whether two sets of voters vote, as in the middle of a replacement. It does not lock the state, which the install of a large
+    /// snapshot holds for seconds.
     pub(crate) fn is_joint(&self) -> bool {
-        !self.descriptor().is_stable()
-            && is_joint(self.state.lock().applied.membership.membership())
+        let is_in_one_set = |role| matches!(role, ReplicaRole::Incoming | ReplicaRole::Outgoing);
+        self.descriptor().replicas.iter().any(|replica| is_in_one_set(replica.role))
     }
 }
 

@@ -361,9 +361,16 @@ impl DataEngine {
         options.set_move_files(true);
         for cf in SnapshotCf::ALL {
             let paths: Vec<_> = files.iter().filter(|f| f.cf == cf).map(|f| &f.path).collect();
-            if !paths.is_empty() {
-                let ingested =
-                    self.db.ingest_external_file_cf_opts(self.cf(cf.name()), &options, paths);
+            // They usually land in level 0, above the delete of their span. Too many there would stop all writes of the node.
+            for (step, paths) in paths.chunks(STEP_FILES as usize).enumerate() {
+                if step > 0 {
+                    self.wait_for_level_0(cf.name());
+                }
+                let ingested = self.db.ingest_external_file_cf_opts(
+                    self.cf(cf.name()),
+                    &options,
+                    paths.to_vec(),
+                );
                 self.deleted_runs.clear();
                 ingested?;
             }

@@ -2,13 +2,33 @@
 
 use super::DataEngine;
 use super::database::{HISTORY, LIVE, LOCAL, LOCK};
+use super::engine::STEP_FILES;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 /// RocksDB delays writes from three full memtables of a column family on …
 const FULL_MEMTABLES: u64 = 2;
 /// … and from 20 files in its level 0.
 const LEVEL_0_FILES: u64 = 16;
+/// Longest wait for the compaction of one step of files.
+const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(60);
 
 impl DataEngine {
+    /// Waits until level 0 of a column family can take a step of files without a stall. RocksDB stalls nothing while its
+    /// compactions are off. Blocking.
+    pub(super) fn wait_for_level_0(&self, family: &str) {
+        let (begun, files) = (Instant::now(), || {
+            self.db.property_int_value_cf(self.cf(family), "rocksdb.num-files-at-level0")
+        });
+        while !isotherm_task::is_simulated()
+            && self.compacts.load(Ordering::Relaxed)
+            && files().ok().flatten().is_some_and(|files| files + STEP_FILES >= LEVEL_0_FILES)
+            && begun.elapsed() < COMPACTION_WAIT_MAX
+        {
+            isotherm_task::pause_thread(Duration::from_millis(10));
+        }
+    }
+
     /// Whether writes are stalled, or nearly: the margin lets a caller use the result for some milliseconds. Takes the
     /// mutex of the database several times. Never true in a simulation, because it depends on RocksDB's threads.
     pub fn is_near_write_stall(&self) -> bool {
@@ -31,13 +51,30 @@ impl DataEngine {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::data::tests::{apply, open};
     use crate::{DataBatch, DataOptions, LocalKey};
-    use isotherm_types::RangeId;
+    use isotherm_types::{KeyRange, RangeId};
 
     #[test]
     fn files_that_pile_up_in_level_0_announce_a_write_stall() {
         pile_up(LOCAL, |batch| batch.put_local(&LocalKey::Applied(RangeId(1)), b"1"));
         pile_up(LOCK, |batch| batch.put_lock(b"k", b"", vec![1]));
+    }
+
+    #[test]
+    fn snapshot_of_many_files_stalls_no_writes() {
+        let tmp = tempfile::tempdir().unwrap();
+        let [from, to] = ["from", "to"].map(|name| open(&tmp.path().join(name)));
+        let (span, value) = (KeyRange::prefix(b"k"), "v".repeat(50_000));
+        (0..60).for_each(|n| apply(&from, &[(&format!("k{n:02}"), Some(&value), 1)]));
+        let snapshot = from.snapshot();
+        let files: Vec<_> = snapshot.export(&span, tmp.path(), 1).map(Result::unwrap).collect();
+        assert!(files.len() > 40, "{} files", files.len());
+        to.delete_span(&span).unwrap();
+        to.flush().unwrap();
+        to.ingest(&files).unwrap();
+        assert!(!to.is_near_write_stall());
+        assert_eq!(to.snapshot().checksum(&span).unwrap(), snapshot.checksum(&span).unwrap());
     }
 
     fn pile_up(family: &str, write: impl Fn(&mut DataBatch)) {
