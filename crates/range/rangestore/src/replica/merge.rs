@@ -15,6 +15,8 @@ pub struct FrozenRange {
     pub origins: usize,
 }
 
+const INSTALL_POLL: std::time::Duration = std::time::Duration::from_millis(20);
+
 impl Replica {
     /// The frozen range, if it is frozen to be absorbed by `into` at `into_epoch`.
     pub(crate) fn frozen_for(&self, into: RangeId, into_epoch: RangeEpoch) -> Option<FrozenRange> {
@@ -31,6 +33,11 @@ impl Replica {
     pub(crate) async fn wait_until_frozen(&self, version: u64) -> Result<(), RangeError> {
         let mut applied = self.applied.subscribe();
         loop {
+            if self.is_installing_snapshot() {
+                // The lock would block this thread.
+                tokio::time::sleep(INSTALL_POLL).await;
+                continue;
+            }
             {
                 let state = self.state.lock();
                 let at = state.descriptor.epoch.version;

@@ -123,6 +123,9 @@ impl Store {
         if self.ctx.disk_room() != DiskRoom::Enough && !replica.expects_smaller_snapshot() {
             return Err("the disk of this node is nearly full".into());
         }
+        if replica.is_installing_snapshot() {
+            return Err("an earlier snapshot is being installed".into());
+        }
         Ok(())
     }
 

@@ -359,12 +359,13 @@ impl DataEngine {
     pub fn ingest(&self, files: &[SnapshotFile]) -> Result<()> {
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
+        let begun = Instant::now();
         for cf in SnapshotCf::ALL {
             let paths: Vec<_> = files.iter().filter(|f| f.cf == cf).map(|f| &f.path).collect();
             // They usually land in level 0, above the delete of their span. Too many there would stop all writes of the node.
             for (step, paths) in paths.chunks(STEP_FILES as usize).enumerate() {
                 if step > 0 {
-                    self.wait_for_level_0(cf.name());
+                    self.wait_for_level_0(cf.name(), begun);
                 }
                 let ingested = self.db.ingest_external_file_cf_opts(
                     self.cf(cf.name()),
@@ -517,6 +518,7 @@ impl DataEngine {
     /// Cancels running compactions and starts no more, because they would delay the end of the process. No
     /// flush is possible afterwards.
     pub fn stop_compactions(&self) {
+        self.compacts.store(false, Ordering::Relaxed);
         self.db.cancel_all_background_work(false);
     }
 }

@@ -10,16 +10,15 @@ use std::time::{Duration, Instant};
 const FULL_MEMTABLES: u64 = 2;
 /// … and from 20 files in its level 0.
 const LEVEL_0_FILES: u64 = 16;
-/// Longest wait for the compaction of one step of files.
-const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(60);
+/// An ingest waits for compactions only so long after it has begun. That is well within the time limit of a snapshot.
+const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
 impl DataEngine {
     /// Waits until level 0 of a column family can take a step of files without a stall. RocksDB stalls nothing while its
     /// compactions are off. Blocking.
-    pub(super) fn wait_for_level_0(&self, family: &str) {
-        let (begun, files) = (Instant::now(), || {
-            self.db.property_int_value_cf(self.cf(family), "rocksdb.num-files-at-level0")
-        });
+    pub(super) fn wait_for_level_0(&self, family: &str, begun: Instant) {
+        let files =
+            || self.db.property_int_value_cf(self.cf(family), "rocksdb.num-files-at-level0");
         while !isotherm_task::is_simulated()
             && self.compacts.load(Ordering::Relaxed)
             && files().ok().flatten().is_some_and(|files| files + STEP_FILES >= LEVEL_0_FILES)

@@ -46,6 +46,7 @@ pub fn install(
         }
     };
     let ctx = &replica.ctx;
+    let _installing = replica.snapshots.installing.lock();
     let mut state = replica.state.lock();
     if replica.is_retired() {
         // The range is a part of another one after a merge, and this instance is about to end.

@@ -49,6 +49,8 @@ pub struct Snapshots {
     /// Locked for reading while a snapshot is received. The end of the replica waits for it, so that a
     /// snapshot reserves nothing after the replica has released everything.
     receiving: RwLock<()>,
+    /// Locked during an install, which goes on even if its sender has left.
+    installing: parking_lot::Mutex<()>,
     /// Whether the leader has granted a snapshot that frees disk space here.
     expects_smaller_snapshot: AtomicBool,
     /// Set when a snapshot has turned all earlier rows into garbage, until the collector knows.
@@ -68,6 +70,11 @@ impl Replica {
     /// Whether a snapshot is being staged or installed.
     pub(crate) fn is_receiving_snapshot(&self) -> bool {
         self.snapshots.receiving.try_write().is_err()
+    }
+
+    /// Whether an install holds the lock of the state, which takes seconds for a large range.
+    pub(crate) fn is_installing_snapshot(&self) -> bool {
+        self.snapshots.installing.is_locked()
     }
 
     /// Whether a snapshot is accepted although the disk is nearly full.

@@ -112,7 +112,9 @@ impl Indexer {
 
     /// Whether `replica` gets no work now. While its deadlines are unknown, a finished index could not answer.
     fn must_wait(&self, replica: &Replica) -> bool {
-        self.resting.contains_key(&replica.range) || replica.deadlines().is_unknown()
+        self.resting.contains_key(&replica.range)
+            || replica.is_installing_snapshot()
+            || replica.deadlines().is_unknown()
     }
 
     async fn update_all(&mut self) {
