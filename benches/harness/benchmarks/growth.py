@@ -15,7 +15,14 @@ from functools import partial
 from harness import loads, rows
 from harness.benchmarks.failover import kill_a_leader
 from harness.cluster import Cluster, kill, result
-from harness.process import cpu_seconds, has_ended, peak_mib, read_bytes, require, wait_until
+from harness.process import (
+    cpu_seconds,
+    has_ended,
+    peak_mib,
+    read_bytes,
+    require,
+    wait_until,
+)
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
 
