@@ -72,7 +72,9 @@ pub async fn run(
     }
     operator.wait_until_healthy().await?;
     let options = ScanOptions { keys_only: true, ..ScanOptions::default() };
-    let left: Vec<_> = client.scan(options).collect().await?.into_iter().map(|row| row.0).collect();
+    // An election after the restart can outlast the retention of a second, and the scan is then rightly refused.
+    let scan = async || anyhow::Ok(client.scan(options.clone()).collect().await?);
+    let left: Vec<_> = wait_for("a scan", scan).await?.into_iter().map(|row| row.0).collect();
     ensure!(left == lasting, "the rows that are left are {left:?}");
     Ok(keys.len())
 }
