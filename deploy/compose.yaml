@@ -2,11 +2,12 @@
 #   docker compose -f deploy/compose.yaml up --detach
 #   docker compose -f deploy/compose.yaml run --rm cli status
 # The command and the Rust client connect to every process by its name, so they run inside of this network. Other gRPC
-# clients on the host use 127.0.0.1:7410, and Redis clients 127.0.0.1:7420.
+# clients on the host use the ports 7410 to 7412 of 127.0.0.1, and Redis clients 7420 to 7422.
 x-process: &process
   image: isotherm
   pull_policy: never
-  restart: on-failure
+  # Unlike on-failure, this also starts the containers after a restart of Docker.
+  restart: unless-stopped
   stop_grace_period: 5m
 
 services:
@@ -41,11 +42,13 @@ services:
   node-2:
     <<: *process
     command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-2:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    ports: ["127.0.0.1:7411:7410", "127.0.0.1:8411:8410", "127.0.0.1:7421:6379"]
     environment: *memory
     volumes: ["node-2:/data"]
   node-3:
     <<: *process
     command: node --listen 0.0.0.0:7410 --redis-listen 0.0.0.0:6379 --advertise node-3:7410 --meta meta-1:7400,meta-2:7400,meta-3:7400 --insecure
+    ports: ["127.0.0.1:7412:7410", "127.0.0.1:8412:8410", "127.0.0.1:7422:6379"]
     environment: *memory
     volumes: ["node-3:/data"]
   cli:
@@ -53,6 +56,8 @@ services:
     pull_policy: never
     # Keeps `up` from starting it.
     profiles: [cli]
+    # Otherwise it would run the cluster of the image.
+    command: status
     environment: { ISOTHERM_META: "meta-1:7400,meta-2:7400,meta-3:7400" }
     healthcheck: { disable: true }
 

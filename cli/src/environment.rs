@@ -25,7 +25,7 @@ pub const PROCESS_VARIABLES: [&str; 11] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 27] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 29] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -53,6 +53,8 @@ const COMMAND_LINE_ONLY: [(&str, &str); 27] = [
     ("transfer", "overwrite"),
     ("node", "insecure"),
     ("meta", "insecure"),
+    ("up", "insecure"),
+    ("up", "listen-all"),
     ("meta", "yes"),
 ];
 

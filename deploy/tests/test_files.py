@@ -175,7 +175,13 @@ class Compose(unittest.TestCase):
         for node in ["node-1", "node-2", "node-3"]:
             self.assertIn("--redis-listen 0.0.0.0:6379 ", self.services[node]["command"])
         published = [port for service in self.services.values() for port in service.get("ports", [])]
-        self.assertEqual([port for port in published if port.endswith(":6379")], ["127.0.0.1:7420:6379"])
+        self.assertEqual([port for port in published if port.endswith(":6379")], [f"127.0.0.1:742{n}:6379" for n in range(3)])
+
+    def test_host_keeps_the_cluster_when_a_node_stops_or_docker_restarts(self) -> None:
+        for n in range(3):
+            node = self.services[f"node-{n + 1}"]
+            self.assertIn(f"127.0.0.1:741{n}:7410", node["ports"])
+            self.assertEqual(node["restart"], "unless-stopped")
 
     def test_no_node_assumes_the_whole_machine(self) -> None:
         for node in ["node-1", "node-2", "node-3"]:

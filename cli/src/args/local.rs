@@ -45,6 +45,12 @@ pub struct Up {
     /// can get them later, and keeps them
     #[arg(long)]
     pub redis: bool,
+    /// Listen on all addresses of the machine, as a cluster in a container must. Needs --secure or --insecure
+    #[arg(long)]
+    pub listen_all: bool,
+    /// With --listen-all: accept that every machine that reaches a port can read and change all data
+    #[arg(long, requires = "listen_all", conflicts_with = "secure")]
+    pub insecure: bool,
     /// Return when the cluster is ready, and leave it running
     #[arg(long)]
     pub detach: bool,

@@ -61,6 +61,11 @@ impl Shape {
 impl Cluster {
     /// Describes a new cluster in `dir`. Does not create or start anything.
     pub fn plan(args: &Up, dir: &Path, log_filter: &str) -> Result<Self, Failure> {
+        if args.listen_all && !args.secure && !args.insecure {
+            let why = "with --listen-all, every machine that reaches this one can read and change all data: add --secure, or \
+                       accept that with --insecure";
+            return Err(Failure::usage(why));
+        }
         let shape = Shape::of(args);
         let exe = std::env::current_exe()?.to_string_lossy().into_owned();
         let port = |offset: u16| {
@@ -72,7 +77,16 @@ impl Cluster {
             let data_dir = dir.join(format!("{kind}-{id}"));
             let address = format!("127.0.0.1:{port}");
             let mut argv = vec![exe.clone(), kind.to_owned()];
-            argv.extend(["--listen".to_owned(), address.clone()]);
+            match args.listen_all {
+                true => argv.extend([
+                    "--listen".to_owned(),
+                    format!("0.0.0.0:{port}"),
+                    "--advertise".to_owned(),
+                    address.clone(),
+                ]),
+                false => argv.extend(["--listen".to_owned(), address.clone()]),
+            }
+            argv.extend(args.insecure.then(|| "--insecure".to_owned()));
             argv.extend(["--data-dir".to_owned(), data_dir.to_string_lossy().into_owned()]);
             argv.extend(["--log".to_owned(), log_filter.to_owned()]);
             if args.secure {
@@ -239,6 +253,9 @@ impl Cluster {
         if args.secure && !self.is_secure() {
             differences.push("no certificates, not --secure".to_owned());
         }
+        if args.listen_all && !self.meta.iter().any(Process::listens_everywhere) {
+            differences.push("only 127.0.0.1, not --listen-all".to_owned());
+        }
         if differences.is_empty() {
             return Ok(());
         }
@@ -324,6 +341,8 @@ mod tests {
             replicas: None,
             secure: false,
             redis: false,
+            listen_all: false,
+            insecure: false,
             detach: false,
         };
         let mut cluster = Cluster::plan(&up(3, 9000), dir, "info").unwrap();

@@ -58,6 +58,11 @@ impl Process {
         [&self.address, &self.http].into_iter().chain(&self.redis)
     }
 
+    /// Whether it listens on all addresses of the machine.
+    pub fn listens_everywhere(&self) -> bool {
+        self.argument("--listen").is_some_and(|address| address.starts_with("0.0.0.0:"))
+    }
+
     /// Whether it is a member that was removed from the meta service.
     pub fn is_removed(&self) -> bool {
         isotherm_meta::successors_of_removed(&self.data_dir).is_some()

@@ -29,7 +29,12 @@ pub fn assign_ports(cluster: &mut Cluster, is_asked: bool) -> Result<(), Failure
         let address = above(&node.address, distance).ok_or_else(|| {
             Failure::usage(format!("there is no Redis port {distance} above {}", node.address))
         })?;
-        node.argv.extend([FLAG.to_owned(), address.clone()]);
+        let bound = if node.listens_everywhere() {
+            address.replace("127.0.0.1", "0.0.0.0")
+        } else {
+            address.clone()
+        };
+        node.argv.extend([FLAG.to_owned(), bound]);
         node.redis = Some(address);
     }
     Ok(())
@@ -73,6 +78,8 @@ mod tests {
             replicas: None,
             secure: false,
             redis: true,
+            listen_all: false,
+            insecure: false,
             detach: false,
         };
         Cluster::plan(&up, &up.dir, "info").unwrap()
