@@ -85,7 +85,7 @@ pub fn bytes(n: u64) -> String {
 
 /// Formats a number of things: `1 node`, `3 nodes`.
 pub fn count(n: usize, what: &str) -> String {
-    let plural = if what.ends_with('s') { "es" } else { "s" };
+    let plural = if what.ends_with('s') || what.ends_with("sh") { "es" } else { "s" };
     if n == 1 { format!("1 {what}") } else { format!("{n} {what}{plural}") }
 }
 

@@ -81,6 +81,7 @@ macro_rules! ask_meta {
 #[macro_use]
 mod word;
 
+mod activity;
 mod backup;
 mod certificates;
 mod checksum;
@@ -102,6 +103,7 @@ mod upgrade;
 mod users;
 mod waits;
 
+pub use activity::{ActivityColumn, ActivityHistory, ClusterEvent, Diagnosis, Finding, HotPrefix};
 pub use backup::BackupPiece;
 pub use certificates::ReloadedCertificates;
 pub use checksum::ReplicaChecksum;

@@ -69,6 +69,7 @@ mod tracer;
 mod watch;
 
 // Types of arguments and results.
+pub use isotherm_types::activity::{Figures, Latency};
 pub use isotherm_types::load::Rates;
 pub use isotherm_types::request::Write;
 pub use isotherm_types::{
@@ -81,7 +82,8 @@ pub use isotherm_types::{
 pub use {bytes::Bytes, futures::future::BoxFuture, num_bigint::BigInt, tokio::sync::Semaphore};
 
 pub use admin::{
-    Admin, BackupPiece, ClusterHealth, ClusterStatus, Decision, Explanation, HotKey, HotRange,
+    ActivityColumn, ActivityHistory, Admin, BackupPiece, ClusterEvent, ClusterHealth,
+    ClusterStatus, Decision, Diagnosis, Explanation, Finding, HotKey, HotPrefix, HotRange,
     HotReport, Index, IndexState, KeySample, LoadColumn, LoadEvent, LoadHistory, Member,
     MetaMember, NodeIntent, NodeState, NodeStatus, Operation, OperationKind, OperationState,
     ProcessKind, ProcessVersion, RangeIndex, RangeLoad, RangeLocation, Redundancy,

@@ -5,7 +5,7 @@
 //!
 //! | module | what |
 //! |---|---|
-//! | `load_history` | the load of all keys over time; pure data |
+//! | `load_history` | load, activity and events over time; pure data |
 //! | `state` | the replicated state and the commands that change it |
 //! | `settings` | cluster settings: validation of changes, values in use |
 //! | `member` | one member of the group: the agreed state, the leader, proposals |
@@ -19,9 +19,11 @@
 //! | `upgrade` | the cluster version |
 //! | `steps` | changes of ranges that their leaders execute |
 //! | `operations` | planning and execution of moves and merges |
-//! | `recording` | records the load history |
+//! | `recording` | records those histories |
 //! | `scheduling` | execution of the decisions of `crates/logic/scheduler`, and their journal |
 //! | `problems` | problems of the cluster for operators |
+//! | `events` | finds failures, elections and operations for the history |
+//! | `diagnosis` | what takes most of the time of requests now |
 //! | `warnings` | what they should know about a healthy cluster |
 //! | `replica_progress` | how far the ranges are from the configured number of replicas |
 //! | `can_stop` | whether a process may stop now |
@@ -37,7 +39,9 @@ mod bootstrap;
 mod can_stop;
 mod clock_watch;
 mod config;
+mod diagnosis;
 mod error;
+mod events;
 mod history;
 pub mod inspect;
 mod load_history;

@@ -3,13 +3,13 @@
 
 use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
-use crate::registry::{NodeState, RangeCounts, RangeHealth, View};
+use crate::registry::{NodeState, RangeCounts, RangeHealth, View, Waits};
 use crate::replica_progress::ReplicaProgress;
 use crate::settings::Settings;
 use crate::state::{MetaState, NodeIntent};
 use isotherm_transport::Peers;
 use isotherm_types::limits::SHOWN_KEY_BYTES_MAX;
-use isotherm_types::{NodeId, Timestamp};
+use isotherm_types::{NodeId, RangeId, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,7 +39,7 @@ struct Nodes<'a> {
     states: &'a HashMap<NodeId, NodeState>,
 }
 
-fn names<T: std::fmt::Display>(ids: &[T], total: u64) -> String {
+pub(crate) fn names<T: std::fmt::Display>(ids: &[T], total: u64) -> String {
     let named: Vec<_> = ids.iter().map(ToString::to_string).collect();
     let more = if total > ids.len() as u64 { ", …" } else { "" };
     format!("{}{more}", named.join(", "))
@@ -84,7 +84,7 @@ fn catch_up_problem(ranges: &RangeCounts) -> Option<String> {
 }
 
 /// The start of a key, without characters that a terminal would interpret.
-fn quoted(key: &[u8]) -> String {
+pub(crate) fn quoted(key: &[u8]) -> String {
     let shown = &key[..key.len().min(SHOWN_KEY_BYTES_MAX)];
     let more = if shown.len() < key.len() { "…" } else { "" };
     match std::str::from_utf8(shown) {
@@ -93,23 +93,37 @@ fn quoted(key: &[u8]) -> String {
     }
 }
 
+/// The home of a blocked transaction: its range, and a clause about that with a remedy.
+pub(crate) fn home_of(
+    waits: &Waits,
+    view: &View<'_>,
+    states: &HashMap<NodeId, NodeState>,
+) -> Option<(RangeId, String, String)> {
+    let home = view.state.ranges().locate(&waits.home)?;
+    let (health, home) = (RangeHealth::of(home, &view.reports, states, 0), home.id);
+    Some(match view.live_leader(home) {
+        Some(node) if !health.is_unavailable => (
+            home,
+            format!("which {node} leads"),
+            format!(
+                "check that both ranges accept writes and that their leaders reach each other, or try \
+                 `isotherm node drain {node}`"
+            ),
+        ),
+        leader => (
+            home,
+            format!("which has no {}", if leader.is_some() { "quorum" } else { "leader" }),
+            "start its nodes, or run `isotherm recover plan` if those are lost".to_owned(),
+        ),
+    })
+}
+
 /// The oldest intent, if it should have been decided by now.
 fn wait_problem(Nodes { view, states }: &Nodes<'_>) -> Option<String> {
     let waits = view.longest_waits().into_iter().find(|waits| waits.oldest_ms >= LONG_WAIT_MS)?;
-    let home = view.state.ranges().locate(&waits.home)?;
-    let (health, home) = (RangeHealth::of(home, &view.reports, states, 0), home.id);
-    let remedy = match view.live_leader(home) {
-        Some(node) if !health.is_unavailable => format!(
-            "which {node} leads; check that both ranges accept writes and that their leaders reach each other, or try \
-             `isotherm node drain {node}`"
-        ),
-        leader => format!(
-            "which has no {}; start its nodes, or run `isotherm recover plan` if those are lost",
-            if leader.is_some() { "quorum" } else { "leader" }
-        ),
-    };
+    let (home, state, remedy) = home_of(waits, view, states)?;
     Some(format!(
-        "a transaction has blocked key {} in {} for {} s: it waits for its home, key {} in {home}, {remedy}",
+        "a transaction has blocked key {} in {} for {} s: it waits for its home, key {} in {home}, {state}; {remedy}",
         quoted(&waits.key),
         waits.range,
         waits.oldest_ms / 1000,

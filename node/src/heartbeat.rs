@@ -3,6 +3,7 @@
 //! A change of a range triggers a heartbeat at once; `reports` and `loads` decide what it reports.
 
 use crate::NodeError;
+use crate::activity::ActivityMeter;
 use crate::catalog::CatalogCopy;
 use crate::disk::Disk;
 use crate::high_water::HighWaterRecord;
@@ -11,6 +12,7 @@ use crate::policy::PolicyRecord;
 use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
+use crate::request_meter::RequestMeter;
 use crate::witness::Witness;
 use isotherm_net::Policy;
 use isotherm_proto::WireError;
@@ -20,6 +22,7 @@ use isotherm_proto::internal::{
 };
 use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
+use isotherm_telemetry::resident_bytes;
 use isotherm_transport::{Incarnations, MetaLink, Peers};
 use isotherm_types::limits::{DAMAGED_RANGES_MAX, WAITING_RANGES_MAX};
 use isotherm_types::settings::{RANGE_HIBERNATE_AFTER, READ_CONFIRM, ReadConfirm, SPLIT_HOT_CORES};
@@ -60,6 +63,7 @@ pub struct Heartbeat {
     pub peers: Peers,
     pub redis: Arc<FrontEnd>,
     pub disk: Arc<Disk>,
+    pub requests: Arc<RequestMeter>,
     pub state: Arc<HeartbeatState>,
 }
 
@@ -87,6 +91,7 @@ impl Heartbeat {
         let mut count = 0;
         let mut loads = Loads::default();
         let mut catalog = CatalogCopy::default();
+        let mut activity = ActivityMeter::new(self.requests.clone());
         loop {
             if self.state.report_all.swap(false, Ordering::AcqRel) {
                 reports.forget();
@@ -95,7 +100,13 @@ impl Heartbeat {
             let measured = loads.measure(&self.store).await;
             let begun = Instant::now();
             match stop
-                .run_until_cancelled(self.send(count, &measured, &reports, &mut catalog))
+                .run_until_cancelled(self.send(
+                    count,
+                    &measured,
+                    &reports,
+                    &mut catalog,
+                    &mut activity,
+                ))
                 .await
             {
                 None => return Ok(()),
@@ -152,10 +163,13 @@ impl Heartbeat {
         measured: &Measured,
         reports: &Reports,
         catalog: &mut CatalogCopy,
+        activity: &mut ActivityMeter,
     ) -> Result<(Duration, ReportedChanges), WireError> {
         let Collected { replicas, leaders, reports, has_more, mut changes } =
             reports.collect(&self.store, count).await;
-        let space = self.disk.space();
+        let (space, waits) = (self.disk.space(), self.store.transaction_waits());
+        // The memory of the machine would make two simulations differ.
+        let memory_bytes = (!isotherm_task::is_simulated()).then(resident_bytes).flatten();
         let request = HeartbeatRequest {
             node_id: self.node.get(),
             incarnation: self.incarnation.get(),
@@ -181,7 +195,10 @@ impl Heartbeat {
             catalog_digest: catalog.digest.clone(),
             copy_revision: Some(catalog.revision),
             damaged_ranges: self.damaged_ranges(),
-            waits: self.longest_waits(),
+            activity: Some((&activity.take(&self.store, &self.log, &waits)).into()),
+            memory_bytes: memory_bytes.unwrap_or(0),
+            log_waiting_ms: self.log.waiting().as_millis() as u64,
+            waits: Self::longest_waits(waits),
             scripts_refused: self.redis.scripts_refused(),
             log_synced: self.log.synced_group(),
             high_water: Some(self.high_water.get().into()),
@@ -260,8 +277,7 @@ impl Heartbeat {
         self.store.set_indexes(parsed.map(Arc::new).collect());
     }
 
-    fn longest_waits(&self) -> Vec<TransactionWaits> {
-        let mut ranges = self.store.transaction_waits();
+    fn longest_waits(mut ranges: Vec<RangeWaits>) -> Vec<TransactionWaits> {
         ranges.retain(|waits| waits.intents > 0);
         ranges.sort_by_key(|waits| Reverse(waits.oldest_ms));
         let message = |waits: RangeWaits| TransactionWaits {

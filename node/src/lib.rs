@@ -13,12 +13,14 @@
 //! | `meta_members` | the stored members of the meta service |
 //! | `reports` | the ranges in a heartbeat: those that changed |
 //! | `loads` | CPU load of the node and of its ranges |
+//! | `request_meter`, `activity` | latencies, failures and waits, for heartbeats |
 //! | `witness` | what the node keeps for a recovery of the meta service |
 //! | `disk` | the free-space watermarks |
 //! | `damage` | damaged data directories |
 //! | `redis` | the Redis port, and what its front end needs from the node |
 //! | `service` | the RPCs: range services for clients that route, `isotherm.v1` for all others |
 
+mod activity;
 mod catalog;
 mod config;
 mod damage;
@@ -38,6 +40,7 @@ mod policy;
 mod redis;
 mod registration;
 mod reports;
+mod request_meter;
 mod run;
 mod service;
 mod step_sender;

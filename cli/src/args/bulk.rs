@@ -22,9 +22,34 @@ pub enum FileFormat {
     Jsonl,
 }
 
+/// Format of an export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum ExportFormat {
+    /// Tab-separated, no header
+    Tsv,
+    /// Comma-separated, with a header
+    Csv,
+    /// One JSON object per line
+    Jsonl,
+    /// Commands for `redis-cli --pipe`, with expiry times
+    Resp,
+}
+
+impl ExportFormat {
+    /// The same format for `import`, if that reads it.
+    pub fn of_file(self) -> Option<FileFormat> {
+        match self {
+            Self::Tsv => Some(FileFormat::Tsv),
+            Self::Csv => Some(FileFormat::Csv),
+            Self::Jsonl => Some(FileFormat::Jsonl),
+            Self::Resp => None,
+        }
+    }
+}
+
 #[derive(Debug, ClapArgs)]
 pub struct Import {
-    /// File to read, also with gzip or zstd; - is stdin
+    /// File to read, also with gzip or zstd; - is stdin. Or a running Redis: redis://HOST:PORT/DATABASE, or rediss:// with TLS
     pub file: PathBuf,
     /// Format of the file [default: by its extension or first line, else tsv]
     #[arg(long, hide_possible_values = true)]
@@ -47,7 +72,7 @@ pub struct Import {
     /// Show the first rows as they would be stored, check the others, and write nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Add this prefix to every key
+    /// Add this prefix to every key. If it is empty, keys from Redis get the prefix of their database
     #[arg(long, default_value = "")]
     pub prefix: String,
     /// Let each row expire this long after it is written, from 1ms to 100years
@@ -205,6 +230,34 @@ impl From<Encoding> for CellEncoding {
 }
 
 impl Import {
+    /// The first given flag that describes a file.
+    pub fn flag_for_files(&self) -> Option<&'static str> {
+        let form = &self.form;
+        let flags = [
+            ("--format", self.format.is_some()),
+            ("--key", self.key.is_some()),
+            ("--value", self.value.is_some()),
+            ("--key-template", self.key_template.is_some()),
+            ("--record", self.record),
+            ("--resume", self.resume.is_some()),
+            ("--ttl", self.ttl.is_some()),
+            ("--presplit", self.presplit.is_some()),
+            ("--separator", form.separator.is_some()),
+            ("--encoding", form.encoding.is_some()),
+            ("--compression", form.compression.is_some()),
+            ("--line-ends", form.line_ends.is_some()),
+            ("--skip-lines", form.skip_lines.is_some()),
+            ("--header or --no-header", form.header || form.no_header),
+            ("--quotes or --no-quotes", form.quotes || form.no_quotes),
+            ("--trim or --no-trim", form.trim || form.no_trim),
+            ("--decimal", form.decimal.is_some()),
+            ("--thousands", form.thousands.is_some()),
+            ("--total-row", form.total_row.is_some()),
+            ("--field-names", form.field_names.is_some()),
+        ];
+        flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
+    }
+
     /// How to read the file.
     pub fn options(&self, encoding: Encoding) -> Result<tables::Options, Failure> {
         let form = &self.form;
@@ -272,7 +325,10 @@ pub struct Export {
     pub at: Option<At>,
     /// Format of the output
     #[arg(long, default_value = "jsonl", hide_possible_values = true)]
-    pub format: FileFormat,
+    pub format: ExportFormat,
+    /// With --format resp: remove --prefix from the keys, instead of the prefix of their Redis database
+    #[arg(long, requires = "prefix")]
+    pub strip_prefix: bool,
     /// With --format csv: put ' before cells such as =1+1, so that a spreadsheet keeps them as text
     #[arg(long)]
     pub spreadsheet: bool,

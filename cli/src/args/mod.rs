@@ -23,7 +23,7 @@ pub use admin::{
 };
 pub use backup::{BackupCommand, CreateBackup, FollowBackup, Restore};
 pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Transfer, Workload};
-pub use bulk::{Export, FileFormat, Import, Speed};
+pub use bulk::{Export, ExportFormat, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use history::{Undo, Watch};
@@ -254,7 +254,11 @@ pub enum Command {
         command: RecoverCommand,
     },
     /// Show the health of the cluster, problems first
-    Status,
+    Status {
+        /// Instead, say what has taken most of the time of requests in the last seconds, and what to do about it
+        #[arg(long)]
+        why_slow: bool,
+    },
     /// Show whether one process serves its clients
     Healthcheck {
         /// Address of its HTTP server: HOST:PORT

@@ -17,7 +17,10 @@ pub async fn run(global: &Global, port: u16) -> Result<(), Failure> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(taken)?;
     let port = listener.local_addr()?.port();
     let secret = hex::encode(rand::random::<[u8; 32]>());
-    let pages = isotherm_console::routes(global.meta.clone(), &format!("/{secret}"))?;
+    // The cluster checks the rights of this command.
+    let (for_users, for_administrators) =
+        isotherm_console::routes(global.meta.clone(), &format!("/{secret}"))?;
+    let pages = for_users.merge(for_administrators);
     output::line(&format!("http://127.0.0.1:{port}/{secret}/"))?;
     output::stderr_line("open this address in a browser on this machine; Ctrl-C ends the command");
     tokio::select! {

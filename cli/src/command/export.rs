@@ -1,8 +1,9 @@
-//! `export`: prints the rows of a span, as of one timestamp, in a format that `import` reads.
+//! `export`: prints the rows of a span, as of one timestamp, in a format that `import` or Redis reads.
 
 use super::at::ReadTime;
+use super::export_resp::Commands;
 use super::{client, hash, limit_step, span};
-use crate::args::{Export, FileFormat, Global};
+use crate::args::{Export, ExportFormat, FileFormat, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use crate::text::{Encoding, escape_high_controls, is_formula, is_unsafe};
@@ -12,26 +13,39 @@ use std::io::{IsTerminal, Write};
 use std::time::Instant;
 
 pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
-    if args.spreadsheet && args.format != FileFormat::Csv {
+    if args.spreadsheet && args.format != ExportFormat::Csv {
         return Err(Failure::usage("--spreadsheet needs --format csv"));
+    }
+    if args.strip_prefix && args.format != ExportFormat::Resp {
+        return Err(Failure::usage("--strip-prefix needs --format resp"));
     }
     let (client, started) = (client(global)?, Instant::now());
     let span = span(global, &args.span)?;
     // A scan at a given timestamp protects the history before the first page, because the reader of the
     // output may be slow.
-    let read_time = ReadTime::resolve(&client, args.at).await?;
+    let read_time = ReadTime::resolve(&client, args.at.clone()).await?;
     let at = match read_time.at() {
         Some(at) => at,
         None => client.timestamp().await?,
     };
     let options = |span| ScanOptions { span, at: Some(at), ..ScanOptions::default() };
     let mut scan = span.map(|span| client.scan(options(span)));
-    let is_terminal = std::io::stdout().is_terminal();
-    let mut rows = Rows::new(std::io::stdout(), args.format, global.encoding(), is_terminal);
-    if args.spreadsheet {
-        rows.formulas = Formulas::Escape;
-    }
-    rows.begin()?;
+    let mut sink = match args.format.of_file() {
+        Some(format) => {
+            let mut rows = Rows::new(
+                std::io::stdout(),
+                format,
+                global.encoding(),
+                std::io::stdout().is_terminal(),
+            );
+            if args.spreadsheet {
+                rows.formulas = Formulas::Escape;
+            }
+            rows.begin()?;
+            Sink::File(Box::new(rows))
+        }
+        None => Sink::Redis(Commands::new(global, &client, &args).await?),
+    };
     let mut count = 0u64;
     let mut has_warned = false;
     while let Some(scan) = &mut scan {
@@ -41,7 +55,15 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
             Ok(None) => break,
             Err(error) => return Err(read_time.failure(&client, error).await),
         };
+        count += page.entries.len() as u64;
         for (key, row) in page.entries {
+            let rows = match &mut sink {
+                Sink::File(rows) => rows,
+                Sink::Redis(commands) => {
+                    commands.row(&key, &row)?;
+                    continue;
+                }
+            };
             if row.expires_at.is_some() && !std::mem::replace(&mut has_warned, true) {
                 output::stderr_line(&format!(
                     "warning: an export drops deadlines, such as that of {}: `isotherm backup create` keeps them",
@@ -49,14 +71,21 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
                 ));
             }
             rows.row(&key, &row.value, row.kind, row.ts.get())?;
-            count += 1;
         }
     }
-    rows.end()?;
+    match sink {
+        Sink::File(rows) => rows.end()?,
+        Sink::Redis(commands) => commands.end()?,
+    }
     if output::is_interactive() {
         output::stderr_line(&format!("{count} rows as of {at}"));
     }
     Ok(())
+}
+
+enum Sink {
+    File(Box<Rows<std::io::Stdout>>),
+    Redis(Commands),
 }
 
 /// What happens to the next cell that a spreadsheet would take for a formula.

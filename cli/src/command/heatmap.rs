@@ -20,16 +20,19 @@ const EVENTS_MAX: usize = 10;
 pub async fn run(global: &Global, since: Duration, html: Option<&Path>) -> Result<(), Failure> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let after_ms = now.saturating_sub(since).as_millis() as u64;
-    let history = client(global)?.admin().load_history(after_ms).await?;
+    let client = client(global)?;
+    let history = client.admin().load_history(after_ms).await?;
+    // An older leader of the meta service knows no hot prefixes.
+    let activity = client.admin().activity_history(after_ms).await.unwrap_or_default();
     if let Some(file) = html {
-        std::fs::write(file, heat_map_page(&history))?;
+        std::fs::write(file, heat_map_page(&history, &activity))?;
         return output::line(&format!("written to {}", file.display()));
     }
     if global.output == Some(Output::Html) {
-        return output::line(&heat_map_page(&history));
+        return output::line(&heat_map_page(&history, &activity));
     }
     match global.format() {
-        Format::Json => output::json(&console::load_history(&history)),
+        Format::Json => output::json(&console::load_history(&history, &activity)),
         Format::Table => show(global, &history),
     }
 }

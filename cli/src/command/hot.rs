@@ -27,6 +27,13 @@ fn rule_name(decision: &Decision) -> &str {
     decision.rule.as_ref().map_or("", Rule::as_str)
 }
 
+fn age_text(decision: &Decision) -> String {
+    match decision.age {
+        Duration::ZERO => "now".to_owned(),
+        age => format!("{:.0} s ago", age.as_secs_f64()),
+    }
+}
+
 fn decision_text(decision: &Decision) -> String {
     match &decision.action {
         None => decision.reason.clone(),
@@ -94,7 +101,11 @@ fn hot_row(global: &Global, range: &HotRange) -> Vec<String> {
         format!("{:.0}", fast.reads),
         format!("{:.0}", fast.writes),
         keys_text(global, &range.load),
-        range.decision.as_ref().map(decision_text).unwrap_or_default(),
+        range
+            .decision
+            .as_ref()
+            .map(|d| format!("{}: {}", age_text(d), decision_text(d)))
+            .unwrap_or_default(),
     ]
 }
 
@@ -167,10 +178,7 @@ pub async fn explain(global: &Global, client: &Client, range: RangeId) -> Result
                 output::line(&hot_key_text(global, hot))?;
             }
             for decision in &explanation.decisions {
-                let age = match decision.age {
-                    Duration::ZERO => "now".to_owned(),
-                    age => format!("{:.0} s ago", age.as_secs_f64()),
-                };
+                let age = age_text(decision);
                 let rule = rule_name(decision).to_lowercase();
                 output::line(&format!("  {age:>10}  {rule}: {}", decision_text(decision)))?;
             }

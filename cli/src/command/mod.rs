@@ -14,6 +14,7 @@ mod delete_span;
 mod dump;
 mod expiry;
 mod export;
+mod export_resp;
 mod field_warnings;
 mod hash;
 mod healthcheck;
@@ -31,6 +32,7 @@ mod operation;
 mod outages;
 mod process;
 mod recover;
+mod redis_prefixes;
 mod scan;
 mod signals;
 mod sql;
@@ -43,6 +45,7 @@ mod upgrade;
 mod user;
 mod wait;
 mod watch;
+mod why_slow;
 
 use crate::args::{Args, CertCommand, Command, DebugCommand, Global, Output};
 use crate::failure::{Failure, UNKNOWN, UNREACHABLE};
@@ -127,7 +130,9 @@ fn is_brief(command: &Command) -> bool {
 fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
     use crate::args::{NodeAdmin, RangeCommand};
     let code = match command {
-        Command::Get { .. } | Command::Status | Command::Hot { once: true, .. } => UNREACHABLE,
+        Command::Get { .. } | Command::Status { .. } | Command::Hot { once: true, .. } => {
+            UNREACHABLE
+        }
         Command::Put { .. } | Command::Cas { .. } | Command::Incr { .. } => UNKNOWN,
         Command::Ttl { .. } => UNREACHABLE,
         Command::Expire { .. } | Command::Persist { .. } => UNKNOWN,
@@ -228,7 +233,8 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
             can_stop::process(global, &address, wait).await
         }
         Command::Healthcheck { address, .. } => healthcheck::run(&address).await,
-        Command::Status => admin::status(global).await,
+        Command::Status { why_slow: false } => admin::status(global).await,
+        Command::Status { why_slow: true } => why_slow::run(global).await,
         Command::Range { command } => admin::range(global, command).await,
         Command::Operation { command } => operation::run(global, command).await,
         Command::Upgrade { command } => upgrade::run(global, command).await,

@@ -73,12 +73,14 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "import orders.csv --key order_id --record --prefix orders/",
             "import orders.csv --key-template '{region}/{order_id}' --record --dry-run",
+            "import redis://127.0.0.1:6379/0",
         ],
     ),
     (
         "export",
         &[
             "export --prefix orders/ > orders.jsonl",
+            "export --prefix redis/0/ --format resp > commands.resp",
             "export --prefix orders/ --format csv --spreadsheet > report.csv",
         ],
     ),
@@ -107,7 +109,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
             "undo --prefix orders/ --to -5min --until -3min",
         ],
     ),
-    ("status", &["status"]),
+    ("status", &["status", "status --why-slow"]),
     (
         "healthcheck",
         &["healthcheck 127.0.0.1:8410", "healthcheck 127.0.0.1:8410 --can-stop --wait"],

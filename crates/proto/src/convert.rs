@@ -1,6 +1,7 @@
 //! Conversions between wire messages and `isotherm-types`. Received messages are validated; outgoing
 //! conversions cannot fail.
 
+mod activity;
 mod load;
 mod write;
 

@@ -1,7 +1,5 @@
 //! Columns of several widths, the newest being the narrowest, and events.
 
-use super::load_column::{COLUMN_BYTES_MAX, LoadColumn};
-use super::load_event::{EVENT_BYTES_MAX, LoadEvent};
 use isotherm_codec::{list_bytes, uint_bytes};
 use isotherm_types::limits::LOAD_EVENTS_MAX;
 use serde::{Deserialize, Serialize};
@@ -10,24 +8,69 @@ use std::collections::VecDeque;
 /// Seconds that a column stands for, and the number of such columns: half an hour, six hours, two days.
 const TIERS: [(u32, usize); 3] = [(10, 180), (60, 360), (300, 576)];
 
-/// The load of the last two days.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub(crate) struct LoadHistory {
-    /// By [`TIERS`], each in the order of time.
-    tiers: [VecDeque<LoadColumn>; TIERS.len()],
-    /// In the order of time.
-    events: VecDeque<LoadEvent>,
+/// What was measured during one interval.
+pub(crate) trait Column: Clone + Default {
+    /// Largest encoded size.
+    const BYTES_MAX: usize;
+
+    /// End of the interval, in milliseconds since 1970.
+    fn ends_ms(&self) -> u64;
+
+    /// Length of the interval.
+    fn seconds(&self) -> u32;
+
+    /// The average of `columns`, as one column of `seconds`.
+    fn average(columns: &[&Self], ends_ms: u64, seconds: u32) -> Self;
+
+    /// Start of the interval, in milliseconds since 1970.
+    fn begins_ms(&self) -> u64 {
+        self.ends_ms().saturating_sub(u64::from(self.seconds()) * 1000)
+    }
 }
 
-impl LoadHistory {
+/// What has happened at one time.
+pub(crate) trait Event: Clone + Default + PartialEq {
+    /// Largest encoded size.
+    const BYTES_MAX: usize;
+
+    /// In milliseconds since 1970.
+    fn at_ms(&self) -> u64;
+}
+
+/// The last two days.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub(crate) struct History<C, E> {
+    /// By [`TIERS`], each in the order of time.
+    tiers: [VecDeque<C>; TIERS.len()],
+    /// In the order of time.
+    events: VecDeque<E>,
+}
+
+/// A part of a history, in the order of time.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(crate) struct HistoryPage<C, E> {
+    /// Each with its tier, which its length does not tell if measuring began or ended within its interval.
+    pub columns: Vec<(usize, C)>,
+    /// Events up to the end of the last column; if nothing follows, all events.
+    pub events: Vec<E>,
+    /// More columns follow.
+    pub has_more: bool,
+}
+
+/// The tier of a column that covers all of its interval.
+pub(crate) fn tier_of(seconds: u32) -> usize {
+    TIERS.iter().position(|(width, _)| *width >= seconds).unwrap_or(TIERS.len() - 1)
+}
+
+impl<C: Column, E: Event> History<C, E> {
     /// Seconds that a newly measured column stands for.
     pub const SECONDS: u32 = TIERS[0].0;
 
     /// Largest encoded size, without the version.
     pub const BYTES_MAX: usize = {
-        let (mut bytes, mut tier) = (list_bytes(LOAD_EVENTS_MAX, EVENT_BYTES_MAX), 0);
+        let (mut bytes, mut tier) = (list_bytes(LOAD_EVENTS_MAX, E::BYTES_MAX), 0);
         while tier < TIERS.len() {
-            bytes += uint_bytes(TIERS[tier].1 as u64) + TIERS[tier].1 * COLUMN_BYTES_MAX;
+            bytes += uint_bytes(TIERS[tier].1 as u64) + TIERS[tier].1 * C::BYTES_MAX;
             tier += 1;
         }
         bytes
@@ -35,27 +78,29 @@ impl LoadHistory {
 
     /// Adds a column that ends later than all others. Those that end later or at the same time are removed: the clock
     /// was set back.
-    pub fn add(&mut self, column: LoadColumn) {
-        let tier = TIERS.iter().position(|(seconds, _)| *seconds >= column.seconds);
-        self.add_to(tier.unwrap_or(TIERS.len() - 1), column);
+    pub fn add(&mut self, column: C) {
+        self.add_to(tier_of(column.seconds()), column);
     }
 
-    fn add_to(&mut self, tier: usize, column: LoadColumn) {
+    fn add_to(&mut self, tier: usize, column: C) {
         let columns = &mut self.tiers[tier];
-        while columns.back().is_some_and(|last| last.ends_ms >= column.ends_ms) {
+        while columns.back().is_some_and(|last| last.ends_ms() >= column.ends_ms()) {
             columns.pop_back();
         }
-        let last = columns.back().map(|last| last.ends_ms);
+        let last = columns.back().map(C::ends_ms);
         if let (Some(last), Some((seconds, _))) = (last, TIERS.get(tier + 1)) {
             // Interval of the next tier in which a column ends.
             let interval = |ends_ms: u64| ends_ms.saturating_sub(1) / (u64::from(*seconds) * 1000);
-            if interval(column.ends_ms) != interval(last) {
+            if interval(column.ends_ms()) != interval(last) {
                 let parts: Vec<_> = columns
                     .iter()
                     .rev()
-                    .take_while(|c| interval(c.ends_ms) == interval(last))
+                    .take_while(|c| interval(c.ends_ms()) == interval(last))
                     .collect();
-                let average = LoadColumn::average(&parts, last, *seconds);
+                // It must not reach back to a time that was not measured, such as before the cluster existed.
+                let begins_ms = parts.last().map_or(last, |first| first.begins_ms());
+                let measured = (last.saturating_sub(begins_ms) / 1000).min(u64::from(*seconds));
+                let average = C::average(&parts, last, measured as u32);
                 self.add_to(tier + 1, average);
             }
         }
@@ -67,7 +112,7 @@ impl LoadHistory {
     }
 
     /// Adds an event, unless it is known.
-    pub fn add_event(&mut self, event: LoadEvent) {
+    pub fn add_event(&mut self, event: E) {
         if !self.events.contains(&event) {
             self.events.push_back(event);
         }
@@ -76,38 +121,67 @@ impl LoadHistory {
         }
     }
 
+    /// Adds a page of another member's history.
+    pub fn add_page(&mut self, page: HistoryPage<C, E>) {
+        for (tier, column) in page.columns {
+            self.add_to(tier.min(TIERS.len() - 1), column);
+        }
+        page.events.into_iter().for_each(|event| self.add_event(event));
+    }
+
     /// Columns that end after `after_ms`, in the order of time, each time in the narrowest column that there is.
-    pub fn columns_after(&self, after_ms: u64) -> impl Iterator<Item = &LoadColumn> {
-        let begin = |tier: usize| self.tiers[tier].front().map_or(u64::MAX, LoadColumn::begins_ms);
+    fn tiered_after(&self, after_ms: u64) -> impl Iterator<Item = (usize, &C)> {
+        let begin = |tier: usize| self.tiers[tier].front().map_or(u64::MAX, C::begins_ms);
         // A wide column that begins before the first narrow one replaces those that it overlaps.
         let part = |tier: usize, from_ms: u64, until_ms: u64| {
             let columns = self.tiers[tier].iter().skip_while(move |c| c.begins_ms() < from_ms);
-            columns.take_while(move |column| column.begins_ms() < until_ms)
+            columns
+                .take_while(move |column| column.begins_ms() < until_ms)
+                .map(move |column| (tier, column))
         };
-        let end = |last: Option<&LoadColumn>, before_ms| last.map_or(before_ms, |c| c.ends_ms);
+        let end =
+            |last: Option<(usize, &C)>, before_ms| last.map_or(before_ms, |(_, c)| c.ends_ms());
         let wide = part(2, 0, begin(1));
         let wide_ends_ms = end(wide.clone().last(), 0);
         let middle = part(1, wide_ends_ms, begin(0));
         let middle_ends_ms = end(middle.clone().last(), wide_ends_ms);
         let all = wide.chain(middle).chain(part(0, middle_ends_ms, u64::MAX));
-        all.filter(move |column| column.ends_ms > after_ms)
+        all.filter(move |(_, column)| column.ends_ms() > after_ms)
+    }
+
+    #[cfg(test)]
+    pub fn columns_after(&self, after_ms: u64) -> impl Iterator<Item = &C> {
+        self.tiered_after(after_ms).map(|(_, column)| column)
     }
 
     /// Events after `after_ms`, in the order of time.
-    pub fn events_after(&self, after_ms: u64) -> impl Iterator<Item = &LoadEvent> {
-        self.events.iter().filter(move |event| event.at_ms > after_ms)
+    pub fn events_after(&self, after_ms: u64) -> impl Iterator<Item = &E> {
+        self.events.iter().filter(move |event| event.at_ms() > after_ms)
+    }
+
+    /// What follows `after_ms`, in at most `columns_max` columns.
+    pub fn page_after(&self, after_ms: u64, columns_max: usize) -> HistoryPage<C, E> {
+        // The reader has later columns if the clock was set back: it gets all that there are now.
+        let after_ms = if after_ms <= self.ends_ms() { after_ms } else { 0 };
+        let mut later = self.tiered_after(after_ms).map(|(tier, column)| (tier, column.clone()));
+        let columns: Vec<_> = later.by_ref().take(columns_max).collect();
+        let has_more = later.next().is_some();
+        let ends_ms = columns.last().map_or(after_ms, |(_, column)| column.ends_ms());
+        let events =
+            self.events_after(after_ms).filter(|event| !has_more || event.at_ms() <= ends_ms);
+        HistoryPage { columns, events: events.cloned().collect(), has_more }
     }
 
     /// End of the newest column, in milliseconds since 1970; 0: there is none.
     pub fn ends_ms(&self) -> u64 {
-        self.tiers.iter().filter_map(|columns| columns.back()).map(|c| c.ends_ms).max().unwrap_or(0)
+        self.tiers.iter().filter_map(|columns| columns.back()).map(C::ends_ms).max().unwrap_or(0)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::load_history::SpanLoad;
+    use crate::load_history::{LoadColumn, LoadEvent, LoadHistory, SpanLoad};
     use isotherm_types::limits::{LOAD_SPANS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX};
     use isotherm_types::{Key, RangeId};
 
@@ -142,6 +216,23 @@ mod tests {
         let last = history.ends_ms();
         assert_eq!(history.columns_after(last - 10_000).count(), 1);
         assert_eq!(history.columns_after(last).count(), 0);
+    }
+
+    #[test]
+    fn no_column_begins_before_the_first_measurement() {
+        for first in [1, 4, 29] {
+            let (mut history, mut copy) = (LoadHistory::default(), LoadHistory::default());
+            let begins = |history: &LoadHistory| {
+                Vec::from_iter(history.columns_after(0).map(Column::begins_ms))
+            };
+            for n in first..3_000 {
+                history.add(column(START_MS + n * 10_000, 6.0));
+                let oldest = history.columns_after(0).next().map(Column::begins_ms);
+                assert_eq!(oldest, Some(START_MS + (first - 1) * 10_000), "from {first} at {n}");
+            }
+            copy.add_page(history.page_after(0, usize::MAX));
+            assert_eq!(begins(&copy), begins(&history));
+        }
     }
 
     /// Another member receives the columns instead of measuring them.

@@ -1,12 +1,13 @@
 //! The load of all keys during one interval.
 
+use super::history::Column;
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_types::limits::{LOAD_SPANS_MAX, SHOWN_KEY_BYTES_MAX};
 use isotherm_types::load::Rates;
 use serde::{Deserialize, Serialize};
 
 /// Largest encoded size of a column.
-pub(crate) const COLUMN_BYTES_MAX: usize = uint_bytes(u64::MAX)
+const COLUMN_BYTES_MAX: usize = uint_bytes(u64::MAX)
     + uint_bytes(u32::MAX as u64)
     + sized_bytes(LOAD_SPANS_MAX * SHOWN_KEY_BYTES_MAX)
     + list_bytes(LOAD_SPANS_MAX, uint_bytes(u16::MAX as u64))
@@ -94,15 +95,21 @@ impl LoadColumn {
         });
         keys.zip(self.loads.iter().copied())
     }
+}
 
-    /// Start of the interval, in milliseconds since 1970.
-    pub fn begins_ms(&self) -> u64 {
-        self.ends_ms.saturating_sub(u64::from(self.seconds) * 1000)
+impl Column for LoadColumn {
+    const BYTES_MAX: usize = COLUMN_BYTES_MAX;
+
+    fn ends_ms(&self) -> u64 {
+        self.ends_ms
     }
 
-    /// The average of `columns`, as one column of `seconds`. The load of a span that other columns divide counts
-    /// evenly for its parts.
-    pub fn average(columns: &[&Self], ends_ms: u64, seconds: u32) -> Self {
+    fn seconds(&self) -> u32 {
+        self.seconds
+    }
+
+    /// The load of a span that other columns divide counts evenly for its parts.
+    fn average(columns: &[&Self], ends_ms: u64, seconds: u32) -> Self {
         let mut starts: Vec<&[u8]> =
             columns.iter().flat_map(|c| c.spans().map(|(start, _)| start)).collect();
         starts.sort_unstable();

@@ -1,12 +1,13 @@
 //! A change that the scheduler made, and why.
 
+use super::history::Event;
 use isotherm_codec::{sized_bytes, uint_bytes};
 use isotherm_types::limits::{SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, cut_to};
 use isotherm_types::{Key, RangeId};
 use serde::{Deserialize, Serialize};
 
 /// Largest encoded size of an event.
-pub(crate) const EVENT_BYTES_MAX: usize = 2 * uint_bytes(u64::MAX)
+const EVENT_BYTES_MAX: usize = 2 * uint_bytes(u64::MAX)
     + sized_bytes(SHOWN_KEY_BYTES_MAX)
     + 3 * sized_bytes(SHOWN_TEXT_BYTES_MAX);
 
@@ -35,5 +36,13 @@ impl LoadEvent {
             text
         });
         Self { at_ms, range, key, action, reason, failure }
+    }
+}
+
+impl Event for LoadEvent {
+    const BYTES_MAX: usize = EVENT_BYTES_MAX;
+
+    fn at_ms(&self) -> u64 {
+        self.at_ms
     }
 }

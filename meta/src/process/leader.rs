@@ -3,6 +3,7 @@
 use super::backups::Backups;
 use super::founder::Founder;
 use super::gauges::HealthGauges;
+use crate::events::EventWatch;
 use crate::membership::drive_members;
 use crate::metrics as names;
 use crate::parts::Parts;
@@ -82,6 +83,8 @@ impl Leader {
                 }
             }
         };
+        let events =
+            EventWatch { registry, operations, dispatcher, recorder: &self.parts.recorder };
         let (operations, dispatcher) = (operations.clone(), dispatcher.clone());
         tokio::join!(
             working,
@@ -91,6 +94,7 @@ impl Leader {
             self.parts.voters.run(),
             drive_members(meta, registry, &*self.parts.members, term),
             self.parts.orphans.run(),
+            events.run(meta.me(), || self.parts.voters.not_voting()),
             HealthGauges::run(&self.parts)
         );
     }

@@ -2,6 +2,7 @@
 
 use super::leaders::LeaderReport;
 use super::loads::Load;
+use isotherm_types::activity::Activity;
 use isotherm_types::load::CpuPool;
 use isotherm_types::{
     ClusterVersion, Incarnation, Key, NodeId, RangeDescriptor, RangeId, ReplicaId,
@@ -23,6 +24,8 @@ pub struct NodeReport {
     pub damaged: Vec<RangeId>,
     /// Of the ranges that the node leads, those with the oldest intents.
     pub waits: Vec<Waits>,
+    /// Since the heartbeat before; `None`: not reported.
+    pub activity: Option<Activity>,
 }
 
 /// The intents of a range, and the requests that wait for them.
@@ -74,6 +77,10 @@ pub struct Heartbeat {
     pub log_synced: u64,
     /// Number of Redis scripts that the setting has refused lately.
     pub scripts_refused: u64,
+    /// Resident memory of the process.
+    pub memory_bytes: u64,
+    /// How long the current write of the log has taken so far.
+    pub log_waiting_ms: u64,
 }
 
 /// A replica as its node reports it.

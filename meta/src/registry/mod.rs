@@ -8,9 +8,11 @@
 //! | `heartbeat` | what a node reports with a heartbeat |
 //! | `reports` | all reports together |
 //! | `nodes`, `leaders`, `loads` | reports on nodes, on leaders of ranges, and on loads |
+//! | `activities` | latencies, failures and waits of the last seconds |
 //! | `health` | health of ranges, from all of these |
 //! | `pending_descriptors` | reported descriptors until they form a complete change of the map |
 
+mod activities;
 mod handle;
 mod health;
 mod heartbeat;
@@ -22,6 +24,7 @@ mod pending_descriptors;
 mod reports;
 mod view;
 
+pub use activities::{NodeActivity, RECENT};
 pub(crate) use handle::Registry;
 pub use health::{RangeCounts, RangeHealth, is_quorum};
 pub use heartbeat::{Heartbeat, NodeReport, ReplicaReport, Waits};

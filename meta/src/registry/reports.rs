@@ -1,5 +1,6 @@
 //! Everything that nodes have reported to one leader.
 
+use super::activities::Activities;
 use super::heartbeat::{Hosted, NodeReport, Waits};
 use super::leaders::Leaders;
 use super::loads::Loads;
@@ -15,6 +16,7 @@ pub struct Reports {
     pub nodes: Nodes,
     pub leaders: Leaders,
     pub loads: Loads,
+    pub activities: Activities,
     /// Nodes that do not start because their data are damaged, with a description.
     pub damaged_nodes: BTreeMap<NodeId, String>,
     /// For each node the ranges whose replicas there cannot be read.
@@ -32,6 +34,7 @@ impl Reports {
             nodes: Nodes::new(now),
             leaders: Leaders::new(now),
             loads: Loads::default(),
+            activities: Activities::new(now),
             damaged_nodes: BTreeMap::new(),
             damaged_ranges: BTreeMap::new(),
             waits: BTreeMap::new(),
@@ -55,6 +58,9 @@ impl Reports {
         }
         self.nodes.note_heartbeat(node, report.heartbeat, now);
         self.waits.insert(node, std::mem::take(&mut report.waits));
+        if let Some(activity) = report.activity.take() {
+            self.activities.note(node, activity, now);
+        }
         self.damaged_nodes.remove(&node);
         if report.damaged.is_empty() {
             self.damaged_ranges.remove(&node);
@@ -101,6 +107,7 @@ impl Reports {
     /// Removes nodes that are no longer registered.
     pub fn forget_nodes(&mut self, is_registered: impl Fn(NodeId) -> bool) {
         self.nodes.retain(&is_registered);
+        self.activities.retain(&is_registered);
         self.waits.retain(|node, _| is_registered(*node));
         self.damaged_nodes.retain(|node, _| is_registered(*node));
         self.damaged_ranges.retain(|node, _| is_registered(*node));
@@ -138,6 +145,7 @@ mod tests {
             gone: gone.to_vec(),
             damaged: Vec::new(),
             waits: Vec::new(),
+            activity: None,
         }
     }
 

@@ -225,6 +225,16 @@ impl Dispatcher {
         self.journal.lock().of(range).cloned().collect()
     }
 
+    /// Whether an action on `range` is under way, or was ordered so lately that its effects may be new.
+    pub(crate) fn has_just_acted_on(&self, range: RangeId) -> bool {
+        let is_recent =
+            |entry: &JournalEntry| entry.outcome.is_none() || entry.at.elapsed().as_secs() < 3;
+        self.journal
+            .lock()
+            .of(range)
+            .any(|entry| entry.decision.action.is_some() && is_recent(entry))
+    }
+
     /// The newest decision about a range that has an action; if there is none, the newest decision.
     pub(crate) fn newest_decision(&self, range: RangeId) -> Option<JournalEntry> {
         self.journal.lock().newest(range).cloned()

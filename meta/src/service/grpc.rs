@@ -179,6 +179,17 @@ impl MetaService for Service {
         respond(async { self.load_history(request.into_inner()) }).await
     }
 
+    async fn activity_history(
+        &self,
+        request: Request<pb::ActivityHistoryRequest>,
+    ) -> RpcResult<pb::ActivityHistoryResponse> {
+        respond(async { self.activity_history(request.into_inner()) }).await
+    }
+
+    async fn diagnose(&self, _: Request<pb::DiagnoseRequest>) -> RpcResult<pb::DiagnoseResponse> {
+        respond(async { self.diagnose() }).await
+    }
+
     async fn set_intent(
         &self,
         request: Request<pb::SetIntentRequest>,

@@ -74,6 +74,8 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         knows: ClusterVersion::from_wire(request.knows_version),
         log_synced: request.log_synced,
         scripts_refused: request.scripts_refused,
+        memory_bytes: request.memory_bytes,
+        log_waiting_ms: request.log_waiting_ms,
     };
     let replicas = request.reports.into_iter().map(|report| replica_report(node, report));
     let damaged = request.damaged_ranges.into_iter().take(DAMAGED_RANGES_MAX);
@@ -86,6 +88,7 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         gone: request.gone.into_iter().map(RangeId).collect(),
         damaged: damaged.map(RangeId).collect(),
         waits: received_waits(&request.waits),
+        activity: request.activity.map(Into::into),
     })
 }
 

@@ -1,15 +1,24 @@
 //! The RPC for the load history.
 
-use super::first_within::first_within;
 use super::grpc::Service;
-use crate::load_history::{LoadColumn, LoadEvent, SpanLoad};
-use crate::recording::HistoryPage;
+use crate::load_history::{Column, LoadColumn, LoadEvent, SpanLoad, tier_of};
+use crate::recording::LoadPage;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_types::RangeId;
 use isotherm_types::limits::LISTED_BYTES_MAX;
 
-fn column_message(column: &LoadColumn) -> pb::LoadColumn {
+/// Most columns in a response. One takes less than twice its stored size there.
+pub(super) const fn columns_max<C: Column>() -> usize {
+    LISTED_BYTES_MAX / (2 * C::BYTES_MAX)
+}
+
+/// The tier of a column that another member has sent. Older software names none.
+pub(super) fn received_tier(tier: u32, seconds: u32) -> usize {
+    (tier as usize).checked_sub(1).unwrap_or_else(|| tier_of(seconds))
+}
+
+fn column_message((tier, column): &(usize, LoadColumn)) -> pb::LoadColumn {
     let spans = column.spans().map(|(start, load)| pb::SpanLoad {
         start: start.to_vec().into(),
         reads: load.reads,
@@ -17,7 +26,12 @@ fn column_message(column: &LoadColumn) -> pb::LoadColumn {
         bytes: load.bytes,
         cores: load.cores,
     });
-    pb::LoadColumn { ends_ms: column.ends_ms, seconds: column.seconds, spans: spans.collect() }
+    pb::LoadColumn {
+        ends_ms: column.ends_ms,
+        seconds: column.seconds,
+        spans: spans.collect(),
+        tier: *tier as u32 + 1,
+    }
 }
 
 fn event_message(event: &LoadEvent) -> pb::LoadEvent {
@@ -32,7 +46,7 @@ fn event_message(event: &LoadEvent) -> pb::LoadEvent {
 }
 
 /// The page that another member has sent.
-pub(super) fn received(response: pb::LoadHistoryResponse) -> HistoryPage {
+pub(super) fn received(response: pb::LoadHistoryResponse) -> LoadPage {
     let column = |column: pb::LoadColumn| {
         let load = |span: &pb::SpanLoad| SpanLoad {
             reads: span.reads,
@@ -41,13 +55,16 @@ pub(super) fn received(response: pb::LoadHistoryResponse) -> HistoryPage {
             cores: span.cores,
         };
         let spans = column.spans.iter().map(|span| (&span.start[..], load(span)));
-        LoadColumn::new(column.ends_ms, column.seconds, spans)
+        (
+            received_tier(column.tier, column.seconds),
+            LoadColumn::new(column.ends_ms, column.seconds, spans),
+        )
     };
     let event = |event: pb::LoadEvent| {
         let texts = [&event.action[..], &event.reason, &event.failure];
         LoadEvent::new(event.at_ms, RangeId(event.range_id), &event.key, texts)
     };
-    HistoryPage {
+    LoadPage {
         columns: response.columns.into_iter().map(column).collect(),
         events: response.events.into_iter().map(event).collect(),
         has_more: response.has_more,
@@ -60,17 +77,13 @@ impl Service {
         request: pb::LoadHistoryRequest,
     ) -> Result<pb::LoadHistoryResponse, WireError> {
         self.parts.meta.leading()?;
-        let history = self.parts.recorder.history();
-        // The sender has later columns if the clock was set back: it gets all that there are now.
-        let after_ms = Some(request.after_ms).filter(|after_ms| *after_ms <= history.ends_ms());
-        let after_ms = after_ms.unwrap_or(0);
-        let columns = history.columns_after(after_ms).map(column_message);
-        let columns = first_within(columns, LISTED_BYTES_MAX);
-        let ends_ms = columns.last().map_or(after_ms, |column| column.ends_ms);
-        let has_more = history.columns_after(ends_ms).next().is_some();
-        let events = history.events_after(after_ms);
-        let events = events.filter(|event| !has_more || event.at_ms <= ends_ms);
-        let events = events.map(event_message).collect();
-        Ok(pb::LoadHistoryResponse { error: None, columns, events, has_more })
+        let page =
+            self.parts.recorder.history().page_after(request.after_ms, columns_max::<LoadColumn>());
+        Ok(pb::LoadHistoryResponse {
+            error: None,
+            columns: page.columns.iter().map(column_message).collect(),
+            events: page.events.iter().map(event_message).collect(),
+            has_more: page.has_more,
+        })
     }
 }

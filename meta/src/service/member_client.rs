@@ -1,8 +1,8 @@
 //! Questions to other members of the meta service.
 
-use super::load_history::received;
+use super::{activity, load_history};
 use crate::member::{MemberClient, MemberReport};
-use crate::recording::{HistoryPage, HistorySource};
+use crate::recording::{ActivityPage, HistorySource, LoadPage};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal as pb;
@@ -45,21 +45,47 @@ impl MemberClient for GrpcMembers {
     }
 }
 
+async fn history_client(
+    address: &str,
+) -> Result<MetaServiceClient<isotherm_transport::Channel>, String> {
+    let channel = connect(address).await.map_err(|e| e.to_string())?;
+    Ok(MetaServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
+}
+
 impl HistorySource for GrpcMembers {
-    fn read<'a>(
+    fn load<'a>(
         &'a self,
         address: &'a str,
         after_ms: u64,
-    ) -> BoxFuture<'a, Result<HistoryPage, String>> {
+    ) -> BoxFuture<'a, Result<LoadPage, String>> {
         async move {
-            let channel = connect(address).await.map_err(|e| e.to_string())?;
-            let mut client =
-                MetaServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-            let response = client.load_history(pb::LoadHistoryRequest { after_ms }).await;
+            let response = history_client(address)
+                .await?
+                .load_history(pb::LoadHistoryRequest { after_ms })
+                .await;
             let response = response.map_err(|status| status.message().to_owned())?.into_inner();
             match response.error {
                 Some(error) => Err(error.message),
-                None => Ok(received(response)),
+                None => Ok(load_history::received(response)),
+            }
+        }
+        .boxed()
+    }
+
+    fn activity<'a>(
+        &'a self,
+        address: &'a str,
+        after_ms: u64,
+    ) -> BoxFuture<'a, Result<ActivityPage, String>> {
+        async move {
+            let response = history_client(address)
+                .await?
+                .activity_history(pb::ActivityHistoryRequest { after_ms })
+                .await;
+            let response = response.map_err(|status| status.message().to_owned())?.into_inner();
+            match response.error {
+                Some(error) => Err(error.message),
+                None => Ok(activity::received(response)),
             }
         }
         .boxed()

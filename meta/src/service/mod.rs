@@ -5,6 +5,7 @@
 //! does not lead responds to all requests but `Members` with `NOT_LEADER` and the id of the leader. All
 //! requests have a deadline.
 
+mod activity;
 mod addresses;
 mod admin;
 mod catalog;

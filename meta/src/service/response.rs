@@ -43,6 +43,8 @@ responses! {
     ChangeUserResponse: Indeterminate,
     SetSettingResponse: Indeterminate,
     StatusResponse: Unavailable,
+    ActivityHistoryResponse: Unavailable,
+    DiagnoseResponse: Unavailable,
     MoveRangeResponse: Indeterminate,
     MergeRangesResponse: Indeterminate,
     ListOperationsResponse: Unavailable,

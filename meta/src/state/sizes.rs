@@ -6,7 +6,7 @@
 use super::command::Command;
 use super::reply::Reply;
 use super::snapshot::{V1, V2, V3, V4, V5, V6, V7, V8};
-use crate::load_history::LoadHistory;
+use crate::load_history::{ActivityHistory, LoadHistory};
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, STATE_BYTES_MAX};
 use isotherm_types::limits::{
@@ -94,6 +94,8 @@ isotherm_codec::records! {
         "`V7` and a number per member: the whole state, inside of `Saved`";
     LoadHistory = VERSION + LoadHistory::BYTES_MAX,
         "1,116 columns of 192 spans and 1,000 events (`load_history/`)";
+    ActivityHistory = VERSION + ActivityHistory::BYTES_MAX,
+        "1,116 columns of 64 nodes and 8 prefixes, and 1,000 events (`load_history/`)";
 }
 
 #[cfg(test)]

@@ -5,11 +5,11 @@ use super::fixtures::{beat, bootstrapped, three_members};
 use super::net::Net;
 use super::test_member::eventually;
 use crate::load_history::LoadEvent;
-use crate::recording::{HistoryPage, HistorySource, Recorder};
+use crate::recording::{ActivityPage, HistorySource, LoadPage, Recorder};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal as pb;
-use isotherm_storage::DataDir;
+use isotherm_storage::{DataDir, HistoryFile};
 use isotherm_types::{Key, RangeId};
 use std::sync::Arc;
 
@@ -17,13 +17,16 @@ use std::sync::Arc;
 struct Of(Arc<Recorder>);
 
 impl HistorySource for Of {
-    fn read<'a>(&'a self, _: &'a str, after_ms: u64) -> BoxFuture<'a, Result<HistoryPage, String>> {
-        let history = self.0.history();
-        let columns: Vec<_> = history.columns_after(after_ms).take(1).cloned().collect();
-        let ends_ms = columns.last().map_or(after_ms, |column| column.ends_ms);
-        let has_more = history.columns_after(ends_ms).next().is_some();
-        let events = history.events_after(after_ms).cloned().collect();
-        async move { Ok(HistoryPage { columns, events, has_more }) }.boxed()
+    fn load<'a>(&'a self, _: &'a str, after_ms: u64) -> BoxFuture<'a, Result<LoadPage, String>> {
+        futures::future::ok(self.0.history().page_after(after_ms, 1)).boxed()
+    }
+
+    fn activity<'a>(
+        &'a self,
+        _: &'a str,
+        after_ms: u64,
+    ) -> BoxFuture<'a, Result<ActivityPage, String>> {
+        futures::future::ok(self.0.activity().page_after(after_ms, 1)).boxed()
     }
 }
 
@@ -35,7 +38,8 @@ async fn other_members_copy_the_load_that_the_leader_measures() {
     let nodes = bootstrapped(leader).await;
     let rates = pb::Rates { writes: 70.0, cores: 0.5, ..Default::default() };
     let load = pb::RangeLoad { range_id: 2, term: 3, slow: Some(rates), ..Default::default() };
-    let report = pb::HeartbeatRequest { seeded: 1, loads: vec![load], ..beat(&nodes[0]) };
+    let activity = Some(pb::Activity { micros: 1, errors: 7, ..Default::default() });
+    let report = pb::HeartbeatRequest { seeded: 1, loads: vec![load], activity, ..beat(&nodes[0]) };
     leader.service.heartbeat(report).unwrap();
     let recorder = &leader.parts.recorder;
     let measured = |recorder: &Recorder| recorder.history().columns_after(0).count();
@@ -49,6 +53,10 @@ async fn other_members_copy_the_load_that_the_leader_measures() {
     let last = recorder.history().columns_after(0).last().cloned().unwrap();
     let writes: Vec<_> = last.spans().map(|(_, load)| load.writes).collect();
     assert_eq!(writes, [0.0, 70.0, 0.0, 0.0, 0.0, 0.0]);
+    let has_errors = |recorder: &Recorder| {
+        recorder.activity().columns_after(0).filter(|c| c.cluster.errors > 0.0).count()
+    };
+    assert_eq!(has_errors(recorder), 1, "a report counts in one column");
     let texts = ["split r2", "it is hot", ""];
     recorder.note(LoadEvent::new(last.ends_ms + 1, RangeId(2), &Key::from_static(b"k"), texts));
 
@@ -56,7 +64,7 @@ async fn other_members_copy_the_load_that_the_leader_measures() {
     let (meta, registry) = (other.parts.meta.clone(), other.parts.registry.clone());
     let copy = Recorder::new(meta.clone(), registry.clone(), Arc::new(Of(recorder.clone())));
     for _ in 0..2 {
-        copy.copy_from_leader().await;
+        copy.copy_from_leader(true).await;
         assert!(*copy.history() == *recorder.history());
     }
 
@@ -66,7 +74,8 @@ async fn other_members_copy_the_load_that_the_leader_measures() {
     let again = Recorder::new(meta, registry, Arc::new(Of(recorder.clone())));
     again.load(&data).await;
     assert!(*again.history() == *recorder.history());
-    data.set_load_history(b"damaged").unwrap();
+    assert_eq!(has_errors(&again), 1);
+    data.set_history(HistoryFile::Load, b"damaged").unwrap();
     again.load(&data).await;
     assert_eq!(measured(&again), measured(recorder), "what cannot be read is ignored");
     for member in members {

@@ -85,6 +85,7 @@ impl Listening {
             peers: services.peers.clone(),
             redis: services.redis.clone(),
             disk,
+            requests: services.requests.clone(),
             state: health.state.clone(),
         };
         let reporting = report(heartbeat, self.registrar, registered, servers.clone());

@@ -7,6 +7,7 @@ use crate::exclusions::Exclusions;
 use crate::oracle::Oracle;
 use crate::redis::FrontEnd;
 use crate::registration::{NodeStart, Registrar, Registration};
+use crate::request_meter::RequestMeter;
 use crate::service::{
     MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, Transactions, WitnessRpc,
 };
@@ -49,6 +50,7 @@ pub struct Services {
     pub peers: Peers,
     pub incarnations: Incarnations,
     pub redis: Arc<FrontEnd>,
+    pub requests: Arc<RequestMeter>,
     /// Receives the messages of replicas on other nodes.
     inbox: Inbox,
     range_rpc: RangeRpc,
@@ -122,7 +124,17 @@ impl Services {
         let routes = routes.add_service(crate::redis::service(redis.clone()));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
         Ok((
-            Self { peers, incarnations, redis, inbox, range_rpc, client, memory, stream_idle },
+            Self {
+                peers,
+                incarnations,
+                redis,
+                requests: Arc::default(),
+                inbox,
+                range_rpc,
+                client,
+                memory,
+                stream_idle,
+            },
             routes,
         ))
     }
@@ -156,6 +168,7 @@ impl Services {
             incarnations: self.incarnations.clone(),
             queries: Arc::new(Executor::new(store.clone())),
             transactions,
+            requests: self.requests.clone(),
             relay: self.client.clone(),
             redis: self.redis.clone(),
             copies: PieceCopies::new(self.client.clone(), process.config.tuning.backup_page_bytes),

@@ -2,6 +2,7 @@
 //! and its results as messages.
 
 use super::convert::{invalid, key_range, status, wire_error};
+use crate::request_meter::RequestMeter;
 use isotherm_aggregate::{AggregateError, Job, JobPartial, QueryText, Rules};
 use isotherm_gateway::Authorized;
 use isotherm_gateway::grpc::ResponseSender;
@@ -13,6 +14,7 @@ use isotherm_types::{RangeId, Timestamp};
 use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 /// Most parts of one request.
 const PARTS_MAX: usize = 100_000;
@@ -71,6 +73,9 @@ pub(super) struct AggregateSink {
     /// A response of several messages was begun and is not complete. The client takes the next message as a
     /// part of it, so no keep-alive message may be sent in between.
     is_begun: AtomicBool,
+    requests: Arc<RequestMeter>,
+    arrived: Instant,
+    has_failed: AtomicBool,
 }
 
 impl AggregateSink {
@@ -78,12 +83,23 @@ impl AggregateSink {
         responses: ResponseSender<pb::AggregateResponse>,
         query: &Query,
         sender: Principal,
+        requests: Arc<RequestMeter>,
     ) -> Self {
         Self {
             responses,
             aggregate: query.aggregate.clone(),
             sender,
             is_begun: AtomicBool::new(false),
+            requests,
+            arrived: Instant::now(),
+            has_failed: AtomicBool::new(false),
+        }
+    }
+
+    /// Counts the latency of the query, which has ended, unless it has failed.
+    pub fn note_end(&self) {
+        if !self.has_failed.load(Ordering::Relaxed) {
+            self.requests.note_query(self.arrived.elapsed());
         }
     }
 }
@@ -110,6 +126,7 @@ impl ResultSink<RangeError> for AggregateSink {
                 }
             };
             for error in message.refusals.iter_mut().filter_map(|refusal| refusal.error.as_mut()) {
+                self.requests.note_error(error);
                 self.sender.clip_error(error);
             }
             let (bytes, has_more) = (message.encoded_len(), message.has_more);
@@ -125,7 +142,10 @@ impl ResultSink<RangeError> for AggregateSink {
     }
 
     async fn fail(&self, error: QueryError<RangeError>) {
-        self.responses.fail(status(range_error(error))).await;
+        let error = range_error(error);
+        self.has_failed.store(true, Ordering::Relaxed);
+        self.requests.note_error(&wire_error(error.clone()).0);
+        self.responses.fail(status(error)).await;
     }
 
     fn keep_alive(&self, is_waiting: bool) {
@@ -221,7 +241,7 @@ mod tests {
         // takes none, so it always fits.
         let limits = StreamLimits { messages: 16, bytes: 2_500, idle, memory: None };
         let (sender, mut received) = response_channel(limits);
-        let sink = AggregateSink::new(sender, &query, Principal::default());
+        let sink = AggregateSink::new(sender, &query, Principal::default(), Arc::default());
         let (completed, mut waiting) = mpsc::channel(4);
         let sending = tokio::spawn(async move {
             let send = async {
@@ -280,7 +300,8 @@ mod tests {
         let span = KeyRange::new(vec![b'a'; 4_000], vec![b'b'; 4_000]).unwrap();
         let descriptor = RangeDescriptor::first(RangeId(1), span, &[]);
         let error = QueryError::Read(RangeError::EpochMismatch { current: vec![descriptor] });
-        let bytes = AggregateSink::new(sender, &query, Principal::default()).refusal_bytes(&error);
+        let bytes = AggregateSink::new(sender, &query, Principal::default(), Arc::default())
+            .refusal_bytes(&error);
         assert!(bytes > 8_000, "{bytes} bytes");
         let refusals = HashMap::from([(RangeId(1), error)]);
         let mut results = Results { refusals, ..results(&query, 1) };

@@ -103,8 +103,14 @@ impl RangeService for RangeRpc {
         let query = request.and_then(aggregate::query).map_err(status)?;
         let limits = ready.stream_limits(PARTIALS_WAITING_MAX, PARTIALS_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
-        let (queries, sink) = (ready.queries.clone(), AggregateSink::new(outbound, &query, sender));
-        tokio::spawn(async move { queries.run(query, &sink).await });
+        let (queries, sink) = (
+            ready.queries.clone(),
+            AggregateSink::new(outbound, &query, sender, ready.requests.clone()),
+        );
+        tokio::spawn(async move {
+            queries.run(query, &sink).await;
+            sink.note_end();
+        });
         Ok(Response::new(responses))
     }
 

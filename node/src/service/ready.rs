@@ -3,6 +3,7 @@
 use super::backup::PieceCopies;
 use super::transactions::Transactions;
 use crate::redis::FrontEnd;
+use crate::request_meter::RequestMeter;
 use isotherm_client::Client;
 use isotherm_gateway::{RequestMemory, StreamLimits};
 use isotherm_proto::WireError;
@@ -34,6 +35,8 @@ pub struct Ready {
     pub queries: Arc<Executor<Store>>,
     /// Coordinates transactions, and admits their steps.
     pub transactions: Arc<Transactions>,
+    /// Counts latencies and failures.
+    pub requests: Arc<RequestMeter>,
     /// Reads hot keys from their leaders, for the clients that have chosen this node.
     pub relay: Client,
     /// Runs the scripts that other nodes forward.

@@ -9,6 +9,7 @@ mod dry_run;
 mod first_query;
 mod line_writer;
 mod presplit;
+mod redis;
 mod repeated;
 mod resume;
 mod source;
@@ -56,6 +57,9 @@ pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
 }
 
 pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
+    if let Some(url) = redis::url(&args.file) {
+        return redis::run(global, &args, url).await;
+    }
     let mut options = args.options(global.encoding())?;
     let input = source::open(&args.file, &options)?;
     if args.dry_run {

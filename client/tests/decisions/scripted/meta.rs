@@ -87,6 +87,20 @@ impl MetaService for Meta {
         Err(Status::unimplemented("not scripted"))
     }
 
+    async fn activity_history(
+        &self,
+        _: Request<pb::ActivityHistoryRequest>,
+    ) -> Result<Response<pb::ActivityHistoryResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
+    async fn diagnose(
+        &self,
+        _: Request<pb::DiagnoseRequest>,
+    ) -> Result<Response<pb::DiagnoseResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn set_intent(
         &self,
         _: Request<pb::SetIntentRequest>,

@@ -1,15 +1,15 @@
 //! HTTP server for `/health`, `/ready`, `/can-stop`, `/metrics` and the console.
 
-use crate::http_access::{Caller, only_administrators, only_known};
+use crate::http_access::{Caller, only_known, only_role};
 use crate::incoming::Incoming;
 use crate::{MetricsHandle, build_info};
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::middleware::from_fn;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::get;
 use futures::future::BoxFuture;
-use isotherm_net::Listener;
+use isotherm_net::{Listener, Role};
 use isotherm_types::metrics as names;
 use std::io;
 use std::sync::Arc;
@@ -63,12 +63,13 @@ fn render(metrics: &MetricsHandle) -> String {
     metrics.render()
 }
 
-/// Serves HTTP requests until `stop` is cancelled. `console`: routes for administrators only.
+/// Serves HTTP requests until `stop` is cancelled. The routes of the console are `for_users` with any rights, or
+/// `for_administrators` only.
 pub async fn serve_http(
     listener: Listener,
     health: Arc<dyn Health>,
     metrics: MetricsHandle,
-    console: Router,
+    (for_users, for_administrators): (Router, Router),
     stop: CancellationToken,
 ) -> io::Result<()> {
     let upkeep = metrics.clone();
@@ -97,7 +98,8 @@ pub async fn serve_http(
                 .route_layer(from_fn(only_known)),
         )
         .with_state(shared)
-        .merge(console.route_layer(from_fn(only_administrators)))
+        .merge(for_users.route_layer(from_fn_with_state(Role::Client, only_role)))
+        .merge(for_administrators.route_layer(from_fn_with_state(Role::Admin, only_role)))
         .into_make_service_with_connect_info::<Caller>();
     let server = axum::serve(Incoming::new(listener, CONNECTIONS_MAX), routes);
     match stop.run_until_cancelled(async move { server.await }).await {
@@ -129,8 +131,9 @@ mod tests {
         }
     }
 
-    fn console() -> Router {
-        Router::new().route("/console", get(|| async { "keys" }))
+    fn console() -> (Router, Router) {
+        let page = |path| Router::new().route(path, get(|| async { "keys" }));
+        (page("/query"), page("/console"))
     }
 
     async fn get_from(address: SocketAddr, path: &str) -> String {
@@ -160,8 +163,10 @@ mod tests {
         let metrics = get_from(address, "/metrics").await;
         assert!(metrics.contains("process_resident_memory_bytes"), "{metrics}");
         assert!(get_from(address, "/nothing").await.starts_with("HTTP/1.1 404"));
-        let console = get_from(address, "/console").await;
-        assert!(console.starts_with("HTTP/1.1 403"), "`x` is no address: {console}");
+        for path in ["/console", "/query"] {
+            let console = get_from(address, path).await;
+            assert!(console.starts_with("HTTP/1.1 403"), "`x` is no address: {console}");
+        }
     }
 
     /// The maximum of connections is open and idle. A further connection is closed, until one of the others

@@ -1,8 +1,8 @@
-//! Who may use which pages. The console shows keys, and the rights of a user do not suffice for that.
+//! Who may use which pages. Most of the console shows keys of all users, so it is for administrators.
 
 use crate::incoming::Incoming;
-use axum::extract::Request;
 use axum::extract::connect_info::{ConnectInfo, Connected};
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -60,10 +60,12 @@ pub async fn only_known(
     }
 }
 
-/// Lets a request pass if its sender administers the cluster. Without certificates that is everyone who reaches the port.
-pub async fn only_administrators(
+/// Lets a request for the console pass if its sender has at least `role`, and attaches that sender with its address.
+/// Without certificates everyone passes who reaches the port.
+pub async fn only_role(
+    State(role): State<Role>,
     ConnectInfo(caller): ConnectInfo<Caller>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     let sender = match identify(&caller, &request) {
@@ -72,18 +74,25 @@ pub async fn only_administrators(
     };
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let refusal = match &sender {
-        Some(peer) if peer.role >= Role::Admin => None,
-        Some(_) => Some("the console needs the certificate or the token of an administrator"),
+        Some(peer) if peer.role >= role => None,
+        Some(_) => {
+            Some("this page of the console needs the certificate or the token of an administrator")
+        }
         None => (!host.is_some_and(is_address))
             .then_some("without certificates, open the console by an IP address or as localhost"),
     };
     let path = ("path", request.uri().path());
     match (&sender, refusal) {
-        (Some(peer), None) => caller.0.audit(AuditKind::Admin, Some(peer), &[path]),
+        (Some(peer), None) if peer.role >= Role::Admin => {
+            caller.0.audit(AuditKind::Admin, Some(peer), &[path])
+        }
         (Some(peer), Some(why)) => {
             caller.0.audit(AuditKind::Refusal, Some(peer), &[path, ("why", why)])
         }
-        (None, _) => {}
+        _ => {}
+    }
+    if let Some(peer) = sender {
+        request.extensions_mut().insert((peer, caller.0.address()));
     }
     match refusal {
         None => next.run(request).await,

@@ -15,6 +15,7 @@ mod process;
 #[cfg(test)]
 mod reference_tests;
 mod service_manager;
+mod throttling;
 
 pub use audit_log::write_audit_log;
 pub use build_info::{BuildInfo, build_info};
@@ -26,3 +27,4 @@ pub use memory::available_memory;
 pub use metrics::MetricsHandle;
 pub use process::{FileLimit, raise_file_limit, resident_bytes};
 pub use service_manager::notify_service_manager;
+pub use throttling::ThrottlingMeter;

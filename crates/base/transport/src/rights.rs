@@ -84,6 +84,8 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("ExplainRange", Role::Admin),
             ("Hot", Role::Admin),
             ("LoadHistory", Role::Admin),
+            ("ActivityHistory", Role::Admin),
+            ("Diagnose", Role::Admin),
             ("SetIntent", Role::Admin),
             ("UpgradeStatus", Role::Admin),
             ("FinalizeUpgrade", Role::Admin),

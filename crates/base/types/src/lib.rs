@@ -4,6 +4,7 @@
 //! Plain data with its invariants: no I/O, no async runtime and no wire format. All other crates use this
 //! one, and it depends on none of them.
 
+pub mod activity;
 mod cluster_version;
 mod descriptor;
 mod epoch;

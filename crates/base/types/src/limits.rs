@@ -199,6 +199,12 @@ pub const REPLICATED_RANGES_MAX: usize = 1000;
 pub const LOAD_SPANS_MAX: usize = 192;
 /// Most events in the load history.
 pub const LOAD_EVENTS_MAX: usize = 1000;
+/// Most nodes whose figures are kept for one interval of the activity history.
+pub const ACTIVITY_NODES_MAX: usize = 64;
+/// Most hot prefixes that are kept for one interval of the activity history.
+pub const HOT_PREFIXES_MAX: usize = 8;
+/// Most findings of one diagnosis.
+pub const FINDINGS_MAX: usize = 12;
 /// Length to which keys are cut that are only shown, in bytes.
 pub const SHOWN_KEY_BYTES_MAX: usize = 48;
 /// Length to which texts are cut that are kept for the load history, in bytes.

@@ -24,6 +24,15 @@ const FOREIGN: &[(usize, &[u8], &str)] = &[
     (256, b"\0ustar", "a tar archive: unpack it"),
 ];
 
+const RDB: &str = "the file is a Redis dump (RDB): load it with `redis-server --port 6390 --dir FOLDER --dbfilename NAME`, \
+                   and run `isotherm import redis://127.0.0.1:6390`";
+
+/// A dump begins with a name and its version, which have nine bytes together, and then with an opcode that no text has.
+fn is_rdb(head: &[u8]) -> bool {
+    (head.starts_with(b"REDIS0") || head.starts_with(b"VALKEY0"))
+        && head.get(9).is_some_and(|opcode| *opcode >= 0xf5)
+}
+
 /// Whether the first line is a row of a TSV file, whose key may begin like a signature.
 fn is_row(line: &[u8]) -> bool {
     line.contains(&b'\t') && !line.contains(&0) && std::str::from_utf8(line).is_ok()
@@ -55,6 +64,9 @@ pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>
     let (mut head, input) = peek(input, |_| true)?;
     if is_row(&head) {
         return Ok(input);
+    }
+    if is_rdb(&head) {
+        return Err(problem(RDB));
     }
     // The signature of bzip2 contains its level.
     if let [b'B', b'Z', b'h', level, ..] = head.as_mut_slice() {

@@ -4,6 +4,7 @@
 //! creates them enforces a limit, which is listed here; a test fails if a field has none. A message that is
 //! smaller than the sum of its fields has a row of its own in [`WHOLE`].
 
+mod activity;
 mod bound;
 mod common;
 mod kv;
@@ -16,8 +17,15 @@ pub use bound::{Bound, FieldLimit, MessageLimit};
 pub use redis::REDIS_BODY_BYTES_MAX;
 
 /// Every string, bytes and list field with its limit, one table for each file.
-pub const FIELDS: [&[FieldLimit]; 6] =
-    [kv::FIELDS, common::FIELDS, node::FIELDS, meta::FIELDS, witness::FIELDS, redis::FIELDS];
+pub const FIELDS: [&[FieldLimit]; 7] = [
+    kv::FIELDS,
+    common::FIELDS,
+    node::FIELDS,
+    meta::FIELDS,
+    witness::FIELDS,
+    redis::FIELDS,
+    activity::FIELDS,
+];
 
 /// Every message that is smaller than the sum of its fields, one table for each file.
 pub const WHOLE: [&[MessageLimit]; 4] = [kv::WHOLE, common::WHOLE, node::WHOLE, meta::WHOLE];

@@ -30,7 +30,8 @@ pub use data::{
     SnapshotExport, SnapshotFile, StepHook, VerifyPosition, Visited,
 };
 pub use dir::{
-    Damage, DataDir, DiskSpace, Identity, KnownPeer, LastStart, Place, free_space, simulate_disks,
+    Damage, DataDir, DiskSpace, HistoryFile, Identity, KnownPeer, LastStart, Place, free_space,
+    simulate_disks,
 };
 pub use error::{Result, StorageError};
 pub use key::LocalKey;

@@ -20,7 +20,7 @@ pub(crate) const LAST_START_BYTES_MAX: usize = NODES_MAX * (6 * ADDRESS_BYTES_MA
 /// `DAMAGE`: a text and two numbers.
 pub(crate) const DAMAGE_BYTES_MAX: usize = 6 * TEXT_BYTES_MAX + 256;
 
-/// `load-history`: one record (`meta/src/state/sizes.rs`).
+/// `load-history` and `activity-history`: one record each (`meta/src/state/sizes.rs`).
 pub(crate) const LOAD_HISTORY_BYTES_MAX: usize = 16 << 20;
 
 /// `policy.json`: most of the catalog. Only in the lists of revoked names and audited prefixes can a byte take six.
@@ -57,6 +57,11 @@ pub const LAYOUTS: &[(&str, usize, &str)] = &[
         "load-history",
         LOAD_HISTORY_BYTES_MAX,
         "a `LoadHistory` (`meta/src/load_history`); a larger one counts as none",
+    ),
+    (
+        "activity-history",
+        LOAD_HISTORY_BYTES_MAX,
+        "an `ActivityHistory` (`meta/src/load_history`); a larger one counts as none",
     ),
     (
         "policy.json",

@@ -2,13 +2,13 @@
 
 use crate::files::file;
 use crate::json;
-use isotherm_client::LoadHistory;
+use isotherm_client::{ActivityHistory, LoadHistory};
 
-/// A page that shows `history` without a cluster or a network.
-pub fn heat_map_page(history: &LoadHistory) -> String {
+/// A page that shows `history`, with the hot prefixes of `activity`, without a cluster or a network.
+pub fn heat_map_page(history: &LoadHistory, activity: &ActivityHistory) -> String {
     let text = |name| file(name).map_or("", |file| file.text);
     // In a script element only `<` can end the data.
-    let data = json::load_history(history).to_string().replace('<', "\\u003c");
+    let data = json::load_history(history, activity).to_string().replace('<', "\\u003c");
     let (style, script) = (text("console.css"), text("heat-map.js"));
     format!(
         r#"<!doctype html>
@@ -42,7 +42,10 @@ mod tests {
     fn text_in_the_data_cannot_end_the_script() {
         let reason = "</script><script>alert(1)</script>".to_owned();
         let event = LoadEvent { reason, ..LoadEvent::default() };
-        let page = heat_map_page(&LoadHistory { columns: Vec::new(), events: vec![event] });
+        let page = heat_map_page(
+            &LoadHistory { columns: Vec::new(), events: vec![event] },
+            &ActivityHistory::default(),
+        );
         assert!(!page.contains("<script>alert") && page.contains("\\u003cscript>alert(1)"));
         assert_eq!(page.matches("</script>").count(), 2);
     }

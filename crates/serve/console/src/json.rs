@@ -2,8 +2,9 @@
 
 use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
-    ClusterHealth, Decision, HotKey, Index, LoadEvent, LoadHistory, NodeStatus, Operation,
-    RangeIndex, RangeLoad, RangeLocation, Rates, Rule, Setting, SpanLoad,
+    ActivityColumn, ActivityHistory, ClusterHealth, Decision, HotKey, HotPrefix, Index, LoadEvent,
+    LoadHistory, NodeStatus, Operation, RangeIndex, RangeLoad, RangeLocation, Rates, Rule, Setting,
+    SpanLoad,
 };
 use isotherm_types::{NodeId, RangeId, ReplicaId};
 use serde_json::{Value, json};
@@ -202,9 +203,11 @@ pub fn setting(setting: &Setting) -> Value {
     })
 }
 
-/// The load of all keys over time. Each column has one list per number, with one item per span.
-pub fn load_history(history: &LoadHistory) -> Value {
+/// The load of all keys over time. Each column has one list per number, with one item per span, and the hot
+/// prefixes that `activity` has for its time.
+pub fn load_history(history: &LoadHistory, activity: &ActivityHistory) -> Value {
     let columns = history.columns.iter().map(|column| {
+        let measured = activity.columns.iter().rfind(|measured| measured.ends_ms == column.ends_ms);
         let list = |of: fn(&SpanLoad) -> f32| column.spans.iter().map(of).collect::<Vec<_>>();
         json!({
             "ends_ms": column.ends_ms,
@@ -214,6 +217,7 @@ pub fn load_history(history: &LoadHistory) -> Value {
             "writes": list(|span| span.writes),
             "bytes": list(|span| span.bytes),
             "cores": list(|span| span.cores),
+            "hot": measured.map_or(json!([]), hot_prefixes),
         })
     });
     let event = |event: &LoadEvent| {
@@ -230,4 +234,23 @@ pub fn load_history(history: &LoadHistory) -> Value {
         "columns": columns.collect::<Vec<_>>(),
         "events": history.events.iter().map(event).collect::<Vec<_>>(),
     })
+}
+
+/// With three decimals, which keeps a long history short.
+pub(crate) fn rounded(number: f32) -> f64 {
+    (f64::from(number) * 1000.0).round() / 1000.0
+}
+
+/// The hot prefixes of one interval.
+pub(crate) fn hot_prefixes(column: &ActivityColumn) -> Value {
+    let prefix = |hot: &HotPrefix| {
+        json!({
+            "range": hot.range.get(),
+            "prefix": key(&hot.prefix),
+            "is_key": hot.is_key,
+            "share": rounded(hot.share),
+            "cores": rounded(hot.cores),
+        })
+    };
+    column.hot.iter().map(prefix).collect()
 }

@@ -1,16 +1,17 @@
 //! The paths of the console.
 
 use crate::files::{INDEX, PageFile, file};
-use crate::json;
+use crate::query::{self, Queries};
+use crate::{activity_json, json};
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use futures::{Stream, StreamExt, stream};
-use isotherm_client::aggregate::QueryText;
+use isotherm_client::aggregate::{Figure, GroupResult, QueryText};
 use isotherm_client::{
     AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, HotKey, HotRange, KeyRange,
     RangeLocation,
@@ -87,9 +88,11 @@ impl IntoResponse for PageFile {
 }
 
 /// The console of the cluster whose meta service is at the addresses `meta`, below the path `base`: empty, or with a
-/// slash at its begin only. The caller decides who may use it: it shows keys.
-pub fn routes(meta: Vec<String>, base: &str) -> Result<Router, ClientError> {
+/// slash at its begin only. The first routes show only what the rights of the viewer allow. The second ones show all keys, so
+/// the caller must keep them to administrators.
+pub fn routes(meta: Vec<String>, base: &str) -> Result<(Router, Router), ClientError> {
     let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() })?;
+    let queries = Arc::new(Queries::new(client.clone()));
     let free_pages = Arc::new(Semaphore::new(PAGES_MAX));
     let console = Console {
         client,
@@ -99,20 +102,29 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<Router, ClientError> {
     };
     let find = |Path(name): Path<String>| async move { file(&name).ok_or(StatusCode::NOT_FOUND) };
     let path = |path: &str| format!("{base}{path}");
-    Ok(Router::new()
+    let for_users = Router::new()
         .route(&path("/"), get(|| async { INDEX }))
         .route(&path("/console/{*name}"), get(find))
+        .route(&path("/api/query"), post(query::run))
+        .with_state(queries);
+    let for_administrators = Router::new()
         .route(&path("/api/live"), get(live))
         .route(&path("/api/load/{after_ms}"), get(load))
+        .route(&path("/api/activity/{after_ms}"), get(activity))
         .route(&path("/api/ranges"), get(ranges))
         .route(&path("/api/ranges/{id}"), get(explain))
         .route(&path("/api/keys/{key}"), get(range_of_key))
         .route(&path("/api/indexes"), get(indexes))
         .route(&path("/api/indexes/{name}"), get(totals))
+        .route(&path("/api/indexes/{name}/{position}"), get(sorted_totals))
         .route(&path("/api/settings"), get(settings))
-        .with_state(Arc::new(console))
-        .layer(from_fn(only_own_requests))
-        .layer(map_response(|response: Response| async move { (HEADERS, response) })))
+        .with_state(Arc::new(console));
+    let guarded = |routes: Router| {
+        routes
+            .layer(from_fn(only_own_requests))
+            .layer(map_response(|response: Response| async move { (HEADERS, response) }))
+    };
+    Ok((guarded(for_users), guarded(for_administrators)))
 }
 
 /// Refuses requests for data that a page of another site sends. It could not read the response, but would cause work.
@@ -127,8 +139,18 @@ async fn only_own_requests(request: Request, next: Next) -> Response {
 /// The state of the cluster, or why it is unknown.
 async fn cluster(client: &Client) -> Value {
     let admin = client.admin();
-    match tokio::try_join!(admin.health(), admin.operations()) {
+    let (health, operations, diagnosis) =
+        tokio::join!(admin.health(), admin.operations(), admin.diagnose());
+    // An older leader of the meta service has no diagnosis.
+    let diagnosis = match diagnosis {
+        Ok(found) => {
+            activity_json::diagnosis(&found, |finding, key| finding["key"] = json::key(key).into())
+        }
+        Err(error) => json!({"error": error.message}),
+    };
+    match health.and_then(|health| Ok((health, operations?))) {
         Ok((status, operations)) => json!({
+            "diagnosis": diagnosis,
             "status": json::status(&status),
             "operations": operations.iter().map(json::operation).collect::<Vec<_>>(),
         }),
@@ -163,8 +185,22 @@ async fn live(State(console): Shared) -> Response {
 
 async fn load(State(console): Shared, Path(after_ms): Path<u64>) -> Answer {
     let _turn = console.histories.acquire().await;
-    let history = console.client.admin().load_history(after_ms).await;
-    Answer(history.map(|history| json::load_history(&history)))
+    let admin = console.client.admin();
+    let (history, activity) =
+        tokio::join!(admin.load_history(after_ms), admin.activity_history(after_ms));
+    // An older leader of the meta service knows no hot prefixes.
+    Answer(history.map(|history| json::load_history(&history, &activity.unwrap_or_default())))
+}
+
+async fn activity(State(console): Shared, Path(after_ms): Path<u64>) -> Response {
+    let _turn = console.histories.acquire().await;
+    match console.client.admin().activity_history(after_ms).await {
+        Ok(history) => {
+            ([(header::CONTENT_TYPE, "application/json")], activity_json::history(&history))
+                .into_response()
+        }
+        Err(error) => Answer(Err(error)).into_response(),
+    }
 }
 
 /// A range, with its own ones of `hot_keys` and the newest decision about it.
@@ -242,6 +278,18 @@ async fn indexes(State(console): Shared) -> Answer {
 
 /// The current totals of an index: the groups with the most rows.
 async fn totals(State(console): Shared, Path(name): Path<String>) -> Answer {
+    largest_groups(&console, &name, None).await
+}
+
+/// The same, but the groups with the highest result of the function at `position`.
+async fn sorted_totals(
+    State(console): Shared,
+    Path((name, position)): Path<(String, usize)>,
+) -> Answer {
+    largest_groups(&console, &name, Some(position)).await
+}
+
+async fn largest_groups(console: &Console, name: &str, position: Option<usize>) -> Answer {
     let _turn = console.totals.acquire().await;
     let found = async {
         let index =
@@ -265,10 +313,27 @@ async fn totals(State(console): Shared, Path(name): Path<String>) -> Answer {
         });
         let mut groups = done?.response.groups;
         groups.sort_by_key(|group| Reverse(group.rows));
+        if let Some(position) = position {
+            groups = by_result(groups, position)?;
+        }
         let largest: Vec<_> = groups.iter().take(GROUPS_LISTED_MAX).map(json::group).collect();
         Ok(json!({"groups": groups.len(), "largest": largest}))
     };
     Answer(found.await)
+}
+
+/// The highest result first, and groups without one last. Results that differ only after 15 digits keep their order.
+fn by_result(groups: Vec<GroupResult>, position: usize) -> Result<Vec<GroupResult>, ClientError> {
+    let with_result = |group: GroupResult| match group.figures.get(position) {
+        Some((_, Figure::Number(digits))) => {
+            Ok((digits.parse().unwrap_or(f64::NEG_INFINITY), group))
+        }
+        Some(_) => Ok((f64::NEG_INFINITY, group)),
+        None => Err(ClientError::new(ErrorKind::NotFound, "the index has no such function")),
+    };
+    let mut groups = groups.into_iter().map(with_result).collect::<Result<Vec<_>, _>>()?;
+    groups.sort_by(|(a, _), (b, _)| b.total_cmp(a));
+    Ok(groups.into_iter().map(|(_, group)| group).collect())
 }
 
 async fn settings(State(console): Shared) -> Answer {

@@ -149,6 +149,10 @@ async fn status_and_hot_name_the_blocked_key_and_its_home_until_that_returns() {
         assert!(!shown.out.contains('\u{1b}'), "{shown:?}");
     }
 
+    let diagnosis = operator.ok("status --why-slow").json();
+    let first = &diagnosis["findings"][0];
+    assert!(first["cause"] == "blocked_transaction" && first["key"] == OTHER, "{diagnosis}");
+
     operator.launch(&[home]);
     assert_balanced_and_free(&operator);
     operator.eventually_ok("status");

@@ -81,8 +81,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-recovery", &["proto", "transport", "types"]),
     // Sends steps through a trait, which the node implements. Of `proto` it uses only errors.
     ("isotherm-txn", &["proto", "rangestate", "types"]),
-    // Shows what the client reads.
-    ("isotherm-console", &["client", "types"]),
+    // Shows what the client reads. Queries pass a gateway, which checks the rights of the viewer.
+    ("isotherm-console", &["client", "gateway", "net", "proto", "transport", "types"]),
     // The gateway of a node is a client of its own cluster.
     (
         "isotherm-gateway",

@@ -6,18 +6,17 @@
 mod comparison;
 mod exceptions;
 mod grammar;
-mod reference;
 mod replies;
 mod request;
 
 use crate::common::operated::{Operated, PATIENCE, with_redis};
+use crate::common::reference::Reference;
 use crate::common::{client, eventually};
 use comparison::{Comparison, Report};
 use exceptions::{EXCEPTIONS, NOT_IN_REDIS};
 use grammar::{Grammar, read};
 use isotherm_testkit::Member;
 use isotherm_testkit::redis::Reply;
-use reference::Reference;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

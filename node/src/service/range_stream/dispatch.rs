@@ -206,7 +206,7 @@ fn operation(
         }
         Some(range_request::Body::Reserve(Reserve { key, hold_ms })) => {
             check_key(&key)?;
-            let (context, hold) = (context.clone(), Duration::from_millis(hold_ms.into()));
+            let (context, hold) = (context.untimed(), Duration::from_millis(hold_ms.into()));
             let operation = async move {
                 let reserved =
                     context.stream.store.reserve((range, version), key, hold, timeout).await;
@@ -231,7 +231,7 @@ fn operation(
             Ok(Some(spawned(id, operation).boxed()))
         }
         Some(range_request::Body::Write(batch)) if batch.bulk => Ok(Some(bulk_operation(
-            context.clone(),
+            context.untimed(),
             id,
             (range, version),
             write_request(batch)?,

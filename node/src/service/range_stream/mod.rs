@@ -23,6 +23,7 @@ use super::ready::{Ready, other_cluster};
 use super::transactions::{Transactions, is_node, is_step};
 use crate::metrics as names;
 use crate::redis::FrontEnd;
+use crate::request_meter::RequestMeter;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
 use futures::{FutureExt, StreamExt};
@@ -39,6 +40,7 @@ use isotherm_types::ClusterId;
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
 use prost::Message;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -70,6 +72,7 @@ struct Completed {
 pub struct Served {
     store: Arc<Store>,
     transactions: Arc<Transactions>,
+    requests: Arc<RequestMeter>,
     relay: Client,
     relayed: metrics::Counter,
     redis: Arc<FrontEnd>,
@@ -86,6 +89,7 @@ impl Served {
         Arc::new(Self {
             store: ready.store.clone(),
             transactions: ready.transactions.clone(),
+            requests: ready.requests.clone(),
             relay: ready.relay.clone(),
             relayed: metrics::counter!(names::READS_RELAYED),
             redis: ready.redis.clone(),
@@ -103,9 +107,16 @@ struct Context {
     stream: Arc<Served>,
     /// The memory of the message, released with its last operation.
     message: Arc<BytesHeld>,
+    /// When the message arrived; `None` for an operation whose latency does not count.
+    arrived: Option<Instant>,
 }
 
 impl Context {
+    /// For an operation that is slow on purpose.
+    fn untimed(&self) -> Self {
+        Self { arrived: None, ..self.clone() }
+    }
+
     /// Takes memory for one response; returns the error `refused` instead if the budget is exhausted.
     fn account(
         &self,
@@ -117,6 +128,9 @@ impl Context {
     }
 
     fn account_all(&self, responses: Vec<RangeResponse>, refused: &RangeError) -> Completed {
+        if let Some(arrived) = self.arrived {
+            self.stream.requests.note_responses(&responses, arrived);
+        }
         let (bytes, free) = (bytes_of(&responses), responses.len() * RESPONSE_BYTES_FREE);
         if bytes <= free {
             return Completed { responses, held: None, rest: Vec::new() };
@@ -226,7 +240,7 @@ pub async fn serve(
     mut inbound: BoxStream<'static, Result<RangeRequests, Status>>,
     outbound: ResponseSender<RangeResponses>,
 ) {
-    let Served { cluster, sender, memory, .. } = &*stream;
+    let Served { cluster, sender, memory, requests, .. } = &*stream;
     let mut running = Running {
         operations: FuturesUnordered::new(),
         unanswered: 0,
@@ -246,6 +260,11 @@ pub async fn serve(
                     if refused.is_empty() {
                         continue;
                     }
+                    for response in &refused {
+                        if let Some(range_response::Body::Error(error)) = &response.body {
+                            requests.note_error(error);
+                        }
+                    }
                     let held = memory.take(bytes_of(&refused));
                     if !send(&outbound, refused, Some(held)).await {
                         return;
@@ -260,6 +279,7 @@ pub async fn serve(
                 let (mut responses, held, rest) = running.collect(first, &mut coalescer).await;
                 for response in &mut responses {
                     if let Some(range_response::Body::Error(error)) = &mut response.body {
+                        requests.note_error(error);
                         sender.clip_error(error);
                     }
                 }
@@ -334,7 +354,8 @@ fn start(
         let refused = message.requests.into_iter().map(|request| response(request.id, Err(busy())));
         return refused.collect();
     };
-    let context = Context { stream: stream.clone(), message: Arc::new(held) };
+    let context =
+        Context { stream: stream.clone(), message: Arc::new(held), arrived: Some(Instant::now()) };
     dispatch::start_all(&context, message.requests, are_steps, running)
 }
 

@@ -86,6 +86,8 @@ member! {
     can_stop: CanStopRequest -> CanStopResponse,
     hot: HotRequest -> HotResponse,
     load_history: LoadHistoryRequest -> LoadHistoryResponse,
+    activity_history: ActivityHistoryRequest -> ActivityHistoryResponse,
+    diagnose: DiagnoseRequest -> DiagnoseResponse,
     set_intent: SetIntentRequest -> SetIntentResponse,
     upgrade_status: UpgradeStatusRequest -> UpgradeStatusResponse,
     finalize_upgrade: FinalizeUpgradeRequest -> FinalizeUpgradeResponse,

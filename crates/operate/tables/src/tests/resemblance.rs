@@ -9,7 +9,7 @@ fn numbered(value: &str, options: Options) -> Options {
 
 #[test]
 fn key_may_begin_like_a_signature() {
-    for key in ["PK\x03\x04", "P*M\x18", "BZh91AY&SY", "PAR1\x15", "a\0b\0c\0"] {
+    for key in ["PK\x03\x04", "P*M\x18", "BZh91AY&SY", "PAR1\x15", "REDIS0011", "a\0b\0c\0"] {
         expect(piped(), format!("{key}\t1\n"), &[format!("{key}=1").as_str()], "");
     }
 }

@@ -10,6 +10,7 @@ use isotherm_raft::PeerSender;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
 use isotherm_storage::{DataEngine, LogEngine, StorageError};
+use isotherm_types::activity::TimedMeter;
 use isotherm_types::{ClusterVersion, Fault, NodeId, RaftTiming};
 use parking_lot::RwLock;
 use std::path::PathBuf;
@@ -71,6 +72,10 @@ pub struct StoreContext {
     pub claims: Claims,
     /// The part of `tuning.intent_memory_bytes` that a range may use now, once that was divided.
     pub lock_share: RwLock<Option<LockMemory>>,
+    /// The waits of writes for their timestamps.
+    pub timestamp_times: TimedMeter,
+    /// The time of writes from their timestamp until they were applied.
+    pub commit_times: TimedMeter,
     /// Recent results that their ranges do not remember.
     pub large_results: Arc<LargeResults>,
     /// The requests that wait for changes.
@@ -129,6 +134,8 @@ impl StoreContext {
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
             lock_share: RwLock::default(),
+            timestamp_times: TimedMeter::default(),
+            commit_times: TimedMeter::default(),
             columns: isotherm_columns::Budget::new(
                 tuning.column_memory_bytes,
                 tuning.column_chunk_rows,

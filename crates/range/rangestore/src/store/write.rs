@@ -8,11 +8,17 @@ use crate::replica::Replica;
 use crate::stage_timer::StageTimer;
 use isotherm_rangestate::command::{WriteOutcome, WriteRequest};
 use isotherm_types::RangeId;
+use isotherm_types::activity::Timed;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::Instrument;
 
 impl Store {
+    /// How long writes have waited for their timestamps since the last call, and how long from there until they were applied.
+    pub fn take_write_times(&self) -> (Timed, Timed) {
+        (self.ctx.timestamp_times.take(), self.ctx.commit_times.take())
+    }
+
     /// Writes `request` to `range`. On any error except [`RangeError::Indeterminate`] and
     /// [`RangeError::ResultPending`], this attempt was not applied.
     pub async fn write(

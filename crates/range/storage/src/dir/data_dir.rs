@@ -148,14 +148,14 @@ impl DataDir {
         )
     }
 
-    /// The stored load history of a meta member, as it was written; `None` if there is none.
-    pub fn load_history(&self) -> Result<Option<Vec<u8>>> {
-        small_files::load_history(&self.path)
+    /// A stored history of a meta member, as it was written; `None` if there is none.
+    pub fn history(&self, file: small_files::HistoryFile) -> Result<Option<Vec<u8>>> {
+        small_files::history(&self.path, file)
     }
 
-    /// Replaces the stored load history.
-    pub fn set_load_history(&self, record: &[u8]) -> Result<()> {
-        self.replace(&small_files::load_history_path(&self.path), record)
+    /// Replaces a stored history.
+    pub fn set_history(&self, file: small_files::HistoryFile, record: &[u8]) -> Result<()> {
+        self.replace(&small_files::history_path(&self.path, file), record)
     }
 
     /// The known damage of this directory, if any.

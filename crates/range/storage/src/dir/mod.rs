@@ -16,4 +16,5 @@ pub use data_dir::DataDir;
 pub use identity::Identity;
 pub use last_start::{KnownPeer, LastStart, Place};
 pub use read_only::ReadOnlyDir;
+pub use small_files::HistoryFile;
 pub use space::{DiskSpace, free_space, simulate_disks};

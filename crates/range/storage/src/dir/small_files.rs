@@ -33,8 +33,20 @@ pub(super) fn damage_path(dir: &Path) -> PathBuf {
     dir.join("DAMAGE")
 }
 
-pub(super) fn load_history_path(dir: &Path) -> PathBuf {
-    dir.join("load-history")
+/// A file in which a meta member keeps figures of the past.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HistoryFile {
+    /// The load of all keys.
+    Load,
+    /// Latencies, resources and events.
+    Activity,
+}
+
+pub(super) fn history_path(dir: &Path, file: HistoryFile) -> PathBuf {
+    dir.join(match file {
+        HistoryFile::Load => "load-history",
+        HistoryFile::Activity => "activity-history",
+    })
 }
 
 pub(super) fn policy_path(dir: &Path) -> PathBuf {
@@ -60,9 +72,9 @@ pub(super) fn policy(dir: &Path) -> Result<Option<BTreeMap<String, String>>> {
     }
 }
 
-/// The stored load history; `None` if there is none.
-pub(super) fn load_history(dir: &Path) -> Result<Option<Vec<u8>>> {
-    read_bounded(&load_history_path(dir), LOAD_HISTORY_BYTES_MAX)
+/// A stored history; `None` if there is none.
+pub(super) fn history(dir: &Path, file: HistoryFile) -> Result<Option<Vec<u8>>> {
+    read_bounded(&history_path(dir, file), LOAD_HISTORY_BYTES_MAX)
 }
 
 /// The kind of process that the directory belongs to, `node` or `meta`, by its file `FORMAT`; `None` if it

@@ -1,5 +1,6 @@
-//! Measures how long the current write takes, to detect a hanging disk.
+//! Measures how long writes take, to detect a slow or hanging disk.
 
+use isotherm_types::activity::TimedMeter;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -9,11 +10,13 @@ pub(super) struct Progress {
     opened: Instant,
     /// Milliseconds since `opened`, plus one; 0: no write is in progress.
     began: AtomicU64,
+    /// The synced writes that have ended.
+    pub syncs: TimedMeter,
 }
 
 impl Progress {
     pub fn new() -> Self {
-        Self { opened: Instant::now(), began: AtomicU64::new(0) }
+        Self { opened: Instant::now(), began: AtomicU64::new(0), syncs: TimedMeter::default() }
     }
 
     /// Marks the start of a write with its sync. It ends when the returned value is dropped.

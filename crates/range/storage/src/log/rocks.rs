@@ -43,6 +43,11 @@ impl std::fmt::Debug for RocksLog {
 }
 
 impl RocksLog {
+    /// The syncs since the last call.
+    pub fn take_syncs(&self) -> isotherm_types::activity::Timed {
+        self.progress.syncs.take()
+    }
+
     /// Opens the log in `dir`, creating it if it does not exist, and starts its writer thread.
     pub fn open(dir: &Path, options: LogOptions) -> Result<Self> {
         let mut database = options.database();

@@ -195,8 +195,9 @@ impl Writer {
         metrics::counter!(names::LOG_BYTES).increment(group.bytes as u64);
         if is_synced {
             metrics::counter!(names::LOG_SYNCS).increment(1);
-            let seconds = started.elapsed().as_secs_f64();
-            metrics::histogram!(names::LOG_SYNC_SECONDS).record(seconds);
+            let took = started.elapsed();
+            metrics::histogram!(names::LOG_SYNC_SECONDS).record(took.as_secs_f64());
+            progress.syncs.record(1, took);
         }
         Ok(())
     }

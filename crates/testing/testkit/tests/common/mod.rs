@@ -3,6 +3,7 @@
 pub mod load;
 pub mod operated;
 pub mod operator;
+pub mod reference;
 pub mod script;
 pub mod sql_answer;
 

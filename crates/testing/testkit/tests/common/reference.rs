@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
 pub struct Reference {
-    address: SocketAddr,
+    pub address: SocketAddr,
     process: Child,
     _held: (Spawner, PortBlock, TempDir),
 }

@@ -1,9 +1,9 @@
 //! Runs one sequence on both servers. Isotherm gets pipelines; Redis then gets the same requests one by one.
 
 use super::exceptions::{Answered, Difference, EXCEPTIONS, Rule};
-use super::reference::Reference;
 use super::replies::{items, show};
 use super::request::{Request, Sequence};
+use crate::common::reference::Reference;
 use isotherm_testkit::redis::{RedisClient, Reply, encode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,5 +1,6 @@
 //! A cluster with certificates: who may do what, and what happens when they are renewed.
 
+mod console;
 mod identities;
 mod policy;
 mod reads;
@@ -424,7 +425,7 @@ async fn tokens_give_users_their_rights_until_they_are_revoked() {
     let refused = page(&secured, "/metrics", "").await;
     assert!(refused.starts_with("HTTP/1.0 401") && refused.contains("Basic"), "{refused}");
     assert!(page(&secured, "/metrics", &bearer).await.contains("isotherm_build_info"));
-    assert!(page(&secured, "/", &bearer).await.starts_with("HTTP/1.0 403"), "not an administrator");
+    console::assert_shows_only_the_cart(&secured, &bearer).await;
 
     // Changes concern requests on existing connections, too.
     assert_eq!(run(&admin, "grant shop read --prefix orders/").0, 0);

@@ -66,6 +66,7 @@ impl Proposer {
             return;
         }
         timers.iter().for_each(|timer| timer.end(Stage::Queue));
+        let (count, gathered) = (writes.len() as u64, Instant::now());
         let in_flight = self.replica.proposals.in_flight.begin(writes.len());
         let (mut keys, written) = keys_of(&writes);
         self.replica.load.note_proposed(keys.iter().copied());
@@ -76,6 +77,8 @@ impl Proposer {
         };
         timers.iter().for_each(|timer| timer.end(Stage::Timestamp));
         context.timers = timers;
+        let stamped = Instant::now();
+        self.replica.ctx.timestamp_times.record(count, stamped.saturating_duration_since(gathered));
         let body = Body::Writes(WriteEntry { writes });
         let mut writes = Vec::new();
         let applied = match self.propose_keeping(context, version, body, &mut writes).await {
@@ -86,6 +89,7 @@ impl Proposer {
         let finish = async move {
             let applied = applied.await;
             drop(in_flight);
+            replica.ctx.commit_times.record(count, stamped.elapsed());
             send_results(&replica, applied, writes, waiters);
             replica.intents.note_applied();
         };

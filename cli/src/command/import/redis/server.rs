@@ -1,0 +1,317 @@
+//! Reads the keys of a Redis server. It sends only commands that read, so a replica will do.
+//!
+//! Types and sizes are asked for before the values, so that the replies to one pipeline have a bounded size, and a value that
+//! is too large is never fetched.
+
+use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE};
+use bytes::Bytes;
+use isotherm_client::values::hash;
+use isotherm_types::ValueKind;
+use isotherm_types::limits::{HASH_BYTES_MAX, VALUE_BYTES_MAX};
+use redis::aio::{ConnectionLike, MultiplexedConnection};
+use redis::{
+    AsyncConnectionConfig, Cmd, ConnectionInfo, IntoConnectionInfo, Pipeline, RedisError, Value,
+    cmd,
+};
+use std::collections::VecDeque;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Keys that one `SCAN` is asked for.
+const SCAN_KEYS: usize = 1000;
+/// Size of the values of one pipeline, beyond its first.
+const FETCH_BYTES: usize = 8 << 20;
+/// A hash that takes more memory in Redis is too large here, whatever the overhead of its fields is.
+const HASH_MEMORY_MAX: usize = 32 * HASH_BYTES_MAX;
+/// The variable in which `redis-cli` takes a password, which keeps it out of the list of processes.
+const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
+const LARGE_STRING: &str = "string above 1 MiB";
+const LARGE_HASH: &str = "hash above 128 KiB";
+
+/// What a key had when it was read.
+pub enum Content {
+    Row {
+        value: Bytes,
+        kind: ValueKind,
+        expires_ms: Option<u64>,
+    },
+    /// Its type, or the limit that it exceeds.
+    LeftOut(String),
+    /// It has expired or was deleted since it was listed.
+    Gone,
+}
+
+type Key = Vec<u8>;
+
+pub struct Server {
+    connection: MultiplexedConnection,
+    /// Without the password, for messages.
+    address: String,
+    pub database: i64,
+    /// `PEXPIRETIME` exists since Redis 7.
+    has_expiry_times: bool,
+    /// `None` after the last `SCAN`.
+    cursor: Option<u64>,
+    /// The keys that are still to be fetched, with their sizes.
+    listed: VecDeque<(Key, ValueKind, usize)>,
+}
+
+fn failure(address: &str, error: &RedisError) -> Failure {
+    let is_unknown =
+        error.kind() == redis::ErrorKind::AuthenticationFailed || error.code() == Some("NOAUTH");
+    match () {
+        () if is_unknown => {
+            let how = format!(
+                "put the password into {PASSWORD_VARIABLE}, and any user into the URL: redis://USER@HOST"
+            );
+            Failure::new(
+                CONDITION,
+                format!("Redis at {address} refuses this user ({error}): {how}"),
+            )
+        }
+        () if error.is_io_error() => {
+            Failure::new(UNREACHABLE, format!("Redis at {address} does not respond: {error}"))
+        }
+        () => Failure::new(UNEXPECTED, format!("Redis at {address}: {error}")),
+    }
+}
+
+fn number(reply: &Value) -> Option<i64> {
+    match reply {
+        Value::Int(number) => Some(*number),
+        _ => None,
+    }
+}
+
+fn parse(url: &str) -> Result<ConnectionInfo, Failure> {
+    // The error does not repeat the URL, which may have a password.
+    let info = url.into_connection_info().map_err(|error| {
+        Failure::usage(format!("not a URL such as redis://USER:PASSWORD@HOST:6379/0, with %2F for a slash in a password: {error}"))
+    })?;
+    let mut settings = info.redis_settings().clone().set_protocol(redis::ProtocolVersion::RESP2);
+    if let (None, Ok(password)) = (settings.password(), std::env::var(PASSWORD_VARIABLE)) {
+        settings = settings.set_password(password);
+    }
+    Ok(info.set_redis_settings(settings))
+}
+
+impl Server {
+    pub async fn connect(url: &str) -> Result<Self, Failure> {
+        let info = parse(url)?;
+        let (address, database) = (info.addr().to_string(), info.redis_settings().db());
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(Some(CONNECT_TIMEOUT))
+            .set_response_timeout(Some(RESPONSE_TIMEOUT));
+        let connecting = async {
+            redis::Client::open(info)?.get_multiplexed_async_connection_with_config(&config).await
+        };
+        let connection = connecting.await.map_err(|error| failure(&address, &error))?;
+        let mut server = Self {
+            connection,
+            address,
+            database,
+            has_expiry_times: false,
+            cursor: Some(0),
+            listed: VecDeque::new(),
+        };
+        server.has_expiry_times =
+            server.optional::<i64>(cmd("PEXPIRETIME").arg("")).await?.is_some();
+        Ok(server)
+    }
+
+    /// The replies to `commands`, including the errors of single ones.
+    async fn replies(&mut self, commands: &Pipeline) -> Result<Vec<Value>, Failure> {
+        if commands.is_empty() {
+            return Ok(Vec::new());
+        }
+        let replies = self.connection.req_packed_commands(commands, 0, commands.len()).await;
+        replies.map_err(|error| failure(&self.address, &error))
+    }
+
+    fn parsed<T: redis::FromRedisValue>(&self, reply: Value) -> Result<T, Failure> {
+        let parsed = reply.extract_error().and_then(|reply| Ok(T::from_redis_value(reply)?));
+        parsed.map_err(|error| failure(&self.address, &error))
+    }
+
+    /// The reply to a command that the server may lack or forbid.
+    async fn optional<T: redis::FromRedisValue>(
+        &mut self,
+        command: &Cmd,
+    ) -> Result<Option<T>, Failure> {
+        let mut replies = self.replies(redis::pipe().add_command(command.clone())).await?;
+        Ok(replies.pop().and_then(|reply| self.parsed(reply).ok()))
+    }
+
+    /// The number of keys.
+    pub async fn count(&mut self) -> Result<Option<u64>, Failure> {
+        self.optional(&cmd("DBSIZE")).await
+    }
+
+    /// The clock of the server, in milliseconds since 1970.
+    pub async fn now_ms(&mut self) -> Result<Option<u64>, Failure> {
+        let time = self.optional::<(u64, u64)>(&cmd("TIME")).await?;
+        Ok(time.map(|(seconds, micros)| seconds.saturating_mul(1000).saturating_add(micros / 1000)))
+    }
+
+    /// What the import will miss.
+    pub async fn warnings(&mut self) -> Result<Vec<String>, Failure> {
+        let info = self.optional::<String>(&cmd("INFO")).await?;
+        Ok(warnings(&info.unwrap_or_default(), self.database))
+    }
+
+    /// Some further keys; `None` after the last. A key that exists all the time comes at least once.
+    pub async fn next_keys(&mut self) -> Result<Option<Vec<(Key, Content)>>, Failure> {
+        match (self.listed.is_empty(), self.cursor) {
+            (false, _) => self.fetch().await.map(Some),
+            (true, Some(cursor)) => self.list(cursor).await.map(Some),
+            (true, None) => Ok(None),
+        }
+    }
+
+    /// Lists the next keys. Returns those that need not be fetched.
+    async fn list(&mut self, cursor: u64) -> Result<Vec<(Key, Content)>, Failure> {
+        let scanned = self
+            .replies(redis::pipe().cmd("SCAN").arg(cursor).arg("COUNT").arg(SCAN_KEYS))
+            .await?
+            .pop();
+        let (cursor, keys): (u64, Vec<Key>) = self.parsed(scanned.unwrap_or(Value::Nil))?;
+        self.cursor = (cursor != 0).then_some(cursor);
+        let mut commands = redis::pipe();
+        for key in &keys {
+            commands.cmd("TYPE").arg(key);
+        }
+        let types = self.replies(&commands).await?;
+        let (mut commands, mut wanted, mut others) = (redis::pipe(), Vec::new(), Vec::new());
+        for (key, kind) in keys.into_iter().zip(types) {
+            match self.parsed::<String>(kind)?.as_str() {
+                "string" => {
+                    commands.cmd("STRLEN").arg(&key);
+                    wanted.push((key, ValueKind::String));
+                }
+                "hash" => {
+                    commands.cmd("MEMORY").arg("USAGE").arg(&key);
+                    wanted.push((key, ValueKind::Hash));
+                }
+                "none" => others.push((key, Content::Gone)),
+                other => {
+                    others.push((key, Content::LeftOut(other.escape_debug().take(32).collect())))
+                }
+            }
+        }
+        for ((key, kind), size) in wanted.into_iter().zip(self.replies(&commands).await?) {
+            // Some providers forbid `MEMORY`.
+            let size =
+                number(&size).and_then(|size| usize::try_from(size).ok()).unwrap_or(HASH_BYTES_MAX);
+            match kind {
+                ValueKind::String if size > VALUE_BYTES_MAX => {
+                    others.push((key, Content::LeftOut(LARGE_STRING.into())))
+                }
+                ValueKind::Hash if size > HASH_MEMORY_MAX => {
+                    others.push((key, Content::LeftOut(LARGE_HASH.into())))
+                }
+                _ => self.listed.push_back((key, kind, size)),
+            }
+        }
+        Ok(others)
+    }
+
+    /// Fetches the values and expiry times of the first listed keys.
+    async fn fetch(&mut self) -> Result<Vec<(Key, Content)>, Failure> {
+        let (mut commands, mut keys, mut bytes) = (redis::pipe(), Vec::new(), 0);
+        while bytes < FETCH_BYTES
+            && let Some((key, kind, size)) = self.listed.pop_front()
+        {
+            commands.cmd(if kind == ValueKind::Hash { "HGETALL" } else { "GET" }).arg(&key);
+            commands.cmd(if self.has_expiry_times { "PEXPIRETIME" } else { "PTTL" }).arg(&key);
+            keys.push((key, kind));
+            bytes += size;
+        }
+        let mut replies = self.replies(&commands).await?.into_iter();
+        // Taken after the replies, so that no key expires earlier than in Redis.
+        let now_ms =
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+        let since_ms = if self.has_expiry_times { 0 } else { now_ms };
+        let mut next = || replies.next().unwrap_or(Value::Nil);
+        keys.into_iter()
+            .map(|(key, kind)| Ok((key, self.content(kind, next(), next(), since_ms)?)))
+            .collect()
+    }
+
+    fn content(
+        &self,
+        kind: ValueKind,
+        value: Value,
+        expiry: Value,
+        since_ms: u64,
+    ) -> Result<Content, Failure> {
+        if matches!(&value, Value::ServerError(error) if error.code() == "WRONGTYPE") {
+            return Ok(Content::LeftOut("type changed during the import".into()));
+        }
+        let value = match kind {
+            ValueKind::String => self.parsed::<Option<Vec<u8>>>(value)?.map(Bytes::from),
+            ValueKind::Hash => Some(self.parsed::<Vec<(Vec<u8>, Vec<u8>)>>(value)?)
+                .filter(|fields| !fields.is_empty())
+                .map(hash::encode),
+        };
+        Ok(match (value, self.parsed::<i64>(expiry)?) {
+            (None, _) | (_, -2) => Content::Gone,
+            (Some(value), _) if kind == ValueKind::Hash && value.len() > HASH_BYTES_MAX => {
+                Content::LeftOut(LARGE_HASH.into())
+            }
+            (Some(value), _) if value.len() > VALUE_BYTES_MAX => {
+                Content::LeftOut(LARGE_STRING.into())
+            }
+            (Some(value), ms) => Content::Row {
+                value,
+                kind,
+                expires_ms: u64::try_from(ms).ok().map(|ms| ms + since_ms),
+            },
+        })
+    }
+}
+
+/// What an import of `database` misses, by the reply to `INFO`.
+fn warnings(info: &str, database: i64) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if info.lines().any(|line| line == "cluster_enabled:1") {
+        warnings.push("this is one server of a Redis Cluster, with a part of the keys: import from every primary".to_owned());
+    }
+    for (name, counts) in info.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')) {
+        let Ok(number) = name.parse::<i64>() else { continue };
+        let count = |name: &str| {
+            counts.split(',').find_map(|count| count.strip_prefix(name)?.parse::<u64>().ok())
+        };
+        if number != database {
+            warnings.push(format!(
+                "database {number} has keys too: to import them, end the URL with /{number}"
+            ));
+        } else if let Some(hashes @ 1..) =
+            count("subexpiry=").or(count("keys_with_volatile_items="))
+        {
+            warnings.push(format!("{hashes} hashes have fields that expire on their own: here those last as long as their hash"));
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_an_import_misses_is_named() {
+        let info = "cluster_enabled:1\r\ndbfilename:x\r\ndb0:keys=9,expires=1,subexpiry=2\r\ndb3:keys=1,expires=0,subexpiry=0\r\n";
+        let found = warnings(info, 0);
+        assert!(
+            found[0].contains("every primary")
+                && found[1].starts_with("2 hashes")
+                && found[2].ends_with("/3"),
+            "{found:?}"
+        );
+        assert_eq!(
+            warnings("cluster_enabled:0\r\ndb3:keys=1,expires=0,subexpiry=0\r\n", 3),
+            [""; 0]
+        );
+    }
+}

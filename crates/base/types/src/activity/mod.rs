@@ -1,0 +1,18 @@
+//! What nodes did during some time: how long requests took, how many failed, and what they waited for.
+//!
+//! | module | what |
+//! |---|---|
+//! | `timed` | a number of events with their total time |
+//! | `histogram` | the distribution of latencies |
+//! | `counts` | all counts of a node, which add up over time and over nodes |
+//! | `figures` | rates and percentiles for operators |
+
+mod counts;
+mod figures;
+mod histogram;
+mod timed;
+
+pub use counts::Activity;
+pub use figures::{Figures, Latency};
+pub use histogram::{Histogram, HistogramMeter};
+pub use timed::{Timed, TimedMeter};

@@ -1,0 +1,51 @@
+//! What the console shows to a user who is no administrator.
+
+use super::{Secured, page};
+use isotherm_net::{Protocol, connect};
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+async fn query(port: u16, authorization: &str, sql: &str, is_live: bool) -> String {
+    let mut socket = connect(&format!("127.0.0.1:{port}"), Protocol::Http).await.unwrap();
+    let body = json!({"sql": sql, "live": is_live}).to_string();
+    let headers = format!(
+        "{authorization}content-type: application/json\r\ncontent-length: {}\r\n",
+        body.len()
+    );
+    socket
+        .write_all(format!("POST /api/query HTTP/1.0\r\n{headers}\r\n{body}").as_bytes())
+        .await
+        .unwrap();
+    let mut response = String::new();
+    socket.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+/// The user of the header `bearer` may use only keys that begin with `cart/`, and has written `cart/1`.
+pub async fn assert_shows_only_the_cart(secured: &Secured, bearer: &str) {
+    assert!(page(secured, "/", bearer).await.starts_with("HTTP/1.0 200"));
+    for path in [
+        "live",
+        "load/0",
+        "activity/0",
+        "ranges",
+        "ranges/1",
+        "keys/00",
+        "indexes",
+        "indexes/i/0",
+        "settings",
+    ] {
+        let refused = page(secured, &format!("/api/{path}"), bearer).await;
+        assert!(refused.starts_with("HTTP/1.0 403"), "{path}: {refused}");
+    }
+    // The processes themselves may read everything.
+    for port in [secured.port + 1000, secured.port + 1010] {
+        let own = query(port, bearer, "SELECT _key FROM cart", false).await;
+        assert!(own.contains(r#"[{"text":"cart/1"}]"#), "{own}");
+        for is_live in [false, true] {
+            let refused = query(port, bearer, r#"SELECT count(*) FROM """#, is_live).await;
+            assert!(refused.contains("do not allow") && !refused.contains("rows"), "{refused}");
+        }
+        assert!(query(port, "", "SELECT _key FROM cart", false).await.starts_with("HTTP/1.0 401"));
+    }
+}

@@ -1,0 +1,42 @@
+//! What the node has done since its last heartbeat, for the charts of the console and for `status --why-slow`.
+
+use crate::request_meter::RequestMeter;
+use isotherm_rangestore::{RangeWaits, Store};
+use isotherm_storage::RocksLog;
+use isotherm_telemetry::ThrottlingMeter;
+use isotherm_types::activity::Activity;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Gathers the counts of all parts of the node.
+pub struct ActivityMeter {
+    requests: Arc<RequestMeter>,
+    throttling: ThrottlingMeter,
+    measured: Instant,
+}
+
+impl ActivityMeter {
+    pub fn new(requests: Arc<RequestMeter>) -> Self {
+        Self { requests, throttling: ThrottlingMeter::default(), measured: Instant::now() }
+    }
+
+    /// The activity since the last call. The requests that wait for transactions now stand for all of that time.
+    pub fn take(&mut self, store: &Store, log: &RocksLog, waits: &[RangeWaits]) -> Activity {
+        let since = std::mem::replace(&mut self.measured, Instant::now());
+        let micros = self.measured.saturating_duration_since(since).as_micros() as u64;
+        let waiting: u64 =
+            waits.iter().map(|range| range.parked_writes + range.waiting_reads).sum();
+        let (timestamps, commits) = store.take_write_times();
+        let (quota_periods, throttled_periods) = self.throttling.measure();
+        Activity {
+            micros,
+            timestamps,
+            commits,
+            syncs: log.take_syncs(),
+            waiting_micros: waiting.saturating_mul(micros),
+            quota_periods,
+            throttled_periods,
+            ..self.requests.take()
+        }
+    }
+}
