@@ -6,6 +6,7 @@
 | benchmarks | one module for each benchmark |
 | run | parameters, variants and alternated rounds |
 | cluster, peers, quota, process | what a benchmark starts |
+| temporary | clusters for the tests of SQL and of the client packages |
 | loads, rows | loads and rows that several benchmarks use |
 | resp | single Redis commands |
 | sql | rows, queries and sessions for the benchmarks of SQL |

@@ -1,63 +1,25 @@
 """A cluster on this machine, and `isotherm sql` as its client."""
 
-import fcntl
 import json
-import os
-import shutil
-import signal
-import socket
 import subprocess
-import sys
-import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
-from pathlib import Path
 
 from harness.cluster import Cluster
 from harness.process import Failed
+from harness.temporary import temporary_cluster
 
 Value = Decimal | str | bool | None
 ANSWER_MAX_S = 60
-PORTS_PER_BLOCK, HTTP_PORT_OFFSET = 32, 1000
-
-
-@contextmanager
-def free_ports() -> Iterator[int]:
-    """The first port of a block, which is locked as in the testkit's `ports.rs`, so that all tests can run side by side."""
-    locks = Path(tempfile.gettempdir(), "isotherm-test-ports")
-    locks.mkdir(exist_ok=True)
-    for base in range(10_000, 10_000 + HTTP_PORT_OFFSET - PORTS_PER_BLOCK, PORTS_PER_BLOCK):
-        with (locks / f"{base}.lock").open("a") as lock:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                for port in range(base, base + PORTS_PER_BLOCK):
-                    socket.create_server(("127.0.0.1", port)).close()
-                    socket.create_server(("127.0.0.1", port + HTTP_PORT_OFFSET)).close()
-            except OSError:
-                continue
-            yield base
-            return
-    raise Failed("all blocks of test ports are in use")
 
 
 @contextmanager
 def new_cluster(nodes: int = 3) -> Iterator[Cluster]:
     """It has one range, which only the test divides."""
-    # The processes are detached, and would outlive a test that a signal ends without unwinding.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    binary = Path(os.environ["ISOTHERM_BIN"])
-    with free_ports() as port, ExitStack() as stack:
-        folder = Path(tempfile.mkdtemp(prefix="isotherm-sql."))
-        if os.environ.get("ISOTHERM_KEEP_DIR", "0") == "0":
-            stack.callback(shutil.rmtree, folder)
-        else:
-            print(f"the rows and the cluster are kept in {folder}", file=sys.stderr)
-        cluster = Cluster(binary, folder, port, 1, ["--nodes", nodes, "--ranges", 1, "--redis"])
-        stack.callback(cluster.down)
-        cluster.up()
+    with temporary_cluster("--nodes", nodes, "--ranges", 1, "--redis") as cluster:
         cluster.schedule(False)
         yield cluster
 
