@@ -1,0 +1,93 @@
+"""Calls that suspend their task."""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from weakref import WeakSet
+
+import grpc
+from google.protobuf.message import Message
+
+from . import _failure as failure
+from ._credentials import Credentials
+from ._transport import OPTIONS, SERVICE, Transport, silence
+
+
+class AsyncTransport(Transport):
+    def __init__(self, credentials: Credentials | None) -> None:
+        super().__init__(credentials)
+        # A channel belongs to the loop that creates it, and a program may create its client before its loop.
+        self._channels: dict[str, grpc.aio.Channel] = {}
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._streams: WeakSet[AsyncStream] = WeakSet()
+
+    def _channel(self, address: str) -> grpc.aio.Channel:
+        if self.is_closed:
+            raise failure.closed()
+        self._loop = self._loop or asyncio.get_running_loop()
+        if self._loop is not asyncio.get_running_loop():
+            raise RuntimeError("this AsyncClient was used in another event loop: create one for each loop")
+        if address not in self._channels:
+            self._channels[address] = (
+                grpc.aio.secure_channel(address, self.tls, OPTIONS)
+                if self.tls
+                else grpc.aio.insecure_channel(address, OPTIONS)
+            )
+        return self._channels[address]
+
+    @contextmanager
+    def failures(self, address: str) -> Iterator[None]:
+        try:
+            yield
+        except grpc.aio.AioRpcError as error:
+            raise self.failure(address, error) from None
+        except asyncio.CancelledError:
+            # Closing a channel raises this in tasks that were not cancelled.
+            task = asyncio.current_task()
+            if self.is_closed and task and not task.cancelling():
+                raise failure.closed(may_be_applied=True) from None
+            raise
+
+    async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+        stub: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = self._channel(address).unary_unary(SERVICE + method)
+        with self.failures(address):
+            return await stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
+
+    def open(self, address: str, method: str, request: Message) -> "AsyncStream":
+        stub: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = self._channel(address).unary_stream(SERVICE + method)
+        stream = AsyncStream(self, address, stub(request.SerializeToString(), metadata=self.headers))
+        self._streams.add(stream)
+        return stream
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    async def close(self) -> None:
+        self.is_closed = True
+        for stream in self._streams:
+            stream.cancel()
+        for channel in self._channels.values():
+            await channel.close(None)
+
+
+class AsyncStream:
+    def __init__(self, transport: AsyncTransport, address: str, call: "grpc.aio.UnaryStreamCall[bytes, bytes]") -> None:
+        self._transport, self._address = transport, address
+        self._call: grpc.aio.UnaryStreamCall[bytes, bytes] | None = call
+
+    async def receive(self, seconds: float) -> bytes | None:
+        if self._call is None:
+            raise failure.closed()
+        try:
+            async with asyncio.timeout(seconds):
+                with self._transport.failures(self._address):
+                    message = await self._call.read()
+        except TimeoutError:
+            raise silence(self._address, seconds) from None
+        return message if isinstance(message, bytes) else None
+
+    def cancel(self) -> None:
+        if self._call is not None:
+            self._call.cancel()
+        # Even a cancelled call keeps its connection open, for as long as an iterator refers to it.
+        self._call = None

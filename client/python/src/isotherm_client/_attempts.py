@@ -1,0 +1,97 @@
+"""Where and when the next attempt of a call is made."""
+
+import random
+import re
+import time
+from collections.abc import Iterable
+from typing import TypeVar
+
+from google.protobuf.message import Message
+
+from ._failure import Failure
+from ._transport import Transport
+from ._values import Duration, seconds
+
+M = TypeVar("M", bound=Message)
+
+PAUSE_MIN_S, PAUSE_MAX_S = 0.01, 0.5
+RESERVE_MAX_S = 0.5
+TIMESTAMP_AGE_MAX_S = 1
+ADDRESS = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
+
+
+class Session:
+    """What the calls of a client share. Threads need no lock: each field is replaced whole, and only saves time."""
+
+    def __init__(
+        self, addresses: str | Iterable[str], transport: Transport, timeout: Duration, attempt_timeout: Duration
+    ) -> None:
+        self.addresses = [part.strip() for part in addresses.split(",")] if isinstance(addresses, str) else [*addresses]
+        if not self.addresses or not all(isinstance(one, str) and ADDRESS.fullmatch(one) for one in self.addresses):
+            raise ValueError(f"give the addresses of nodes as HOST:PORT, such as 127.0.0.1:7410, not {addresses!r}")
+        self.transport = transport
+        self.timeout = seconds(timeout, "timeout")
+        self.attempt_timeout = seconds(attempt_timeout, "attempt_timeout")
+        # A client stays with a node until that fails. The random start spreads many clients over the nodes.
+        self.node = random.randrange(len(self.addresses))
+        self._timestamp = (0, 0.0)
+
+    def attempts(self, timeout: Duration | None) -> "Attempts":
+        return Attempts(self, self.timeout if timeout is None else seconds(timeout, "timeout"))
+
+    def note_timestamp(self, ts: int, asked_at: float) -> None:
+        """`asked_at` is from the wall clock, which also runs while the machine is suspended."""
+        self._timestamp = (ts, asked_at)
+
+    def recent_timestamp(self) -> int | None:
+        ts, asked_at = self._timestamp
+        return ts if ts and abs(time.time() - asked_at) <= TIMESTAMP_AGE_MAX_S else None
+
+
+class Attempts:
+    """The attempts of one call, within its time limit."""
+
+    def __init__(self, session: Session, timeout: float) -> None:
+        self.session, self.timeout = session, timeout
+        self._node = session.node
+        self.restart()
+
+    def restart(self) -> None:
+        self._deadline = time.monotonic() + self.timeout
+        self._pause = PAUSE_MIN_S
+
+    @property
+    def address(self) -> str:
+        return self.session.addresses[self._node]
+
+    def left(self) -> float:
+        return max(self._deadline - time.monotonic(), 0.001)
+
+    async def send(self, method: str, request: Message, response: type[M]) -> M:
+        """One attempt. Raises `Failure`."""
+        limit = min(self.left(), self.session.attempt_timeout)
+        return response.FromString(await self.session.transport.call(self.address, method, request, limit))
+
+    async def read(self, method: str, request: Message, response: type[M]) -> M:
+        """All attempts of a call that changes nothing."""
+        while True:
+            try:
+                return await self.send(method, request, response)
+            except Failure as failure:
+                if not (failure.is_temporary and await self.again(failure)):
+                    raise failure.error() from None
+
+    async def again(self, failure: Failure) -> bool:
+        """Turns to the next node, and pauses. False if there is no time for another attempt."""
+        self._node = self.session.node = (self._node + 1) % len(self.session.addresses)
+        return await self.pause(failure.pause)
+
+    async def pause(self, at_least: float = 0) -> bool:
+        pause = max(self._pause * random.uniform(0.5, 1.5), at_least)
+        self._pause = min(self._pause * 2, PAUSE_MAX_S)
+        # An attempt just before the deadline would hide the cause, and turn a refusal into an unknown outcome.
+        reserve = min(self.timeout / 10, RESERVE_MAX_S)
+        if pause >= self.left() - reserve:
+            return False
+        await self.session.transport.sleep(pause)
+        return self.left() > reserve

@@ -1,0 +1,94 @@
+"""Calls that block their thread."""
+
+import threading
+import time
+from typing import TYPE_CHECKING
+
+import grpc
+from google.protobuf.message import Message
+
+from . import _failure as failure
+from ._credentials import Credentials
+from ._transport import OPTIONS, SERVICE, Transport, silence
+
+if TYPE_CHECKING:
+    from grpc import _CallIterator
+
+
+class BlockingTransport(Transport):
+    def __init__(self, credentials: Credentials | None) -> None:
+        super().__init__(credentials)
+        self._channels: dict[str, grpc.Channel] = {}
+        self._lock = threading.Lock()
+
+    def _channel(self, address: str) -> grpc.Channel:
+        with self._lock:
+            if self.is_closed:
+                raise failure.closed()
+            if address not in self._channels:
+                self._channels[address] = (
+                    grpc.secure_channel(address, self.tls, OPTIONS)
+                    if self.tls
+                    else grpc.insecure_channel(address, OPTIONS)
+                )
+            return self._channels[address]
+
+    async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+        channel = self._channel(address)
+        try:
+            stub: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(SERVICE + method)
+            return stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
+        except grpc.RpcError as error:
+            raise self.failure(address, error) from None
+        except ValueError:
+            # This is how gRPC reports that another thread has closed the channel.
+            if self.is_closed:
+                raise failure.closed(may_be_applied=True) from None
+            raise
+
+    def open(self, address: str, method: str, request: Message) -> "BlockingStream":
+        channel = self._channel(address)
+        try:
+            stub: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(SERVICE + method)
+            return BlockingStream(self, address, stub(request.SerializeToString(), metadata=self.headers))
+        except ValueError:
+            if self.is_closed:
+                raise failure.closed() from None
+            raise
+
+    async def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)  # noqa: ASYNC251
+
+    def close(self) -> None:
+        with self._lock:
+            self.is_closed = True
+        for channel in self._channels.values():
+            channel.close()
+
+
+class BlockingStream:
+    def __init__(self, transport: Transport, address: str, call: "_CallIterator[bytes]") -> None:
+        self._transport, self._address, self._call = transport, address, call
+        self._is_cancelled = False
+
+    async def receive(self, seconds: float) -> bytes | None:
+        # gRPC can limit only the whole call, which would also count the time of the consumer.
+        watchdog = threading.Timer(seconds, self.cancel)
+        watchdog.daemon = True
+        watchdog.start()
+        try:
+            return next(self._call, None)
+        except grpc.RpcError as error:
+            if self._is_cancelled:
+                raise silence(self._address, seconds) from None
+            raise self._transport.failure(self._address, error) from None
+        except ValueError:
+            if self._transport.is_closed:
+                raise failure.closed() from None
+            raise
+        finally:
+            watchdog.cancel()
+
+    def cancel(self) -> None:
+        self._is_cancelled = True
+        self._call.cancel()

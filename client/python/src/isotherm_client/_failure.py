@@ -1,0 +1,90 @@
+"""What a failed attempt says: whether it may have been applied, and whether another can succeed."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+
+import grpc
+from google.protobuf.message import DecodeError
+from google.rpc.error_details_pb2 import ErrorInfo, RetryInfo
+from google.rpc.status_pb2 import Status
+
+from ._errors import (
+    AccessDeniedError,
+    IsothermError,
+    NotAppliedError,
+    OutcomeUnknownError,
+    SnapshotTooOldError,
+    UnavailableError,
+)
+from ._stubs import kv_pb2 as pb
+
+TEMPORARY = {"BUSY", "NO_QUORUM", "UNREACHABLE", "OUTCOME_UNKNOWN", "NOT_READ", "NO_RESPONSE"}
+EXPIRED = "REQUEST_EXPIRED"
+# These have no ErrorInfo, but mean that the request was refused before it was executed.
+REFUSALS = {grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNIMPLEMENTED}
+ERRORS: dict[str, type[NotAppliedError]] = {
+    "UNAUTHENTICATED": AccessDeniedError,
+    "PERMISSION_DENIED": AccessDeniedError,
+    "SNAPSHOT_TOO_OLD": SnapshotTooOldError,
+    **dict.fromkeys([*TEMPORARY, EXPIRED], UnavailableError),
+}
+
+
+@dataclass(eq=False)
+class Failure(Exception):
+    """One attempt has failed. `may_be_applied` is about this attempt alone."""
+
+    reason: str
+    message: str
+    may_be_applied: bool = False
+    pause: float = 0
+
+    def __str__(self) -> str:
+        return self.message
+
+    @property
+    def is_temporary(self) -> bool:
+        return self.reason in TEMPORARY
+
+    def error(self, *, unknown: bool = False) -> IsothermError:
+        """The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied."""
+        if unknown:
+            return OutcomeUnknownError(f"the write may have been applied: {self.message}", self.reason)
+        return ERRORS.get(self.reason, NotAppliedError)(self.message, self.reason)
+
+
+def no_response(message: str) -> Failure:
+    return Failure("NO_RESPONSE", message, may_be_applied=True)
+
+
+def closed(*, may_be_applied: bool = False) -> Failure:
+    return Failure("CLOSED", "the client is closed: create a new one", may_be_applied)
+
+
+def of_status(address: str, code: grpc.StatusCode, text: str | None, trailers: Iterable[object] | None) -> Failure:
+    message = text or code.name
+    if code == grpc.StatusCode.UNIMPLEMENTED:
+        message = f"{address} lacks this call: give the addresses of nodes, not of meta members, or upgrade the node"
+    if code in REFUSALS:
+        return Failure(code.name, message)
+    info, retry = ErrorInfo(), RetryInfo()
+    with suppress(DecodeError):
+        for trailer in trailers or ():
+            match trailer:
+                case ("grpc-status-details-bin", bytes(status)):
+                    for detail in Status.FromString(status).details:
+                        detail.Unpack(info)
+                        detail.Unpack(retry)
+    if info.domain != "isotherm.v1":
+        return no_response(f"no response from {address}: {message}")
+    # For an expired request, "unknown" refers to earlier attempts, which the caller knows better.
+    may_be_applied = info.metadata.get("applied") != "no" and info.reason != EXPIRED
+    return Failure(info.reason, message, may_be_applied, retry.retry_delay.ToMilliseconds() / 1000)
+
+
+def of_write(failure: pb.WriteFailure) -> Failure:
+    """The failure of one write in a batch or a transaction."""
+    is_known = failure.reason in pb.Reason.values()
+    reason = pb.Reason.Name(failure.reason).removeprefix("REASON_") if is_known else "UNSPECIFIED"
+    return Failure(reason, failure.message or reason, failure.applied != pb.APPLIED_NO and reason != EXPIRED)

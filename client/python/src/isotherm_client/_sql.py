@@ -1,0 +1,117 @@
+"""SQL: parameters, results, and live queries."""
+
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from ._attempts import Attempts
+from ._errors import NotAppliedError
+from ._stream import COLLECTED_BYTES_MAX, ResumingStream
+from ._stubs import kv_pb2 as pb
+
+if TYPE_CHECKING:
+    import pandas
+
+Parameter: TypeAlias = bool | int | float | Decimal | str | bytes | date | datetime | None
+
+
+@dataclass(frozen=True)
+class QueryWarning:
+    """`code` is a name such as "unknown_column", and `count` the number of values or rows that it is about."""
+
+    code: str
+    message: str
+    count: int
+
+
+@dataclass(frozen=True)
+class QueryResult:
+    """The rows at the timestamp `at`. Values are None, bool, Decimal, str, bytes, date, or datetime in UTC."""
+
+    columns: list[str]
+    rows: list[tuple[Any, ...]]
+    warnings: list[QueryWarning]
+    at: int
+
+    def records(self) -> list[dict[str, Any]]:
+        """The rows by the names of their columns."""
+        if len(set(self.columns)) < len(self.columns):
+            raise ValueError(f"several of the columns {self.columns} have one name: rename them with AS")
+        return [dict(zip(self.columns, row, strict=True)) for row in self.rows]
+
+    def to_pandas(self, *, floats: bool = False) -> "pandas.DataFrame":
+        """The rows as a frame. Numbers stay exact, unless `floats` rounds them to float64."""
+        try:
+            import pandas
+        except ModuleNotFoundError as error:
+            raise ModuleNotFoundError("to_pandas needs pandas: run `pip install pandas`", name="pandas") from error
+        return pandas.DataFrame.from_records(self.rows, columns=self.columns, coerce_float=floats)
+
+
+def request(sql: str, parameters: Sequence[Parameter], at: int | None = None) -> pb.QueryRequest:
+    if not isinstance(sql, str):
+        raise TypeError(f"the statement must be str, not {type(sql).__name__}")
+    return pb.QueryRequest(sql=sql, parameters=[_parameter(n, one) for n, one in enumerate(parameters, 1)], at=at)
+
+
+async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -> AsyncGenerator[QueryResult, None]:
+    """The complete results of a stream. After a break, a query that is not live is repeated at its timestamp."""
+    method, silence = "WatchQuery" if live else "Query", attempts.session.attempt_timeout
+    header, size = pb.QueryHeader(), 0
+    rows: list[tuple[Any, ...]] = []
+    with ResumingStream(attempts, method, lambda: request, pb.QueryResponse, silence) as stream:
+        while True:
+            message = await stream.next()
+            if message.HasField("header"):
+                header, rows, size = message.header, [], 0
+                if not live:
+                    request.at = header.at
+            rows += [tuple(map(_value, row.values)) for row in message.rows.rows]
+            size += message.ByteSize()
+            if size > COLLECTED_BYTES_MAX:
+                raise NotAppliedError("the result has more than 256 MiB: select fewer rows, or scan", "TOO_LARGE")
+            if message.HasField("summary"):
+                stream.made_progress()
+                warnings = [QueryWarning(one.code, one.message, one.count) for one in message.summary.warnings]
+                # The program owns the list from here on.
+                result, rows = QueryResult(list(header.columns), rows, warnings, header.at), []
+                yield result
+
+
+def _parameter(number: int, value: Parameter) -> pb.SqlValue:
+    match value:
+        case None:
+            return pb.SqlValue()
+        case bool():
+            return pb.SqlValue(boolean=value)
+        case int() | float() | Decimal():
+            return pb.SqlValue(number=str(value))
+        case str():
+            return pb.SqlValue(text=value)
+        case bytes():
+            return pb.SqlValue(binary=value)
+        case datetime() if value.utcoffset() is None:
+            raise ValueError(f"the parameter ${number} has no time zone: give it one, such as tzinfo=datetime.UTC")
+        case datetime():
+            return pb.SqlValue(timestamp=value.astimezone(UTC).isoformat())
+        case date():
+            return pb.SqlValue(date=value.isoformat())
+    raise TypeError(
+        f"the parameter ${number} is a {type(value).__name__}: give each number, text or time as an argument of its own"
+    )
+
+
+def _value(value: pb.SqlValue) -> object:
+    match value.WhichOneof("kind"):
+        case None:
+            return None
+        case "number":
+            return Decimal(value.number)
+        case "date":
+            return date.fromisoformat(value.date)
+        case "timestamp":
+            return datetime.fromisoformat(value.timestamp)
+        case kind:
+            return getattr(value, kind)

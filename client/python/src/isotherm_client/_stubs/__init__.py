@@ -1,0 +1,1 @@
+"""`scripts/package-stubs.sh` generates the modules of this folder."""

@@ -1,0 +1,75 @@
+"""All that differs between the two clients: how they call a node, and how they wait.
+
+The logic of the package is written once, as coroutines that await only a `Transport`. The coroutines of the blocking
+transport never suspend, so `Client` runs that logic without an event loop.
+"""
+
+from abc import ABC, abstractmethod
+from typing import Protocol
+
+import grpc
+from google.protobuf.message import Message
+
+from . import _failure as failure
+from ._credentials import Credentials
+
+OPTIONS = (
+    # The API keeps its responses far below this.
+    ("grpc.max_receive_message_length", 32 << 20),
+    # During a call, pings find a node that has frozen or whose network is cut.
+    ("grpc.keepalive_time_ms", 3000),
+    ("grpc.keepalive_timeout_ms", 3000),
+    ("grpc.http2.ping_timeout_ms", 3000),
+    ("grpc.http2.max_pings_without_data", 0),
+    # By default, gRPC ignores a node that has returned for up to two minutes.
+    ("grpc.initial_reconnect_backoff_ms", 100),
+    ("grpc.max_reconnect_backoff_ms", 1000),
+    # Despite its name, this is the time limit for connecting.
+    ("grpc.min_reconnect_backoff_ms", 5000),
+    # Otherwise clients with different tokens would share a connection.
+    ("grpc.use_local_subchannel_pool", 1),
+)
+SERVICE = "/isotherm.v1.Kv/"
+
+
+class Stream(Protocol):
+    """The responses of one call."""
+
+    async def receive(self, seconds: float) -> bytes | None:
+        """The next message, or None at the end. Raises `Failure`, also if none arrives in time."""
+
+    def cancel(self) -> None:
+        """Ends the call, unless it has ended."""
+
+
+class Transport(ABC):
+    def __init__(self, credentials: Credentials | None) -> None:
+        self.is_closed = False
+        self.tls: grpc.ChannelCredentials | None = None
+        self.headers: tuple[tuple[str, str], ...] = ()
+        if credentials is not None:
+            if not isinstance(credentials, Credentials):
+                raise TypeError("credentials must be Credentials: use Credentials.from_dir for a directory")
+            self.tls = grpc.ssl_channel_credentials(credentials.ca, credentials.key, credentials.certificate)
+            if credentials.token:
+                self.headers = (("authorization", f"Bearer {credentials.token}"),)
+
+    @abstractmethod
+    async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+        """One attempt. Raises `Failure`."""
+
+    @abstractmethod
+    def open(self, address: str, method: str, request: Message) -> Stream:
+        """Begins a call with many responses. Raises `Failure`."""
+
+    @abstractmethod
+    async def sleep(self, seconds: float) -> None: ...
+
+    def failure(self, address: str, error: grpc.RpcError | grpc.aio.AioRpcError) -> failure.Failure:
+        if self.is_closed:
+            return failure.closed(may_be_applied=True)
+        return failure.of_status(address, error.code(), error.details(), error.trailing_metadata())
+
+
+def silence(address: str, seconds: float) -> failure.Failure:
+    return failure.no_response(f"no response from {address} within {seconds:.1f} s")
