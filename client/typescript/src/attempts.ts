@@ -1,0 +1,131 @@
+// Where and when the next attempt of a call is made.
+
+import { randomInt } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { DescMessage, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
+import { ABORTED, caught, type Failure } from './failure.js';
+import type { CallOptions, ClientOptions } from './options.js';
+import { type Method, Transport } from './transport.js';
+import { timeoutMs } from './values.js';
+
+const TIMEOUT_MS = 30_000;
+// A node gives up after 10 s. Its error says whether a write was applied, which a timeout of the client cannot.
+const ATTEMPT_TIMEOUT_MS = 12_000;
+const PAUSE_MIN_MS = 10;
+const PAUSE_MAX_MS = 500;
+const RESERVE_MAX_MS = 500;
+const TIMESTAMP_AGE_MAX_MS = 1000;
+const ADDRESS = /^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$/;
+
+/** What the calls of a client share. */
+export class Session {
+  readonly addresses: readonly string[];
+  readonly transport: Transport;
+  readonly timeoutMs: number;
+  readonly attemptTimeoutMs: number;
+  /** A client stays with a node until that fails. The random start spreads many clients over the nodes. */
+  node: number;
+  #timestamp = { ts: 0n, askedAt: 0 };
+
+  constructor(addresses: string | readonly string[], options: ClientOptions) {
+    this.addresses = String(addresses)
+      .split(',')
+      .map((address) => address.trim());
+    if (!this.addresses.every((address) => ADDRESS.test(address))) {
+      const given = JSON.stringify(addresses);
+      throw new RangeError(`give the addresses of nodes as HOST:PORT, such as 127.0.0.1:7410, not ${given}`);
+    }
+    this.transport = new Transport(options.credentials);
+    this.timeoutMs = timeoutMs(options.timeoutMs ?? TIMEOUT_MS, 'timeoutMs');
+    this.attemptTimeoutMs = timeoutMs(options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS, 'attemptTimeoutMs');
+    this.node = randomInt(this.addresses.length);
+  }
+
+  attempts(options: CallOptions): Attempts {
+    return new Attempts(this, timeoutMs(options.timeoutMs ?? this.timeoutMs, 'timeoutMs'), options.signal);
+  }
+
+  /** `askedAt` is from the wall clock, which also runs while the machine is suspended. */
+  noteTimestamp(ts: bigint, askedAt: number): void {
+    this.#timestamp = { ts, askedAt };
+  }
+
+  recentTimestamp(): bigint | undefined {
+    const { ts, askedAt } = this.#timestamp;
+    return ts && Math.abs(Date.now() - askedAt) <= TIMESTAMP_AGE_MAX_MS ? ts : undefined;
+  }
+}
+
+/** The attempts of one call, within its time limit. */
+export class Attempts {
+  #node: number;
+  #deadline = 0;
+  #pauseMs = 0;
+
+  constructor(
+    readonly session: Session,
+    readonly timeoutMs: number,
+    readonly signal: AbortSignal | undefined,
+  ) {
+    this.#node = session.node;
+    this.restart();
+  }
+
+  restart(): void {
+    this.#deadline = performance.now() + this.timeoutMs;
+    this.#pauseMs = PAUSE_MIN_MS;
+  }
+
+  get address(): string {
+    return this.session.addresses[this.#node] ?? '';
+  }
+
+  leftMs(): number {
+    return Math.max(this.#deadline - performance.now(), 1);
+  }
+
+  /** One attempt. Throws a `Failure`. */
+  send<I extends DescMessage, O extends DescMessage>(
+    method: Method<I, O>,
+    request: MessageInitShape<I>,
+  ): Promise<MessageShape<O>> {
+    return this.session.transport.call(this, method, request, Math.min(this.leftMs(), this.session.attemptTimeoutMs));
+  }
+
+  /** All attempts of a call that changes nothing. */
+  async read<I extends DescMessage, O extends DescMessage>(
+    method: Method<I, O>,
+    request: MessageInitShape<I>,
+  ): Promise<MessageShape<O>> {
+    for (;;) {
+      try {
+        return await this.send(method, request);
+      } catch (error) {
+        await this.retryRead(caught(error));
+      }
+    }
+  }
+
+  /** Waits for the next attempt of a read, or throws the error for the program. */
+  async retryRead(failure: Failure): Promise<void> {
+    if (failure.reason === ABORTED) this.signal?.throwIfAborted();
+    if (!(failure.isTemporary && (await this.again(failure)))) throw failure.error();
+  }
+
+  /** Turns to the next node, and pauses. False if there is no time for another attempt. */
+  again(failure: Failure): Promise<boolean> {
+    this.#node = this.session.node = (this.#node + 1) % this.session.addresses.length;
+    return this.pause(failure.pauseMs);
+  }
+
+  async pause(atLeastMs = 0): Promise<boolean> {
+    const pauseMs = Math.max(this.#pauseMs * (0.5 + Math.random()), atLeastMs);
+    this.#pauseMs = Math.min(this.#pauseMs * 2, PAUSE_MAX_MS);
+    // An attempt just before the deadline would hide the cause, and turn a refusal into an unknown outcome.
+    const reserveMs = Math.min(this.timeoutMs / 10, RESERVE_MAX_MS);
+    if (pauseMs >= this.leftMs() - reserveMs) return false;
+    // The next attempt reports an abort.
+    await sleep(pauseMs, undefined, { signal: this.signal }).catch(() => undefined);
+    return this.leftMs() > reserveMs;
+  }
+}

@@ -1,0 +1,76 @@
+// Repeats writes so that each takes effect once. The top of kv.proto has the rules.
+
+import { randomBytes } from 'node:crypto';
+import type { Attempts } from './attempts.js';
+import type { IsothermError } from './errors.js';
+import { ABORTED, caught, EXPIRED, Failure } from './failure.js';
+import { Kv } from './stubs/isotherm/v1/kv_pb.js';
+
+export interface Identity {
+  requestId: Uint8Array;
+  requestSince: bigint;
+}
+
+interface Delivery<W, T> {
+  write: W;
+  result?: T;
+  failure?: Failure;
+  /** It may have been applied. Only a result settles that: a later refusal says nothing about it. */
+  isUnknown: boolean;
+}
+
+/** The result or the error of each write. `send` makes one attempt for some of them. */
+export async function deliver<W, T extends object>(
+  attempts: Attempts,
+  writes: W[],
+  send: (writes: W[], identity: Identity) => Promise<(T | Failure)[]>,
+): Promise<(T | IsothermError)[]> {
+  const all = writes.map((write): Delivery<W, T> => ({ write, isUnknown: false }));
+  let [sent, open] = [all, all];
+  const identity = { requestId: randomBytes(16), requestSince: 0n };
+  const isUnknown = () => open.some((one) => one.isUnknown);
+  for (let isRetry = false; ; isRetry = true) {
+    let isSent = false;
+    let outcomes: (T | Failure)[];
+    try {
+      // With another timestamp or id, a write that was applied could be applied again.
+      if (!isUnknown()) {
+        if (open.length < sent.length) [sent, identity.requestId] = [open, randomBytes(16)];
+        identity.requestSince = await timestamp(attempts, isRetry);
+      }
+      isSent = true;
+      outcomes = await send(
+        sent.map((one) => one.write),
+        identity,
+      );
+    } catch (error) {
+      outcomes = sent.map(() => caught(error));
+    }
+    for (const [at, one] of sent.entries()) {
+      const outcome = outcomes[at];
+      if (outcome instanceof Failure) {
+        one.failure = outcome;
+        one.isUnknown ||= isSent && outcome.mayBeApplied;
+      } else {
+        one.result ??= outcome;
+      }
+    }
+    open = sent.filter((one) => !one.result);
+    const canRestart = !isUnknown();
+    const failures = open.flatMap((one) => one.failure ?? []);
+    if (canRestart && open.length === all.length && failures[0]?.reason === ABORTED) attempts.signal?.throwIfAborted();
+    const cause = failures.find((failure) => failure.isTemporary || (failure.reason === EXPIRED && canRestart));
+    if (!cause || !(await attempts.again(cause))) {
+      return all.map((one) => one.result ?? caught(one.failure).error(one.isUnknown));
+    }
+  }
+}
+
+async function timestamp(attempts: Attempts, renew: boolean): Promise<bigint> {
+  const recent = renew ? undefined : attempts.session.recentTimestamp();
+  if (recent !== undefined) return recent;
+  const askedAt = Date.now();
+  const { ts } = await attempts.send(Kv.method.timestamp, {});
+  attempts.session.noteTimestamp(ts, askedAt);
+  return ts;
+}

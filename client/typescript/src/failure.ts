@@ -1,0 +1,93 @@
+// What a failed attempt says: whether it may have been applied, and whether another can succeed.
+
+import { fromBinary } from '@bufbuild/protobuf';
+import { anyUnpack, durationMs } from '@bufbuild/protobuf/wkt';
+import { type ServiceError, status } from '@grpc/grpc-js';
+import {
+  AccessDeniedError,
+  type IsothermError,
+  NotAppliedError,
+  OutcomeUnknownError,
+  SnapshotTooOldError,
+  UnavailableError,
+} from './errors.js';
+import { ErrorInfoSchema, RetryInfoSchema } from './stubs/google/rpc/error_details_pb.js';
+import { StatusSchema } from './stubs/google/rpc/status_pb.js';
+import { Applied, Reason, type WriteFailure } from './stubs/isotherm/v1/kv_pb.js';
+
+const TEMPORARY = new Set(['BUSY', 'NO_QUORUM', 'UNREACHABLE', 'OUTCOME_UNKNOWN', 'NOT_READ', 'NO_RESPONSE']);
+export const EXPIRED = 'REQUEST_EXPIRED';
+export const ABORTED = 'ABORTED';
+// These have no ErrorInfo, but mean that the request was refused before it was executed.
+const REFUSALS = new Set([status.UNAUTHENTICATED, status.PERMISSION_DENIED, status.UNIMPLEMENTED]);
+
+/** One attempt has failed. `mayBeApplied` is about this attempt alone. */
+export class Failure extends Error {
+  constructor(
+    readonly reason: string,
+    message: string,
+    readonly mayBeApplied = false,
+    readonly pauseMs = 0,
+  ) {
+    super(message);
+  }
+
+  get isTemporary(): boolean {
+    return TEMPORARY.has(this.reason);
+  }
+
+  /** The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied. */
+  error(unknown = false): IsothermError {
+    const { message, reason, cause } = this;
+    const options = cause === undefined ? undefined : { cause };
+    if (unknown) return new OutcomeUnknownError(`the write may have been applied: ${message}`, reason, options);
+    if (this.isTemporary || reason === EXPIRED) return new UnavailableError(message, reason);
+    if (reason === 'UNAUTHENTICATED' || reason === 'PERMISSION_DENIED') return new AccessDeniedError(message, reason);
+    if (reason === 'SNAPSHOT_TOO_OLD') return new SnapshotTooOldError(message, reason);
+    return new NotAppliedError(message, reason, options);
+  }
+}
+
+/** Throws what was caught again, unless it is a `Failure`. */
+export function caught(error: unknown): Failure {
+  if (error instanceof Failure) return error;
+  throw error;
+}
+
+export function noResponse(message: string): Failure {
+  return new Failure('NO_RESPONSE', message, true);
+}
+
+export function ofStatus(address: string, error: ServiceError): Failure {
+  if (error.code === status.UNIMPLEMENTED) {
+    const advice = 'give the addresses of nodes, not of meta members, or upgrade the node';
+    return new Failure('UNIMPLEMENTED', `${address} lacks this call: ${advice}`);
+  }
+  const message = error.details || status[error.code];
+  if (REFUSALS.has(error.code)) return new Failure(status[error.code], message);
+  const { info, retry } = detailsOf(error);
+  if (info?.domain !== 'isotherm.v1') return noResponse(`no response from ${address}: ${message}`);
+  // For an expired request, "unknown" refers to earlier attempts, which the caller knows better.
+  const mayBeApplied = info.metadata.applied !== 'no' && info.reason !== EXPIRED;
+  return new Failure(info.reason, message, mayBeApplied, retry?.retryDelay ? durationMs(retry.retryDelay) : 0);
+}
+
+function detailsOf(error: ServiceError) {
+  const [bytes] = error.metadata.get('grpc-status-details-bin');
+  try {
+    const { details } = fromBinary(StatusSchema, Buffer.from(bytes ?? ''));
+    return {
+      info: details.map((detail) => anyUnpack(detail, ErrorInfoSchema)).find(Boolean),
+      retry: details.map((detail) => anyUnpack(detail, RetryInfoSchema)).find(Boolean),
+    };
+  } catch {
+    // Details in another format say as little as none.
+    return {};
+  }
+}
+
+/** The failure of one write in a batch or a transaction. */
+export function ofWrite(failure: WriteFailure): Failure {
+  const reason = failure.reason in Reason ? Reason[failure.reason] : 'UNSPECIFIED';
+  return new Failure(reason, failure.message || reason, failure.applied !== Applied.NO && reason !== EXPIRED);
+}

@@ -1,0 +1,45 @@
+// Rows, and reads of given keys.
+
+import type { Attempts } from './attempts.js';
+import { type GetResponse, type KeyValue, Kv } from './stubs/isotherm/v1/kv_pb.js';
+import { buffer, keyText, parseJson } from './values.js';
+
+const KEYS_PER_REQUEST = 1000;
+
+/** A key with its value. */
+export class Entry {
+  readonly keyBytes: Buffer;
+  readonly value: Buffer;
+  /** This and `expiresAt` are timestamps of the cluster, not Unix times. */
+  readonly writtenAt: bigint;
+  readonly expiresAt: bigint | undefined;
+
+  constructor(key: Uint8Array, row: GetResponse | KeyValue) {
+    this.keyBytes = buffer(key);
+    this.value = buffer(row.value);
+    this.writtenAt = row.ts;
+    this.expiresAt = row.expiresAt;
+  }
+
+  get key(): string {
+    return keyText(this.keyBytes);
+  }
+
+  /** The value, parsed. A number that would lose digits as a `number` becomes a `bigint` or a `Decimal`. */
+  json(): unknown {
+    return parseJson(this.keyBytes, this.value);
+  }
+}
+
+/** The rows, and the timestamp at which all were read. */
+export async function getMany(attempts: Attempts, keys: Buffer[], at: bigint | undefined) {
+  const entries: (Entry | undefined)[] = [];
+  while (entries.length < keys.length) {
+    const rest = keys.slice(entries.length, entries.length + KEYS_PER_REQUEST);
+    const response = await attempts.read(Kv.method.getMany, { keys: rest, at });
+    at = response.at;
+    // A response has only as many values as fit.
+    entries.push(...response.values.map((row, n) => (row.found ? new Entry(rest[n] as Buffer, row) : undefined)));
+  }
+  return { entries, at };
+}
