@@ -1,4 +1,5 @@
-//! The public API from other languages: the programs of `docs/book/programming/`, and increments that count once.
+//! The public API from other languages: the program of `docs/book/programming/go.md`, and increments that count once.
+//! `client/tests` has the tests of the pages for Python and Node.js.
 //!
 //! A test runs if its language and gRPC library are installed; `make api-pages` installs them.
 
@@ -30,7 +31,7 @@ fn has_python() -> bool {
     is_installed("Python", python().args(["-c", "import grpc, grpc_tools, grpc_status"]))
 }
 
-/// Generates the stubs with the command of the page for Python.
+/// Generates the stubs for the proxy and for the clients that increment.
 fn python_stubs(into: &Path) {
     let protos = root().join("crates/proto/proto");
     let made = python()
@@ -73,7 +74,8 @@ fn printed(output: &Output) -> String {
 fn assert_prints(program: &mut Command, addresses: &[String], expected: &str) {
     let stubs = tempfile::tempdir().unwrap();
     let mut proxied = python();
-    proxied.args(["-c", include_str!("api_pages/retries.py"), &addresses[0]]);
+    proxied.arg(root().join("crates/testing/testkit/tests/api_pages/retries.py"));
+    proxied.arg(&addresses[0]);
     proxied.arg(program.get_program()).args(program.get_args());
     proxied.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
     proxied.env("PYTHONPATH", stubs.path()).current_dir(program.get_current_dir().unwrap());
@@ -82,36 +84,6 @@ fn assert_prints(program: &mut Command, addresses: &[String], expected: &str) {
         python_stubs(stubs.path());
         assert_eq!(printed(&proxied.output().unwrap()), expected);
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn python_example_prints_the_documented_output() {
-    if !has_python() {
-        return;
-    }
-    let (_cluster, addresses) = start().await;
-    let dir = tempfile::tempdir().unwrap();
-    python_stubs(dir.path());
-    let (program, expected) = page("python.md", "python");
-    std::fs::write(dir.path().join("example.py"), program).unwrap();
-    assert_prints(python().arg("example.py").current_dir(dir.path()), &addresses, &expected);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn node_example_prints_the_documented_output() {
-    let probe = "require('@grpc/grpc-js'); require('@grpc/proto-loader')";
-    if !is_installed("Node.js", Command::new("node").args(["-e", probe])) {
-        return;
-    }
-    let (_cluster, addresses) = start().await;
-    let dir = tempfile::tempdir().unwrap();
-    let (program, expected) = page("node.md", "js");
-    std::fs::write(dir.path().join("example.js"), program).unwrap();
-    let mut run = Command::new("node");
-    run.arg("example.js")
-        .env("PROTO_DIR", root().canonicalize().unwrap().join("crates/proto/proto"))
-        .current_dir(dir.path());
-    assert_prints(&mut run, &addresses, &expected);
 }
 
 /// A command in `dir` that finds packages in `path`, in `GOPATH` and in Debian's Go packages. Module mode is
