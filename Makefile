@@ -171,10 +171,10 @@ check-rust: tools ## Check: only the format, lints and licences of the Rust code
 	  scripts/skip.sh "cargo-deny is not installed: licences and sources of dependencies were not checked"; \
 	fi
 
-# Runs ruff, mypy and shellcheck on the scripts.
+# Runs ruff, mypy and shellcheck on the scripts and the Python package, and the script `lint` of every package.json.
 .PHONY: lint
 check: lint
-lint: tools ## Check: lint and type-check the scripts
+lint: tools ## Check: lint and type-check the scripts and the client packages
 	@scripts/packaged-tools.sh shellcheck || true
 	@scripts/lint.sh
 
@@ -299,15 +299,15 @@ abuse: build ## Faults: misbehaving clients, and memory over time
 	  $(CARGO) test $(ALL) --test processes -- abuse:: --nocapture
 
 # Tests the programs of docs/book/programming/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
-# libraries for Python and Node.js are installed in $(API_LIBRARIES), those for Go from Debian's packages.
+# libraries for Python are installed in $(API_LIBRARIES), those for Go from Debian's packages.
 API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
 api-pages: build ## Test: test the programs of docs/book/programming
 	@scripts/deps-go.sh
 	python3 -m venv $(API_LIBRARIES)/python
 	$(API_LIBRARIES)/python/bin/pip install --quiet -r crates/testing/testkit/tests/api_pages/requirements.txt
-	npm install --silent --prefix $(API_LIBRARIES)/node @grpc/grpc-js @grpc/proto-loader
+	ISOTHERM_BIN=$(BIN) scripts/test-packages.sh -k test_pages
 	ISOTHERM_BIN=$(BIN) ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) \
-	  ISOTHERM_PYTHON=$(API_LIBRARIES)/python/bin/python NODE_PATH=$(API_LIBRARIES)/node/node_modules \
+	  ISOTHERM_PYTHON=$(API_LIBRARIES)/python/bin/python \
 	  $(CARGO) test $(ALL) --test system -- api_pages:: --nocapture --test-threads=1
 
 # Tests the console in Chromium, while a hot spot moves and a node is killed. PICTURE=FILE keeps a picture.
@@ -369,6 +369,21 @@ test-sql: $(if $(GIVEN_BIN),,test-binary) sql-tools ## Test: compare SQL with Du
 test: $(if $(TEST),,test-sql-sample)
 test-sql-sample: $(if $(GIVEN_BIN),,test-binary) ## Test: the part of test-sql that make test runs
 	@$(SQL_TESTS)
+
+.PHONY: package-stubs
+package-stubs: ## Check: generate the stubs of the packages for Python and TypeScript
+	@scripts/package-stubs.sh
+
+# Builds the packages for Python and TypeScript, installs them outside of the checkout, and tests them (client/tests).
+# BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests.
+PACKAGE_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-packages.sh
+.PHONY: test-packages test-packages-kills
+test: $(if $(TEST),,test-packages)
+test-packages: $(if $(GIVEN_BIN),,test-binary) ## Test: test the packages for Python and TypeScript, and the recipes
+	@$(PACKAGE_TESTS) $(if $(TEST),-k '$(TEST)')
+
+test-packages-kills: $(if $(GIVEN_BIN),,test-binary) ## Faults: increments through both packages for SECONDS, under kills
+	@ISOTHERM_KILL_SECONDS=$(SECONDS) $(PACKAGE_TESTS) -k increments_count_once --numprocesses 0 --capture=no
 
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).

@@ -19,6 +19,14 @@ jobs:
       # Without root, the tests that cut networks and mount disks would be skipped.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ISOTHERM_PRIVILEGED=1 make test-long
 
+  test-packages-kills:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/prepare
+      - run: make test-packages-kills SECONDS=180
+
   jepsen:
     strategy:
       fail-fast: false

@@ -1,0 +1,13 @@
+"""Compiles the tests and the manual's programs in TypeScript, where the package is installed and with its types."""
+
+import shutil
+
+from harness.process import ROOT
+from installed import NODE_PROJECT, output, programs
+
+for file in (ROOT / "client/typescript/tests").glob("*.ts"):
+    shutil.copy(file, NODE_PROJECT)
+for name, (source, _) in programs("ts").items():
+    (NODE_PROJECT / f"{name}.ts").write_text(source)
+tsc = ROOT / "client/typescript/node_modules/.bin/tsc"
+output(tsc, "--strict", "--module", "nodenext", "--types", "node", *NODE_PROJECT.glob("*.ts"), cwd=NODE_PROJECT)

@@ -1,0 +1,89 @@
+"""Clusters and drivers. A test that takes `driver` runs once for each client."""
+
+import itertools
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+from isotherm_client import Client
+from isotherm_client._stubs import kv_pb2 as pb
+
+from harness.temporary import temporary_cluster
+from installed import NODE_PROJECT, python
+from proxy import Proxy
+from remote import Driver
+
+CLIENTS = ("blocking", "asyncio", "typescript")
+numbers = itertools.count(1)
+
+
+@pytest.fixture(scope="session")
+def cluster():
+    """Keys that begin with "!" and "t" are in different ranges."""
+    with temporary_cluster("--ranges", 1) as cluster:
+        cluster.schedule(False)
+        cluster.run("range", "split", "a")
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def addresses(cluster):
+    return [node["address"] for node in cluster.nodes()]
+
+
+@pytest.fixture(scope="session")
+def direct(addresses):
+    """Prepares and checks keys, past every proxy."""
+    with Client(addresses) as client:
+        yield client
+
+
+@pytest.fixture
+def prefix():
+    return f"t{next(numbers)}/"
+
+
+@pytest.fixture(scope="session")
+def drivers():
+    """Starts a driver when it is first asked for."""
+    running = {}
+
+    def start(name):
+        if name == "typescript":
+            return Driver(name, ["node", NODE_PROJECT / "driver.js"])
+        client, _, libraries = name.partition("-")
+        interpreter, env = python(libraries or "newest")
+        return Driver(name, [interpreter, Path(__file__).with_name("driver.py"), client], env)
+
+    def driver(name):
+        if name not in running:
+            running[name] = stack.enter_context(closing(start(name)))
+        return running[name]
+
+    with ExitStack() as stack:
+        yield driver
+
+
+@pytest.fixture(params=CLIENTS)
+def driver(request, drivers):
+    return drivers(request.param)
+
+
+@pytest.fixture
+def all_drivers(drivers):
+    return [drivers(name) for name in CLIENTS]
+
+
+@pytest.fixture
+def disturbed(driver, addresses):
+    """Returns a client and its proxy. Each keyword names a method, and gives the fault for its calls."""
+
+    def connect(options=None, **faults):
+        def fault(call):
+            return faults[call.method](call) if call.method in faults else call.forward()
+
+        proxy = stack.enter_context(Proxy(pb, addresses[0], fault))
+        return stack.enter_context(driver.connect([proxy.address], **options or {})), proxy
+
+    with ExitStack() as stack:
+        yield connect

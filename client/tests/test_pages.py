@@ -1,0 +1,124 @@
+"""The programs of the manual print what their pages show, and the recipes hold under concurrency and lost responses."""
+
+import runpy
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+
+import pytest
+from isotherm_client import op
+from isotherm_client._stubs import kv_pb2 as pb
+
+from faults import forward, lose
+from harness.process import wait_until
+from installed import NODE_PROJECT, TOOLS, output, programs, python
+from proxy import Proxy
+
+PYTHON, TYPESCRIPT = programs("python"), programs("ts")
+METERING = "recipes-usage-metering-with-a-quota"
+
+
+@pytest.fixture(autouse=True)
+def empty_cluster(direct):
+    direct.batch([op.delete(entry.key_bytes) for entry in direct.scan("", keys_only=True)])
+
+
+@pytest.fixture
+def lossy(addresses):
+    """The address of a proxy that loses the first response to every other write."""
+    seen = set()
+
+    def fault(call):
+        request_id = getattr(call.request, "request_id", None)
+        is_lost = request_id and request_id not in seen and call.number % 2
+        seen.add(request_id)
+        return (lose if is_lost else forward)(call)
+
+    with Proxy(pb, addresses[0], fault) as proxy:
+        yield proxy.address
+
+
+@pytest.mark.parametrize(("name", "libraries"), [*((name, "newest") for name in PYTHON), (METERING, "oldest")])
+def test_python_program_prints_what_its_page_shows(tmp_path, addresses, name, libraries):
+    source, shown = PYTHON[name]
+    (tmp_path / "example.py").write_text(source)
+    interpreter, env = python(libraries)
+    assert output(interpreter, "example.py", *addresses, cwd=tmp_path, env=env) == shown != ""
+
+
+@pytest.mark.parametrize("name", TYPESCRIPT)
+def test_typescript_program_prints_what_its_page_shows(lossy, name):
+    assert output("node", f"{name}.js", lossy, cwd=NODE_PROJECT) == TYPESCRIPT[name][1] != ""
+
+
+def test_python_programs_have_the_right_types(tmp_path):
+    for name, (source, _) in PYTHON.items():
+        (tmp_path / f"{name.replace('-', '_')}.py").write_text(source)
+    mypy = [TOOLS / "newest/bin/mypy", "--strict", "--cache-dir", TOOLS / "mypy", "."]
+    assert output(*mypy, cwd=tmp_path, env=python("newest")[1]).startswith("Success")
+
+
+@pytest.fixture
+def recipe(tmp_path, lossy, monkeypatch):
+    """Runs a recipe, and returns its functions."""
+    loaded = []
+
+    def load(name):
+        (tmp_path / "recipe.py").write_text(PYTHON[name][0])
+        monkeypatch.setattr(sys, "argv", ["recipe.py", lossy])
+        loaded.append(runpy.run_path(str(tmp_path / "recipe.py")))
+        return loaded[-1]
+
+    yield load
+    for names in loaded:
+        names["db"].close()
+
+
+def at_once(function, arguments):
+    with ThreadPoolExecutor(8) as pool:
+        return list(pool.map(function, arguments))
+
+
+def test_metering_counts_each_event_once_up_to_the_quota(recipe, direct):
+    record = recipe(METERING)["record"]
+    events = [f"event-{n // 2}" for n in range(30)]
+    answers = at_once(lambda event: record("busy", "2026-05", event, "search", 10), events)
+    assert answers[::2] == answers[1::2] and sum(answers[::2]) == 10
+    assert direct.get("used/busy/2026-05") == b"100"
+    assert direct.query('SELECT sum(units) FROM "usage/busy/"').rows == [(100,)]
+
+
+def test_wallet_neither_makes_nor_loses_money(recipe, direct):
+    pay = recipe("recipes-a-wallet")["pay"]
+    direct.put("balance/busy", 100)
+    answers = at_once(lambda n: pay(f"busy-{n // 2}", "busy", "seller", 30), range(16))
+    assert answers[::2] == answers[1::2] and sum(answers[::2]) == 3
+    assert [entry.value for entry in direct.get_many(["balance/busy", "balance/seller"])] == [b"10", b"90"]
+    with pytest.raises(ValueError, match="positive"):
+        pay("theft", "busy", "seller", -90)
+
+
+def test_leaderboard_keeps_the_best_score(recipe):
+    names = recipe("recipes-a-leaderboard-with-ranks")
+    at_once(lambda points: names["submit"]("busy", points), [1000, 1007, 1003, 1001, 1006, 1002])
+    assert names["top"](1) == [("busy", Decimal(1007))]
+    assert (names["rank"]("busy"), names["rank"]("absent")) == (1, None)
+
+
+def test_rate_limiter_admits_its_limit_and_then_starts_again(recipe, direct):
+    allow = recipe("recipes-a-rate-limiter")["allow"]
+    assert sum(at_once(lambda _: allow("busy", limit=5, seconds=3600), range(16))) == 5
+    direct.expire("calls/busy", 0.001)
+    wait_until("the next window begins", lambda: allow("busy", limit=5, seconds=3600), 60)
+    assert direct.get("calls/busy") == b"1"
+
+
+def test_session_is_not_revived_after_its_end(recipe, direct):
+    names = recipe("recipes-sessions")
+    token = names["sign_in"]("busy")
+    at_once(lambda name: names[name](token), ["user_of"] * 4 + ["sign_out"] + ["user_of"] * 4)
+    assert names["user_of"](token) is None
+    token = names["sign_in"]("busy")
+    direct.expire(names["key"](token), 0.001)
+    wait_until("the session expires", lambda: direct.get(names["key"](token)) is None, 60)
+    assert names["user_of"](token) is None
