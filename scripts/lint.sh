@@ -1,10 +1,11 @@
 #!/bin/bash
 # Runs ruff and mypy --strict on Python files, and shellcheck on shell scripts, except for the files of
-# scripts/lint-exempt.txt. Runs every check, also after one has failed. `make check` installs the programs.
+# scripts/lint-exempt.txt. Runs `npm run lint` in every folder whose package.json has that script.
+# Runs every check, also after one has failed. `make check` installs the programs.
 set -u
 cd "$(dirname "$0")/.." || exit
 cache=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}
-python=() shell=() failed=()
+python=() shell=() node=() failed=()
 declare -A typed=()
 
 if ! files=$(git -c core.quotePath=false ls-files --cached --others --exclude-standard); then
@@ -16,8 +17,15 @@ while IFS= read -r file; do
     LC_ALL=C IFS= read -r -n 80 first <"$file"
     if [[ $file == *.py || $first =~ ^#!.*[/\ ]python ]]; then
         python+=("$file")
-        # The tests of the deployment files have no type annotations.
-        [ "$file" = deploy/tests/test_files.py ] || typed[$(dirname "$file")]+=$file$'\n'
+        case $file in
+        # These tests have no type annotations, and the package is checked below.
+        deploy/tests/test_files.py | client/tests/* | client/python/*) ;;
+        *) typed[$(dirname "$file")]+=$file$'\n' ;;
+        esac
+    elif [[ /$file == */package.json ]]; then
+        if python3 -c 'import json, sys; sys.exit("lint" not in json.load(sys.stdin).get("scripts", {}))' <"$file"; then
+            node+=("$(dirname "$file")")
+        fi
     elif [[ $file == *.sh || $first =~ ^#!.*[/\ ](bash|dash|sh)($|\ ) ]]; then
         shell+=("$file")
     fi
@@ -43,6 +51,20 @@ for folder in "${!typed[@]}"; do
     MYPYPATH=$imports check mypy --strict --scripts-are-modules --follow-imports=silent --no-error-summary \
         --cache-dir "$cache/mypy" "${libraries[@]}" -- "${group[@]}"
 done
+if scripts/package-tools.sh; then
+    # This mypy has the types of the libraries beside it.
+    "$(scripts/package-tools.sh --dir)/newest/bin/mypy" --strict --no-error-summary --cache-dir "$cache/mypy-package" \
+        --config-file client/python/pyproject.toml client/python/src || failed+=("mypy of client/python")
+else
+    scripts/skip.sh "the types of client/python were not checked: its libraries could not be installed" || failed+=(mypy)
+fi
+if scripts/deps-node.sh; then
+    for folder in "${node[@]}"; do
+        scripts/node-modules.sh "$folder" && npm run --silent --prefix "$folder" lint || failed+=("npm run lint in $folder")
+    done
+else
+    scripts/skip.sh "JavaScript and TypeScript were not linted: Node.js is missing or too old" || failed+=(npm)
+fi
 [ ${#shell[@]} = 0 ] || check shellcheck --external-sources -- "${shell[@]}"
 
 if [ ${#failed[@]} -gt 0 ]; then
