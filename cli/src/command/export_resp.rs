@@ -17,7 +17,9 @@ pub struct Commands {
     encoding: Encoding,
     /// The prefix of each database.
     prefixes: Vec<Bytes>,
-    selected: usize,
+    /// `None` while `redis-cli -n` decides.
+    selected: Option<usize>,
+    is_stripping: bool,
     /// Whether rows of database 0 were written, and the first row of no database.
     seen: (bool, Option<Bytes>),
 }
@@ -37,7 +39,8 @@ impl Commands {
             out: BufWriter::new(std::io::stdout()),
             encoding: global.encoding(),
             prefixes,
-            selected: 0,
+            selected: None,
+            is_stripping: args.strip_prefix,
             seen: (false, None),
         })
     }
@@ -55,7 +58,8 @@ impl Commands {
             None => drop(self.seen.1.get_or_insert_with(|| stored_key.clone())),
         }
         let (database, key) = place.unwrap_or((0, stored_key));
-        if std::mem::replace(&mut self.selected, database) != database {
+        let has_database = (place.is_some() && !self.is_stripping) || self.selected.is_some();
+        if has_database && self.selected.replace(database) != Some(database) {
             self.send(cmd("SELECT").arg(database))?;
         }
         match row.kind {

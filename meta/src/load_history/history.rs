@@ -124,7 +124,10 @@ impl<C: Column, E: Event> History<C, E> {
     /// Adds a page of another member's history.
     pub fn add_page(&mut self, page: HistoryPage<C, E>) {
         for (tier, column) in page.columns {
-            self.add_to(tier.min(TIERS.len() - 1), column);
+            let tier = tier.min(TIERS.len() - 1);
+            // This member was away for longer than the narrower columns reach. Its own ones would hide those that follow.
+            self.tiers[..tier].iter_mut().for_each(VecDeque::clear);
+            self.add_to(tier, column);
         }
         page.events.into_iter().for_each(|event| self.add_event(event));
     }
@@ -232,6 +235,19 @@ mod tests {
             }
             copy.add_page(history.page_after(0, usize::MAX));
             assert_eq!(begins(&copy), begins(&history));
+        }
+    }
+
+    #[test]
+    fn member_that_was_away_copies_all_that_it_has_missed() {
+        for away in [3, 400, 3_000] {
+            let mut original = LoadHistory::default();
+            (1..=500).for_each(|n| original.add(column(START_MS + n * 10_000, 6.0)));
+            let mut copy = original.clone();
+            (501..=500 + away).for_each(|n| original.add(column(START_MS + n * 10_000, 6.0)));
+            copy.add_page(original.page_after(copy.ends_ms(), usize::MAX));
+            let seconds: u32 = copy.columns_after(0).map(|column| column.seconds).sum();
+            assert_eq!(u64::from(seconds), (500 + away) * 10, "away for {away} intervals");
         }
     }
 

@@ -15,6 +15,12 @@ pub fn open(path: &Path, options: &Options) -> Result<io::Result<Input>, Failure
     if path.as_os_str() == "-" {
         return Ok(Ok(Box::new(io::stdin())));
     }
+    if path.to_string_lossy().contains("://") && !path.exists() {
+        // The message does not repeat it, because it may have a password.
+        return Err(Failure::usage(
+            "of all URLs, import reads only redis:// and rediss://, in lower case: download a file first",
+        ));
+    }
     let mut file = File::open(path)
         .map_err(|e| Failure::usage(format!("cannot read {}: {e}", path.display())))?;
     if path.is_file()

@@ -149,6 +149,8 @@ async fn import_reports_what_it_leaves_out_and_keeps_databases_apart() {
             "{refused:?}"
         );
     }
+    let mistyped = operator.run(&format!("import REDIS://:other@{address}"));
+    assert!(mistyped.code == 2 && !mistyped.err.contains(":other"), "{mistyped:?}");
     let url = format!("redis://:other@{address}/3");
     assert_eq!(operator.run(&format!("import {url} --record")).code, 2);
     assert_eq!(operator.run(&format!("import {url} --dry-run")).json()["rows"], 1);
@@ -176,6 +178,7 @@ async fn import_reports_what_it_leaves_out_and_keeps_databases_apart() {
     ]);
     let limited = CommandOutput::from(limited.env("REDISCLI_AUTH", "secret").output().unwrap());
     assert_eq!((&limited.json()["left_out"], &limited.json()["expiring"]), (&left_out, &json!(1)));
+    assert!(limited.err.contains("may not run INFO"), "{limited:?}");
     let left_ms = operator.ok("ttl copy/kept -o json").json()["ttl_ms"].as_u64().unwrap();
     assert!((3_400_000..3_700_000).contains(&left_ms), "{left_ms}");
 

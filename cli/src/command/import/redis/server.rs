@@ -22,6 +22,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 const SCAN_KEYS: usize = 1000;
 /// Size of the values of one pipeline, beyond its first.
 const FETCH_BYTES: usize = 8 << 20;
+/// Each field takes at least eight bytes here.
+const HASH_FIELDS_MAX: usize = HASH_BYTES_MAX / 8;
 /// A hash that takes more memory in Redis is too large here, whatever the overhead of its fields is.
 const HASH_MEMORY_MAX: usize = 32 * HASH_BYTES_MAX;
 /// The variable in which `redis-cli` takes a password, which keeps it out of the list of processes.
@@ -77,9 +79,9 @@ fn failure(address: &str, error: &RedisError) -> Failure {
     }
 }
 
-fn number(reply: &Value) -> Option<i64> {
+fn size(reply: &Value) -> Option<usize> {
     match reply {
-        Value::Int(number) => Some(*number),
+        Value::Int(number) => usize::try_from(*number).ok(),
         _ => None,
     }
 }
@@ -157,7 +159,8 @@ impl Server {
     /// What the import will miss.
     pub async fn warnings(&mut self) -> Result<Vec<String>, Failure> {
         let info = self.optional::<String>(&cmd("INFO")).await?;
-        Ok(warnings(&info.unwrap_or_default(), self.database))
+        let unknown = "this user may not run INFO, so other databases, other servers of a Redis Cluster and expiring fields go unnoticed";
+        Ok(info.map_or_else(|| vec![unknown.to_owned()], |info| warnings(&info, self.database)))
     }
 
     /// Some further keys; `None` after the last. A key that exists all the time comes at least once.
@@ -190,7 +193,7 @@ impl Server {
                     wanted.push((key, ValueKind::String));
                 }
                 "hash" => {
-                    commands.cmd("MEMORY").arg("USAGE").arg(&key);
+                    commands.cmd("HLEN").arg(&key);
                     wanted.push((key, ValueKind::Hash));
                 }
                 "none" => others.push((key, Content::Gone)),
@@ -199,18 +202,26 @@ impl Server {
                 }
             }
         }
-        for ((key, kind), size) in wanted.into_iter().zip(self.replies(&commands).await?) {
+        let (mut measuring, mut hashes) = (redis::pipe(), Vec::new());
+        for ((key, kind), length) in wanted.into_iter().zip(self.replies(&commands).await?) {
+            match (kind, size(&length).unwrap_or(0)) {
+                (ValueKind::String, bytes @ ..=VALUE_BYTES_MAX) => {
+                    self.listed.push_back((key, kind, bytes))
+                }
+                (ValueKind::String, _) => others.push((key, Content::LeftOut(LARGE_STRING.into()))),
+                (ValueKind::Hash, ..=HASH_FIELDS_MAX) => {
+                    // Of all fields: an estimate from a few can be far off.
+                    measuring.cmd("MEMORY").arg("USAGE").arg(&key).arg("SAMPLES").arg(0);
+                    hashes.push(key);
+                }
+                (ValueKind::Hash, _) => others.push((key, Content::LeftOut(LARGE_HASH.into()))),
+            }
+        }
+        for (key, memory) in hashes.into_iter().zip(self.replies(&measuring).await?) {
             // Some providers forbid `MEMORY`.
-            let size =
-                number(&size).and_then(|size| usize::try_from(size).ok()).unwrap_or(HASH_BYTES_MAX);
-            match kind {
-                ValueKind::String if size > VALUE_BYTES_MAX => {
-                    others.push((key, Content::LeftOut(LARGE_STRING.into())))
-                }
-                ValueKind::Hash if size > HASH_MEMORY_MAX => {
-                    others.push((key, Content::LeftOut(LARGE_HASH.into())))
-                }
-                _ => self.listed.push_back((key, kind, size)),
+            match size(&memory).unwrap_or(HASH_BYTES_MAX) {
+                bytes @ ..=HASH_MEMORY_MAX => self.listed.push_back((key, ValueKind::Hash, bytes)),
+                _ => others.push((key, Content::LeftOut(LARGE_HASH.into()))),
             }
         }
         Ok(others)
@@ -276,6 +287,12 @@ fn warnings(info: &str, database: i64) -> Vec<String> {
     let mut warnings = Vec::new();
     if info.lines().any(|line| line == "cluster_enabled:1") {
         warnings.push("this is one server of a Redis Cluster, with a part of the keys: import from every primary".to_owned());
+    }
+    if info.lines().any(|line| line == "master_link_status:down") {
+        warnings.push(
+            "this replica has no connection to its primary: its keys can be old or missing"
+                .to_owned(),
+        );
     }
     for (name, counts) in info.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')) {
         let Ok(number) = name.parse::<i64>() else { continue };
