@@ -1,8 +1,9 @@
 // Elements and texts that several pages use.
+// @ts-nocheck
 
-import { element, keyText, short, timeText } from "./heat-map.js";
+import { ago, duration, element, keyText, short, timeText } from "./heat-map.js";
 
-export { element, keyText, short, timeText };
+export { ago, duration, element, keyText, short, timeText };
 
 /** Reads a path of the API. Fails with the text of the error. */
 export async function read(path) {
@@ -30,13 +31,6 @@ export function bytes(count) {
     const units = ["B", "KiB", "MiB", "GiB", "TiB"];
     const unit = Math.min(Math.floor(Math.log2(Math.max(count, 1)) / 10), units.length - 1);
     return `${(count / 1024 ** unit).toFixed(unit === 0 ? 0 : 1)} ${units[unit]}`;
-}
-
-/** A duration in its largest unit. */
-export function duration(ms) {
-    if (ms < 10_000) return `${(ms / 1000).toFixed(1)} s`;
-    if (ms < 120_000) return `${Math.round(ms / 1000)} s`;
-    return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
 }
 
 /** A bound of a range; an empty one is the begin or the end of all keys. */

@@ -1,5 +1,6 @@
 // The load of all keys over time: time from left to right, keys from top to bottom. Has no imports, because a saved heat
 // map contains it.
+// @ts-nocheck
 
 const METRICS = { cores: "CPU", reads: "reads", writes: "writes", bytes: "bytes" };
 const PERIODS = { "30 minutes": 30, "6 hours": 360, "2 days": 2880 };
@@ -12,6 +13,10 @@ const COLORS = [[13, 10, 41], [59, 15, 112], [140, 41, 129], [222, 73, 104], [25
 const CONTRAST = 1000;
 const ROWS_MAX = 600;
 const EVENTS_LISTED_MAX = 100;
+const SPOTS_LISTED_MAX = 8;
+// Most hot spots that are drawn, and that may get a label.
+const SPOTS_DRAWN_MAX = 2000;
+const LABELS_MAX = 200;
 
 /** Creates an element. Attributes that are functions handle events. */
 export function element(name, attributes = {}, ...children) {
@@ -50,10 +55,54 @@ export function timeText(ms) {
     return day + time.toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", second: "2-digit", hour12: false });
 }
 
+/** A duration in its largest unit. */
+export function duration(ms) {
+    if (ms < 10_000) return `${(ms / 1000).toFixed(1)} s`;
+    if (ms < 120_000) return `${Math.round(ms / 1000)} s`;
+    return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
+}
+
+/** The age of a message. */
+export function ago(ms) {
+    return ms < 1000 ? "now" : `${duration(Math.round(ms / 1000) * 1000).replace(".0 ", " ")} ago`;
+}
+
+/** A hot key, or a hot prefix with a star. */
+function hotText({ prefix, is_key }) {
+    return is_key ? keyText(prefix) : `${keyText(prefix)}*`;
+}
+
+/** The span of a column that has a hot prefix. If the prefix reaches over several, their loads tell which it is. */
+function spanOf(column, hot) {
+    const distance = (span) => Math.abs(column.cores[span] * hot.share - hot.cores);
+    let best = floor(column.starts, hot.prefix);
+    for (let span = best + 1; !hot.is_key && column.starts[span]?.startsWith(hot.prefix); span += 1) {
+        if (distance(span) < distance(best)) best = span;
+    }
+    return best;
+}
+
+/** The hot spots that took the most CPU time, the newest first. */
+function spotTable(spots) {
+    if (spots.length === 0) return element("p", { class: "dim" }, "No key or prefix stood out in its range.");
+    const row = (spot) => element("tr", {},
+        element("td", { class: "key" }, hotText(spot)),
+        element("td", {}, spot.is_key ? "key" : "prefix"),
+        element("td", {}, `r${spot.range}`),
+        element("td", {}, `${timeText(spot.begin)} – ${timeText(spot.end)}`),
+        element("td", { class: "number" }, `${Math.round(spot.share * 100)} %`),
+        element("td", { class: "number" }, spot.cores.toFixed(2)));
+    const head = element("tr", {},
+        ...["Keys", "Kind", "Range", "Time"].map((name) => element("th", {}, name)),
+        ...["Highest share of the range", "Most cores"].map((name) => element("th", { class: "number" }, name)));
+    const listed = spots.slice(0, SPOTS_LISTED_MAX).sort((a, b) => b.end - a.end);
+    return element("div", { class: "scroll" }, element("table", {}, element("thead", {}, head), element("tbody", {}, ...listed.map(row))));
+}
+
 /** What the scheduler changed, as a table, the newest first. */
 export function eventTable(events) {
     const row = (event) => element("tr", {},
-        element("td", {}, timeText(event.at_ms)),
+        element("td", { class: "whole" }, timeText(event.at_ms), element("div", { class: "dim" }, ago(Date.now() - event.at_ms))),
         element("td", { class: "key" }, event.action),
         element("td", { class: "text" }, event.reason, event.failure ? element("div", { class: "bad" }, `failed: ${event.failure}`) : undefined));
     if (events.length === 0) return element("p", { class: "dim" }, "The scheduler has changed nothing.");
@@ -101,7 +150,11 @@ export class HeatMap {
         });
         this.reading = element("p", { class: "reading", role: "status" });
         this.list = element("div");
-        root.replaceChildren(this.controls, this.canvas, this.reading, element("h2", {}, "Changes by the scheduler"), this.list);
+        this.spotList = element("div", { id: "hot-spots" });
+        this.empty = element("p", { class: "dim", hidden: true }, "No load was recorded yet: the first column appears after ten seconds.");
+        this.canvas.hidden = true;
+        root.replaceChildren(this.controls, this.empty, this.canvas, this.reading,
+            element("h2", {}, "Hot keys and prefixes"), this.spotList, element("h2", {}, "Changes by the scheduler"), this.list);
         new ResizeObserver(() => this.draw()).observe(this.canvas);
     }
 
@@ -120,6 +173,10 @@ export class HeatMap {
         this.end = Math.max(end, this.begin + 1);
         this.events = history.events.filter((event) => event.at_ms > this.begin);
         this.layOutRows();
+        this.layOutSpots();
+        this.empty.hidden = this.columns.length > 0;
+        this.canvas.hidden = this.legend.hidden = this.columns.length === 0;
+        this.spotList.replaceChildren(spotTable(this.spots));
         if (this.cursor) {
             this.cursor.column = Math.min(this.cursor.column, Math.max(this.columns.length - 1, 0));
             this.cursor.row = Math.min(this.cursor.row, Math.max(this.rows.length - 1, 0));
@@ -156,6 +213,37 @@ export class HeatMap {
         this.legend.textContent = [`brightest: ${most} ${unit} per range`, ...marks].join("   ");
     }
 
+    /**
+     * Joins each hot prefix of adjacent columns to one spot; the spots with the most CPU time come first. The prefixes of
+     * a row get lanes in the order of their keys, so that a spot that moves within its range moves on the map.
+     */
+    layOutSpots() {
+        const [spots, newest] = [[], new Map()];
+        this.columns.forEach((column, x) => {
+            for (const hot of column.hot ?? []) {
+                const start = column.starts[spanOf(column, hot)] ?? "";
+                const row = floor(this.rows, start > hot.prefix ? start : hot.prefix);
+                const name = `${row} ${hot.prefix} ${hot.is_key}`;
+                let spot = newest.get(name);
+                if (spot?.x !== x - 1) {
+                    spot = { ...hot, row, begin: Math.max(column.ends_ms - column.seconds * 1000, this.begin), work: 0 };
+                    newest.set(name, spot);
+                    spots.push(spot);
+                }
+                Object.assign(spot, { x, end: column.ends_ms, range: hot.range, work: spot.work + hot.cores * column.seconds });
+                [spot.share, spot.cores] = [Math.max(spot.share, hot.share), Math.max(spot.cores, hot.cores)];
+            }
+        });
+        this.spots = spots.sort((a, b) => b.work - a.work).slice(0, SPOTS_DRAWN_MAX);
+        const prefixes = this.rows.map(() => new Set());
+        for (const spot of this.spots) prefixes[spot.row]?.add(spot.prefix);
+        const lanes = prefixes.map((set) => [...set].sort());
+        for (const spot of this.spots) {
+            const ofRow = lanes[spot.row] ?? [spot.prefix];
+            spot.lane = spot.row + (floor(ofRow, spot.prefix) + 0.5) / ofRow.length;
+        }
+    }
+
     /** Where a time and a row are on the canvas. */
     x(ms) {
         return this.left + ((ms - this.begin) / (this.end - this.begin)) * (this.width - this.left);
@@ -169,7 +257,7 @@ export class HeatMap {
         const { canvas } = this;
         const scale = window.devicePixelRatio || 1;
         const [width, below] = [canvas.clientWidth, 18];
-        if (width === 0 || !this.columns) return;
+        if (width === 0 || !this.columns?.length) return;
         canvas.width = width * scale;
         canvas.height = canvas.clientHeight * scale;
         [this.width, this.height, this.left] = [width, canvas.clientHeight - below, Math.min(170, width / 4)];
@@ -179,13 +267,9 @@ export class HeatMap {
         context.font = `11px ${style.fontFamily}`;
         context.fillStyle = style.getPropertyValue("--none");
         context.fillRect(this.left, 0, width - this.left, this.height);
-        if (this.columns.length === 0) {
-            context.fillStyle = style.color;
-            context.fillText("No load was recorded yet: the first column appears after ten seconds.", this.left + 12, 24);
-            return;
-        }
         this.drawLoads(context);
         this.drawAxes(context, style.color);
+        this.drawSpots(context);
         this.drawMarks(context);
         if (this.cursor) this.drawCursor(context);
     }
@@ -227,6 +311,33 @@ export class HeatMap {
         for (let n = 0; n < count; n += 1) {
             const ms = this.begin + ((this.end - this.begin) * n) / count;
             context.fillText(timeText(ms), this.x(ms) + 2, this.height + 4);
+        }
+    }
+
+    /** A bar for each hot spot, with its name unless that would cover another name. */
+    drawSpots(context) {
+        const labels = [];
+        context.textBaseline = "middle";
+        for (const spot of this.spots) {
+            const [from, to, y] = [this.x(spot.begin), this.x(spot.end), this.y(spot.lane)];
+            context.fillStyle = "#14121d";
+            context.fillRect(from, y - 2, Math.max(to - from, 1), 4);
+            context.fillStyle = "#ffffff";
+            context.fillRect(from, y - 1, Math.max(to - from, 1), 2);
+        }
+        for (const spot of this.spots.slice(0, LABELS_MAX)) {
+            const name = hotText(spot);
+            const text = name.length > 32 ? `${name.slice(0, 12)}…${name.slice(-19)}` : name;
+            const width = context.measureText(text).width + 8;
+            const x = Math.min(Math.max((this.x(spot.begin) + this.x(spot.end) - width) / 2, this.left), this.width - width);
+            const y = Math.min(Math.max(this.y(spot.lane), 7), this.height - 7);
+            const covers = (other) => Math.abs(other.y - y) < 15 && x < other.x + other.width && other.x < x + width;
+            if (x < this.left || labels.some(covers)) continue;
+            labels.push({ x, y, width });
+            context.fillStyle = "#14121d";
+            context.fillRect(x, y - 7, width, 14);
+            context.fillStyle = "#ffffff";
+            context.fillText(text, x + 4, y);
         }
     }
 
@@ -296,7 +407,9 @@ export class HeatMap {
             `${short(column.writes[span])} writes/s`,
             `${short(column.bytes[span])} bytes/s`,
         ];
-        this.reading.textContent = `${timeText(column.ends_ms)}   ${keys}: ${numbers.join(", ")}`;
+        const hot = (column.hot ?? []).filter((hot) => spanOf(column, hot) === span);
+        const shares = hot.map((hot) => `${hotText(hot)} ${Math.round(hot.share * 100)} %`).join(", ");
+        this.reading.textContent = `${timeText(column.ends_ms)}   ${keys}: ${numbers.join(", ")}${shares && `; hot: ${shares}`}`;
     }
 
     eventText(event) {

@@ -5,7 +5,7 @@ import { bytes, duration, element, table } from "./elements.js";
 export function nodeTable(nodes) {
     const state = ({ state, intent }) => (intent === "active" || intent === state ? state : `${state}, ${intent}`);
     return table([
-        ["Node", (node) => `n${node.id}`],
+        ["Node", (node) => element("a", { href: `#charts/${node.id}`, title: "Charts of this node" }, `n${node.id}`)],
         ["State", (node) => element("span", { class: node.state === "up" ? "good" : "bad" }, state(node))],
         ["Address", (node) => node.address],
         ["Replicas", (node) => String(node.ranges), "number"],

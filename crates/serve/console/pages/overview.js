@@ -1,8 +1,10 @@
 // What is wrong, the most important numbers, and what the scheduler did last.
 
+import { diagnosisBox } from "./diagnosis.js";
 import { element, read, repeat, short } from "./elements.js";
 import { eventTable } from "./heat-map.js";
 import { nodeTable } from "./nodes.js";
+import { timeAxis, timeSeries } from "./plot.js";
 
 const MINUTES = 30;
 
@@ -23,8 +25,8 @@ function chart(root, columns) {
     ];
     const options = {
         ...size(),
-        series: [{}, line("writes/s", "#de4968"), line("reads/s", "#7a6ff0")],
-        axes: [axis, { ...axis, values: (_, numbers) => numbers.map(short) }],
+        series: [timeSeries(), line("writes/s", "#de4968"), line("reads/s", "#7a6ff0")],
+        axes: [timeAxis(), { ...axis, values: (_, numbers) => numbers.map(short) }],
         scales: { y: { range: (_, least, most) => [0, Math.max(most * 1.1, 1)] } },
     };
     const drawn = new uPlot(options, data, root);
@@ -35,7 +37,8 @@ function chart(root, columns) {
 
 export function overview(root) {
     const [problems, tiles, plot, changes, nodes] = [0, 1, 2, 3, 4].map(() => element("div"));
-    plot.className = "chart";
+    plot.className = "chart plot";
+    const showDiagnosis = diagnosisBox(root);
     root.append(problems, tiles, plot, element("h2", {}, "Nodes"), nodes, element("h2", {}, "Last changes by the scheduler"), changes);
     let [drawn, last] = [undefined, undefined];
     const update = async () => {
@@ -49,7 +52,8 @@ export function overview(root) {
     };
     const end = repeat(changes, 10, update);
     return {
-        update({ status }) {
+        update({ status, diagnosis }) {
+            showDiagnosis(diagnosis);
             const items = status.problems.map((problem) => element("li", {}, problem));
             problems.replaceChildren(items.length > 0
                 ? element("ul", { class: "problems" }, ...items)

@@ -1,6 +1,6 @@
 // The ranges, the hottest first, and why the scheduler does what with them.
 
-import { bound, bytes, decisionText, duration, element, keyText, read, repeat, short, table } from "./elements.js";
+import { ago, bound, bytes, decisionText, element, keyText, read, repeat, short, table } from "./elements.js";
 
 /** Most rows of the table. Laying out a longer one blocks the page at each update. */
 const ROWS_MAX = 100;
@@ -15,6 +15,7 @@ const COLUMNS = [
     ["Reads/s", (range) => short(range.load.reads), "number"],
     ["Writes/s", (range) => short(range.load.writes), "number"],
     ["Size", (range) => (range.size === undefined ? "" : bytes(range.size)), "number"],
+    ["Decided", (range) => (range.decision ? ago(range.decision.age_ms) : ""), "whole"],
     ["Last decision", (range) => decisionText(range.decision), "text"],
 ];
 
@@ -45,7 +46,7 @@ function explain(root, id) {
             element("p", {}, keys.length > 0 ? `Hottest keys: ${keys.join(", ")}` : "There is too little load to sample keys."),
             ...hotKeys([range]),
             table([
-                ["Decided", (decision) => (decision.age_ms === 0 ? "now" : `${duration(decision.age_ms)} ago`)],
+                ["Decided", (decision) => ago(decision.age_ms), "whole"],
                 ["Rule", (decision) => decision.rule],
                 ["Decision", decisionText, "text"],
             ], range.decisions, "The scheduler has decided nothing about it."),

@@ -10,9 +10,9 @@ export function settings(root) {
             element("h2", {}, "Settings"),
             element("p", { class: "dim" }, "isotherm config set NAME VALUE changes one."),
             table([
-                ["Setting", (setting) => setting.name],
-                ["Value", value],
-                ["Default", (setting) => setting.default],
+                ["Setting", (setting) => setting.name, "name"],
+                ["Value", value, "setting"],
+                ["Default", (setting) => setting.default, "setting"],
                 ["Meaning", (setting) => setting.help, "text"],
             ], settings, ""),
         );

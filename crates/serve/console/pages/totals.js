@@ -3,19 +3,25 @@
 import { bound, bytes, element, keyText, read, repeat, short, table } from "./elements.js";
 
 /** The current totals of an index. Only if it is ready: otherwise an open page would scan all rows again and again. */
-async function current(index) {
+async function current(index, order) {
     if (index.state !== "ready") return [element("p", { class: "dim" }, "The totals are shown when the index is ready.")];
-    const { groups, largest } = await read(`api/indexes/${index.name}`);
+    if (order.dataset.index !== index.name) order.replaceChildren(element("option", { value: "" }, "rows"));
+    order.dataset.index = index.name;
+    const [position, by] = [order.value, order.selectedOptions[0].text];
+    const { groups, largest } = await read(`api/indexes/${index.name}${position && `/${position}`}`);
+    if (order.length === 1) order.append(...(largest[0]?.results ?? []).map(([title], value) => element("option", { value }, title)));
     const name = (group) => (group.name === null ? "null" : keyText(group.name));
     const result = ([title], at) => [title, (group) => group.results[at][1] ?? "–", "number"];
     const columns = [...(index.group_by ? [["Group", name, "key"]] : []), ...(largest[0]?.results ?? []).map(result)];
-    const more = groups > largest.length ? `The ${largest.length} groups with the most rows, of ${groups}.` : "";
+    const more = groups > largest.length ? `The ${largest.length} groups with the ${position ? `highest ${by}` : "most rows"}, of ${groups}.` : "";
     return [table(columns, largest, "There are no rows."), element("p", { class: "dim" }, more)];
 }
 
 export function totals(root, chosen) {
     const [list, shown] = [element("div"), element("div", { id: "totals" })];
-    root.append(element("h2", {}, "Indexes for aggregates"), list, shown);
+    const [title, order] = [element("h2"), element("select", { name: "order" })];
+    const controls = element("div", { class: "controls", hidden: true }, element("label", {}, "Sort by ", order));
+    root.append(element("h2", {}, "Indexes for aggregates"), list, title, controls, shown);
     const update = async () => {
         const indexes = await read("api/indexes");
         // A new table would take the focus from a link that was reached with the keyboard.
@@ -31,7 +37,14 @@ export function totals(root, chosen) {
             ["Memory", (index) => bytes(index.bytes), "number"],
         ], indexes, "There are no indexes: isotherm index create NAME --prefix P --fn count,sum creates one."));
         const index = indexes.find(({ name }) => name === chosen) ?? indexes[0];
-        shown.replaceChildren(...(index ? [element("h2", {}, `Totals of ${index.name}`), ...(await current(index))] : []));
+        title.textContent = index ? `Totals of ${index.name}` : "";
+        shown.replaceChildren(...(index ? await current(index, order) : []));
+        controls.hidden = !index?.group_by || index.state !== "ready";
     };
-    return { close: repeat(shown, 2, update) };
+    let end = repeat(shown, 2, update);
+    order.addEventListener("change", () => {
+        end();
+        end = repeat(shown, 2, update);
+    });
+    return { close: () => end() };
 }

@@ -22,15 +22,21 @@ pub const INDEX: PageFile =
     PageFile { name: "index.html", kind: HTML, text: include_str!("../pages/index.html") };
 
 const FILES: &[PageFile] = files! {
+    "charts.js": SCRIPT,
     "console.css": STYLE,
     "console.js": SCRIPT,
+    "diagnosis.js": SCRIPT,
     "elements.js": SCRIPT,
     "heat-map.js": SCRIPT,
     "icon.svg": "image/svg+xml",
+    "lines.js": SCRIPT,
     "load.js": SCRIPT,
     "nodes.js": SCRIPT,
     "operations.js": SCRIPT,
     "overview.js": SCRIPT,
+    "plot.js": SCRIPT,
+    "query-result.js": SCRIPT,
+    "query.js": SCRIPT,
     "ranges.js": SCRIPT,
     "settings.js": SCRIPT,
     "totals.js": SCRIPT,
