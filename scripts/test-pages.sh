@@ -1,6 +1,7 @@
 #!/bin/bash
-# Starts a cluster and tests its console in Chromium (crates/serve/console/tests/pages.mjs). PICTURE=FILE keeps a picture of
-# the heat map.
+# Tests the console in Chromium with the files of crates/serve/console/tests, or with those that the arguments name, such as
+# diagnosis.mjs. PICTURE=FILE keeps a picture of the heat map. With PAGES_DIR=crates/serve/console/pages, diagnosis.mjs uses
+# these pages instead of those in the binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -22,9 +23,16 @@ cleanup() {
     rm -rf "$CLUSTER" "$TEST"
 }
 trap cleanup EXIT
-"$BIN" up --detach --dir "$CLUSTER" --base-port "$PORT" --nodes 3 --ranges 4
 # Node.js looks for libraries in the folders above the test.
-cp crates/serve/console/tests/pages.mjs "$TEST/"
+cp crates/serve/console/tests/*.mjs "$TEST/"
 export BIN CHROMIUM CLUSTER ISOTHERM_META=127.0.0.1:$PORT CONSOLE=http://127.0.0.1:$((PORT + 1010))
 export PICTURE=${PICTURE:+$(realpath -m "$PICTURE")}
-node --test --test-concurrency=1 "$TEST/pages.mjs"
+export DIAGNOSIS_PORT=$((PORT + 60))
+[ $# -gt 0 ] || set -- diagnosis.mjs pages.mjs
+status=0
+for file in "$@"; do
+    # The other tests start their own clusters.
+    [ "$file" != pages.mjs ] || "$BIN" up --detach --dir "$CLUSTER" --base-port "$PORT" --nodes 3 --ranges 4
+    node --test --test-concurrency=1 "$TEST/$file" || status=1
+done
+exit "$status"

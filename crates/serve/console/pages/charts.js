@@ -24,6 +24,7 @@ import { axis, line, plot, rough, timeAxis, timeSeries } from "./plot.js";
  * @property {string} title
  * @property {(number: number) => string} text
  * @property {Record<string, (of: Figures) => number | null>} lines
+ * @typedef {{ms: number, of?: Figures}} Point
  * @typedef {{begin: number, end: number, events: ClusterEvent[]}} Period
  */
 
@@ -74,7 +75,7 @@ let minutes = SPANS["30 minutes"];
  * The figures of the cluster or of a node at each time. Gaps have none.
  * @param {Column[]} columns
  * @param {number | undefined} node
- * @returns {{ms: number, of?: Figures}[]}
+ * @returns {Point[]}
  */
 function points(columns, node) {
     return columns.flatMap(({ ends_ms, seconds, cluster, nodes }, at) => {
@@ -138,17 +139,17 @@ function addChart(root, { title, text, lines }, period) {
     const steps = text === bytes ? { incrs: BINARY_STEPS } : {};
     const { chart, close } = plot(area, {
         height: 170,
-        padding: [18, 26, 0, 0],
+        padding: [18, 20, 0, 0],
         cursor: { sync: { key: "charts" }, y: false, drag: { x: false, y: false } },
         series: [timeSeries(), ...names.map((name, at) => ({ ...line(name, at), value }))],
-        axes: [timeAxis(), { ...axis(), ...steps, size: 76, values: (_, numbers) => numbers.map((number) => text(number)) }],
+        axes: [timeAxis(), { ...axis(), ...steps, size: 70, values: (_, numbers) => numbers.map((number) => text(number).replace(".0 ", " ")) }],
         scales: {
             x: { range: () => [period.begin / 1000, period.end / 1000] },
             y: { range: (_, _least, most) => [0, most > 0 ? most * 1.1 : 1] },
         },
         hooks: { draw: [(chart) => drawMarks(chart, period.events)], setCursor: [explainMarks] },
     }, [[], ...names.map(() => [])]);
-    const show = (/** @type {ReturnType<typeof points>} */ points) => {
+    const show = (/** @type {Point[]} */ points) => {
         const values = Object.values(lines).map((figure) => points.map(({ of }) => (of ? figure(of) : null)));
         empty.textContent = values.flat().some((number) => number !== null) ? "" : " (nothing was measured)";
         chart.setData([points.map(({ ms }) => ms / 1000), ...values]);

@@ -121,7 +121,8 @@ async function listen() {
 window.addEventListener("hashchange", () => {
     if (isAdministrator === undefined) return;
     show();
-    root.focus();
+    root.focus({ preventScroll: true });
+    scrollTo(0, 0);
 });
 document.addEventListener("visibilitychange", listen);
 setInterval(showAge, 1000);

@@ -94,7 +94,7 @@ function spotTable(spots) {
         element("td", { class: "number" }, spot.cores.toFixed(2)));
     const head = element("tr", {},
         ...["Keys", "Kind", "Range", "Time"].map((name) => element("th", {}, name)),
-        ...["Highest share of the range", "Most cores"].map((name) => element("th", { class: "number" }, name)));
+        ...["Share of its range", "Cores"].map((name) => element("th", { class: "number" }, name)));
     const listed = spots.slice(0, SPOTS_LISTED_MAX).sort((a, b) => b.end - a.end);
     return element("div", { class: "scroll" }, element("table", {}, element("thead", {}, head), element("tbody", {}, ...listed.map(row))));
 }
