@@ -94,13 +94,13 @@ function points(columns, node) {
 function drawMarks(chart, events) {
     const { ctx, bbox } = chart;
     const [style, scale] = [getComputedStyle(chart.root), devicePixelRatio];
-    const isFailure = (/** @type {ClusterEvent} */ event) => Number(event.kind === "failure");
+    const rank = (/** @type {ClusterEvent} */ event) => ["election", "recovery", "failure"].indexOf(event.kind);
     const taken = new Set();
     ctx.save();
     Object.assign(ctx, { font: `${11 * scale}px sans-serif`, textAlign: "center", textBaseline: "bottom", lineWidth: scale });
     ctx.setLineDash([3 * scale, 3 * scale]);
-    // Of events at nearly the same place only one is drawn, and a failure before others.
-    for (const event of [...events].sort((a, b) => isFailure(b) - isFailure(a))) {
+    // Of events at nearly the same place only the most important one is drawn.
+    for (const event of [...events].sort((a, b) => rank(b) - rank(a))) {
         const x = chart.valToPos(event.at_ms / 1000, "x", true);
         const place = Math.round(x / scale / 6);
         if (taken.has(place)) continue;

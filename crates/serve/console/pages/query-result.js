@@ -68,6 +68,8 @@ export function resultChart(root, result, course) {
     const series = (column, position) => {
         /** @type {import("uplot").Series} */
         const drawn = { ...line(result.columns[column], position), value: (_, _number, _series, at) => (at === null ? "–" : cellText(rows[at][column])) };
+        // A live result holds until the next one.
+        if (overTime) return { ...drawn, paths: UPlot.paths.stepped?.({ align: 1 }) };
         if (hasLines) return drawn;
         const x0 = { unit: 1, values: () => places.map((place) => place - 0.4 + position * width) };
         const paths = UPlot.paths.bars?.({ disp: { x0, size: { unit: 1, values: () => [width] } } });
