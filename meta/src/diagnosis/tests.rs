@@ -1,4 +1,4 @@
-//! Each cause beside its look-alikes.
+//! Each cause beside those that resemble it.
 
 use super::evidence::{HottestRange, OldestIntent};
 use super::{Evidence, diagnose};

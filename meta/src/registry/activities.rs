@@ -12,7 +12,7 @@ pub const RECENT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Reported {
-    /// Heartbeats in quick succession share an element.
+    /// Heartbeats that follow each other closely share an element.
     recent: VecDeque<(Instant, Activity)>,
     unrecorded: Activity,
 }
