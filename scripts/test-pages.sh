@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests the console in Chromium with the files of crates/serve/console/tests, or with those that the arguments name, such as
-# diagnosis.mjs. PICTURE=FILE keeps a picture of the load map. With PAGES_DIR=crates/serve/console/pages, diagnosis.mjs uses
+# diagnosis.mjs. PICTURE=FILE keeps a picture of the page Load. With PAGES_DIR=crates/serve/console/pages, diagnosis.mjs uses
 # these pages instead of those in the binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
