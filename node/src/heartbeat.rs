@@ -112,7 +112,7 @@ impl Heartbeat {
                 None => return Ok(()),
                 Some(Ok((wanted, changes))) => {
                     interval = if measured.is_hot { wanted.min(HOT_INTERVAL) } else { wanted };
-                    loads.acknowledge(measured);
+                    loads.acknowledge(measured, Instant::now());
                     if !self.state.connected.swap(true, Ordering::AcqRel) {
                         tracing::info!("connected to the meta service");
                     }

@@ -20,6 +20,9 @@ const WARM: f64 = 0.2;
 /// Smaller changes of the load than this share, or than this number of cores, are not reported.
 const CHANGE_SHARE: f64 = 0.1;
 const CHANGE_CORES: f64 = 0.001;
+/// The load of a range that has not been measured for this long is withdrawn. With a shorter time, ranges that are rarely
+/// used would be reported after each request.
+const IDLE_AFTER: Duration = Duration::from_secs(30);
 /// Interval between two reads of the CPU quota.
 const CAPACITY_EVERY: Duration = Duration::from_secs(5);
 /// Minimum size of a range for which a middle key is looked up.
@@ -70,9 +73,19 @@ pub struct Loads {
 struct Reported {
     term: u64,
     cores: f64,
+    fast_cores: f64,
     has_columns: bool,
     has_hot_keys: bool,
-    at: Instant,
+    /// `None`: the meta service may have lost it.
+    at: Option<Instant>,
+    /// When the range last had any load.
+    measured: Instant,
+}
+
+impl Reported {
+    fn is_idle(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.measured) >= IDLE_AFTER
+    }
 }
 
 impl Default for Loads {
@@ -95,7 +108,8 @@ impl Default for Loads {
 impl Loads {
     /// Reports all ranges again with the next measurement.
     pub fn forget_reports(&mut self) {
-        self.reported.clear();
+        // They are kept, because the meta service may also still have a load that must be withdrawn.
+        self.reported.values_mut().for_each(|known| known.at = None);
     }
 
     /// Measures the load; the result has the changes since the last acknowledged report.
@@ -114,6 +128,7 @@ impl Loads {
         let hot = HOT_CORES * capacity_cores.min(1.0);
         self.meter.capacity_cores = capacity_cores;
         let loads = self.meter.measure(store, cores);
+        let idle = self.idle_ranges(&loads, Instant::now());
         let [machine, quota] = self.pools.measure();
         let mut measured =
             Measured { cores: self.cores, capacity_cores, machine, quota, ..Measured::default() };
@@ -128,7 +143,11 @@ impl Loads {
             measured.is_hot |= load.fast.cores > hot;
             let is_warm = load.fast.cores.max(load.slow.cores) > hot * WARM;
             if is_warm || self.has_changed(&load) {
-                due.push((self.reported.get(&load.range).map(|known| known.at), load, is_warm));
+                due.push((
+                    self.reported.get(&load.range).and_then(|known| known.at),
+                    load,
+                    is_warm,
+                ));
             }
         }
         // Ranges that were never reported first, then those with the oldest report.
@@ -138,6 +157,13 @@ impl Loads {
         for (_, load, is_warm) in due {
             let middle = self.middle(store, load.range, middles_until).await;
             if !fitting.take(report(store, &load, is_warm, middle)) {
+                break;
+            }
+        }
+        for load in idle {
+            // A lookup can fail, and no later report would bring the key back.
+            let middle = self.middles.get(&load.range).map(|(_, key)| key.clone());
+            if !fitting.take(report(store, &load, false, middle.unwrap_or_default())) {
                 break;
             }
         }
@@ -151,24 +177,54 @@ impl Loads {
         measured
     }
 
+    /// An empty load for each range that has become idle. The meta service keeps a load until it is replaced.
+    fn idle_ranges(&mut self, loads: &[RangeLoadRates], now: Instant) -> Vec<RangeLoadRates> {
+        for load in loads {
+            self.reported.entry(load.range).and_modify(|known| known.measured = now);
+        }
+        let idle = self.reported.iter().filter(|(_, known)| known.is_idle(now));
+        let mut idle: Vec<_> = idle
+            .map(|(range, known)| RangeLoadRates {
+                range: *range,
+                term: known.term,
+                ..RangeLoadRates::default()
+            })
+            .collect();
+        idle.sort_by_key(|load| load.range);
+        idle
+    }
+
     fn has_changed(&self, load: &RangeLoadRates) -> bool {
-        let Some(known) = self.reported.get(&load.range) else { return true };
+        let known = self.reported.get(&load.range).filter(|known| known.at.is_some());
+        let Some(known) = known else { return true };
         let change = (load.slow.cores - known.cores).abs();
         // The cost of a range says nothing about the demand for its hot keys, or about the end of their marks.
         known.has_hot_keys
             || !load.hot_keys.is_empty()
             || (known.term, known.has_columns) != (load.term, load.has_columns)
             || change > CHANGE_CORES.max(CHANGE_SHARE * known.cores)
+            // The end of a short burst hardly changes the slow average.
+            || known.fast_cores - load.fast.cores > CHANGE_CORES.max(known.fast_cores / 2.0)
     }
 
     /// Remembers the reports of a heartbeat that the meta service acknowledged.
-    pub fn acknowledge(&mut self, measured: Measured) {
-        let at = Instant::now();
+    pub fn acknowledge(&mut self, measured: Measured, now: Instant) {
         for load in measured.loads {
-            let cores = load.slow.map_or(0.0, |slow| slow.cores);
-            let (has_columns, has_hot_keys) = (load.has_columns, !load.hot_keys.is_empty());
-            let reported = Reported { term: load.term, cores, has_columns, has_hot_keys, at };
-            self.reported.insert(RangeId(load.range_id), reported);
+            let range = RangeId(load.range_id);
+            if self.reported.get(&range).is_some_and(|known| known.is_idle(now)) {
+                self.reported.remove(&range);
+                continue;
+            }
+            let reported = Reported {
+                term: load.term,
+                cores: load.slow.map_or(0.0, |slow| slow.cores),
+                fast_cores: load.fast.map_or(0.0, |fast| fast.cores),
+                has_columns: load.has_columns,
+                has_hot_keys: !load.hot_keys.is_empty(),
+                at: Some(now),
+                measured: now,
+            };
+            self.reported.insert(range, reported);
         }
     }
 
@@ -270,12 +326,47 @@ mod tests {
             if is_due {
                 let sent = RangeLoad { hot_keys: load.hot_keys, ..RangeLoad::default() };
                 let sent = pb::RangeLoad { range_id: 7, term: 1, ..sent.into() };
-                loads.acknowledge(Measured { loads: vec![sent], ..Measured::default() });
+                loads.acknowledge(
+                    Measured { loads: vec![sent], ..Measured::default() },
+                    Instant::now(),
+                );
             }
             is_due
         };
         let reported = [false, false, true, true, false, false].map(is_reported);
         assert_eq!(reported, [true, false, true, true, true, false]);
+    }
+
+    #[test]
+    fn load_of_a_short_burst_is_lowered_and_then_withdrawn_once() {
+        let (mut loads, begun) = (Loads::default(), Instant::now());
+        let rates = |cores| Rates { cores, ..Rates::default() };
+        let load = |fast| RangeLoadRates {
+            range: RangeId(7),
+            term: 3,
+            fast: rates(fast),
+            slow: rates(0.0005),
+            ..RangeLoadRates::default()
+        };
+        let sent = |load: &RangeLoadRates| {
+            let rates = RangeLoad { fast: load.fast, slow: load.slow, ..RangeLoad::default() };
+            Measured {
+                loads: vec![pb::RangeLoad { range_id: 7, term: load.term, ..rates.into() }],
+                ..Measured::default()
+            }
+        };
+        loads.acknowledge(sent(&load(0.005)), begun);
+        assert_eq!([0.004, 0.001].map(|fast| loads.has_changed(&load(fast))), [false, true]);
+
+        assert_eq!(loads.idle_ranges(&[load(0.0)], begun + IDLE_AFTER), [], "it is still measured");
+        // A heartbeat has failed, but the meta service has the load.
+        loads.forget_reports();
+        let later = begun + 2 * IDLE_AFTER;
+        let empty = RangeLoadRates { range: RangeId(7), term: 3, ..RangeLoadRates::default() };
+        assert_eq!(loads.idle_ranges(&[], later), std::slice::from_ref(&empty));
+        loads.acknowledge(sent(&empty), later);
+        assert_eq!(loads.idle_ranges(&[], later + IDLE_AFTER), []);
+        assert!(loads.has_changed(&load(0.0)), "its next request is reported");
     }
 
     #[test]

@@ -46,7 +46,7 @@ fn cores_per_read(cores_per_unit: f64, elapsed: Duration) -> f64 {
 }
 
 /// Load of one range that this node leads.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct RangeLoadRates {
     /// Range that the load belongs to.
     pub range: RangeId,
