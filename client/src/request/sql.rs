@@ -306,6 +306,9 @@ pub(crate) fn silent(node: NodeId) -> ClientError {
 
 /// The error in a status of the public API.
 pub(crate) fn error_of(status: Status) -> ClientError {
+    if matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated) {
+        return ClientError::new(ErrorKind::Condition, status.message());
+    }
     let Some(info) = status.get_details_error_info() else {
         return match CallError::from(status) {
             CallError::NoResponse(error) => {

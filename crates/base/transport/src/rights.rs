@@ -173,8 +173,12 @@ fn check(Peer { role, name, grants }: &Peer, path: &str) -> Result<Role, String>
 }
 
 /// The error of a request that would be refused again.
-fn refusal(code: tonic::Code, why: String) -> Status {
+fn refusal(path: &str, code: tonic::Code, why: String) -> Status {
     let status = WireError::new(Code::Condition, why).into_detailed_status();
+    // Other gRPC libraries take all details for a `google.rpc.Status`, and fail on these.
+    if !path.starts_with("/isotherm.internal.") {
+        return Status::new(code, status.message());
+    }
     let details = status.details().to_vec().into();
     Status::with_details(code, status.message(), details)
 }
@@ -232,13 +236,13 @@ fn identify<B>(request: &Request<B>) -> Result<Principal, Status> {
         report(None, why);
         match is_temporary {
             true => Status::unavailable(why),
-            false => refusal(tonic::Code::Unauthenticated, why.to_owned()),
+            false => refusal(path, tonic::Code::Unauthenticated, why.to_owned()),
         }
     })?;
     let Some(peer) = peer else { return Ok(Principal::default()) };
     let required = check(&peer, path).map_err(|why| {
         report(Some(&peer), &why);
-        refusal(tonic::Code::PermissionDenied, why)
+        refusal(path, tonic::Code::PermissionDenied, why)
     })?;
     if required == Role::Admin {
         caller.audit(AuditKind::Admin, Some(&peer), &[("path", path)]);
@@ -254,6 +258,15 @@ mod tests {
 
     fn allowed(role: Role, path: &str) -> bool {
         check(&Peer { role, name: "x".into(), grants: None }, path).is_ok()
+    }
+
+    #[test]
+    fn only_internal_methods_are_refused_with_internal_details() {
+        let has_details =
+            |path| !refusal(path, tonic::Code::Unauthenticated, "why".into()).details().is_empty();
+        assert!(
+            has_details("/isotherm.internal.v1.Meta/Status") && !has_details("/isotherm.v1.Kv/Get")
+        );
     }
 
     /// Every method of the cluster needs a role, and refuses clients with a lower one.

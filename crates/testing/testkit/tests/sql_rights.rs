@@ -38,6 +38,7 @@ async fn sql_shows_a_limited_user_neither_rows_nor_field_names_of_another() {
         ] {
             let refused = client.query(sql.clone()).await.unwrap_err();
             assert!(refused.message.contains("do not allow"), "{sql:?}: {refused:?}");
+            assert_eq!(refused.kind, isotherm_client::ErrorKind::Condition, "{sql:?}");
         }
     }
 }

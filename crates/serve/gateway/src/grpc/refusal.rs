@@ -5,7 +5,6 @@ use crate::error::GatewayError;
 use crate::memory::BUSY_PAUSE;
 use isotherm_client::{ClientError, ErrorKind};
 use isotherm_proto::v1::Reason;
-use isotherm_proto::{WireError, internal};
 use isotherm_types::limits;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,17 +17,14 @@ const DOMAIN: &str = "isotherm.v1";
 impl From<GatewayError> for Status {
     fn from(error: GatewayError) -> Self {
         match error {
-            GatewayError::Denied(why) => denied(why),
+            GatewayError::Denied(mut why) => {
+                limits::cut_text(&mut why);
+                Status::permission_denied(why)
+            }
             GatewayError::NotRead(why) => refused(Reason::NotRead, why),
             GatewayError::Failed(error) => status(error),
         }
     }
-}
-
-fn denied(why: String) -> Status {
-    let status = WireError::new(internal::error::Code::Condition, why).into_detailed_status();
-    let details = status.details().to_vec().into();
-    Status::with_details(Code::PermissionDenied, status.message(), details)
 }
 
 /// The gRPC status of an error of the client.
