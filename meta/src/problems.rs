@@ -101,7 +101,13 @@ pub(crate) fn home_of(
 ) -> Option<(RangeId, String, String)> {
     let home = view.state.ranges().locate(&waits.home)?;
     let (health, home) = (RangeHealth::of(home, &view.reports, states, 0), home.id);
+    let is_late = |node| view.reports.nodes.is_late(node, view.now);
     Some(match view.live_leader(home) {
+        Some(node) if is_late(node) => (
+            home,
+            format!("whose leader {node} has stopped reporting"),
+            format!("check that {node} runs; another node takes over if a quorum is left"),
+        ),
         Some(node) if !health.is_unavailable => (
             home,
             format!("which {node} leads"),

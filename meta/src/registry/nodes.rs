@@ -166,6 +166,12 @@ impl Nodes {
         }
     }
 
+    /// Whether `node` has missed heartbeats. It may have failed, although it does not count as down yet.
+    pub fn is_late(&self, node: NodeId, now: Instant) -> bool {
+        self.heartbeat(node)
+            .is_some_and(|(at, _)| now.saturating_duration_since(at) > 3 * HEARTBEAT)
+    }
+
     /// The state of each of `nodes`.
     pub fn states<T>(
         &self,
@@ -192,6 +198,17 @@ mod tests {
             nodes.register(N, Incarnation(incarnation), at);
         }
         nodes.note_heartbeat(N, Heartbeat::default(), at);
+    }
+
+    #[test]
+    fn node_is_late_before_it_is_down() {
+        let begun = Instant::now();
+        let mut nodes = Nodes::new(begun);
+        beat(&mut nodes, 1, begun);
+        let after = |beats| {
+            (nodes.is_late(N, begun + beats * HEARTBEAT), nodes.state(N, begun + beats * HEARTBEAT))
+        };
+        assert_eq!([2, 4].map(after), [(false, NodeState::Up), (true, NodeState::Up)]);
     }
 
     #[test]
