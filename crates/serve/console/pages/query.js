@@ -33,7 +33,7 @@ async function* results(sql, live, signal) {
     for await (const line of lines(response)) {
         if (line === "") continue;
         const result = JSON.parse(line);
-        if (result.error !== undefined) throw new Refusal(result.error);
+        if (result.error !== undefined) throw result.is_temporary ? new Error(result.error) : new Refusal(result.error);
         yield result;
         if (!live) return;
     }

@@ -29,7 +29,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// Most statements at a time. They run in a process that also serves the cluster.
 const STATEMENTS_MAX: usize = 16;
@@ -56,12 +56,16 @@ impl Queries {
     }
 }
 
-fn error_line(why: &str) -> String {
-    format!("{}\n", json!({"error": why}))
+/// The last line of a statement that has failed. A live query is resumed after a temporary failure.
+fn failure_line(status: &Status) -> String {
+    let is_temporary =
+        matches!(status.code(), Code::Unavailable | Code::ResourceExhausted | Code::Aborted);
+    format!("{}\n", json!({"error": status.message(), "is_temporary": is_temporary}))
 }
 
 fn refusal(status: StatusCode, why: &str) -> Response {
-    (status, [(header::CONTENT_TYPE, "application/json")], error_line(why)).into_response()
+    let body = format!("{}\n", json!({"error": why}));
+    (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Response {
@@ -174,7 +178,7 @@ fn lines(
         let (mut messages, mut shown) = state?;
         loop {
             let line = match messages.next().await?.map(|message| message.part) {
-                Err(status) => return Some((error_line(status.message()), None)),
+                Err(status) => return Some((failure_line(&status), None)),
                 Ok(None) => "\n".to_owned(),
                 Ok(Some(Part::Summary(summary))) => std::mem::take(&mut shown).line(Some(summary)),
                 Ok(Some(Part::Header(header))) => {
