@@ -105,9 +105,14 @@ async fn create_token(
         }
         return delivered;
     }
-    match out {
-        Some(out) => output::line(&format!("token of {user} in {}", out.display())),
-        None => Ok(()),
+    match (out, global.plain()) {
+        (Some(out), Format::Json) => {
+            output::json(&json!({"user": user, "directory": out.to_string_lossy()}))
+        }
+        (Some(out), Format::Table) => {
+            output::line(&format!("token of {user} in {}", out.display()))
+        }
+        (None, _) => Ok(()),
     }
 }
 
