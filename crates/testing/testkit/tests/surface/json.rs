@@ -106,6 +106,7 @@ const VARYING: &[&str] = &[
     ".entries",
     ".environment",
     ".events",
+    ".hot",
     ".keys",
     ".problems",
     ".purged",
