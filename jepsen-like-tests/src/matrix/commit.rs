@@ -6,15 +6,20 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 /// The code that runs in a cluster and its clients, without tests and their support. Telemetry is part of it: its
-/// health checks say when a process is ready. Backups are not: no workload makes one.
-const CODE: [&str; 15] = [
+/// health checks say when a process is ready. Backups, the console's pages and the packages for other languages are
+/// not: no workload uses them.
+const CODE: [&str; 19] = [
     ":/Cargo.lock",
     ":/crates",
     ":/node",
     ":/meta",
     ":/client",
+    ":(top,exclude)client/cases",
+    ":(top,exclude)client/python",
+    ":(top,exclude)client/typescript",
     ":(top,exclude)crates/operate/backup",
     ":(top,exclude)crates/operate/copier",
+    ":(top,exclude)crates/serve/console/pages",
     ":(top,exclude)crates/testing/fuzz",
     ":(top,exclude)crates/testing/simulation",
     ":(top,exclude)crates/testing/testkit",
