@@ -255,6 +255,22 @@ test("a live query resumes after its process has restarted, and ends with its pa
     await aborted;
 });
 
+test("a live query waits for a range without a quorum, but ends with a wrong statement", async (t) => {
+    const { page, nodes, open, ask, sees, restart } = await start(t, "--nodes 3 --ranges 1");
+    run("put", "shop/1", "700");
+    await open("query");
+    await page.check("[name=live]");
+    await Promise.all(nodes.slice(1).map(kill));
+    await ask("SELECT sum(CAST(_value AS DECIMAL)) FROM shop");
+    await sees("#query-state", "interrupted", 60_000);
+    restart(nodes[1]);
+    await sees("#result td", /^700$/);
+
+    await ask("SELECT FROM");
+    await sees("[role=alert]", /./);
+    assert.ok(await page.isDisabled("button:text('Stop')"));
+});
+
 test("a user who is no administrator gets only the page Query", async (t) => {
     const { page, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 1");
     let refused = 0;
