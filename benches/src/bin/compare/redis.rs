@@ -3,8 +3,8 @@
 use crate::load;
 use crate::servers::Servers;
 use crate::system::System;
-use redis::AsyncCommands;
 use redis::aio::MultiplexedConnection;
+use redis::{AsyncCommands, AsyncConnectionConfig};
 use std::path::Path;
 use std::process::Command;
 
@@ -45,9 +45,13 @@ impl System for Redis {
     }
 
     async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<Self::Client>> {
+        // By default the library gives up after 500 ms, but a slow reply is a result, as it is for the other systems.
+        let config =
+            AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
         let mut connections = Vec::new();
         for _ in 0..count.div_ceil(CLIENTS_PER_CONNECTION) {
-            connections.push(self.client.get_multiplexed_async_connection().await?);
+            let connection = self.client.get_multiplexed_async_connection_with_config(&config);
+            connections.push(connection.await?);
         }
         Ok(connections.iter().cycle().take(count).cloned().collect())
     }
