@@ -7,7 +7,7 @@ use crate::system::System;
 use crate::unary::Unary;
 use anyhow::{Context, bail};
 use isotherm_client::aggregate::{Figure, QueryText};
-use isotherm_client::{AggregateOptions, Client, ClientOptions, Write};
+use isotherm_client::{AggregateOptions, Client, ClientOptions, KeyRange, Write};
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -61,6 +61,10 @@ impl System for Isotherm {
 
     async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<Client>> {
         Ok(vec![self.client.clone(); count])
+    }
+
+    async fn ranges(&self) -> anyhow::Result<Option<usize>> {
+        Ok(Some(self.client.admin().ranges(&KeyRange::all()).await?.len()))
     }
 
     fn supports(&self, _: Workload) -> bool {

@@ -127,6 +127,8 @@ pub struct Measured {
     pub p99_us: f64,
     /// Operations per second of CPU time that the servers used.
     pub ops_per_cpu_s: f64,
+    /// Number of ranges after the run, if the system reports them.
+    pub ranges: Option<usize>,
 }
 
 impl Load {
@@ -158,6 +160,7 @@ impl Load {
             p50_us: latencies.value_at_quantile(0.5) as f64,
             p99_us: latencies.value_at_quantile(0.99) as f64,
             ops_per_cpu_s: ops / used.as_secs_f64().max(0.01),
+            ranges: None,
         })
     }
 }

@@ -132,7 +132,7 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
     Ok(systems)
 }
 
-/// Gives the servers of every system the same time to adapt to writes. Isotherm merges its first ranges meanwhile.
+/// Gives the servers of every system the same time to adapt to writes.
 async fn warm_up(systems: &[Box<dyn AnySystem>], duration: Duration) -> anyhow::Result<()> {
     let load = Load { workload: Workload::Put, clients: WARM_UP_CLIENTS, duration };
     for system in systems.iter().filter(|system| system.has_own_servers()) {

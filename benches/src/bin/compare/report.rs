@@ -40,6 +40,7 @@ impl Row {
             p50_us: median(|m| m.p50_us),
             p99_us: median(|m| m.p99_us),
             ops_per_cpu_s: median(|m| m.ops_per_cpu_s),
+            ranges: None,
         };
         Self { system, load, measured, rounds: results.to_vec() }
     }
@@ -91,6 +92,7 @@ impl Report {
                 "p50_us": measured.p50_us,
                 "p99_us": measured.p99_us,
                 "ops_per_server_cpu_s": measured.ops_per_cpu_s,
+                "ranges": measured.ranges,
             })
         };
         let row = |Row { system, load, measured, rounds }: &Row| {

@@ -45,6 +45,11 @@ pub trait System: Send + Sync + 'static {
         async { Ok(()) }
     }
 
+    /// The current number of ranges, on which the rate of writes depends.
+    fn ranges(&self) -> impl Future<Output = anyhow::Result<Option<usize>>> + Send {
+        async { Ok(None) }
+    }
+
     fn supports(&self, workload: Workload) -> bool {
         workload != Workload::Sum
     }
@@ -84,7 +89,8 @@ impl<S: System> AnySystem for S {
                 let warm_up = Load { duration: WARM_UP, ..load };
                 warm_up.run(clients.clone(), self.servers()).await?;
             }
-            load.run(clients, self.servers()).await
+            let measured = load.run(clients, self.servers()).await?;
+            Ok(Measured { ranges: self.ranges().await?, ..measured })
         }
         .boxed()
     }
