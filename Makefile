@@ -218,6 +218,12 @@ compare: DIST_TOOLS = compare disk-sync port-load
 compare: dist ## Measure: compare with etcd and other systems
 	@$(BENCH) compare redis redis-pipelines redis-multiplexed redis-idle hot-key cpu tpch
 
+# Takes more than an hour. Only root can set the CPU quotas that two of the benchmarks need.
+.PHONY: figures
+figures: DIST_TOOLS = compare disk-sync etcd-transfers port-load
+figures: dist ## Measure: measure all figures of the README with one binary
+	@$(BENCH) --readme
+
 # Compares totals from an index with scans.
 bench-index: dist ## Measure: compare totals from an index with scans
 	@$(BENCH) $(INDEX_BENCHMARKS)

@@ -80,12 +80,15 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("names", nargs="*", metavar="BENCHMARK")
+    parser.add_argument("--readme", action="store_true", help="run all benchmarks whose figures the README shows")
     parser.add_argument("--pages", action="store_true", help="generate RESULTS.md and the tables of both READMEs")
     parser.add_argument("--check", action="store_true", help="fail if those pages are out of date")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="also write the tables of this run to a file")
     args = parser.parse_args()
+    if args.readme:
+        args.names = list(dict.fromkeys([*pages.IN_README, *args.names]))
     if bool(args.names) == (args.pages or args.check) or not set(args.names) <= set(BENCHMARKS):
-        parser.error(f"give --pages, --check, or some of: {' '.join(BENCHMARKS)}")
+        parser.error(f"give --readme, --pages, --check, or some of: {' '.join(BENCHMARKS)}")
     # By default these end Python without leaving the `with` blocks, and the clusters would keep running.
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:

@@ -19,13 +19,13 @@ of their medians. Servers and clients share one machine. Unless a section says o
 meta members and 8 ranges with the scheduler off, and 256 clients use 100,000 keys of 16 bytes with values of 128 bytes.
 
 Compare figures only within a section. Each section is a run of its own, and names its [build](README.md#builds). Even the
-same load on the same build differs widely between runs, as the puts to 8 ranges in `load` and in `ranges` show. Where a
+same load on the same build can differ widely between runs. Where a
 command has `BASELINE`, an older binary took turns with the measured one; its figures are only in the JSON file.
 The [method](README.md#method) applies to all sections."""
 # The rows of the README's second table: the benchmark, the label, the variant, and the variant of the same run that it
 # is compared with. The choice does not depend on the figures, so a loss is shown like a win.
 HEADLINES = [
-    ("merging", "put, 64 clients, default cluster", "64 clients: default cluster", "64 clients: etcd"),
+    ("merging", "put, 64 clients, default cluster, no totals", "64 clients: default cluster", "64 clients: etcd"),
     ("merging", "put, 64 clients, 8 kept ranges", "64 clients: 8 kept ranges", "64 clients: etcd"),
     ("ranges", "put, 256 clients, 512 kept ranges", "512 ranges", "8 ranges"),
     ("transfers", "transfer across two ranges, 256 clients", "transfer: Isotherm", "transfer: PostgreSQL"),
@@ -47,6 +47,7 @@ HEADLINES = [
     ("hot-key", "get of one key on three nodes, CPU quota per node", "three nodes", "one leader"),
     ("failover", "longest put when a node is killed, 8 ranges", "8 ranges", ""),
 ]
+IN_README = list(dict.fromkeys(["compare", "tpch", *(name for name, *_ in HEADLINES)]))
 # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
 UNPUBLISHED = {("expiry", "MB after")}
 OWN_COLUMNS = {"Isotherm": "Isotherm, Rust client", "Isotherm, unary": "Isotherm, unary gRPC"}
@@ -176,7 +177,9 @@ def measure_of(series: Series) -> tuple[str, str]:
 
 
 def figure(series: Series) -> str:
-    return number(median(series.values())) + measure_of(series)[1]
+    ranges = spread(series.values("ranges afterwards"))
+    layout = ranges and f" in {ranges} range{'' if ranges == '1' else 's'}"
+    return number(median(series.values())) + measure_of(series)[1] + layout
 
 
 def comparison(result: Result) -> str:
@@ -193,10 +196,11 @@ def comparison(result: Result) -> str:
     # The sum runs first, but has the fewest columns.
     loads = sorted(rows, key=lambda load: load.startswith("sum"))
     lines = [
-        f"This comparison is [one run](benches/RESULTS.md#compare) of a default cluster at {built(result)}.",
+        "[This comparison](benches/RESULTS.md#compare) uses a cluster with default settings, which answers the sums first.",
         f"\n{table({'load': load} | rows[load] for load in loads)}\n",
         "The Rust client sends batches, while unary gRPC makes one call per operation, as the client of etcd does.",
         "Isotherm reads by the leader's lease, while etcd confirms reads with a quorum.",
+        "The sum is repeated without writers, so Isotherm answers it from cached columns. The client of etcd reads all rows.",
     ]
     return "\n".join(lines + caveats)
 
@@ -210,8 +214,8 @@ def sql_comparison(result: Result) -> str:
             suffix = f" ({number(median(ratio))} × {SQL_COLUMNS[case]})" if ratio else ""
             rows.setdefault(query, {"SQL": query})[case] = figure(series) + suffix
     lead = (
-        f"These queries are [one run](benches/RESULTS.md#tpch) over TPC-H's `lineitem` at scale factor "
-        f"{result.parameters['BENCH_SCALE']}, at {built(result)}.\n"
+        "[These queries](benches/RESULTS.md#tpch) read TPC-H's `lineitem` at scale factor "
+        f"{result.parameters['BENCH_SCALE']}.\n"
         "The rows are JSON records without an index, and leaders [cache their columns](docs/book/programming/columns.md).\n"
         "Ratios are of times, so lower is faster. The updates share the cores with the queries, while the peers have no\n"
         "writers. The first queries have fewer rounds."
@@ -223,19 +227,29 @@ def other_runs(found: Mapping[str, Result]) -> str:
     rows = []
     for name, label, variant, reference in HEADLINES:
         if (result := found.get(name)) and (series := result.find(variant)):
-            base, ranges = result.find(reference), spread(series.values("ranges afterwards"))
+            base = result.find(reference)
             ratio, quantity = ratios(series, base), measure_of(series)[0]
             rows.append(
                 {
                     "load": f"[{label}](benches/RESULTS.md#{name})",
-                    "Isotherm": figure(series) + (ranges and f" in {ranges} range{'' if ranges == '1' else 's'}"),
+                    "Isotherm": figure(series),
                     "base": f"{short(reference, variant)}: {figure(base)}" if base else "",
                     "Isotherm / base": f"{number(median(ratio))} × the {quantity}" if ratio else "",
-                    "build": "{commit} ({built})".format_map(result.builds[CURRENT]),
                 }
             )
-    lead = "The next figures come from separate runs. Compare each only with its base, which is from the same run."
+    lead = "The next figures come from separate benchmarks. Compare each only with its base, with which it took turns."
     return f"{lead}\n\n{table(rows)}" if rows else ""
+
+
+def origins(used: Iterable[Result]) -> str:
+    """Names the build and the machine once if all results share them, and otherwise those of each benchmark."""
+    names: dict[str, list[str]] = {}
+    for result in used:
+        names.setdefault(f"{built(result)} on {hardware(result)}", []).append(f"`{result.benchmark}`")
+    if len(names) == 1:
+        return f"All figures are from {next(iter(names))}."
+    lines = [f"* {', '.join(benchmarks)}: {origin}" for origin, benchmarks in names.items()]
+    return "\n".join(["The benchmarks ran with different builds or machines:\n", *lines])
 
 
 def headlines(found: Mapping[str, Result]) -> str:
@@ -244,13 +258,13 @@ def headlines(found: Mapping[str, Result]) -> str:
     parts = [part for part in (*parts, other_runs(found)) if part]
     if not parts:
         return "No figures are recorded. The [benchmarks](benches/README.md) list their commands."
-    used = [found[name] for name in (*tables, *(headline[0] for headline in HEADLINES)) if name in found]
-    machines = " or ".join(dict.fromkeys(map(hardware, used)))
+    used = [found[name] for name in IN_README if name in found]
     members = " or ".join(sorted({result.parameters.get("BENCH_META_NODES", "3") for result in used}))
     method = (
-        f"In these runs, 3 nodes, {members} meta members and the clients share one machine: {machines}.\n"
+        f"In these runs, 3 nodes, {members} meta members and the clients share one machine.\n"
         "A figure is the median of several rounds. A ratio is the median of the ratios within each round, so it can\n"
-        "differ from the ratio of two figures."
+        "differ from the ratio of two figures. `make figures` runs the same benchmarks with the `dist` build.\n"
+        f"{origins(used)}"
     )
     return "\n\n".join([method, *parts])
 

@@ -5,8 +5,10 @@ client, which sends batches to the leaders. "Isotherm, unary" is one `isotherm.v
 connections as for etcd, and is the like-for-like figure. Isotherm reads by the leader's lease, which relies on bounded
 clock drift; etcd confirms reads with a quorum. A single gRPC client uses another server in each round.
 
-Isotherm has its default settings, so the scheduler is on and merges ranges during the warm-up. The benchmark `merging`
-compares such a cluster with one that keeps its ranges.
+Isotherm has its default settings. The sums run first and without writers, and come from cached columns. For the next 15
+minutes the scheduler [keeps the leaders](../docs/book/programming/columns.md#leaders-stay-in-place) of those columns,
+instead of merging all ranges for the puts. That time can end during the last loads, as the number of ranges shows.
+`merging` measures puts without earlier sums, and `totals` measures scans.
 
 The CPU time of each process is read in whole clock ticks. PostgreSQL has one process per client, so its CPU time is
 unreliable with many clients, and can be far too low.
@@ -34,6 +36,7 @@ def series(row: Json) -> Series:
             "p99, ms": measured["p99_us"] / 1000,
             "CPU of the servers, µs per operation": round(1e6 / measured["ops_per_server_cpu_s"], 4),
         }
+        | ({"ranges afterwards": measured["ranges"]} if measured.get("ranges") else {})
         for measured in row["rounds"]
     ]
     return Series(f"{load}: {row['system'].replace('baseline', 'Isotherm')}", build, f"{load}: etcd", rounds)

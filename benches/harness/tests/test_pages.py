@@ -5,7 +5,7 @@ import unittest
 from dataclasses import replace
 from pathlib import Path
 
-from harness import pages, results
+from harness import cli, pages, results
 from harness.benchmarks import DESCRIPTIONS, compare
 from harness.benchmarks.redis_port import CPU
 from harness.process import Failed
@@ -57,10 +57,33 @@ class PagesTest(unittest.TestCase):
         builds = {CURRENT: {"commit": "def", "built": "release"}}
         results.write(replace(self.result, benchmark="merging", builds=builds, series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
-        comparison, others = self.readme.read_text().split("separate runs")
-        self.assertIn("commit abc (dist)", comparison)
+        comparison, others = self.readme.read_text().split("separate benchmarks")
+        self.assertIn("* `compare`: commit abc (dist)", comparison)
+        self.assertIn("* `merging`: commit def (release)", comparison)
         self.assertNotIn("30/s", comparison)
-        self.assertIn("| 30/s in 8 ranges | etcd: 60/s | 0.50 × the rate | def (release) |", others)
+        self.assertIn("| 30/s in 8 ranges | etcd: 60/s | 0.50 × the rate |", others)
+
+    def test_results_share_an_origin_only_if_build_and_machine_are_equal(self) -> None:
+        same = replace(self.result, benchmark="merging")
+        self.assertEqual(
+            pages.origins([self.result, same]), "All figures are from commit abc (dist) on 2 cores (a CPU), 8 GiB."
+        )
+        elsewhere = replace(same, machine=same.machine | {"cpu": "another"})
+        self.assertIn("* `merging`: commit abc (dist) on 2 cores (another)", pages.origins([self.result, elsewhere]))
+
+    def test_every_headline_has_its_variants_in_the_recorded_results(self) -> None:
+        for name, label, *variants in pages.HEADLINES:
+            recorded = results.read(cli.PUBLISHED / f"{name}.json")
+            for variant in filter(None, variants):
+                self.assertIsNotNone(recorded.find(variant), f"the README lacks a figure of '{label}'")
+
+    def test_the_comparison_shows_ranges_only_for_a_system_that_reports_them(self) -> None:
+        measured = {"ops_per_s": 10, "p50_us": 1, "p99_us": 2, "ops_per_server_cpu_s": 4}
+        self.result.series = [
+            compare.series({"system": name, "workload": "put", "clients": 1, "rounds": [measured | {"ranges": ranges}]})
+            for name, ranges in (("Isotherm", 8), ("etcd", None))
+        ]
+        self.assertIn("| 10/s in 8 ranges (1 × etcd) | 10/s |", pages.comparison(self.result))
 
     def test_cpu_time_is_not_shown_as_a_rate(self) -> None:
         times = {"Isotherm": 20, "Redis": 2}
