@@ -49,7 +49,7 @@ def limited(run: Run, binary: Path, nodes: int, percent: int, period_us: int = P
     def knows_limits() -> bool:
         return all(round(node["capacity_cores"] * 100) <= percent for node in cluster.run("status")["nodes"])
 
-    # `up` can return before a restarted node has caught up, and `status` fails until then.
+    # Right after a restart the cluster may not be healthy yet, and `status` fails until it is.
     wait_until("the cluster is healthy", lambda: cluster.succeeds("status"), 30)
     wait_until("the nodes report their limits", knows_limits, 30)
     return cluster
