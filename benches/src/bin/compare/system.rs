@@ -2,12 +2,12 @@
 
 use crate::load::{self, Client, Load, Measured, Workload};
 use crate::servers::Servers;
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::time::{Duration, Instant};
 
-/// How long a system may take until it serves its first write.
+/// How long a system may refuse its first write.
 const START_MAX: Duration = Duration::from_secs(60);
 /// Load before a run, which is not measured: ranges hibernate while other systems have their turn.
 pub const WARM_UP: Duration = Duration::from_millis(300);
@@ -20,6 +20,9 @@ pub trait System: Send + Sync + 'static {
     const PROMISE: &'static str;
     /// `false` for a second way into the servers of another system.
     const HAS_OWN_SERVERS: bool = true;
+    /// How long a step may take beyond its planned duration. It is generous, because a slow reply is a result. Steps are
+    /// limited instead of requests, since a timer for each request would add to the measured load.
+    const OVERRUN_MAX: Duration = Duration::from_secs(600);
 
     /// The name in the table, where a system can appear twice.
     fn label(&self) -> &'static str {
@@ -82,7 +85,7 @@ impl<S: System> AnySystem for S {
     }
 
     fn measure(&self, load: Load, round: usize) -> BoxFuture<'_, anyhow::Result<Measured>> {
-        async move {
+        let turn = async move {
             self.prepare().await?;
             let clients = self.connect(load.clients, round).await?;
             if load.workload != Workload::Sum {
@@ -91,27 +94,118 @@ impl<S: System> AnySystem for S {
             }
             let measured = load.run(clients, self.servers()).await?;
             Ok(Measured { ranges: self.ranges().await?, ..measured })
-        }
-        .boxed()
+        };
+        within(load.duration.saturating_add(S::OVERRUN_MAX), turn).boxed()
     }
 }
 
 /// Waits until `system` serves, and writes the rows.
 pub async fn start<S: System>(system: S) -> anyhow::Result<Box<dyn AnySystem>> {
+    let client =
+        within(S::OVERRUN_MAX, first_write(&system)).await.context("wait for the first write")?;
+    within(S::OVERRUN_MAX, load::fill(client)).await.context("write the rows")?;
+    Ok(Box::new(system))
+}
+
+/// Repeats a write until it succeeds, and returns the client that made it.
+async fn first_write<S: System>(system: &S) -> anyhow::Result<S::Client> {
     let deadline = Instant::now() + START_MAX;
-    let client = loop {
+    loop {
         let attempt = async {
             let mut clients = system.connect(1, 0).await?;
             let mut client = clients.pop().context("no client")?;
             client.put(&load::key(0), b"0").await.map(|()| client)
         };
         match attempt.await {
-            Ok(client) => break client,
+            Ok(client) => return Ok(client),
             Err(error) if Instant::now() > deadline => return Err(error),
             Err(_) => system.servers().check()?,
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
-    };
-    load::fill(client).await.context("write the rows")?;
-    Ok(Box::new(system))
+    }
+}
+
+async fn within<T>(
+    limit: Duration,
+    step: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    tokio::time::timeout(limit, step).await.map_err(|_elapsed| {
+        anyhow!("not finished after {limit:?}; check for a hung server or an overloaded machine")
+    })?
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use std::future::pending;
+
+    /// A system without processes, which answers at most single puts.
+    struct Hung {
+        servers: Servers,
+        client: HungClient,
+    }
+
+    #[derive(Clone)]
+    struct HungClient {
+        answers_puts: bool,
+    }
+
+    fn hung(client: HungClient) -> Hung {
+        Hung { servers: Servers::new(&std::env::temp_dir()), client }
+    }
+
+    impl System for Hung {
+        type Client = HungClient;
+        const NAME: &'static str = "hung";
+        const PROMISE: &'static str = "";
+        const OVERRUN_MAX: Duration = Duration::from_millis(50);
+
+        fn servers(&self) -> &Servers {
+            &self.servers
+        }
+
+        async fn connect(&self, count: usize, _round: usize) -> anyhow::Result<Vec<HungClient>> {
+            Ok(vec![self.client.clone(); count])
+        }
+    }
+
+    impl Client for HungClient {
+        async fn put(&mut self, _key: &str, _value: &[u8]) -> anyhow::Result<()> {
+            if self.answers_puts { Ok(()) } else { pending().await }
+        }
+
+        async fn get(&mut self, _key: &str) -> anyhow::Result<bool> {
+            pending().await
+        }
+
+        async fn put_all(&mut self, _rows: Vec<(String, String)>) -> anyhow::Result<()> {
+            pending().await
+        }
+    }
+
+    async fn error_of<T>(step: impl Future<Output = anyhow::Result<T>>) -> String {
+        let ended = tokio::time::timeout(Duration::from_secs(10), step).await.unwrap();
+        format!("{:#}", ended.err().unwrap())
+    }
+
+    #[tokio::test]
+    async fn a_first_write_without_a_reply_fails_the_start() {
+        let error = error_of(start(hung(HungClient { answers_puts: false }))).await;
+        assert!(error.starts_with("wait for the first write: not finished after 50ms"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn rows_without_a_reply_fail_the_start() {
+        let error = error_of(start(hung(HungClient { answers_puts: true }))).await;
+        assert!(error.starts_with("write the rows: not finished after 50ms"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_turn_without_replies_fails_after_its_duration_and_the_overrun() {
+        let load = Load { workload: Workload::Get, clients: 2, duration: Duration::from_secs(1) };
+        let error = error_of(hung(HungClient { answers_puts: true }).measure(load, 0)).await;
+        assert!(error.starts_with("not finished after 1.05s"), "{error}");
+    }
 }
