@@ -130,7 +130,7 @@ impl StallWatch {
             return false;
         }
         let term = instance.term();
-        if !instance.transfer_leader(target.id).await {
+        if !replica.hand_over(&instance, term, target.id).await {
             return false;
         }
         guard.commit();

@@ -19,6 +19,8 @@
 //!   quorum first. Nothing here extends a lease;
 //! * a request first records the use and then reads the phase, and the path to sleep first changes the phase
 //!   and then checks for uses. So at least one of them sees the other;
+//! * a leader that has handed over does not sleep, and tells followers that ask it to wake that it does not lead. Its
+//!   node still sends pings, so nothing else would start an election if the target fails;
 //! * a replica starts awake, and so does each new consensus instance of it. (When very many start at once,
 //!   they start as sleeping followers without a known leader and wake in turn: `store/hibernation/liveness_watch.rs`.)
 

@@ -46,6 +46,7 @@ impl Replica {
         let last = status.last_log_index()?;
         let is_stable = status.is_leader()
             && status.term() == leadership.term
+            && !self.has_handed_over(leadership.term)
             && membership.get_joint_config().len() == 1
             && membership.learner_ids().next().is_none()
             && self.applied_index() == last

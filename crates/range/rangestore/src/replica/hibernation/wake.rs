@@ -83,7 +83,7 @@ impl Replica {
     /// Wakes the leader by order of another node, so that its followers get heartbeats.
     pub(crate) fn wake_by_order(&self) -> Result<(), String> {
         let instance = self.instance().ok_or("the range is starting")?;
-        if instance.leadership().is_none() {
+        if instance.leadership().is_none_or(|now| self.has_handed_over(now.term)) {
             return Err("this replica does not lead".into());
         }
         if self.hibernation.is_awake() {

@@ -5,7 +5,8 @@ mod vote_quorum;
 
 pub use read_index::Ensured;
 
-use super::Replica;
+use super::{Instance, Replica};
+use isotherm_types::ReplicaId;
 use parking_lot::Mutex;
 use read_index::ReadIndex;
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub struct Lease {
     breaks: AtomicU64,
     /// Set while the disk is stalled and another replica was asked to lead: it may do so already.
     yielded: AtomicBool,
+    /// The last term in which openraft was told to transfer the leadership. Terms of leaders begin at 1.
+    handed_over_term: AtomicU64,
 }
 
 /// Marks a running transfer, during which the leader neither reads nor proposes. On drop the leader serves
@@ -64,6 +67,29 @@ impl Replica {
         let was_running = self.lease.transferring.swap(true, Ordering::AcqRel);
         self.break_lease();
         (!was_running).then(|| TransferGuard(self.clone()))
+    }
+
+    /// Tells openraft to transfer the leadership of `term` to `target`. Returns `false` if that leadership has ended:
+    /// openraft would transfer a later one instead, for which the caller has checked nothing.
+    pub(crate) async fn hand_over(
+        &self,
+        instance: &Instance,
+        term: u64,
+        target: ReplicaId,
+    ) -> bool {
+        let leads = instance.leadership().is_some_and(|now| now.term == term);
+        if !leads || !instance.transfer_leader(target).await {
+            return false;
+        }
+        // The term can have changed since the check, and openraft acts on the current one.
+        self.lease.handed_over_term.fetch_max(instance.term(), Ordering::AcqRel);
+        true
+    }
+
+    /// Whether the leadership of `term` was handed over. openraft then sends no more heartbeats in it, even if the target
+    /// never takes over. Only an election ends that state, so the clocks of the followers must run.
+    pub(crate) fn has_handed_over(&self, term: u64) -> bool {
+        self.lease.handed_over_term.load(Ordering::Acquire) == term
     }
 
     /// Stops serving because the disk does not respond.

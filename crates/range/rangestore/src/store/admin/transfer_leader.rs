@@ -77,13 +77,13 @@ impl RangeAdmin {
         target: ReplicaId,
     ) -> Result<(), RangeError> {
         let timeout = Duration::from_millis(self.ctx.timing.election_max_ms);
+        let led_by_other = || instance.leadership().is_none_or(|now| now.term != term);
         let is_ready = || replica.has_no_pending_writes() && instance.is_caught_up(target);
-        if !wait_until(timeout, is_ready).await {
+        if !wait_until(timeout, || led_by_other() || is_ready()).await {
             let why = "the target does not follow closely enough to take over";
             return Err(RangeError::Condition(why.into()));
         }
-        let led_by_other = || instance.leadership().is_none_or(|now| now.term != term);
-        if !instance.transfer_leader(target).await {
+        if !replica.hand_over(instance, term, target).await {
             return Err(RangeError::NotLeader { leader: None });
         }
         if wait_until(timeout, led_by_other).await {

@@ -1,13 +1,13 @@
 //! Tests of leadership transfers: aborted ones, and late messages, which must not break a lease.
 
-use crate::context::{StoreMethod, StoreTuning};
+use crate::context::{RangeError, StoreMethod, StoreTuning};
 use crate::testing::{Cluster, put};
 use bytes::Bytes;
 use isotherm_raft::entry_codec::{decode_message, encode_message};
 use isotherm_raft::network::{CampaignOrder, Method};
 use isotherm_raft::types::{LogId, Vote, VoteRequest, VoteResponse};
 use isotherm_raft::{FrameHeader, FrameReceiver};
-use isotherm_types::{NodeId, RangeId, ReplicaId};
+use isotherm_types::{NodeId, RaftTiming, RangeId, ReplicaId};
 use std::time::Duration;
 
 const R: RangeId = RangeId(1);
@@ -45,6 +45,47 @@ async fn leader_serves_again_after_failed_transfer() {
     cluster.write(vec![put("k", "3")]).await;
     assert_eq!(cluster.get("k").await.as_deref(), Some("3"));
     cluster.net.cut_streams(NodeId(target), false);
+    drop(replica);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_transfer_ends_with_its_leadership() {
+    // A transfer waits for the longest election timeout, which must outlast a change of the leader.
+    let timing = RaftTiming { election_max_ms: 4000, ..RaftTiming::FAST };
+    let cluster = Cluster::with_timing(3, StoreTuning::default(), timing).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    let all_vote = || cluster.stores().all(|(_, store)| store.replica(R).unwrap().may_lead_now());
+    cluster.wait_for("all replicas vote", all_vote).await;
+    cluster.net.cut_streams(NodeId(2), true);
+    cluster.write(vec![put("k", "1")]).await;
+    let replica = cluster.store(1).replica(R).unwrap();
+    let depose = async {
+        cluster.wait_for("the transfer waits", || replica.is_transferring()).await;
+        assert!(replica.instance().unwrap().transfer_leader(ReplicaId(3)).await);
+    };
+    let (ended, ()) = tokio::join!(cluster.store(1).admin().transfer_leader(R, NodeId(2)), depose);
+    assert!(matches!(ended, Err(RangeError::NotLeader { .. })), "{ended:?}");
+    assert!(!replica.is_transferring());
+    cluster.net.cut_streams(NodeId(2), false);
+    drop(replica);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transfer_of_an_earlier_term_leaves_a_regained_leadership_alone() {
+    let cluster = Cluster::start(3, StoreTuning::default()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    let replica = cluster.store(1).replica(R).unwrap();
+    let earlier = replica.status().term;
+    cluster.lead(R, 2).await;
+    cluster.lead(R, 1).await;
+    assert!(!replica.hand_over(&replica.instance().unwrap(), earlier, ReplicaId(3)).await);
+    assert!(!replica.has_handed_over(replica.status().term));
+    cluster.write(vec![put("k", "1")]).await;
+    assert_eq!(cluster.leader(R).await, 1);
     drop(replica);
     cluster.stop().await;
 }

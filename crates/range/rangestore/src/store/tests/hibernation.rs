@@ -6,7 +6,7 @@ use crate::store::Store;
 use crate::testing::{Cluster, put};
 use isotherm_raft::network::Method;
 use isotherm_rangestate::command::WriteRequest;
-use isotherm_types::{Fault, Key, NodeId, RangeDescriptor, RangeId};
+use isotherm_types::{Fault, Key, NodeId, RangeDescriptor, RangeId, ReplicaId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -37,6 +37,15 @@ async fn wait_until_asleep(cluster: &Cluster, range: RangeId) -> u64 {
 
 fn term(cluster: &Cluster, node: u64, range: RangeId) -> u64 {
     cluster.store(node).replica(range).unwrap().status().term
+}
+
+/// Leaves the leader as a transfer does whose target never campaigns.
+async fn hand_over_to_nobody(cluster: &Cluster, leader: u64, range: RangeId) {
+    let replica = cluster.store(leader).replica(range).unwrap();
+    let instance = replica.instance().unwrap();
+    let _guard = replica.begin_transfer().unwrap();
+    replica.touch();
+    assert!(replica.hand_over(&instance, instance.term(), ReplicaId(99)).await);
 }
 
 async fn get(store: &Arc<Store>, range: &RangeDescriptor, key: &str) -> Result<String, RangeError> {
@@ -81,6 +90,42 @@ async fn idle_group_sleeps_and_wakes_for_reads_and_writes() {
     assert_eq!(cluster.get("k").await.unwrap(), "2");
     assert_eq!(wait_until_asleep(&cluster, range.id).await, leader);
     assert_eq!(term(&cluster, leader, range.id), before, "there was an election");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn group_stays_awake_for_an_election_if_nobody_takes_over() {
+    let cluster = Cluster::start(3, fast_hibernation()).await;
+    let range = cluster.seed(&[("", "")]).await.remove(0);
+    cluster.write(vec![put("k", "1")]).await;
+    let leader = wait_until_asleep(&cluster, range.id).await;
+    let before = term(&cluster, leader, range.id);
+    get(cluster.store(leader), &range, "k").await.unwrap();
+    hand_over_to_nobody(&cluster, leader, range.id).await;
+    wait_until("there is no election", || term(&cluster, leader, range.id) > before).await;
+    cluster.write(vec![put("k", "2")]).await;
+    wait_until_asleep(&cluster, range.id).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_that_slept_through_a_failed_transfer_elect_a_leader_for_a_read() {
+    let cluster = Cluster::start(3, fast_hibernation()).await;
+    let range = cluster.seed(&[("", "")]).await.remove(0);
+    cluster.write(vec![put("k", "1")]).await;
+    let leader = wait_until_asleep(&cluster, range.id).await;
+    // The messages are lost, but the node is back before its pings are missed.
+    cluster.net.isolate(NodeId(leader), true);
+    hand_over_to_nobody(&cluster, leader, range.id).await;
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    cluster.net.isolate(NodeId(leader), false);
+    // A client tries the replicas in turn.
+    let (deadline, mut node) = (Instant::now() + Duration::from_secs(20), leader);
+    while let Err(error) = get(cluster.store(node), &range, "k").await {
+        assert!(Instant::now() < deadline, "{error}");
+        node = node % 3 + 1;
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
     cluster.stop().await;
 }
 
