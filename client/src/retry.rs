@@ -78,7 +78,10 @@ pub(crate) struct Attempts<'a> {
     /// the outcome of a write unknown that was only refused.
     reserve: Duration,
     pause: Duration,
+    /// Attempts without a pause since `pause_end` last passed.
     redirects: u32,
+    /// The earliest end of the pauses that `delay` has returned since then.
+    pause_end: Option<Instant>,
     /// Records where the time goes, if the caller asked for it.
     pub tracer: Option<&'a Tracer>,
 }
@@ -95,7 +98,15 @@ impl<'a> Attempts<'a> {
 
     fn with_limit(budget: &'a Budget, deadline: Instant, limit: Duration) -> Self {
         let reserve = (limit / RESERVE_PART).min(RESERVE_MAX);
-        Self { budget, deadline, reserve, pause: PAUSE_MIN, redirects: 0, tracer: None }
+        Self {
+            budget,
+            deadline,
+            reserve,
+            pause: PAUSE_MIN,
+            redirects: 0,
+            pause_end: None,
+            tracer: None,
+        }
     }
 
     /// The same attempts, recorded by `tracer`.
@@ -149,6 +160,12 @@ impl<'a> Attempts<'a> {
 
     /// How long to wait before the next attempt; `None` if there is no time for one.
     pub fn delay(&mut self, next: Next) -> Option<Duration> {
+        // A caller with several requests cuts the pause of one short when another is redirected. If such a pause counted,
+        // two requests could take turns without ever waiting.
+        let now = Instant::now();
+        if self.pause_end.take_if(|end| *end <= now).is_some() {
+            self.redirects = 0;
+        }
         let at_least = match next {
             Next::AtLeader if self.redirects == 0 => {
                 self.redirects = 1;
@@ -163,8 +180,10 @@ impl<'a> Attempts<'a> {
             Next::AtOnce | Next::AtLeader => Duration::ZERO,
             Next::AfterPause(at_least) => at_least,
         };
-        self.redirects = 0;
-        self.pause_length(at_least)
+        let pause = self.pause_length(at_least)?;
+        let end = now + pause;
+        self.pause_end = Some(self.pause_end.map_or(end, |before| before.min(end)));
+        Some(pause)
     }
 
     /// Pauses before the next attempt, at least for `at_least`; `false` if there is no time for one.
@@ -195,8 +214,23 @@ mod tests {
         for _ in 0..REDIRECTS_MAX {
             assert_eq!(attempts.again(Next::AtOnce).now_or_never(), Some(true));
         }
-        assert_eq!(attempts.again(Next::AtOnce).now_or_never(), None, "a pause");
+        let pause = attempts.delay(Next::AtOnce).unwrap_or_default();
+        assert!(!pause.is_zero());
+        tokio::time::sleep(pause).await;
         assert_eq!(attempts.again(Next::AtOnce).now_or_never(), Some(true), "after a pause");
+    }
+
+    #[test]
+    fn pause_that_is_cut_short_allows_no_further_redirects() {
+        for redirect in [Next::AtLeader, Next::AtOnce] {
+            let budget = Budget::new();
+            let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
+            for round in 0..=REDIRECTS_MAX {
+                assert!(attempts.delay(Next::AfterPause(Duration::from_secs(600))).is_some());
+                let is_at_once = attempts.delay(redirect) == Some(Duration::ZERO);
+                assert_eq!(is_at_once, round < REDIRECTS_MAX, "{redirect:?} in round {round}");
+            }
+        }
     }
 
     #[test]

@@ -170,6 +170,29 @@ async fn refused_aggregate_ends_within_the_timeout() {
 }
 
 #[tokio::test]
+async fn ranges_that_are_redirected_in_turn_to_a_lost_leader_are_retried_with_pauses() {
+    let ranges = vec![range(1, "", "m", 1), range(2, "m", "", 1)];
+    let cluster = start(ranges, |number, node, request| {
+        let refuse = |part: &pb::AggregatePart| match (number, node, part.range_id) {
+            // From here on the ranges are requested from different nodes.
+            (0, _, 1) => refusal(1, Code::Busy, 0, Vec::new()),
+            (_, 1, range) => refusal(range, Code::NotLeader, 2, Vec::new()),
+            (_, _, range) => refusal(range, Code::NotLeader, 0, Vec::new()),
+        };
+        // Keep-alive messages delay the follower: a connection is refused faster than a request is answered.
+        let mut messages = vec![pb::AggregateResponse::default(); if node == 1 { 200 } else { 0 }];
+        messages.extend(request.parts.iter().map(refuse));
+        messages
+    })
+    .await;
+    cluster.shorten_timeout();
+    assert_eq!(count(&cluster).await.unwrap_err().kind, ErrorKind::Unavailable);
+    // At most 14 pauses fit into the time limit. Each is followed by four rounds of two requests at most.
+    let requests = cluster.state.aggregates().len();
+    assert!((4..=120).contains(&requests), "{requests} requests");
+}
+
+#[tokio::test]
 async fn aggregate_that_waits_on_a_node_is_reported_as_busy() {
     let waiting = pb::AggregateResponse { is_waiting: true, ..Default::default() };
     let cluster = start(vec![range(1, "", "", 1)], move |_, _, _| vec![waiting.clone()]).await;
