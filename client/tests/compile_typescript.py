@@ -9,5 +9,7 @@ for file in (ROOT / "client/typescript/tests").glob("*.ts"):
     shutil.copy(file, NODE_PROJECT)
 for name, (source, _) in programs("ts").items():
     (NODE_PROJECT / f"{name}.ts").write_text(source)
+# surface.ts uses the compiler as a library.
+(NODE_PROJECT / "node_modules/typescript").symlink_to(ROOT / "client/typescript/node_modules/typescript")
 tsc = ROOT / "client/typescript/node_modules/.bin/tsc"
 output(tsc, "--strict", "--module", "nodenext", "--types", "node", *NODE_PROJECT.glob("*.ts"), cwd=NODE_PROJECT)
