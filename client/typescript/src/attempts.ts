@@ -2,7 +2,7 @@
 
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DescMessage, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
+import type { DescMessage, DescMethod, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
 import { ABORTED, caught, type Failure } from './failure.js';
 import type { CallOptions, ClientOptions } from './options.js';
 import { type Method, Transport } from './transport.js';
@@ -15,6 +15,7 @@ const PAUSE_MIN_MS = 10;
 const PAUSE_MAX_MS = 500;
 const RESERVE_MAX_MS = 500;
 const TIMESTAMP_AGE_MAX_MS = 1000;
+const SLOW_MS = 1000;
 const ADDRESS = /^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$/;
 
 /** What the calls of a client share. */
@@ -25,6 +26,8 @@ export class Session {
   readonly attemptTimeoutMs: number;
   /** A client stays with a node until that fails. The random start spreads many clients over the nodes. */
   node: number;
+  /** By the address and the method. */
+  readonly answeredAt = new Map<string, number>();
   #timestamp = { ts: 0n, askedAt: 0 };
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
@@ -39,6 +42,11 @@ export class Session {
     this.timeoutMs = timeoutMs(options.timeoutMs ?? TIMEOUT_MS, 'timeoutMs');
     this.attemptTimeoutMs = timeoutMs(options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS, 'attemptTimeoutMs');
     this.node = randomInt(this.addresses.length);
+  }
+
+  /** Many calls can fail at one node together. Only the first moves on, or they would come round to it again. */
+  leave(node: number): void {
+    if (this.node === node) this.node = (node + 1) % this.addresses.length;
   }
 
   attempts(options: CallOptions): Attempts {
@@ -85,11 +93,33 @@ export class Attempts {
   }
 
   /** One attempt. Throws a `Failure`. */
-  send<I extends DescMessage, O extends DescMessage>(
+  async send<I extends DescMessage, O extends DescMessage>(
     method: Method<I, O>,
     request: MessageInitShape<I>,
   ): Promise<MessageShape<O>> {
-    return this.session.transport.call(this, method, request, Math.min(this.leftMs(), this.session.attemptTimeoutMs));
+    const [limitMs, since] = [Math.min(this.leftMs(), this.session.attemptTimeoutMs), performance.now()];
+    const wasAborted = this.signal?.aborted;
+    try {
+      const response = await this.session.transport.call(this, method, request, limitMs);
+      this.noteAnswer(method);
+      return response;
+    } catch (error) {
+      if (this.signal?.aborted && !wasAborted) this.noteAborted(method, since);
+      throw error;
+    }
+  }
+
+  noteAnswer(method: DescMethod): void {
+    this.session.answeredAt.set(`${this.address}/${method.name}`, performance.now());
+  }
+
+  /**
+   * A program whose own limit is shorter than an attempt never sees one fail, so an abort counts as a failure.
+   * A short wait does not count if the node has answered a like call meanwhile, because the next node may be worse.
+   */
+  noteAborted(method: DescMethod, since: number): void {
+    const answeredAt = this.session.answeredAt.get(`${this.address}/${method.name}`) ?? since;
+    if (answeredAt <= since || performance.now() - since >= SLOW_MS) this.session.leave(this.#node);
   }
 
   /** All attempts of a call that changes nothing. */
@@ -114,7 +144,8 @@ export class Attempts {
 
   /** Turns to the next node, and pauses. False if there is no time for another attempt. */
   again(failure: Failure): Promise<boolean> {
-    this.#node = this.session.node = (this.#node + 1) % this.session.addresses.length;
+    this.session.leave(this.#node);
+    this.#node = this.session.node;
     return this.pause(failure.pauseMs);
   }
 

@@ -7,6 +7,8 @@ import type { Method, Stream } from './transport.js';
 
 /** The most that a query or a watch collects before it returns, as in the Rust client. */
 export const COLLECTED_BYTES_MAX = 256 << 20;
+// Once these have begun, they wait for changes, and a program aborts them although nothing is wrong.
+const ENDLESS = ['Watch', 'WatchQuery'];
 
 /**
  * `begin` is called for each attempt. It drops what is incomplete, and returns the request for the rest.
@@ -17,6 +19,7 @@ export const COLLECTED_BYTES_MAX = 256 << 20;
 export class ResumingStream<I extends DescMessage, O extends DescMessage> {
   private stream: Stream<O> | undefined;
   private isHealthy = false;
+  private waitsSince = 0;
 
   constructor(
     private readonly attempts: Attempts,
@@ -32,10 +35,14 @@ export class ResumingStream<I extends DescMessage, O extends DescMessage> {
   async next(): Promise<[MessageShape<O>, number]> {
     const { attempts, silenceMs } = this;
     for (;;) {
+      const wasAborted = attempts.signal?.aborted;
+      if (!this.stream) this.waitsSince = performance.now();
       try {
         this.stream ??= attempts.session.transport.open(attempts, this.method, this.begin());
         return await this.stream.receive(this.isHealthy ? silenceMs : Math.min(silenceMs, attempts.leftMs()));
       } catch (error) {
+        const isIdle = this.isHealthy && ENDLESS.includes(this.method.name);
+        if (attempts.signal?.aborted && !wasAborted && !isIdle) attempts.noteAborted(this.method, this.waitsSince);
         await this.retry(caught(error));
       }
     }
@@ -50,7 +57,9 @@ export class ResumingStream<I extends DescMessage, O extends DescMessage> {
   }
 
   madeProgress(): void {
+    this.attempts.noteAnswer(this.method);
     this.isHealthy = true;
+    this.waitsSince = performance.now();
   }
 
   cancel(): void {

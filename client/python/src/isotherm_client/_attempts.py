@@ -17,6 +17,7 @@ M = TypeVar("M", bound=Message)
 PAUSE_MIN_S, PAUSE_MAX_S = 0.01, 0.5
 RESERVE_MAX_S = 0.5
 TIMESTAMP_AGE_MAX_S = 1
+SLOW_S = 1
 ADDRESS = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
 
 
@@ -34,7 +35,13 @@ class Session:
         self.attempt_timeout = seconds(attempt_timeout, "attempt_timeout")
         # A client stays with a node until that fails. The random start spreads many clients over the nodes.
         self.node = random.randrange(len(self.addresses))
+        self.answered_at: dict[tuple[int, str], float] = {}
         self._timestamp = (0, 0.0)
+
+    def leave(self, node: int) -> None:
+        """Many calls can fail at one node together. Only the first moves on, or they would come round to it again."""
+        if self.node == node:
+            self.node = (node + 1) % len(self.addresses)
 
     def attempts(self, timeout: Duration | None) -> "Attempts":
         return Attempts(self, self.timeout if timeout is None else seconds(timeout, "timeout"))
@@ -69,8 +76,28 @@ class Attempts:
 
     async def send(self, method: str, request: Message, response: type[M]) -> M:
         """One attempt. Raises `Failure`."""
-        limit = min(self.left(), self.session.attempt_timeout)
-        return response.FromString(await self.session.transport.call(self.address, method, request, limit))
+        limit, since = min(self.left(), self.session.attempt_timeout), time.monotonic()
+        try:
+            reply = await self.session.transport.call(self.address, method, request, limit)
+        except Failure:
+            raise
+        except BaseException:
+            # asyncio, gevent and the handlers of signals each cancel with an exception of their own.
+            self.note_cancelled(method, since)
+            raise
+        self.note_answer(method)
+        return response.FromString(reply)
+
+    def note_answer(self, method: str) -> None:
+        self.session.answered_at[self._node, method] = time.monotonic()
+
+    def note_cancelled(self, method: str, since: float) -> None:
+        """A program whose own limit is shorter than an attempt never sees one fail, so this counts as a failure.
+
+        A short wait does not count if the node has answered a like call meanwhile, because the next node may be worse.
+        """
+        if self.session.answered_at.get((self._node, method), since) <= since or time.monotonic() - since >= SLOW_S:
+            self.session.leave(self._node)
 
     async def read(self, method: str, request: Message, response: type[M]) -> M:
         """All attempts of a call that changes nothing."""
@@ -83,7 +110,8 @@ class Attempts:
 
     async def again(self, failure: Failure) -> bool:
         """Turns to the next node, and pauses. False if there is no time for another attempt."""
-        self._node = self.session.node = (self._node + 1) % len(self.session.addresses)
+        self.session.leave(self._node)
+        self._node = self.session.node
         return await self.pause(failure.pause)
 
     async def pause(self, at_least: float = 0) -> bool:

@@ -1,5 +1,6 @@
 """Streams that continue at another node when they break."""
 
+import time
 from collections.abc import Callable
 from typing import Generic, Self, TypeVar
 
@@ -13,6 +14,8 @@ M = TypeVar("M", bound=Message)
 
 # The most that a query or a watch collects before it returns, as in the Rust client.
 COLLECTED_BYTES_MAX = 256 << 20
+# Once these have begun, they wait for changes, and a program cancels them although nothing is wrong.
+ENDLESS = ("Watch", "WatchQuery")
 
 
 class ResumingStream(Generic[M]):
@@ -29,6 +32,7 @@ class ResumingStream(Generic[M]):
         self._silence = silence
         self._stream: Stream | None = None
         self._is_healthy = False
+        self._waits_since = 0.0
         # An iterator may be created long before it is used.
         attempts.restart()
 
@@ -44,6 +48,7 @@ class ResumingStream(Generic[M]):
         while True:
             try:
                 if self._stream is None:
+                    self._waits_since = time.monotonic()
                     self._stream = attempts.session.transport.open(attempts.address, self._method, self._begin())
                 limit = self._silence if self._is_healthy else min(self._silence, attempts.left())
                 message = await self._stream.receive(limit)
@@ -52,6 +57,10 @@ class ResumingStream(Generic[M]):
                 return self._response.FromString(message)
             except Failure as failure:
                 await self.retry(failure)
+            except BaseException:
+                if not (self._is_healthy and self._method in ENDLESS):
+                    attempts.note_cancelled(self._method, self._waits_since)
+                raise
 
     async def retry(self, failure: Failure) -> None:
         """Gives up the current attempt. Raises the error for the program if no other can follow."""
@@ -63,7 +72,8 @@ class ResumingStream(Generic[M]):
             raise failure.error() from None
 
     def made_progress(self) -> None:
-        self._is_healthy = True
+        self._attempts.note_answer(self._method)
+        self._is_healthy, self._waits_since = True, time.monotonic()
 
     def _cancel(self) -> None:
         if self._stream is not None:
