@@ -1,6 +1,7 @@
 """TLS, tokens and certificates, on a cluster of `up --secure`."""
 
 import shutil
+from contextlib import ExitStack
 
 import pytest
 
@@ -10,29 +11,35 @@ from remote import changed, op, raises
 
 
 @pytest.fixture(scope="module")
-def secure():
-    """The folder with the credentials, and the address. Both users may read orders/ and write cart/."""
+def secure_cluster():
     with temporary_cluster("--secure", "--nodes", 1, "--ranges", 1) as cluster:
-        folder, rights = cluster.dir, ["--read", "orders/", "--write", "cart/"]
-        cluster.run("put", "orders/1", '{"price":5}')
-        cluster.run("user", "create", "shop")
-        cluster.run("grant", "shop", "read", "--prefix", "orders/")
-        cluster.run("grant", "shop", "write", "--prefix", "cart/")
-        assert cluster.succeeds("token", "create", "shop", "--out", folder / "token")
-        cluster.run(
-            "cert", "create-client", "cart", "--ca", folder / "cluster/certs/ca", "--out", folder / "cert", *rights
-        )
-        cluster.run("cert", "create-ca", folder / "other")
-        for name in ("wrong-token", "wrong-ca"):
-            shutil.copytree(folder / "token", folder / name)
-        token = (folder / "token/token").read_text().strip()
-        (folder / "wrong-token/token").write_text(token[:-1] + ("1" if token.endswith("0") else "0"))
-        shutil.copy(folder / "other/ca.crt", folder / "wrong-ca")
-        address = cluster.nodes()[0]["address"]
-        wait_until(
-            "the node knows the token", lambda: cluster.succeeds("get", "orders/1", "--certs", folder / "token"), 60
-        )
-        yield folder, address
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def secure(secure_cluster):
+    """The folder with the credentials, and the address. Both users may read orders/ and write cart/."""
+    cluster = secure_cluster
+    folder, rights = cluster.dir, ["--read", "orders/", "--write", "cart/"]
+    cluster.run("put", "orders/1", '{"price":5}')
+    cluster.run("user", "create", "shop")
+    cluster.run("grant", "shop", "read", "--prefix", "orders/")
+    cluster.run("grant", "shop", "write", "--prefix", "cart/")
+    assert cluster.succeeds("token", "create", "shop", "--out", folder / "token")
+    cluster.run(
+        "cert", "create-client", "cart", "--ca", folder / "cluster/certs/ca", "--out", folder / "cert", *rights
+    )
+    cluster.run("cert", "create-ca", folder / "other")
+    for name in ("wrong-token", "wrong-ca"):
+        shutil.copytree(folder / "token", folder / name)
+    token = (folder / "token/token").read_text().strip()
+    (folder / "wrong-token/token").write_text(token[:-1] + ("1" if token.endswith("0") else "0"))
+    shutil.copy(folder / "other/ca.crt", folder / "wrong-ca")
+    address = cluster.nodes()[0]["address"]
+    wait_until(
+        "the node knows the token", lambda: cluster.succeeds("get", "orders/1", "--certs", folder / "token"), 60
+    )
+    return folder, address
 
 
 @pytest.mark.parametrize("credentials", ["token", "cert"])
@@ -73,3 +80,21 @@ def test_directory_without_credentials_is_explained(driver, secure):
     folder, address = secure
     with raises("", "neither tls.crt nor token"):
         driver.connect([address], certs=str(folder / "other"))
+
+
+def test_watches_end_when_their_user_is_dropped(all_drivers, secure_cluster, secure):
+    (folder, address), cluster = secure, secure_cluster
+    certs = str(folder / "viewer")
+    cluster.run("user", "create", "viewer")
+    cluster.run("grant", "viewer", "read", "--prefix", "orders/")
+    assert cluster.succeeds("token", "create", "viewer", "--out", certs)
+    wait_until("the node knows the token", lambda: cluster.succeeds("get", "orders/1", "--certs", certs), 60)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(driver.connect([address], certs=certs)) for driver in all_drivers]
+        feeds = [client.watch("orders/") for client in clients]
+        feeds += [client.watch_query("SELECT count(*) FROM orders") for client in clients]
+        assert all(feed.take(1) for feed in feeds)
+        cluster.run("user", "drop", "viewer")
+        for feed in feeds:
+            with raises("AccessDeniedError", reason="UNAUTHENTICATED"):
+                feed.take()

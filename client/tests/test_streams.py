@@ -49,6 +49,51 @@ def test_snapshot_resumes_and_is_followed_by_the_changes_since(disturbed, direct
     assert changed(feed.until(lambda message: message["changes"]))[:5] == [["put", row, b"new"] for row in rows]
 
 
+def short_lived(call):
+    """The client has to renew its hold every 0.1 s."""
+    response = call.forward()
+    response.lifetime_ms = 300
+    return response
+
+
+def renewed(proxy, times):
+    """Waits for further renewals, and returns the last."""
+    count = len(proxy.calls("Hold")) + times
+    wait_until("the hold is renewed", lambda: len(proxy.calls("Hold")) >= count, 20)
+    assert not proxy.calls("Release")
+    return proxy.calls("Hold")[-1].received
+
+
+def test_history_is_held_from_a_snapshot_until_its_watch_has_caught_up(disturbed, direct, prefix, rows):
+    client, proxy = disturbed(Hold=in_turn(short_lived, cut, short_lived))
+    feed = client.watch(prefix, snapshot=True)
+    at = feed.until(lambda message: message["resolved"])[-1]["resolved"]
+    held = renewed(proxy, 3)
+    assert held.at == at and held.hold_id
+
+    def follow():
+        ts = direct.put(rows[0], "new")
+        feed.until(lambda message: message["resolved"] >= ts)
+
+    # A program that takes long for the first changes is still behind after them.
+    follow()
+    assert renewed(proxy, 7) == held
+    follow()
+    assert renewed(proxy, 2) == held
+    wait_until("the watch catches up", lambda: follow() or proxy.calls("Release"), WAIT_MAX_S)
+    assert proxy.calls("Release")[0].received.hold_id == held.hold_id
+
+
+@pytest.mark.parametrize("method", ["scan", "watch"])
+def test_history_is_held_until_a_slow_loop_is_left(disturbed, direct, prefix, rows, method):
+    client, proxy = disturbed(Hold=short_lived, Scan=row_by_row(direct, rows, BREAKS["unread"]))
+    items = client.scan(prefix) if method == "scan" else client.watch(prefix, snapshot=True)
+    items.take(2)
+    assert renewed(proxy, 2).at == proxy.calls("Scan")[-1].received.at
+    items.take(1, leave=True)
+    wait_until("the hold is released", lambda: proxy.calls("Release"), WAIT_MAX_S)
+
+
 @pytest.mark.parametrize("fault", BREAKS.values(), ids=BREAKS)
 def test_query_is_repeated_at_its_timestamp(disturbed, direct, prefix, rows, fault):
     def change(call):

@@ -170,7 +170,8 @@ export class Client {
 
   /** Every change of the keys with a prefix, once and in order. Without other options it begins with the iteration. */
   watch(prefix: Key, options: Options.WatchOptions = {}): AsyncGenerator<watch.Changes, void> {
-    return watch.changes(this.#session.attempts(options), watch.request(prefix, options), options.snapshot ?? false);
+    const attempts = this.#session.attempts(options);
+    return (options.snapshot ? watch.snapshotAndChanges : watch.changes)(attempts, watch.request(prefix, options));
   }
 
   /** Closes the connections. Calls that are running fail. */

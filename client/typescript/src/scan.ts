@@ -2,6 +2,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import type { Attempts } from './attempts.js';
+import { Hold } from './hold.js';
 import type { ScanOptions } from './options.js';
 import { Entry } from './reads.js';
 import { ResumingStream } from './stream.js';
@@ -44,10 +45,17 @@ export async function* pages(attempts: Attempts, rest: ScanRequest): AsyncGenera
 
 export async function* entries(attempts: Attempts, scan: ScanRequest | undefined): AsyncGenerator<Entry, void> {
   if (!scan) return;
-  for await (const page of pages(attempts, scan)) {
-    for (const row of page.rows) {
-      attempts.signal?.throwIfAborted();
-      yield new Entry(row.key, row);
+  // The node holds the history only while its stream lasts, and it ends one that is not read for a minute.
+  const hold = new Hold(attempts);
+  try {
+    for await (const page of pages(attempts, scan)) {
+      if (page.resumeKey) hold.keep(page.at);
+      for (const row of page.rows) {
+        attempts.signal?.throwIfAborted();
+        yield new Entry(row.key, row);
+      }
     }
+  } finally {
+    hold.release();
   }
 }

@@ -4,6 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import type { Attempts } from './attempts.js';
 import { NotAppliedError } from './errors.js';
 import { Failure } from './failure.js';
+import { Hold, UNPROTECTED_MAX_MS } from './hold.js';
 import type { WatchOptions } from './options.js';
 import { Entry } from './reads.js';
 import { pages } from './scan.js';
@@ -58,21 +59,37 @@ export function request(prefix: values.Key, options: WatchOptions): pb.WatchRequ
   return create(pb.WatchRequestSchema, { ...values.span(prefix), after, until, withPrevious, coalesce, keysOnly });
 }
 
-export async function* changes(
-  attempts: Attempts,
-  rest: pb.WatchRequest,
-  snapshot: boolean,
-): AsyncGenerator<Changes, void> {
-  if (snapshot) {
+/** Keeps the history from the snapshot on, until the program has caught up. */
+export async function* snapshotAndChanges(attempts: Attempts, rest: pb.WatchRequest): AsyncGenerator<Changes, void> {
+  const now = async () => (await attempts.session.attempts(attempts).read(pb.Kv.method.timestamp, {})).ts;
+  const hold = new Hold(attempts);
+  try {
     // The snapshot of the API tells its timestamp only at its end, so it could not be resumed.
     const { startKey, endKey, keysOnly } = rest;
     for await (const page of pages(attempts, create(pb.ScanRequestSchema, { startKey, endKey, keysOnly }))) {
+      hold.keep(page.at);
       rest.after = page.at;
       const puts = page.rows.map((row) => new Change({ kind: pb.ChangeKind.PUT, key: row.key, ts: row.ts, row }));
       if (!page.resumeKey) yield { changes: puts, resolved: page.at, isSnapshot: true };
       else if (puts.length > 0) yield { changes: puts, resolved: undefined, isSnapshot: true };
     }
+    let [goal, busyMs] = [await now(), 0];
+    for await (const item of changes(attempts, rest)) {
+      const givenAt = performance.now();
+      yield item;
+      busyMs += performance.now() - givenAt;
+      if (hold.isActive && (rest.after ?? 0n) >= goal) {
+        // While the program worked its way to the goal, it fell behind again by that time.
+        if (busyMs < UNPROTECTED_MAX_MS) hold.release();
+        else [goal, busyMs] = [await now(), 0];
+      }
+    }
+  } finally {
+    hold.release();
   }
+}
+
+export async function* changes(attempts: Attempts, rest: pb.WatchRequest): AsyncGenerator<Changes, void> {
   let collected: Change[] = [];
   let size = 0;
   const begin = () => {

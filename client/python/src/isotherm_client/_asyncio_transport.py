@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from weakref import WeakSet
 
 import grpc
@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
-from ._transport import OPTIONS, SERVICE, Transport, silence
+from ._transport import OPTIONS, SERVICE, Transport, Work, silence
 
 
 class AsyncTransport(Transport):
@@ -20,6 +20,7 @@ class AsyncTransport(Transport):
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
         self._streams: WeakSet[AsyncStream] = WeakSet()
+        self._tasks: set[asyncio.Task[None]] = set()
 
     def _channel(self, address: str) -> grpc.aio.Channel:
         if self.is_closed:
@@ -62,12 +63,36 @@ class AsyncTransport(Transport):
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
+    def spawn(self, work: Work) -> "BackgroundTask":
+        background = BackgroundTask()
+        task = asyncio.create_task(work(background), name="isotherm")
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return background
+
     async def close(self) -> None:
         self.is_closed = True
         for stream in self._streams:
             stream.cancel()
+        for task in self._tasks:
+            task.cancel()
         for channel in self._channels.values():
             await channel.close(None)
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+class BackgroundTask:
+    def __init__(self) -> None:
+        self._stopped = asyncio.Event()
+
+    async def pause(self, seconds: float) -> bool:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._stopped.wait()
+        return not self._stopped.is_set()
+
+    def stop(self) -> None:
+        self._stopped.set()
 
 
 class AsyncStream:

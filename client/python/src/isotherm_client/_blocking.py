@@ -3,11 +3,11 @@
 import functools
 import inspect
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar, cast
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from . import _transaction as transaction
 from ._attempts import Session
-from ._blocking_transport import BlockingTransport
+from ._blocking_transport import BlockingTransport, complete
 from ._calls import ATTEMPT_TIMEOUT_S, TIMEOUT_S, Calls
 from ._credentials import Credentials
 from ._values import Duration, Key, parse_json
@@ -16,28 +16,20 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def _run(coroutine: Coroutine[Any, Any, T]) -> T:
-    try:
-        coroutine.send(None)
-    except StopIteration as done:
-        return cast(T, done.value)
-    raise AssertionError("a blocking call has awaited something other than its transport")
-
-
 def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
     try:
         while True:
-            yield _run(items.asend(None))
+            yield complete(items.asend(None))
     except StopAsyncIteration:
         return
     finally:
-        _run(items.aclose())
+        complete(items.aclose())
 
 
 def _call(method: Callable[Concatenate[Calls, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate["Client", P], T]:
     @functools.wraps(method)
     def blocking(client: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return _run(method(client._calls, *args, **kwargs))
+        return complete(method(client._calls, *args, **kwargs))
 
     return blocking
 
@@ -57,7 +49,7 @@ class Transaction(transaction.Buffer):
 
     def get(self, key: Key) -> bytes | None:
         """The value at the timestamp of this run, with the effects of its earlier writes."""
-        return _run(self._get(key))
+        return complete(self._get(key))
 
     def get_json(self, key: Key) -> Any:
         """The same, parsed. None if the key is absent."""
@@ -115,7 +107,7 @@ class Client:
                 raise TypeError("Client.transaction cannot run a coroutine function: use AsyncClient")
             return value
 
-        return _run(transaction.run(self._session.attempts(timeout), Transaction, run))
+        return complete(transaction.run(self._session.attempts(timeout), Transaction, run))
 
     def close(self) -> None:
         """Closes the connections. Calls that are running in other threads fail."""

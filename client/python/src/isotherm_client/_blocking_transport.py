@@ -2,17 +2,28 @@
 
 import threading
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Coroutine
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import grpc
 from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
-from ._transport import OPTIONS, SERVICE, Transport, silence
+from ._transport import OPTIONS, SERVICE, Transport, Work, silence
 
 if TYPE_CHECKING:
     from grpc import _CallIterator
+
+T = TypeVar("T")
+
+
+def complete(coroutine: Coroutine[Any, Any, T]) -> T:
+    try:
+        coroutine.send(None)
+    except StopIteration as done:
+        return cast(T, done.value)
+    raise AssertionError("a blocking call has awaited something other than its transport")
 
 
 class BlockingTransport(Transport):
@@ -59,11 +70,26 @@ class BlockingTransport(Transport):
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251
 
+    def spawn(self, work: Work) -> "BackgroundThread":
+        return BackgroundThread(work)
+
     def close(self) -> None:
         with self._lock:
             self.is_closed = True
         for channel in self._channels.values():
             channel.close()
+
+
+class BackgroundThread:
+    def __init__(self, work: Work) -> None:
+        self._stopped = threading.Event()
+        threading.Thread(target=lambda: complete(work(self)), name="isotherm", daemon=True).start()
+
+    async def pause(self, seconds: float) -> bool:
+        return not self._stopped.wait(seconds)
+
+    def stop(self) -> None:
+        self._stopped.set()
 
 
 class BlockingStream:

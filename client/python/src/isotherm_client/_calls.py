@@ -229,4 +229,4 @@ class Calls:
             coalesce=coalesce,
             keys_only=keys_only,
         )
-        return watch.changes(self._session.attempts(timeout), request, snapshot=snapshot)
+        return (watch.snapshot_and_changes if snapshot else watch.changes)(self._session.attempts(timeout), request)

@@ -4,6 +4,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from ._attempts import Attempts
+from ._hold import Hold
 from ._reads import Entry, entry
 from ._stream import ResumingStream
 from ._stubs import kv_pb2 as pb
@@ -32,8 +33,13 @@ async def pages(attempts: Attempts, request: pb.ScanRequest) -> AsyncGenerator[p
 
 async def entries(attempts: Attempts, request: pb.ScanRequest | None) -> AsyncGenerator[Entry, None]:
     """None stands for a scan of nothing, which the API cannot express."""
-    if request is not None:
+    if request is None:
+        return
+    # The node holds the history only while its stream lasts, and it ends one that is not read for a minute.
+    with Hold(attempts.session) as hold:
         async with aclosing(pages(attempts, request)) as scan:
             async for page in scan:
+                if page.HasField("resume_key"):
+                    hold.keep(page.at)
                 for row in page.rows:
                     yield entry(row.key, row)

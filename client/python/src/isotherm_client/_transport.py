@@ -5,7 +5,8 @@ transport never suspend, so `Client` runs that logic without an event loop.
 """
 
 from abc import ABC, abstractmethod
-from typing import Protocol
+from collections.abc import Callable, Coroutine
+from typing import Any, Protocol, TypeAlias
 
 import grpc
 from google.protobuf.message import Message
@@ -42,6 +43,19 @@ class Stream(Protocol):
         """Ends the call, unless it has ended."""
 
 
+class Background(Protocol):
+    """Work that runs beside the program."""
+
+    async def pause(self, seconds: float) -> bool:
+        """Lets the work wait. Returns False as soon as it should end."""
+
+    def stop(self) -> None:
+        """Asks the work to end, and does not wait for that."""
+
+
+Work: TypeAlias = Callable[[Background], Coroutine[Any, Any, None]]
+
+
 class Transport(ABC):
     def __init__(self, credentials: Credentials | None) -> None:
         self.is_closed = False
@@ -64,6 +78,9 @@ class Transport(ABC):
 
     @abstractmethod
     async def sleep(self, seconds: float) -> None: ...
+
+    @abstractmethod
+    def spawn(self, work: Work) -> Background: ...
 
     def failure(self, address: str, error: grpc.RpcError | grpc.aio.AioRpcError) -> failure.Failure:
         if self.is_closed:

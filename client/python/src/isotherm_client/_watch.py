@@ -1,5 +1,6 @@
 """Watches, which resume after their last resolved timestamp."""
 
+import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from . import _scan as scan
 from ._attempts import Attempts
 from ._errors import NotAppliedError
 from ._failure import Failure
+from ._hold import UNPROTECTED_MAX_S, Hold
 from ._reads import Entry, entry
 from ._stream import COLLECTED_BYTES_MAX, ResumingStream
 from ._stubs import kv_pb2 as pb
@@ -42,12 +44,14 @@ class Changes:
     is_snapshot: bool
 
 
-async def changes(attempts: Attempts, request: pb.WatchRequest, *, snapshot: bool) -> AsyncGenerator[Changes, None]:
-    if snapshot:
-        # The snapshot of the API tells its timestamp only at its end, so it could not be resumed.
-        rows = pb.ScanRequest(start_key=request.start_key, end_key=request.end_key, keys_only=request.keys_only)
+async def snapshot_and_changes(attempts: Attempts, request: pb.WatchRequest) -> AsyncGenerator[Changes, None]:
+    """Keeps the history from the snapshot on, until the program has caught up."""
+    # The snapshot of the API tells its timestamp only at its end, so it could not be resumed.
+    rows = pb.ScanRequest(start_key=request.start_key, end_key=request.end_key, keys_only=request.keys_only)
+    with Hold(attempts.session) as hold:
         async with aclosing(scan.pages(attempts, rows)) as pages:
             async for page in pages:
+                hold.keep(page.at)
                 request.after = page.at
                 puts = [Change("put", row.key, row.ts, entry(row.key, row), None) for row in page.rows]
                 if not page.HasField("resume_key"):
@@ -55,6 +59,26 @@ async def changes(attempts: Attempts, request: pb.WatchRequest, *, snapshot: boo
                 elif puts:
                     yield Changes(puts, None, is_snapshot=True)
 
+        goal, busy = await _now(attempts), 0.0
+        async with aclosing(changes(attempts, request)) as items:
+            async for item in items:
+                given_at = time.monotonic()
+                yield item
+                busy += time.monotonic() - given_at
+                if hold.is_active and request.after >= goal:
+                    # While the program worked its way to the goal, it fell behind again by that time.
+                    if busy < UNPROTECTED_MAX_S:
+                        hold.release()
+                    else:
+                        goal, busy = await _now(attempts), 0.0
+
+
+async def _now(watch: Attempts) -> int:
+    attempts = watch.session.attempts(watch.timeout)
+    return (await attempts.read("Timestamp", pb.TimestampRequest(), pb.TimestampResponse)).ts
+
+
+async def changes(attempts: Attempts, request: pb.WatchRequest) -> AsyncGenerator[Changes, None]:
     collected: list[Change] = []
     size = 0
 
