@@ -1,6 +1,7 @@
 """What only the Python package has."""
 
 import asyncio
+import json
 import pickle
 import re
 import shutil
@@ -10,8 +11,11 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from importlib import metadata
 from pathlib import Path
+from uuid import UUID
 
 import isotherm_client
+import numpy
+import pandas
 import pytest
 from isotherm_client import AsyncClient, Client, Credentials, GuardFailedError, op
 
@@ -60,6 +64,47 @@ def test_values_have_the_types_of_python(direct, prefix):
     assert result.records() == [{"d": day, "m": moment, "price": Decimal("1.1")}]
     [entry] = direct.scan(prefix)
     assert (entry.key, str(entry.json()["price"])) == (prefix, "1.10")
+
+
+def test_values_of_common_libraries_are_converted(direct, prefix):
+    name, large = UUID(int=7), 2**63 - 1
+    given = [name, numpy.int64(large), numpy.float32(0.1), numpy.bool_(True), pandas.NaT, pandas.NA]
+    expected = [str(name), large, Decimal("0.1"), True, None, None]
+    direct.put(prefix, {"values": given}, ttl=numpy.int64(3600))
+    assert direct.get_json(prefix) == {"values": expected}
+    assert direct.query("SELECT $1, $2, $3, $4, $5, $6", *given).rows == [tuple(expected)]
+    assert direct.increment(prefix + "n", numpy.int32(5)) == 5
+    # NumPy counts it among the integers, but its unit would be lost.
+    with pytest.raises(TypeError, match="timedelta64"):
+        direct.put(prefix, [numpy.timedelta64(1, "ns")])
+
+
+def test_records_with_floats_suit_the_json_module(direct):
+    records = direct.query("SELECT 9007199254740993 AS n, 0.5 AS half, '1' AS word").records(floats=True)
+    assert json.dumps(records) == '[{"n": 9007199254740993, "half": 0.5, "word": "1"}]'
+
+
+def test_sql_warning_names_the_line_of_the_program(addresses, direct, prefix):
+    direct.put(prefix, {"units": 1})
+    statement = f'SELECT sum(unit) FROM "{prefix}"'
+
+    async def main():
+        async with AsyncClient(addresses) as client:
+            return await client.query(statement)
+
+    with pytest.warns(UserWarning, match="^unknown_column: .*units") as caught:
+        assert direct.query(statement).rows == asyncio.run(main()).rows == [(None,)]
+    assert [one.filename for one in caught if one.category is isotherm_client.SqlWarning] == [__file__] * 2
+
+
+def test_live_query_does_not_repeat_its_sql_warning(direct, prefix):
+    direct.put(prefix, {"units": "many"})
+    with pytest.warns(UserWarning, match="invalid_values") as caught:
+        for result in direct.watch_query(f'SELECT count(*), sum(units) FROM "{prefix}"'):
+            if result.rows[0][0] == 2:
+                break
+            direct.put(prefix + "2", {"units": "more"})
+    assert result.warnings and [one.category for one in caught].count(isotherm_client.SqlWarning) == 1
 
 
 def test_result_becomes_a_frame(direct, prefix):

@@ -17,10 +17,12 @@ type WriteOptions = Options.CallOptions & Options.Expiry;
 /** A client for the whole process. It connects at its first call. */
 export class Client {
   readonly #session: Session;
+  readonly #strictSql: boolean;
 
   /** `addresses` are those of some nodes as `HOST:PORT`, in an array or separated by commas. */
   constructor(addresses: string | readonly string[], options: Options.ClientOptions = {}) {
     this.#session = new Session(addresses, options);
+    this.#strictSql = options.strictSql ?? false;
   }
 
   /** The value of a key, or `undefined` if it is absent. */
@@ -148,14 +150,15 @@ export class Client {
     return scan.entries(this.#session.attempts(options), scan.request(prefix, options));
   }
 
-  /** Runs a SQL statement, with the values of `$1`, `$2` and so on. */
+  /** Runs a SQL statement, with the values of `$1`, `$2` and so on. Its warnings go to `process.emitWarning`. */
   async query(
     statement: string,
     parameters: readonly sql.Parameter[] = [],
-    options: Options.ReadOptions = {},
+    options: Options.ReadOptions & Options.SqlOptions = {},
   ): Promise<sql.QueryResult> {
     const request = sql.request(statement, parameters, values.optionalTimestamp(options.at, 'at'));
-    for await (const result of sql.results(this.#session.attempts(options), request, false)) return result;
+    const mode = { isLive: false, isStrict: options.strictSql ?? this.#strictSql };
+    for await (const result of sql.results(this.#session.attempts(options), request, mode)) return result;
     throw new Error('the results of a query end only with an error');
   }
 
@@ -163,9 +166,10 @@ export class Client {
   watchQuery(
     statement: string,
     parameters: readonly sql.Parameter[] = [],
-    options: Options.CallOptions = {},
+    options: Options.CallOptions & Options.SqlOptions = {},
   ): AsyncGenerator<sql.QueryResult, void> {
-    return sql.results(this.#session.attempts(options), sql.request(statement, parameters), true);
+    const mode = { isLive: true, isStrict: options.strictSql ?? this.#strictSql };
+    return sql.results(this.#session.attempts(options), sql.request(statement, parameters), mode);
   }
 
   /** Every change of the keys with a prefix, once and in order. Without other options it begins with the iteration. */

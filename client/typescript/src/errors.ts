@@ -25,6 +25,9 @@ export class AccessDeniedError extends NotAppliedError {}
 /** The cluster no longer has the history that the read or the watch needs. */
 export class SnapshotTooOldError extends NotAppliedError {}
 
+/** A result has warnings, and `strictSql` is set. `reason` is the code of the first, such as `UNKNOWN_COLUMN`. */
+export class SqlWarningError extends NotAppliedError {}
+
 /** The guard at `position`, counted from 0, has cancelled its transaction. */
 export class GuardFailedError extends NotAppliedError {
   constructor(

@@ -8,6 +8,7 @@ export {
   NotAppliedError,
   OutcomeUnknownError,
   SnapshotTooOldError,
+  SqlWarningError,
   UnavailableError,
 } from './errors.js';
 export { Decimal } from './json.js';

@@ -1,7 +1,12 @@
 import type { Credentials } from './credentials.js';
 import type { Integer, Key } from './values.js';
 
-export interface ClientOptions {
+export interface SqlOptions {
+  /** The warnings of a statement throw `SqlWarningError`. The option of a call replaces that of the client. */
+  strictSql?: boolean | undefined;
+}
+
+export interface ClientOptions extends SqlOptions {
   /** For a cluster with certificates. */
   credentials?: Credentials | undefined;
   /** Limits a call with all its retries. The default is 30,000. */

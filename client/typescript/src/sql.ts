@@ -2,11 +2,12 @@
 
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import type { Attempts } from './attempts.js';
-import { NotAppliedError } from './errors.js';
+import { NotAppliedError, SqlWarningError } from './errors.js';
 import { Decimal } from './json.js';
 import { COLLECTED_BYTES_MAX, ResumingStream } from './stream.js';
 import * as pb from './stubs/isotherm/v1/kv_pb.js';
 import { buffer, kindOf, wellFormed } from './values.js';
+import { warn } from './warnings.js';
 
 export type Parameter = null | boolean | number | bigint | Decimal | string | Uint8Array | Date;
 /** Dates and times are ISO 8601 text in UTC, because a `Date` would lose their microseconds. */
@@ -29,12 +30,16 @@ export class QueryResult {
     readonly at: bigint,
   ) {}
 
+  /** The rows by the names of their columns, with each `Decimal` rounded to a `number`. */
+  records(options: { floats: true }): Record<string, Exclude<SqlValue, Decimal> | number>[];
   /** The rows by the names of their columns. */
-  records(): Record<string, SqlValue>[] {
+  records(): Record<string, SqlValue>[];
+  records(options?: { floats: true }): Record<string, SqlValue | number>[] {
     if (new Set(this.columns).size < this.columns.length) {
       throw new RangeError(`several of the columns ${this.columns.join(', ')} have one name: rename them with AS`);
     }
-    return this.rows.map((row) => Object.fromEntries(this.columns.map((name, at) => [name, row[at] ?? null])));
+    const cell = (value: SqlValue = null) => (options?.floats && value instanceof Decimal ? Number(String(value)) : value);
+    return this.rows.map((row) => Object.fromEntries(this.columns.map((name, at) => [name, cell(row[at])])));
   }
 }
 
@@ -50,13 +55,14 @@ export function request(sql: string, parameters: readonly Parameter[], at?: bigi
 export async function* results(
   attempts: Attempts,
   query: pb.QueryRequest,
-  isLive: boolean,
+  { isLive, isStrict }: { isLive: boolean; isStrict: boolean },
 ): AsyncGenerator<QueryResult, void> {
   const method = isLive ? pb.Kv.method.watchQuery : pb.Kv.method.query;
   const stream = new ResumingStream(attempts, method, () => query, attempts.session.attemptTimeoutMs);
   let header = create(pb.QueryHeaderSchema);
   let rows: SqlValue[][] = [];
   let size = 0;
+  let reported: string[] = [];
   try {
     for (;;) {
       const [{ part }, bytes] = await stream.next();
@@ -72,12 +78,24 @@ export async function* results(
       } else if (part.case === 'summary') {
         stream.madeProgress();
         const warnings = part.value.warnings.map(({ code, message, count }) => ({ code, message, count }));
+        const fresh = warnings.filter(({ code }) => !reported.includes(code));
+        report(fresh, isStrict);
+        // A live query would repeat them with each result.
+        reported = warnings.map(({ code }) => code);
         yield new QueryResult(header.columns, rows, warnings, header.at);
       }
     }
   } finally {
     stream.cancel();
   }
+}
+
+function report(warnings: QueryWarning[], isStrict: boolean): void {
+  if (isStrict && warnings[0]) {
+    const all = warnings.map(({ code, message }) => `${code}: ${message}`);
+    throw new SqlWarningError(all.join('; '), warnings[0].code.toUpperCase());
+  }
+  for (const { code, message } of warnings) warn('IsothermSqlWarning', code, message);
 }
 
 function parameter(name: string, value: Parameter): MessageInitShape<typeof pb.SqlValueSchema>['kind'] {

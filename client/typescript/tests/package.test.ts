@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { Client, Decimal, FORGOTTEN, op, type Transaction } from 'isotherm-client';
 
 const db = new Client(process.env.ADDRESSES ?? '');
@@ -31,6 +32,28 @@ await test('a decimal is never rounded silently', async () => {
   assert.equal(sum.times(2n).toString(), '2000000000000000000000000000000.2');
   assert.throws(() => Number(sum));
   assert.throws(() => sum.toNumber());
+});
+
+await test('records can have numbers instead of decimals', async () => {
+  const result = await db.query("SELECT 2 AS n, 0.5 AS half, '1' AS word");
+  assert.deepEqual(result.records({ floats: true }), [{ n: 2, half: 0.5, word: '1' }]);
+});
+
+async function warningsOf(calls: () => Promise<unknown>): Promise<string> {
+  const warnings: Error[] = [];
+  const note = (warning: Error) => warnings.push(warning);
+  process.on('warning', note);
+  await calls();
+  await setImmediate();
+  process.off('warning', note);
+  return warnings.join('\n');
+}
+
+await test('a warning of SQL reaches the process once', async () => {
+  await db.put('ts/warned/1', { units: 1 });
+  const query = () => db.query('SELECT sum(unit) FROM "ts/warned/"');
+  assert.match(await warningsOf(query), /^IsothermSqlWarning: .*units/);
+  assert.equal(await warningsOf(query), '');
 });
 
 await test('results have the types of their operations', async () => {

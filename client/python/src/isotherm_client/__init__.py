@@ -12,12 +12,14 @@ from ._errors import (
     NotAppliedError,
     OutcomeUnknownError,
     SnapshotTooOldError,
+    SqlWarningError,
     UnavailableError,
 )
 from ._reads import Entry
 from ._sql import Parameter, QueryResult, QueryWarning
 from ._transaction import AsyncTransaction
 from ._values import Duration, Key, Value
+from ._warnings import SqlWarning
 from ._watch import Change, Changes
 from ._writes import FORGOTTEN, Committed
 from .op import Operation
@@ -45,6 +47,8 @@ __all__ = [
     "QueryResult",
     "QueryWarning",
     "SnapshotTooOldError",
+    "SqlWarning",
+    "SqlWarningError",
     "Transaction",
     "UnavailableError",
     "Value",

@@ -5,16 +5,19 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, TypeAlias
+from uuid import UUID
 
 from ._attempts import Attempts
-from ._errors import NotAppliedError
+from ._errors import NotAppliedError, SqlWarningError
 from ._stream import COLLECTED_BYTES_MAX, ResumingStream
 from ._stubs import kv_pb2 as pb
+from ._values import builtin
+from ._warnings import warn
 
 if TYPE_CHECKING:
     import pandas
 
-Parameter: TypeAlias = bool | int | float | Decimal | str | bytes | date | datetime | None
+Parameter: TypeAlias = bool | int | float | Decimal | str | bytes | date | datetime | UUID | None
 
 
 @dataclass(frozen=True)
@@ -35,11 +38,11 @@ class QueryResult:
     warnings: list[QueryWarning]
     at: int
 
-    def records(self) -> list[dict[str, Any]]:
-        """The rows by the names of their columns."""
+    def records(self, *, floats: bool = False) -> list[dict[str, Any]]:
+        """The rows by the names of their columns. With `floats`, a whole number is an int, and any other a float."""
         if len(set(self.columns)) < len(self.columns):
             raise ValueError(f"several of the columns {self.columns} have one name: rename them with AS")
-        return [dict(zip(self.columns, row, strict=True)) for row in self.rows]
+        return [dict(zip(self.columns, map(_rounded, row) if floats else row, strict=True)) for row in self.rows]
 
     def to_pandas(self, *, floats: bool = False) -> "pandas.DataFrame":
         """The rows as a frame. Numbers stay exact, unless `floats` rounds them to float64."""
@@ -56,11 +59,14 @@ def request(sql: str, parameters: Sequence[Parameter], at: int | None = None) ->
     return pb.QueryRequest(sql=sql, parameters=[_parameter(n, one) for n, one in enumerate(parameters, 1)], at=at)
 
 
-async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -> AsyncGenerator[QueryResult, None]:
+async def results(
+    attempts: Attempts, request: pb.QueryRequest, *, live: bool, strict: bool
+) -> AsyncGenerator[QueryResult, None]:
     """The complete results of a stream. After a break, a query that is not live is repeated at its timestamp."""
     method, silence = "WatchQuery" if live else "Query", attempts.session.attempt_timeout
     header, size = pb.QueryHeader(), 0
     rows: list[tuple[Any, ...]] = []
+    reported: set[str] = set()
     with ResumingStream(attempts, method, lambda: request, pb.QueryResponse, silence) as stream:
         while True:
             message = await stream.next()
@@ -75,12 +81,30 @@ async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -
             if message.HasField("summary"):
                 stream.made_progress()
                 warnings = [QueryWarning(one.code, one.message, one.count) for one in message.summary.warnings]
+                _report([one for one in warnings if one.code not in reported], strict=strict)
+                # A live query would repeat them with each result.
+                reported = {one.code for one in warnings}
                 # The program owns the list from here on.
                 result, rows = QueryResult(list(header.columns), rows, warnings, header.at), []
                 yield result
 
 
-def _parameter(number: int, value: Parameter) -> pb.SqlValue:
+def _report(warnings: list[QueryWarning], *, strict: bool) -> None:
+    messages = [f"{one.code}: {one.message}" for one in warnings]
+    if strict and warnings:
+        raise SqlWarningError("; ".join(messages), warnings[0].code.upper())
+    for message in messages:
+        warn(message)
+
+
+def _rounded(value: object) -> object:
+    if not isinstance(value, Decimal):
+        return value
+    return int(value) if value == int(value) else float(value)
+
+
+def _parameter(number: int, given: Parameter) -> pb.SqlValue:
+    value = builtin(given)
     match value:
         case None:
             return pb.SqlValue()

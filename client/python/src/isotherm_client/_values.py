@@ -1,9 +1,11 @@
 """Checks the arguments of programs, and converts them to what the API takes."""
 
+import sys
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
 from typing import Any, TypeAlias
+from uuid import UUID
 
 import simplejson
 
@@ -55,7 +57,24 @@ def value_bytes(value: Value) -> bytes:
     return text.encode()
 
 
+def builtin(value: object) -> object:
+    """What a UUID, a scalar of NumPy or a missing value of pandas stands for. Any other value stays as it is."""
+    # A program that has such a value has imported its library.
+    numpy, pandas = sys.modules.get("numpy"), sys.modules.get("pandas")
+    if isinstance(value, UUID):
+        return str(value)
+    if value is getattr(pandas, "NaT", None) or value is getattr(pandas, "NA", None):
+        return None
+    scalar: Any = value
+    if isinstance(value, getattr(numpy, "generic", ())) and scalar.dtype.kind in "biuf":
+        # By its text, or the float32 0.1 would become 0.10000000149011612.
+        return float(str(scalar)) if scalar.dtype.kind == "f" else scalar.item()
+    return value
+
+
 def _plain(value: object) -> object:
+    if (converted := builtin(value)) is not value:
+        return converted
     if isinstance(value, date):
         return value.isoformat()
     if isinstance(value, Mapping):
@@ -72,9 +91,10 @@ def parse_json(key: Key, value: bytes | None) -> Any:
         raise ValueError(f"the value of {key!r} is not JSON: read its bytes instead ({error})") from None
 
 
-def integer(number: int, name: str, allowed: range = INT64) -> int:
+def integer(given: int, name: str, allowed: range = INT64) -> int:
+    number = given if isinstance(given, int) else builtin(given)
     if not isinstance(number, int) or isinstance(number, bool):
-        raise TypeError(f"{name} must be an int, not {type(number).__name__}")
+        raise TypeError(f"{name} must be an int, not {type(given).__name__}")
     if not allowed.start <= number < allowed.stop:
         raise ValueError(f"{name} must be from {allowed.start} to {allowed.stop - 1}, not {number}")
     return number
@@ -85,7 +105,7 @@ def optional_integer(number: int | None, name: str, allowed: range = INT64) -> i
 
 
 def seconds(duration: Duration, name: str) -> float:
-    number = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    number = duration.total_seconds() if isinstance(duration, timedelta) else builtin(duration)
     if not isinstance(number, int | float) or isinstance(number, bool):
         raise TypeError(f"{name} must be a number of seconds or a timedelta, not {type(duration).__name__}")
     if not 0.001 <= number <= DURATION_MAX_S:
