@@ -1,5 +1,6 @@
-import { Session } from './attempts.js';
+import { type Attempts, Session } from './attempts.js';
 import { OutcomeUnknownError } from './errors.js';
+import { type Call, checkOptions } from './known-options.js';
 import * as op from './op.js';
 import type * as Options from './options.js';
 import { Entry, getMany } from './reads.js';
@@ -21,6 +22,7 @@ export class Client {
 
   /** `addresses` are those of some nodes as `HOST:PORT`, in an array or separated by commas. */
   constructor(addresses: string | readonly string[], options: Options.ClientOptions = {}) {
+    checkOptions('Client', options);
     this.#session = new Session(addresses, options);
     this.#strictSql = options.strictSql ?? false;
   }
@@ -38,7 +40,7 @@ export class Client {
   /** The value of a key, with the timestamps of its write and of its expiry. */
   async getEntry(key: Key, options: Options.ReadOptions = {}): Promise<Entry | undefined> {
     const request = { key: values.keyBytes(key), at: values.optionalTimestamp(options.at, 'at') };
-    const row = await this.#session.attempts(options).read(Kv.method.get, request);
+    const row = await this.#attempts('get', options).read(Kv.method.get, request);
     return row.found ? new Entry(request.key, row) : undefined;
   }
 
@@ -47,24 +49,24 @@ export class Client {
     const given: unknown = keys;
     if (!Array.isArray(given)) throw new TypeError('give an array of keys, or use get for a single one');
     const listed = keys.map((key) => values.keyBytes(key));
-    return (await getMany(this.#session.attempts(options), listed, values.optionalTimestamp(options.at, 'at'))).entries;
+    return (await getMany(this.#attempts('getMany', options), listed, values.optionalTimestamp(options.at, 'at'))).entries;
   }
 
   /** A current timestamp. Reads `at` it see the same state. */
   async timestamp(options: Options.CallOptions = {}): Promise<bigint> {
-    return (await this.#session.attempts(options).read(Kv.method.timestamp, {})).ts;
+    return (await this.#attempts('timestamp', options).read(Kv.method.timestamp, {})).ts;
   }
 
   /** Sets a key, which expires only with `ttlMs`. Returns the timestamp of the write. */
   async put(key: Key, value: Value, options: WriteOptions = {}): Promise<bigint> {
-    const [attempts, ttlMs] = [this.#session.attempts(options), values.optionalTtlMs(options.ttlMs)];
+    const [attempts, ttlMs] = [this.#attempts('put', options), values.optionalTtlMs(options.ttlMs)];
     const request = { key: values.keyBytes(key), value: values.valueBytes(value), ttlMs };
     return (await write(attempts, (id) => attempts.send(Kv.method.put, { ...request, ...id }))).ts;
   }
 
   /** Removes a key, and returns whether it existed. */
   async delete(key: Key, options: Options.CallOptions = {}): Promise<boolean> {
-    const [attempts, request] = [this.#session.attempts(options), { key: values.keyBytes(key) }];
+    const [attempts, request] = [this.#attempts('delete', options), { key: values.keyBytes(key) }];
     return (await write(attempts, (id) => attempts.send(Kv.method.delete, { ...request, ...id }))).existed;
   }
 
@@ -75,7 +77,7 @@ export class Client {
     value: Value | undefined,
     options: WriteOptions = {},
   ): Promise<boolean> {
-    const attempts = this.#session.attempts(options);
+    const attempts = this.#attempts('compareAndSet', options);
     const request = {
       key: values.keyBytes(key),
       expected: expected === undefined ? undefined : values.valueBytes(expected),
@@ -87,34 +89,36 @@ export class Client {
 
   /** Adds to a 64-bit counter, and returns the sum. */
   async increment(key: Key, amount: Integer = 1, options: WriteOptions = {}): Promise<bigint> {
-    const [attempts, ttlMs] = [this.#session.attempts(options), values.optionalTtlMs(options.ttlMs)];
+    const [attempts, ttlMs] = [this.#attempts('increment', options), values.optionalTtlMs(options.ttlMs)];
     const request = { key: values.keyBytes(key), amount: values.integer(amount, 'amount'), ttlMs };
     return (await write(attempts, (id) => attempts.send(Kv.method.increment, { ...request, ...id }))).value;
   }
 
   /** As `increment`, but throws `GuardFailedError` and changes nothing unless the sum is from `min` to `max`. */
   async add(key: Key, amount: Integer, options: WriteOptions & Options.Bounds = {}): Promise<bigint> {
-    const [sum] = (await this.transact([op.add(key, amount, options)], { ...options, results: true })).results;
+    checkOptions('add', options);
+    const { min, max, ttlMs, timeoutMs, signal } = options;
+    const [sum] = (await this.transact([op.add(key, amount, { min, max, ttlMs })], { timeoutMs, signal })).results;
     if (sum !== FORGOTTEN) return sum;
     throw new OutcomeUnknownError('the amount was added, but the cluster has forgotten the sum', 'FORGOTTEN');
   }
 
   /** Lets a key expire after `ttlMs`, and returns whether it exists. */
   async expire(key: Key, ttlMs: number, options: Options.CallOptions = {}): Promise<boolean> {
-    const attempts = this.#session.attempts(options);
+    const attempts = this.#attempts('expire', options);
     const request = { key: values.keyBytes(key), ttlMs: values.ttlMs(ttlMs) };
     return (await write(attempts, (id) => attempts.send(Kv.method.expire, { ...request, ...id }))).existed;
   }
 
   /** Removes the expiry time of a key, and returns whether it exists. */
   async persist(key: Key, options: Options.CallOptions = {}): Promise<boolean> {
-    const [attempts, request] = [this.#session.attempts(options), { key: values.keyBytes(key) }];
+    const [attempts, request] = [this.#attempts('persist', options), { key: values.keyBytes(key) }];
     return (await write(attempts, (id) => attempts.send(Kv.method.persist, { ...request, ...id }))).existed;
   }
 
   /** The milliseconds until a key expires: `Infinity` if it never does, and `undefined` if it is absent. */
   async ttlMs(key: Key, options: Options.CallOptions = {}): Promise<number | undefined> {
-    const { found, ttlMs } = await this.#session.attempts(options).read(Kv.method.ttl, { key: values.keyBytes(key) });
+    const { found, ttlMs } = await this.#attempts('ttlMs', options).read(Kv.method.ttl, { key: values.keyBytes(key) });
     return found ? Number(ttlMs ?? Infinity) : undefined;
   }
 
@@ -123,7 +127,7 @@ export class Client {
    * have failed while others were or may have been applied.
    */
   async batch<const W extends readonly op.Write[]>(writes: W, options: Options.CallOptions = {}): Promise<BatchResults<W>> {
-    return (await batch(this.#session.attempts(options), writes)) as BatchResults<W>;
+    return (await batch(this.#attempts('batch', options), writes)) as BatchResults<W>;
   }
 
   /**
@@ -134,7 +138,7 @@ export class Client {
     operations: O,
     options: Options.TransactOptions = {},
   ): Promise<Committed<O>> {
-    return (await transact(this.#session.attempts(options), operations, options.results === false)) as Committed<O>;
+    return (await transact(this.#attempts('transact', options), operations, options.results === false)) as Committed<O>;
   }
 
   /**
@@ -142,12 +146,12 @@ export class Client {
    * should have no other effects. `timeoutMs` limits when a run may begin, and each request of a run.
    */
   async transaction<T>(body: (txn: Transaction) => T | Promise<T>, options: Options.CallOptions = {}): Promise<T> {
-    return run(this.#session.attempts(options), body);
+    return run(this.#attempts('transaction', options), body);
   }
 
   /** The entries with a prefix in key order, at one timestamp. */
   scan(prefix: Key, options: Options.ScanOptions = {}): AsyncGenerator<Entry, void> {
-    return scan.entries(this.#session.attempts(options), scan.request(prefix, options));
+    return scan.entries(this.#attempts('scan', options), scan.request(prefix, options));
   }
 
   /** Runs a SQL statement, with the values of `$1`, `$2` and so on. Its warnings go to `process.emitWarning`. */
@@ -158,7 +162,7 @@ export class Client {
   ): Promise<sql.QueryResult> {
     const request = sql.request(statement, parameters, values.optionalTimestamp(options.at, 'at'));
     const mode = { isLive: false, isStrict: options.strictSql ?? this.#strictSql };
-    for await (const result of sql.results(this.#session.attempts(options), request, mode)) return result;
+    for await (const result of sql.results(this.#attempts('query', options), request, mode)) return result;
     throw new Error('the results of a query end only with an error');
   }
 
@@ -169,17 +173,22 @@ export class Client {
     options: Options.CallOptions & Options.SqlOptions = {},
   ): AsyncGenerator<sql.QueryResult, void> {
     const mode = { isLive: true, isStrict: options.strictSql ?? this.#strictSql };
-    return sql.results(this.#session.attempts(options), sql.request(statement, parameters), mode);
+    return sql.results(this.#attempts('watchQuery', options), sql.request(statement, parameters), mode);
   }
 
   /** Every change of the keys with a prefix, once and in order. Without other options it begins with the iteration. */
   watch(prefix: Key, options: Options.WatchOptions = {}): AsyncGenerator<watch.Changes, void> {
-    const attempts = this.#session.attempts(options);
+    const attempts = this.#attempts('watch', options);
     return (options.snapshot ? watch.snapshotAndChanges : watch.changes)(attempts, watch.request(prefix, options));
   }
 
   /** Closes the connections. Calls that are running fail. */
   close(): void {
     this.#session.transport.close();
+  }
+
+  #attempts(call: Call, options: Options.CallOptions): Attempts {
+    checkOptions(call, options);
+    return this.#session.attempts(options);
   }
 }

@@ -2,6 +2,7 @@
 
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import type { NotAppliedError } from './errors.js';
+import { checkOptions } from './known-options.js';
 import type { Bounds, Expiry } from './options.js';
 import { type TransactOperation, TransactOperationSchema } from './stubs/isotherm/v1/kv_pb.js';
 import * as values from './values.js';
@@ -31,6 +32,7 @@ function write<T>(kind: Kind): Write<T> {
 
 /** Sets a key, which expires only with `ttlMs`. */
 export function put(key: Key, value: Value, options: Expiry = {}): Write<undefined> {
+  checkOptions('op.put', options);
   const ttlMs = values.optionalTtlMs(options.ttlMs);
   return write({ case: 'put', value: { key: values.keyBytes(key), value: values.valueBytes(value), ttlMs } });
 }
@@ -48,6 +50,7 @@ export function compareAndSet(
   value: Value | undefined,
   options: Expiry = {},
 ): Write<boolean> {
+  checkOptions('op.compareAndSet', options);
   return write({
     case: 'compareAndSet',
     value: {
@@ -61,6 +64,7 @@ export function compareAndSet(
 
 /** Adds to a 64-bit counter. The result is the sum, or an error, which cancels no other operation. */
 export function increment(key: Key, amount: Integer = 1, options: Expiry = {}): Write<bigint | NotAppliedError> {
+  checkOptions('op.increment', options);
   const ttlMs = values.optionalTtlMs(options.ttlMs);
   return write({
     case: 'increment',
@@ -70,6 +74,7 @@ export function increment(key: Key, amount: Integer = 1, options: Expiry = {}): 
 
 /** Adds to a 64-bit counter, and requires that the sum is from `min` to `max`. The result is the sum. */
 export function add(key: Key, amount: Integer, options: Bounds & Expiry = {}): Operation<bigint> {
+  checkOptions('op.add', options);
   return operation({
     case: 'add',
     value: {

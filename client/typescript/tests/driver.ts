@@ -119,8 +119,9 @@ async function execute({ id, target, call, args, options }: Request): Promise<un
   const { signal } = abort;
   switch (call) {
     case 'connect': {
-      const credentials = options.certs ? iso.credentialsFromDir(options.certs as string) : undefined;
-      return new iso.Client(args[0] as string[], { ...optionsOf(options), credentials });
+      const { certs, ...others } = options;
+      const credentials = certs ? iso.credentialsFromDir(certs as string) : undefined;
+      return new iso.Client(args[0] as string[], { ...optionsOf(others), credentials });
     }
     case 'cancel':
       aborts.get(target)?.abort();

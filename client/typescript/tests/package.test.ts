@@ -56,6 +56,38 @@ await test('a warning of SQL reaches the process once', async () => {
   assert.equal(await warningsOf(query), '');
 });
 
+await test('an option whose loss would change a write is refused', async () => {
+  const key = 'ts/refused';
+  const writes: (() => unknown)[] = [
+    () => db.put(key, 'x', { ttl: 60 } as never),
+    () => db.put(key, 'x', { NX: true } as never),
+    () => db.put(key, 'x', 60 as never),
+    () => db.compareAndSet(key, undefined, 'x', { EX: 60 } as never),
+    () => db.increment(key, 500, { max: 100 } as never),
+    () => db.add(key, 500, { maximum: 100 } as never),
+    () => db.delete(key, { ifValue: 'x' } as never),
+    () => db.batch([op.put(key, 'x')], { ttlMs: 60 } as never),
+    () => db.transact([op.add(key, 500)], { max: 100 } as never),
+    () => op.put(key, 'x', { ttl_ms: 60 } as never),
+    () => op.compareAndSet(key, 'x', 'y', { expiresIn: 60 } as never),
+    () => op.increment(key, -1, { min: 0 } as never),
+    () =>
+      db.transaction((txn) => {
+        txn.add(key, 1, { ttl: 60 } as never);
+      }),
+  ];
+  for (const write of writes) await assert.rejects(Promise.resolve().then(write), /^TypeError: .*option/, String(write));
+  assert.equal(await db.get(key), undefined);
+});
+
+await test('any other unknown option causes a warning', async () => {
+  const [key, shared] = ['ts/options', { ttlMs: 600_000, timeoutMs: 60_000, max: 5, ttl: undefined }];
+  assert.equal(await warningsOf(() => db.add(key, 1, shared)), '');
+  assert.match(await warningsOf(() => db.get(key, shared)), /^IsothermOptionWarning: get ignores the option ttlMs/);
+  assert.match(await warningsOf(() => db.increment(key, 1, { maxRetries: 5 } as never)), /maxRetries: it takes timeoutMs/);
+  assert.equal(await db.getJson(key), 2);
+});
+
 await test('results have the types of their operations', async () => {
   const { results } = await db.transact([op.add('ts/n', 2), op.get('ts/n')]);
   const typed: [bigint | typeof FORGOTTEN, Buffer | undefined | typeof FORGOTTEN] = results;
