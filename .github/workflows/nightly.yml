@@ -27,6 +27,17 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: make test-packages-kills SECONDS=180
 
+  newest-node:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/prepare
+      - uses: actions/setup-node@v6
+        with:
+          node-version: latest
+      - run: make test-packages
+
   jepsen:
     strategy:
       fail-fast: false

@@ -1,12 +1,15 @@
 """TLS, tokens and certificates, on a cluster of `up --secure`."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
+import grpc
 import pytest
 
 from harness.process import wait_until
 from harness.temporary import temporary_cluster
+from installed import NODE_PROJECT, output
 from remote import changed, op, raises
 
 
@@ -74,6 +77,33 @@ def test_node_must_have_a_certificate_of_the_authority(driver, secure):
     folder, address = secure
     with driver.connect([address], certs=str(folder / "wrong-ca"), timeout=0.5) as client, raises("UnavailableError"):
         client.put("cart/a", "x")
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
+def test_node_js_sends_no_ip_address_as_the_server_name(secure, host):
+    """Node.js 20 only deprecates what 26 refuses."""
+    folder, address = secure
+    program = """const { Client, credentialsFromDir } = require('isotherm-client');
+        const db = new Client(process.argv[1], { credentials: credentialsFromDir(process.argv[2]) });
+        db.getJson('orders/1').then(console.log);"""
+    arguments = address.replace("127.0.0.1", host), folder / "token"
+    assert output("node", "--throw-deprecation", "-e", program, *arguments, cwd=NODE_PROJECT) == "{ price: 5 }\n"
+
+
+@pytest.mark.parametrize(("name", "reason"), [("127.0.0.1", "UNIMPLEMENTED"), ("isotherm.invalid", "NO_RESPONSE")])
+def test_certificate_must_name_the_ip_address(driver, secure_cluster, secure, tmp_path, name, reason):
+    """The server has no methods, which only a client that accepts its certificate learns."""
+    (folder, _), certs = secure, tmp_path / "certs"
+    secure_cluster.run("cert", "create-node", "--ca", folder / "cluster/certs/ca", "--out", certs, name)
+    tls = grpc.ssl_server_credentials([((certs / "tls.key").read_bytes(), (certs / "tls.crt").read_bytes())])
+    server = grpc.server(ThreadPoolExecutor(1))
+    address = f"127.0.0.1:{server.add_secure_port('127.0.0.1:0', tls)}"
+    server.start()
+    try:
+        with driver.connect([address], certs=str(folder / "token")) as client, raises("", reason=reason):
+            client.get("orders/1", timeout=1 if reason == "NO_RESPONSE" else 30)
+    finally:
+        server.stop(None).wait()
 
 
 def test_directory_without_credentials_is_explained(driver, secure):

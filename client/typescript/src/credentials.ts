@@ -2,6 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { type ChannelCredentials, credentials as grpc } from '@grpc/grpc-js';
 
 /** The content of a PEM file. */
@@ -19,8 +20,11 @@ export function credentialsFromDir(directory: string): Credentials {
   throw new Error(`${directory} has neither tls.crt nor token: see \`isotherm token create --out\``);
 }
 
-export function secure(credentials: Credentials | undefined): { tls: ChannelCredentials; token?: string } {
-  if (credentials === undefined) return { tls: grpc.createInsecure() };
+/** Secures the connections to a host, which is a name or an IP address. */
+export type Tls = (host: string) => ChannelCredentials;
+
+export function secure(credentials: Credentials | undefined): { tls: Tls; token?: string } {
+  if (credentials === undefined) return { tls: () => grpc.createInsecure() };
   if (typeof credentials !== 'object') {
     throw new TypeError('credentials must be an object: use credentialsFromDir for a directory');
   }
@@ -28,11 +32,21 @@ export function secure(credentials: Credentials | undefined): { tls: ChannelCred
   if ((certificate === undefined) !== (key === undefined) || (certificate === undefined) === (token === undefined)) {
     throw new RangeError('give either a token, or a certificate and its key');
   }
-  if (token === undefined) return { tls: grpc.createSsl(pem(ca, 'ca'), pem(key, 'key'), pem(certificate, 'certificate')) };
+  if (token === undefined) return { tls: tls(pem(ca, 'ca'), pem(key, 'key'), pem(certificate, 'certificate')) };
   if (!/^[!-~]+$/.test(token)) {
     throw new RangeError('the token is empty, or has spaces or line breaks: give only what `token create` printed');
   }
-  return { tls: grpc.createSsl(pem(ca, 'ca')), token };
+  return { tls: tls(pem(ca, 'ca')), token };
+}
+
+function tls(ca: Buffer, key?: Buffer, certificate?: Buffer): Tls {
+  // A damaged key should throw when the client is created.
+  grpc.createSsl(ca, key, certificate);
+  return (host) =>
+    grpc.createSsl(ca, key, certificate, {
+      // The first argument is the server name of the handshake, which for an IP address is a placeholder.
+      checkServerIdentity: (_: string, peer: PeerCertificate) => checkServerIdentity(host, peer),
+    });
 }
 
 function pem(content: Pem | undefined, name: string): Buffer {

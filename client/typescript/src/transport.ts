@@ -1,5 +1,6 @@
 // Single attempts over gRPC.
 
+import { isIP } from 'node:net';
 import {
   create,
   type DescMessage,
@@ -9,8 +10,8 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
-import { type ChannelCredentials, Client, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { type Credentials, secure } from './credentials.js';
+import { Client, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { type Credentials, secure, type Tls } from './credentials.js';
 import { ABORTED, Failure, noResponse, ofStatus } from './failure.js';
 import { buffer } from './values.js';
 
@@ -41,12 +42,13 @@ const OPTIONS = {
   // Otherwise clients with different tokens would share a connection.
   'grpc.use_local_subchannel_pool': 1,
 };
+const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/i;
 
 const same = (bytes: Buffer) => bytes;
 const pathOf = (method: DescMethod) => `/${method.parent.typeName}/${method.name}`;
 
 export class Transport {
-  readonly #tls: ChannelCredentials;
+  readonly #tls: Tls;
   readonly #headers = new Metadata();
   readonly #channels = new Map<string, Client>();
   /** Closing a channel does not end its calls. */
@@ -133,7 +135,7 @@ export class Transport {
   #channel({ address, signal }: Target): Client {
     const stopped = this.stopped(signal);
     if (stopped) throw stopped;
-    const channel = this.#channels.get(address) ?? new Client(address, this.#tls, OPTIONS);
+    const channel = this.#channels.get(address) ?? connect(address, this.#tls);
     this.#channels.set(address, channel);
     return channel;
   }
@@ -154,6 +156,17 @@ export class Transport {
   #failure({ address, signal }: Target, error: ServiceError): Failure {
     return this.stopped(signal, true) ?? ofStatus(address, error);
   }
+}
+
+function connect(address: string, tls: Tls): Client {
+  const host = address.replace(/^\[|\]?:\d+$/g, '');
+  return new Client(address, tls(host), {
+    ...OPTIONS,
+    // grpc-js always sends a server name. TLS forbids an IP address there, and Node.js 26 enforces that.
+    ...(isIP(host) ? { 'grpc.ssl_target_name_override': 'isotherm.invalid' } : {}),
+    // The proxy of https_proxy would take such an address for one of its own machine.
+    'grpc.enable_http_proxy': LOOPBACK.test(host) ? 0 : 1,
+  });
 }
 
 function encode<I extends DescMessage>(schema: I, request: MessageInitShape<I>): Buffer {

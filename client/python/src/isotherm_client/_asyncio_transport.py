@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
-from ._transport import OPTIONS, SERVICE, Transport, Work, silence
+from ._transport import SERVICE, Transport, Work, options, silence
 
 
 class AsyncTransport(Transport):
@@ -30,9 +30,9 @@ class AsyncTransport(Transport):
             raise RuntimeError("this AsyncClient was used in another event loop: create one for each loop")
         if address not in self._channels:
             self._channels[address] = (
-                grpc.aio.secure_channel(address, self.tls, OPTIONS)
+                grpc.aio.secure_channel(address, self.tls, options(address))
                 if self.tls
-                else grpc.aio.insecure_channel(address, OPTIONS)
+                else grpc.aio.insecure_channel(address, options(address))
             )
         return self._channels[address]
 

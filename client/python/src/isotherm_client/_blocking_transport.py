@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
-from ._transport import OPTIONS, SERVICE, Transport, Work, silence
+from ._transport import SERVICE, Transport, Work, options, silence
 
 if TYPE_CHECKING:
     from grpc import _CallIterator
@@ -38,9 +38,9 @@ class BlockingTransport(Transport):
                 raise failure.closed()
             if address not in self._channels:
                 self._channels[address] = (
-                    grpc.secure_channel(address, self.tls, OPTIONS)
+                    grpc.secure_channel(address, self.tls, options(address))
                     if self.tls
-                    else grpc.insecure_channel(address, OPTIONS)
+                    else grpc.insecure_channel(address, options(address))
                 )
             return self._channels[address]
 

@@ -4,6 +4,7 @@ The logic of the package is written once, as coroutines that await only a `Trans
 transport never suspend, so `Client` runs that logic without an event loop.
 """
 
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeAlias
@@ -31,6 +32,12 @@ OPTIONS = (
     ("grpc.use_local_subchannel_pool", 1),
 )
 SERVICE = "/isotherm.v1.Kv/"
+LOOPBACK = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+", re.IGNORECASE)
+
+
+def options(address: str) -> tuple[tuple[str, int], ...]:
+    # The proxy of https_proxy would take a loopback address for one of its own machine.
+    return (*OPTIONS, ("grpc.enable_http_proxy", 0 if LOOPBACK.fullmatch(address) else 1))
 
 
 class Stream(Protocol):
