@@ -7,7 +7,8 @@
 | run | parameters, variants and alternated rounds |
 | cluster, peers, quota, process | what a benchmark starts |
 | temporary | clusters for the tests of SQL and of the client packages |
-| loads, rows | loads and rows that several benchmarks use |
+| loads, mixed, players, rows | loads and rows that several benchmarks use |
+| peaks | the memory of a node |
 | resp | single Redis commands |
 | sql | rows, queries and sessions for the benchmarks of SQL |
 | origin | the binary and the machine of a result |

@@ -108,11 +108,15 @@ def kill(node: Json, how: signal.Signals = signal.SIGKILL) -> None:
     wait_until("the node ends", lambda: has_ended(node["pid"]), 60)
 
 
-def metric(node: Json, name: str, label: str = "") -> float:
-    """The sum of the values of a metric whose labels contain `label`."""
+def metric_lines(node: Json) -> list[str]:
     with closing(http.client.HTTPConnection(node["http"], timeout=30)) as connection:
         connection.request("GET", "/metrics")
         response = connection.getresponse()
         require(response.status == 200, f"the metrics of node {node['id']}: status {response.status}")
-        lines = response.read().decode().splitlines()
+        return response.read().decode().splitlines()
+
+
+def metric(node: Json, name: str, label: str = "") -> float:
+    """The sum of the values of a metric whose labels contain `label`."""
+    lines = metric_lines(node)
     return sum(float(line.split()[-1]) for line in lines if line.startswith((name + " ", name + "{")) and label in line)

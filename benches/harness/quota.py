@@ -1,5 +1,6 @@
-"""Clusters whose nodes each have a CPU quota, so that more nodes have more CPU, as on separate machines."""
+"""Control groups that limit the CPU time or the memory of a node."""
 
+import re
 import signal
 import tempfile
 from pathlib import Path
@@ -38,18 +39,52 @@ def create(run: Run, percent: int, period_us: int) -> Path:
     return group
 
 
-def limited(run: Run, binary: Path, nodes: int, percent: int, period_us: int = PERIOD_US) -> Cluster:
+def create_memory(run: Run, limit_bytes: int) -> Path:
+    """A group that cannot swap."""
+    # In version 1 the caller's limits go on applying. In version 2 a group with processes cannot limit its children.
+    v1 = re.search(r"^\d+:memory:/(.*)", Path("/proc/self/cgroup").read_text(), re.MULTILINE)
+    root = GROUPS / "memory" if v1 else GROUPS
+    # A container may see its own group as the root.
+    parent = root / v1[1] if v1 and (root / v1[1]).is_dir() else root
+    try:
+        (parent / "cgroup.procs").stat()
+        group = Path(tempfile.mkdtemp(prefix="isotherm-bench-", dir=parent))
+        run.stack.callback(remove, group)
+        (group / ("memory.limit_in_bytes" if v1 else "memory.max")).write_text(str(limit_bytes))
+        swap = group / ("memory.memsw.limit_in_bytes" if v1 else "memory.swap.max")
+        if swap.exists():
+            swap.write_text(str(limit_bytes if v1 else 0))
+        elif not re.search(r"SwapTotal:\s+0 ", Path("/proc/meminfo").read_text()):
+            raise Skipped("this kernel cannot limit the swap of a control group; turn swap off")
+    except OSError as error:
+        raise Skipped(f"cannot make a control group with a memory limit; run it as root ({error})") from error
+    return group
+
+
+def oom_kills(group: Path) -> int:
+    """How many processes of a group the kernel has killed for lack of memory."""
+    v2 = group / "memory.events"
+    lines = (v2 if v2.exists() else group / "memory.oom_control").read_text().splitlines()
+    return sum(int(line.split()[1]) for line in lines if line.startswith("oom_kill "))
+
+
+def restart_in(cluster: Cluster, groups: list[Path]) -> None:
     """Restarts each node inside of its group, as in a container, so that it detects its limit."""
-    groups = [create(run, percent, period_us) for _ in range(nodes)]
-    cluster = run.cluster(binary, "--nodes", nodes, ranges=1)
     for node, group in zip(cluster.nodes(), groups, strict=True):
         kill(node, signal.SIGTERM)
         cluster.up(["sh", "-c", 'echo $$ >"$0" && exec "$@"', group / "cgroup.procs"])
+    # Right after a restart the cluster may not be healthy yet, and `status` fails until it is.
+    wait_until("the cluster is healthy", lambda: cluster.succeeds("status"), 30)
+
+
+def limited(run: Run, binary: Path, nodes: int, percent: int, period_us: int = PERIOD_US) -> Cluster:
+    """Each node has a CPU quota, so that more nodes have more CPU, as on separate machines."""
+    groups = [create(run, percent, period_us) for _ in range(nodes)]
+    cluster = run.cluster(binary, "--nodes", nodes, ranges=1)
+    restart_in(cluster, groups)
 
     def knows_limits() -> bool:
         return all(round(node["capacity_cores"] * 100) <= percent for node in cluster.run("status")["nodes"])
 
-    # Right after a restart the cluster may not be healthy yet, and `status` fails until it is.
-    wait_until("the cluster is healthy", lambda: cluster.succeeds("status"), 30)
     wait_until("the nodes report their limits", knows_limits, 30)
     return cluster
