@@ -6,6 +6,7 @@ import pickle
 import re
 import shutil
 import sys
+import warnings
 from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -99,12 +100,13 @@ def test_sql_warning_names_the_line_of_the_program(addresses, direct, prefix):
 
 def test_live_query_does_not_repeat_its_sql_warning(direct, prefix):
     direct.put(prefix, {"units": "many"})
-    with pytest.warns(UserWarning, match="invalid_values") as caught:
-        for result in direct.watch_query(f'SELECT count(*), sum(units) FROM "{prefix}"'):
-            if result.rows[0][0] == 2:
-                break
-            direct.put(prefix + "2", {"units": "more"})
-    assert result.warnings and [one.category for one in caught].count(isotherm_client.SqlWarning) == 1
+    results = direct.watch_query(f'SELECT count(*), sum(units) FROM "{prefix}"')
+    with pytest.warns(UserWarning, match="invalid_values"):
+        next(results)
+    direct.put(prefix + "2", {"units": "more"})
+    with warnings.catch_warnings(action="error", category=isotherm_client.SqlWarning):
+        assert next(results).warnings[0].count == 2
+    results.close()
 
 
 def test_result_becomes_a_frame(direct, prefix):

@@ -10,6 +10,7 @@ from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
+from ._process import check_fork
 from ._transport import SERVICE, Transport, Work, options, silence
 
 
@@ -29,6 +30,7 @@ class AsyncTransport(Transport):
         if self._loop is not asyncio.get_running_loop():
             raise RuntimeError("this AsyncClient was used in another event loop: create one for each loop")
         if address not in self._channels:
+            check_fork()
             self._channels[address] = (
                 grpc.aio.secure_channel(address, self.tls, options(address))
                 if self.tls

@@ -1,5 +1,6 @@
 """Calls that block their thread."""
 
+import os
 import threading
 import time
 from collections.abc import Coroutine
@@ -10,6 +11,7 @@ from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
+from ._process import RunningCall, adapt_to_gevent, check_fork
 from ._transport import SERVICE, Transport, Work, options, silence
 
 if TYPE_CHECKING:
@@ -29,23 +31,29 @@ def complete(coroutine: Coroutine[Any, Any, T]) -> T:
 class BlockingTransport(Transport):
     def __init__(self, credentials: Credentials | None) -> None:
         super().__init__(credentials)
-        self._channels: dict[str, grpc.Channel] = {}
-        self._lock = threading.Lock()
+        self._by_process: dict[int, tuple[threading.Lock, dict[str, grpc.Channel]]] = {}
+
+    def _own(self) -> "tuple[threading.Lock, dict[str, grpc.Channel]]":
+        """A forked child must neither use nor close the connections of its parent, and may find their lock taken."""
+        return self._by_process.setdefault(os.getpid(), (threading.Lock(), {}))
 
     def _channel(self, address: str) -> grpc.Channel:
-        with self._lock:
+        lock, channels = self._own()
+        with lock:
             if self.is_closed:
                 raise failure.closed()
-            if address not in self._channels:
-                self._channels[address] = (
+            if address not in channels:
+                check_fork()
+                adapt_to_gevent()
+                channels[address] = (
                     grpc.secure_channel(address, self.tls, options(address))
                     if self.tls
                     else grpc.insecure_channel(address, options(address))
                 )
-            return self._channels[address]
+            return channels[address]
 
     async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
-        channel = self._channel(address)
+        channel, running = self._channel(address), RunningCall()
         try:
             stub: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(SERVICE + method)
             return stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
@@ -56,6 +64,8 @@ class BlockingTransport(Transport):
             if self.is_closed:
                 raise failure.closed(may_be_applied=True) from None
             raise
+        finally:
+            running.end()
 
     def open(self, address: str, method: str, request: Message) -> "BlockingStream":
         channel = self._channel(address)
@@ -74,9 +84,10 @@ class BlockingTransport(Transport):
         return BackgroundThread(work)
 
     def close(self) -> None:
-        with self._lock:
+        lock, channels = self._own()
+        with lock:
             self.is_closed = True
-        for channel in self._channels.values():
+        for channel in channels.values():
             channel.close()
 
 
@@ -96,6 +107,9 @@ class BlockingStream:
     def __init__(self, transport: Transport, address: str, call: "_CallIterator[bytes]") -> None:
         self._transport, self._address, self._call = transport, address, call
         self._is_cancelled = False
+        self._running = RunningCall()
+        if not call.add_callback(self._running.end):
+            self._running.end()
 
     async def receive(self, seconds: float) -> bytes | None:
         # gRPC can limit only the whole call, which would also count the time of the consumer.
@@ -118,3 +132,4 @@ class BlockingStream:
     def cancel(self) -> None:
         self._is_cancelled = True
         self._call.cancel()
+        self._running.end()
