@@ -94,6 +94,7 @@ mod nodes;
 mod open_attempt;
 mod operations;
 mod ranges;
+mod recovery;
 mod scheduler;
 mod settings;
 mod split;

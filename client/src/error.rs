@@ -97,6 +97,13 @@ impl ClientError {
         Self { source: Some(Arc::new(source)), ..Self::new(kind, message) }
     }
 
+    /// Whether the cluster at the addresses is another one than that which this client has used so far. No retry helps then.
+    pub fn is_other_cluster(&self) -> bool {
+        let wire = self.source.as_deref().and_then(|source| source.downcast_ref::<WireError>());
+        self.kind == ErrorKind::Internal
+            && wire.is_some_and(|wire| wire.code() == Code::Incompatible)
+    }
+
     /// Whether the operation was certainly not applied, and will not be.
     pub fn is_definite(&self) -> bool {
         self.kind != ErrorKind::Indeterminate

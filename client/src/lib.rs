@@ -111,6 +111,8 @@ pub use request::{
 pub use request::{DeleteKind, DeleteProgress, PlanReader, PlanResult, RowReader};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
+#[doc(hidden)]
+pub use watch::Backlog;
 pub use watch::{
     Change, ChangeKind, Changes, LiveAggregate, LiveQuery, Watch, WatchOptions, WatchStart,
 };

@@ -56,7 +56,9 @@ async fn beginning(connection: &Connection) -> Result<Timestamp, ClientError> {
             .and_then(|found| connection.meta.check(found.error).map(|()| found.begins))
         {
             Ok(begins) => return Ok(Timestamp(begins)),
-            Err(error) if matches!(error.code(), Code::Condition | Code::Invalid) => {
+            Err(error)
+                if matches!(error.code(), Code::Condition | Code::Invalid | Code::Incompatible) =>
+            {
                 return Err(error.into());
             }
             Err(error) => error,

@@ -13,7 +13,9 @@
 //! | `ready.rs` | divides them into messages |
 //! | `history.rs` | ends a watch whose changes a recovery may have dropped |
 //! | `live_aggregate.rs`, `live_query.rs` | totals |
+//! | `backlog.rs` | the changes of a past time in one pass, for backups |
 
+mod backlog;
 mod feed;
 mod hints;
 mod history;
@@ -25,6 +27,7 @@ mod ready;
 mod round;
 mod types;
 
+pub use backlog::Backlog;
 pub use feed::Watch;
 pub use live_aggregate::{LiveAggregate, Refresh};
 pub use live_query::LiveQuery;

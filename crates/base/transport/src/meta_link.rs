@@ -23,6 +23,7 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::membership_service_client::MembershipServiceClient;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
+use isotherm_proto::internal::range_recovery_service_client::RangeRecoveryServiceClient;
 use isotherm_proto::internal::{self as pb, MembersRequest};
 use isotherm_types::{NodeId, limits};
 use parking_lot::Mutex;
@@ -54,6 +55,9 @@ pub type MetaClient = MetaServiceClient<InterceptedService<Channel, NameCluster>
 
 /// A client of one member, for changes of the members.
 type MembershipClient = MembershipServiceClient<InterceptedService<Channel, NameCluster>>;
+
+/// A client of one member, for recoveries of ranges.
+type RecoveryClient = RangeRecoveryServiceClient<InterceptedService<Channel, NameCluster>>;
 
 /// Finds the leader, and remembers it until a member names another one.
 pub struct MetaLink {
@@ -138,12 +142,17 @@ impl MetaLink {
 
     /// A client of the remembered leader for changes of the members. For the `call` of [`Self::ask`].
     pub fn membership(&self) -> Option<MembershipClient> {
+        self.leader_channel().map(MembershipServiceClient::new)
+    }
+
+    /// The same for recoveries of ranges.
+    pub fn recovery(&self) -> Option<RecoveryClient> {
+        self.leader_channel().map(RangeRecoveryServiceClient::new)
+    }
+
+    fn leader_channel(&self) -> Option<InterceptedService<Channel, NameCluster>> {
         let leader = self.state.lock().leader.clone()?;
-        let name = self.naming();
-        Some(MembershipServiceClient::new(InterceptedService::new(
-            self.channel(&leader).ok()?,
-            name,
-        )))
+        Some(InterceptedService::new(self.channel(&leader).ok()?, self.naming()))
     }
 
     fn channel(&self, address: &str) -> Result<Channel, WireError> {
