@@ -19,6 +19,7 @@
 //! ```text
 //! segments/F.json                  the manifest of the changes after timestamp F, which has 20 digits; written last
 //! segments/F-5c1e07fa-00000.rows   an object with changes, in which a key can occur several times
+//! segments/settings-F-9b0c…        the settings of the cluster, which later segments refer to until they change
 //! segments/idle.json               until when nothing has changed after the newest segment
 //! ```
 
@@ -31,8 +32,11 @@ mod object;
 mod piece;
 mod place;
 mod plan;
+mod prune;
+mod recovery;
 mod replay;
 mod rows;
+mod saved_settings;
 mod segment;
 #[cfg(test)]
 mod segment_tests;
@@ -44,7 +48,10 @@ pub use object::{Change, ObjectReader, ObjectWriter};
 pub use piece::{ObjectEntry, Piece};
 pub use place::{Place, Segments};
 pub use plan::Plan;
+pub use prune::{Prune, PruneError};
+pub use recovery::Recovery;
 pub use replay::Replay;
 pub use rows::{Rows, StoredRow};
+pub use saved_settings::SavedSettings;
 pub use segment::Segment;
 pub use survey::Survey;

@@ -1,7 +1,7 @@
 //! The manifest of a backup.
 
-use crate::BackupError;
 use crate::piece::{ObjectEntry, Piece, span};
+use crate::{BackupError, Recovery};
 use isotherm_types::{KeyRange, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -53,6 +53,9 @@ pub struct Manifest {
     /// The backup that the objects change. `None`: they have all rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<Base>,
+    /// The last recovery before its timestamp. Older software ignores this field, and restores the same rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
     /// The objects, in key order.
     pub objects: Vec<ObjectEntry>,
 }
@@ -109,6 +112,11 @@ impl Manifest {
     /// The timestamp of all rows; the largest one if it is unreadable.
     pub fn timestamp(&self) -> Timestamp {
         Timestamp(self.at.parse().unwrap_or(u64::MAX))
+    }
+
+    /// Whether its rows are of a time between a recovery and the acknowledgement of its possible loss.
+    pub fn follows_loss(&self) -> bool {
+        self.recovery.is_some_and(|recovery| recovery.is_open_at(self.timestamp()))
     }
 
     /// The common prefix of the keys.

@@ -4,7 +4,7 @@ use crate::{Change, Manifest, ObjectWriter, Place, Plan, Result, Rows};
 use bytes::Bytes;
 use isotherm_types::{Key, KeyRange};
 use std::collections::BTreeMap;
-use std::{iter, mem};
+use std::{env, iter, mem};
 
 /// So many layers of one level are merged into one of the next level.
 const FAN_IN: usize = 8;
@@ -13,9 +13,6 @@ const OBJECT_BYTES: u64 = 2 << 20;
 
 /// Writes changes as temporary layers, which [`Rows`] reads like a chain of backups.
 pub(crate) struct Merger {
-    /// The address of each layer is this and a number.
-    address: String,
-    written: usize,
     table: BTreeMap<Key, Change>,
     table_bytes: usize,
     table_bytes_max: usize,
@@ -24,9 +21,9 @@ pub(crate) struct Merger {
 }
 
 impl Merger {
-    pub(crate) fn new(address: String, table_bytes_max: usize) -> Self {
+    pub(crate) fn new(table_bytes_max: usize) -> Self {
         let (table, layers) = (BTreeMap::new(), Vec::new());
-        Self { address, written: 0, table, table_bytes: 0, table_bytes_max, layers }
+        Self { table, table_bytes: 0, table_bytes_max, layers }
     }
 
     /// Adds a change, which is later than all earlier ones of its key.
@@ -61,7 +58,7 @@ impl Merger {
     fn spill(&mut self) -> Result<()> {
         self.table_bytes = 0;
         let table = mem::take(&mut self.table);
-        let (mut level, mut layer) = (0, self.write(table.into_values().map(Ok))?);
+        let (mut level, mut layer) = (0, Self::write(table.into_values().map(Ok))?);
         loop {
             self.layers.push((level, layer));
             let first = self.layers.partition_point(|(own, _)| *own > level);
@@ -70,20 +67,14 @@ impl Merger {
             }
             let merged: Vec<_> = self.layers.drain(first..).rev().map(|(_, own)| own).collect();
             let mut rows = Rows::new(&merged, &KeyRange::all())?;
-            layer = self.write(iter::from_fn(|| rows.next_change().transpose()))?;
+            layer = Self::write(iter::from_fn(|| rows.next_change().transpose()))?;
             level += 1;
-            merged.iter().try_for_each(|(place, _)| place.discard())?;
         }
     }
 
     /// Writes changes with ascending keys as one layer.
-    fn write(
-        &mut self,
-        changes: impl Iterator<Item = Result<Change>>,
-    ) -> Result<(Place, Manifest)> {
-        self.written += 1;
-        let place = Place::parse(&format!("{}-{}", self.address, self.written))?;
-        place.create()?;
+    fn write(changes: impl Iterator<Item = Result<Change>>) -> Result<(Place, Manifest)> {
+        let place = Place::temporary(&env::temp_dir())?;
         let (mut objects, mut start) = (Vec::new(), Key::new());
         let mut end_object = |writer: ObjectWriter, end: Key| {
             let (file, entry) = writer.finish(Plan::object_name(0, 0, objects.len()), &start, &end);

@@ -1,7 +1,8 @@
 //! The manifest of a segment: all changes of a span between two timestamps.
 
 use crate::manifest::{CHECKSUM, checksum, is_name};
-use crate::{BackupError, Manifest, ObjectEntry, Result};
+use crate::{BackupError, Manifest, ObjectEntry, Recovery, Result, SavedSettings};
+use isotherm_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -24,8 +25,14 @@ pub struct Segment {
     pub rows: u64,
     /// Their digest, as in [`Manifest::digest`].
     pub digest: String,
-    /// The changes. Each object is sorted by key and timestamp, and has later changes than the one before it.
+    /// The changes. Each object is sorted by key and timestamp, and has later changes of each key than the objects before it.
     pub objects: Vec<ObjectEntry>,
+    /// The last recovery before it. Older software ignores this field and the next, and restores the same rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
+    /// The settings at its beginning, and then those at its end if they differ.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<SavedSettings>,
 }
 
 impl Segment {
@@ -43,12 +50,26 @@ impl Segment {
             rows: backup.rows,
             digest: backup.digest.clone(),
             objects: Vec::new(),
+            recovery: backup.recovery,
+            settings: Vec::new(),
         }
     }
 
     /// A segment without changes that continues this one.
     pub fn successor(&self) -> Self {
-        Self { follows: self.until, after: self.until, objects: Vec::new(), ..self.clone() }
+        let settings = Vec::from_iter(self.settings.last().cloned());
+        Self {
+            follows: self.until,
+            after: self.until,
+            objects: Vec::new(),
+            settings,
+            ..self.clone()
+        }
+    }
+
+    /// The settings for the instant `at`, which lies in it.
+    pub fn settings_at(&self, at: Timestamp) -> Option<&SavedSettings> {
+        self.settings.iter().rfind(|saved| saved.after < at.get())
     }
 
     /// The common prefix of the keys.
@@ -89,7 +110,8 @@ impl Segment {
             && segment.after < segment.until
             && hex::decode(&segment.prefix).is_ok()
             && segment.digest.parse::<u128>().is_ok()
-            && segment.objects.iter().all(|object| is_name(&object.name));
+            && segment.objects.iter().all(|object| is_name(&object.name))
+            && segment.settings.iter().all(|saved| is_name(&saved.object.name));
         if !is_valid {
             return Err(BackupError::damaged(name, "one of its fields has an impossible value"));
         }

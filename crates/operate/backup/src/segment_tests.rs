@@ -86,10 +86,16 @@ fn gap_is_no_damage_and_a_missing_segment_is() {
     let replay = |at| Replay::new(&place.segments().unwrap(), &backup(10), Timestamp(at));
     assert_eq!(survey().gaps(), [(Timestamp(40), Timestamp(50))]);
     assert!(survey().damage.is_empty() && replay(41).unwrap().is_none());
+    let end_before = |at| {
+        let found = place.segments().unwrap().newest_before(Timestamp(at));
+        found.map(|segment| segment.map_or(0, |segment| segment.until))
+    };
+    assert_eq!([10, 20, 25, 45, 50, 99].map(|at| end_before(at).unwrap()), [0, 20, 30, 40, 40, 60]);
     std::fs::remove_file(directory.path().join(format!("segments/{:020}.json", 20))).unwrap();
     assert_eq!(survey().gaps(), [(Timestamp(20), Timestamp(50))]);
     assert_eq!(survey().damage.len(), 1);
     assert!(replay(20).unwrap().is_some() && replay(35).unwrap_err().is_damage());
+    assert!(end_before(20).is_ok() && end_before(25).unwrap_err().is_damage());
 }
 
 #[test]

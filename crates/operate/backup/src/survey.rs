@@ -1,7 +1,8 @@
 //! Which instants a directory of backups and segments can restore.
 
-use crate::{Manifest, Place, Result, Segment, Segments};
+use crate::{Manifest, ObjectEntry, Place, Result, Segment, Segments};
 use isotherm_types::Timestamp;
+use std::collections::HashSet;
 
 /// What the segments of a directory cover.
 #[derive(Debug, Default)]
@@ -27,25 +28,33 @@ impl Survey {
         let mut covered: Vec<(u64, u64)> = Vec::new();
         // The end of the last segment; `None` after one that is unreadable.
         let mut reached = None;
-        for segment in segments.since(0) {
-            let Some(segment) = survey.intact(segment)? else {
-                reached = None;
-                continue;
-            };
-            if let Some(end) = reached.replace(segment.until).filter(|end| *end < segment.follows) {
-                survey.damage.push(segments.missing(end, segment.follows).to_string());
+        let mut seen_settings = HashSet::new();
+        for batch in segments.since(0) {
+            let mut files = Vec::new();
+            for segment in batch.iter().flatten() {
+                let settings = segment.settings.iter().map(|saved| &saved.object);
+                let settings = settings.filter(|object| seen_settings.insert(object.name.clone()));
+                files.extend(segment.objects.iter().chain(settings).cloned());
             }
-            let mut is_intact = true;
-            for object in &segment.objects {
-                survey.size = survey.size.saturating_add(object.size);
-                if reads_objects || !segments.has_file(&object.name) {
-                    is_intact &= survey.intact(segments.folder().check_object(object))?.is_some();
+            survey.size = files.iter().map(|file| file.size).fold(survey.size, u64::saturating_add);
+            files.retain(|file| reads_objects || !segments.has_file(&file.name));
+            let damaged = survey.damaged(segments.folder(), &files)?;
+            for segment in batch {
+                let Some(segment) = survey.intact(segment)? else {
+                    reached = None;
+                    continue;
+                };
+                if let Some(end) =
+                    reached.replace(segment.until).filter(|end| *end < segment.follows)
+                {
+                    survey.damage.push(segments.missing(end, segment.follows).to_string());
                 }
+                // The rows can be restored without the settings.
+                if !segment.objects.iter().any(|object| damaged.contains(&object.name)) {
+                    extend(&mut covered, segment.after, segment.until);
+                }
+                survey.source.get_or_insert(segment);
             }
-            if is_intact {
-                extend(&mut covered, segment.after, segment.until);
-            }
-            survey.source.get_or_insert(segment);
         }
         let own = backups.iter().filter(|(_, manifest)| survey.is_for(manifest));
         let mut starts: Vec<_> = own.map(|(_, manifest)| manifest.timestamp().get()).collect();
@@ -78,6 +87,17 @@ impl Survey {
 
     fn is_for(&self, backup: &Manifest) -> bool {
         self.source.as_ref().is_none_or(|segment| segment.belongs_to(backup))
+    }
+
+    /// Reads `files`, and returns the names of the damaged ones.
+    fn damaged(&mut self, folder: &Place, files: &[ObjectEntry]) -> Result<HashSet<String>> {
+        let mut names = HashSet::new();
+        for (file, read) in files.iter().zip(folder.read_objects(files)) {
+            if self.intact(read)?.is_none() {
+                names.insert(file.name.clone());
+            }
+        }
+        Ok(names)
     }
 
     /// Notes damage. Other errors leave it unknown what can be restored.

@@ -3,10 +3,11 @@
 //! The library percent-encodes some characters of a name, such as `#` and all that are not ASCII, and stores the object
 //! under the encoded name. Other tools store names as they are. Addresses have the plain name in both cases.
 
-use super::s3_client::wait;
+use super::s3_client::{block_on, send, wait};
 use super::storage::{Entries, Storage};
 use crate::plan::LOCK;
 use bytes::Bytes;
+use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::{Path, PathPart};
 use object_store::{Error, GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
@@ -19,6 +20,7 @@ use std::sync::Arc;
 const REMOVED_AT_ONCE: usize = 16;
 /// How often a conditional put is sent that has failed and left no object.
 const CREATE_ATTEMPTS: usize = 3;
+const CONDITION_TEST: &str = "conditional-write-test";
 
 /// There are no locks. Two commands that copy to the same place use different names for their files (`plan.rs`), and
 /// only one can create the manifest.
@@ -60,6 +62,14 @@ impl Bucket {
     /// The path of what is stored under exactly this name.
     fn literal_path(&self, name: &str) -> Path {
         self.folder.clone().join(PathPart::parse(name).unwrap_or_else(|_| PathPart::from(name)))
+    }
+
+    async fn get(&self, name: &str, max: u64) -> object_store::Result<io::Result<Vec<u8>>> {
+        let found = self.store.get_opts(&self.path(name), GetOptions::default()).await?;
+        match found.meta.size > max {
+            true => Ok(Err(ErrorKind::FileTooLarge.into())),
+            false => Ok(Ok(found.bytes().await?.into())),
+        }
     }
 
     fn put(&self, name: &str, bytes: &Bytes, mode: &PutMode) -> io::Result<()> {
@@ -131,14 +141,23 @@ impl Storage for Bucket {
     }
 
     fn read(&self, name: &str, max: u64) -> io::Result<Vec<u8>> {
-        let path = &self.path(name);
-        wait(|| async move {
-            let found = self.store.get_opts(path, GetOptions::default()).await?;
-            match found.meta.size > max {
-                true => Ok(Err(ErrorKind::FileTooLarge.into())),
-                false => Ok(Ok(found.bytes().await?.into())),
+        wait(|| self.get(name, max))?
+    }
+
+    fn read_all(&self, files: &[(&str, u64)]) -> Vec<io::Result<Vec<u8>>> {
+        let reads = files.iter().map(|&(name, max)| send(move || self.get(name, max)));
+        block_on(join_all(reads)).into_iter().map(|read| read?).collect()
+    }
+
+    fn ignores_conditions(&self) -> io::Result<bool> {
+        // The first write can create the file. It stays, because a follower needs no right to delete.
+        for _ in 0..2 {
+            match self.put_new(CONDITION_TEST, &rand::random::<u128>().to_string().into()) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(false),
+                written => written?,
             }
-        })?
+        }
+        Ok(true)
     }
 
     fn write(&self, name: &str, bytes: Vec<u8>, replaces: bool) -> io::Result<()> {

@@ -67,9 +67,8 @@ impl Place {
             }
             Err(error) => error,
         };
-        let parent = Self { storage: self.storage.parent().map_err(self.at(""))? };
         let mut found = Vec::new();
-        for place in parent.folders()? {
+        for place in self.parent()?.folders()? {
             match place.manifest_of_rows() {
                 Ok(manifest) if is_base(&place, &manifest) => found.push((place, manifest)),
                 // It may be the base, which is then out of reach and not lost.

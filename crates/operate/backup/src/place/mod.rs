@@ -6,6 +6,7 @@ mod chain;
 mod directory;
 #[cfg(feature = "s3")]
 mod s3_client;
+mod scratch;
 mod segments;
 mod storage;
 
@@ -29,6 +30,9 @@ use storage::Storage;
 
 /// Largest manifest or plan: over a million objects.
 const JSON_BYTES_MAX: u64 = 512 << 20;
+/// Most files that are read at the same time, and most bytes of them unless there is only one.
+const READS_AT_ONCE: usize = 32;
+const READ_BYTES_AT_ONCE: u64 = 16 << 20;
 
 /// The directory of a backup, or of several backups. All methods block the thread; for a bucket it must be one of a
 /// runtime with several threads.
@@ -154,6 +158,11 @@ impl Place {
         self.storage.id()
     }
 
+    /// The directory that contains it.
+    pub fn parent(&self) -> Result<Self> {
+        Ok(Self { storage: self.storage.parent().map_err(self.at(""))? })
+    }
+
     /// Its subdirectories, sorted.
     fn folders(&self) -> Result<Vec<Self>> {
         let mut names = self.storage.entries().map_err(self.at(""))?.folders;
@@ -182,7 +191,33 @@ impl Place {
 
     /// Reads an object. Fails if it has another size than `object` says.
     pub fn read_object(&self, object: &ObjectEntry) -> Result<Vec<u8>> {
-        let bytes = self.read(&object.name, object.size)?;
+        self.object_of(object, self.storage.read(&object.name, object.size))
+    }
+
+    /// The same for many objects, several at a time.
+    pub(crate) fn read_objects<'a>(
+        &'a self,
+        objects: &'a [ObjectEntry],
+    ) -> impl Iterator<Item = Result<ObjectReader>> + 'a {
+        let batches = objects.chunks(READS_AT_ONCE).flat_map(|some| {
+            let largest = some.iter().map(|object| object.size).fold(1, u64::max);
+            some.chunks((READ_BYTES_AT_ONCE / largest).max(1) as usize)
+        });
+        batches.flat_map(move |batch| {
+            let files: Vec<_> = batch.iter().map(|object| (&*object.name, object.size)).collect();
+            let reads = batch.iter().zip(self.storage.read_all(&files));
+            reads
+                .map(move |(object, read)| ObjectReader::new(object, self.object_of(object, read)?))
+        })
+    }
+
+    /// Reads objects, and fails at the first one that differs from its checksum.
+    pub fn check_objects(&self, objects: &[ObjectEntry]) -> Result<()> {
+        self.read_objects(objects).try_for_each(|read| read.map(drop))
+    }
+
+    fn object_of(&self, object: &ObjectEntry, read: io::Result<Vec<u8>>) -> Result<Vec<u8>> {
+        let bytes = self.bytes_of(&object.name, object.size, read)?;
         if bytes.len() as u64 != object.size {
             let why = format!("it has {} bytes instead of {}", bytes.len(), object.size);
             return Err(BackupError::damaged(&object.name, why));
@@ -195,9 +230,9 @@ impl Place {
         ObjectReader::new(object, self.read_object(object)?).map(drop)
     }
 
-    /// Reads a file of at most `max` bytes.
-    fn read(&self, name: &str, max: u64) -> Result<Vec<u8>> {
-        self.storage.read(name, max).map_err(|error| match error.kind() {
+    /// The result of reading a file of at most `max` bytes.
+    fn bytes_of(&self, name: &str, max: u64, read: io::Result<Vec<u8>>) -> Result<Vec<u8>> {
+        read.map_err(|error| match error.kind() {
             ErrorKind::FileTooLarge => {
                 BackupError::damaged(name, format!("it has more than {max} bytes"))
             }
@@ -211,7 +246,15 @@ impl Place {
     }
 
     fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
-        let bytes = match self.read(name, JSON_BYTES_MAX) {
+        self.json_of(name, self.storage.read(name, JSON_BYTES_MAX))
+    }
+
+    fn json_of<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        read: io::Result<Vec<u8>>,
+    ) -> Result<Option<T>> {
+        let bytes = match self.bytes_of(name, JSON_BYTES_MAX, read) {
             Err(BackupError::File { source, .. })
                 if matches!(source.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
             {

@@ -96,15 +96,26 @@ fn is_plain_http(builder: &AmazonS3Builder) -> Result<bool, String> {
     Ok(is_plain)
 }
 
-/// Waits for a request. The thread may belong to a runtime with several threads, or to its pool for blocking work.
+/// Sends a request, and waits for it.
 pub(super) fn wait<T, F>(request: impl Fn() -> F) -> io::Result<T>
 where
     F: Future<Output = object_store::Result<T>>,
 {
-    let send = || block_in_place(|| Handle::current().block_on(request())).map_err(io_error);
-    match send() {
+    block_on(send(request))
+}
+
+/// The thread may belong to a runtime with several threads, or to its pool for blocking work.
+pub(super) fn block_on<T>(work: impl Future<Output = T>) -> T {
+    block_in_place(|| Handle::current().block_on(work))
+}
+
+pub(super) async fn send<T, F>(request: impl Fn() -> F) -> io::Result<T>
+where
+    F: Future<Output = object_store::Result<T>>,
+{
+    match request().await.map_err(io_error) {
         // One silent request uses up the time in which the library would repeat it.
-        Err(error) if error.kind() == ErrorKind::TimedOut => send(),
+        Err(error) if error.kind() == ErrorKind::TimedOut => request().await.map_err(io_error),
         result => result,
     }
 }

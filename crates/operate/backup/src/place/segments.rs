@@ -2,9 +2,11 @@
 //!
 //! Their folder has neither `manifest.json` nor `plan.json`, so software that knows no segments ignores it.
 
-use super::Place;
-use crate::{BackupError, Result, Segment};
-use std::io::ErrorKind;
+use super::{JSON_BYTES_MAX, Place, READS_AT_ONCE};
+use crate::saved_settings::FILE_PREFIX;
+use crate::{BackupError, Manifest, ObjectEntry, Result, Segment};
+use isotherm_types::Timestamp;
+use std::io::{self, ErrorKind};
 
 const FOLDER: &str = "segments";
 /// A segment without changes after the newest one. It is replaced, so that an idle cluster adds no files.
@@ -58,8 +60,17 @@ impl Place {
         Ok(Segments { folder, files, numbers, idle })
     }
 
+    /// Whether its store replaces a file that it is told to write only if it is absent, so that two followers could fork.
+    pub fn ignores_conditions(&self) -> Result<bool> {
+        self.storage.folder(FOLDER).ignores_conditions().map_err(self.at(FOLDER))
+    }
+
     fn segment(&self, name: &str) -> Result<Option<Segment>> {
-        let fields = self.read_json(name)?;
+        self.segment_of(name, self.storage.read(name, JSON_BYTES_MAX))
+    }
+
+    fn segment_of(&self, name: &str, read: io::Result<Vec<u8>>) -> Result<Option<Segment>> {
+        let fields = self.json_of(name, read)?;
         fields.map(|fields| Segment::from_json(fields, &format!("{self}/{name}"))).transpose()
     }
 }
@@ -93,24 +104,94 @@ impl Segments {
         self.numbers.last().map(|number| self.read(*number)).transpose()
     }
 
+    /// The newest segment that begins before `at`. Fails if a missing one may be newer.
+    pub fn newest_before(&self, at: Timestamp) -> Result<Option<Segment>> {
+        let idle = self.idle.as_ref().map(|idle| idle.follows);
+        // Where the segment before a later one has to end.
+        let mut end = self.numbers.iter().copied().chain(idle).find(|number| *number >= at.get());
+        for segment in self.newest_first(at) {
+            let segment = segment?;
+            if segment.after < at.get() {
+                return match end.filter(|end| segment.until < at.get().min(*end)) {
+                    Some(end) => Err(self.missing(segment.until, end)),
+                    None => Ok(Some(segment)),
+                };
+            }
+            end = end.into_iter().chain([segment.follows]).min();
+        }
+        match end.filter(|end| *end >= at.get()) {
+            Some(end) => Err(self.missing(at.get(), end)),
+            None => Ok(None),
+        }
+    }
+
+    /// An intact segment, which says of which cluster and prefix they all are.
+    pub fn source(&self) -> Result<Option<Segment>> {
+        let mut found = self.newest_first(Timestamp::MAX);
+        found.find(|read| !read.as_ref().is_err_and(BackupError::is_damage)).transpose()
+    }
+
+    fn newest_first(&self, below: Timestamp) -> impl Iterator<Item = Result<Segment>> {
+        let numbers = self.numbers.iter().rev().skip_while(move |number| **number >= below.get());
+        self.idle.clone().map(Ok).into_iter().chain(numbers.map(|number| self.read(*number)))
+    }
+
     fn read(&self, number: u64) -> Result<Segment> {
+        self.numbered(number, self.folder.storage.read(&name_of(number), JSON_BYTES_MAX))
+    }
+
+    fn numbered(&self, number: u64, read: io::Result<Vec<u8>>) -> Result<Segment> {
         let name = name_of(number);
         let damaged = |why: &str| BackupError::damaged(&format!("{}/{name}", self.folder), why);
-        match self.folder.segment(&name)? {
+        match self.folder.segment_of(&name, read)? {
             Some(segment) if segment.follows == number => Ok(segment),
             Some(_) => Err(damaged("it is another segment than its name says")),
             None => Err(damaged("it was removed meanwhile")),
         }
     }
 
-    /// Reads the segments that can have changes above `after`, oldest first.
-    pub(crate) fn since(&self, after: u64) -> impl Iterator<Item = Result<Segment>> {
-        let numbers = self.numbers[self.count_before(after)..].iter();
-        numbers.map(move |number| self.read(*number)).chain(self.idle.clone().map(Ok))
+    /// Reads the segments that can have changes above `after`, oldest first and several at a time.
+    pub(crate) fn since(&self, after: u64) -> impl Iterator<Item = Vec<Result<Segment>>> {
+        let read = move |numbers: &[u64]| {
+            let names: Vec<_> = numbers.iter().copied().map(name_of).collect();
+            let files: Vec<_> = names.iter().map(|name| (&**name, JSON_BYTES_MAX)).collect();
+            let reads = numbers.iter().zip(self.folder.storage.read_all(&files));
+            reads.map(|(number, read)| self.numbered(*number, read)).collect::<Vec<_>>()
+        };
+        let batches = self.numbers[self.count_before(after)..].chunks(READS_AT_ONCE);
+        batches.map(read).chain(self.idle.clone().map(|idle| vec![Ok(idle)]))
+    }
+
+    /// The objects of the segments from `backup` to the later timestamp `at`, and the last of these segments. `None` if they
+    /// end before it, or have a gap.
+    pub fn between(
+        &self,
+        backup: &Manifest,
+        at: Timestamp,
+    ) -> Result<Option<(Vec<ObjectEntry>, Segment)>> {
+        let (mut objects, mut reached) = (Vec::new(), backup.timestamp().get());
+        for segment in self.since(reached).flatten() {
+            let segment = segment?;
+            if segment.until <= reached {
+                continue;
+            }
+            if segment.follows > reached {
+                return Err(self.missing(reached, segment.follows));
+            }
+            if segment.after > reached || !segment.belongs_to(backup) {
+                return Ok(None);
+            }
+            objects.extend_from_slice(&segment.objects);
+            reached = segment.until;
+            if reached >= at.get() {
+                return Ok(Some((objects, segment)));
+            }
+        }
+        Ok(None)
     }
 
     /// Whether the listing has this file.
-    pub(crate) fn has_file(&self, name: &str) -> bool {
+    pub fn has_file(&self, name: &str) -> bool {
         self.files.binary_search_by(|file| file.as_str().cmp(name)).is_ok()
     }
 
@@ -133,8 +214,16 @@ impl Segments {
         let remove = |names| self.folder.storage.remove(names).map_err(self.folder.at(""));
         // Oldest first and before the objects, so that an interruption leaves no hole.
         old.iter().try_for_each(|number| remove(vec![name_of(*number)]))?;
+        let settings_number = |name: &str| number_of(name.strip_prefix(FILE_PREFIX)?);
+        // Segments refer to the settings that an earlier one has stored. If it is unknown to which, all stay.
+        let first_settings = self.read(*first_kept).map_or(0, |kept| match kept.settings.first() {
+            Some(saved) => settings_number(&saved.object.name).unwrap_or(0),
+            None => *first_kept,
+        });
         let is_left = |name: &&String| {
-            number_of(name).is_some_and(|number| number < *first_kept && name_of(number) != **name)
+            settings_number(name).is_some_and(|number| number < first_settings)
+                || number_of(name)
+                    .is_some_and(|number| number < *first_kept && name_of(number) != **name)
         };
         remove(self.files.iter().filter(is_left).cloned().collect())
     }

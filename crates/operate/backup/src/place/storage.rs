@@ -30,6 +30,16 @@ pub(super) trait Storage: Debug + Display + Send + Sync {
     /// Reads a file. The error `FileTooLarge` means that it has more than `max` bytes.
     fn read(&self, name: &str, max: u64) -> io::Result<Vec<u8>>;
 
+    /// Reads files, each with its `max`. A remote storage reads them at the same time.
+    fn read_all(&self, files: &[(&str, u64)]) -> Vec<io::Result<Vec<u8>>> {
+        files.iter().map(|(name, max)| self.read(name, *max)).collect()
+    }
+
+    /// Whether it replaces files although it is told not to. The test can leave a small file.
+    fn ignores_conditions(&self) -> io::Result<bool> {
+        Ok(false)
+    }
+
     /// Writes a file, which appears complete and durable or not at all. `replaces`: an existing file is replaced; otherwise
     /// that is the error `AlreadyExists`.
     fn write(&self, name: &str, bytes: Vec<u8>, replaces: bool) -> io::Result<()>;
