@@ -12,6 +12,7 @@ const SELECTING: &[&str] = &[
     "after",
     "at",
     "base",
+    "before",
     "by",
     "fn",
     "from",

@@ -112,14 +112,17 @@ pub struct Restore {
     /// Restore the latest instant that the directory has
     #[arg(long, conflicts_with = "at")]
     pub latest: bool,
+    /// Restore the latest instant that the directory has before this time, such as that of a recovery
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["at", "latest"])]
+    pub before: Option<At>,
     /// Write the rows under this prefix, in place of the prefix that the backup was made with
     #[arg(long, value_name = "PREFIX")]
     pub into: Option<String>,
-    /// Restore only the keys from this one on, and change no others
-    #[arg(long, value_name = "KEY", conflicts_with = "into")]
+    /// Restore only the keys of the backup from this one on, and change no others
+    #[arg(long, value_name = "KEY")]
     pub from: Option<String>,
-    /// Restore only the keys before this one, and change no others
-    #[arg(long, value_name = "KEY", conflicts_with = "into")]
+    /// Restore only the keys of the backup before this one, and change no others
+    #[arg(long, value_name = "KEY")]
     pub to: Option<String>,
     /// Check the backup, the cluster and your rights, and change nothing
     #[arg(long)]

@@ -9,7 +9,7 @@
 //! With a base, only the rows that differ from it are written. All rows are read from the cluster all the same, so the
 //! digest proves this backup and its base together.
 
-use super::{size, with_note};
+use super::{size, warn_of_loss, with_note};
 use crate::args::{CreateBackup, Global};
 use crate::command::at::ReadTime;
 use crate::command::client;
@@ -74,6 +74,7 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
     let (manifest, by_nodes) =
         copy(&new.client, Arc::new(backup), &absolute(&args.place), pace).await?;
     protected.release().await;
+    warn_of_loss(&new.place, &manifest);
     report(global, &new.place, &manifest, by_nodes, started)
 }
 
@@ -237,7 +238,7 @@ impl NewBackup {
             Err(error) if error.kind == ErrorKind::SnapshotTooOld && is_continued => {
                 let why = "the cluster has no history any more of the time of the interrupted copy: begin again with \
                            --restart, and give it more time with --keep-history";
-                Err(Failure::new(REFUSED, why))
+                Err(with_note(Failure::new(REFUSED, why), &error.message))
             }
             Err(error) => Err(read_time.failure(&self.client, error).await),
         }

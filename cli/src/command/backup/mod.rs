@@ -30,6 +30,10 @@ use isotherm_types::limits;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 
+/// What the commands say of a backup or an instant between a recovery and its acknowledgement.
+const FOLLOWS_LOSS: &str =
+    "may lack rows, because it lies after a recovery and before `isotherm recover acknowledge`";
+
 pub async fn run(global: &Global, command: BackupCommand) -> Result<(), Failure> {
     match command {
         BackupCommand::Create(args) => create::run(global, args).await,
@@ -74,6 +78,16 @@ fn with_note(failure: Failure, note: &str) -> Failure {
     Failure::new(failure.code, format!("{}\n{note}", failure.message))
 }
 
+fn warn(text: &str) {
+    output::stderr_line(&format!("warning: {text}"));
+}
+
+fn warn_of_loss(place: &Place, manifest: &Manifest) {
+    if manifest.follows_loss() {
+        warn(&format!("{place} {FOLLOWS_LOSS}"));
+    }
+}
+
 /// The main facts of a backup, for JSON.
 fn facts(place: &Place, manifest: &Manifest) -> Value {
     json!({
@@ -88,6 +102,7 @@ fn facts(place: &Place, manifest: &Manifest) -> Value {
         "digest": manifest.digest,
         "cluster_id": manifest.cluster,
         "software": manifest.software,
+        "follows_loss": manifest.follows_loss(),
     })
 }
 
@@ -137,6 +152,7 @@ fn warn_of_missing_bases(found: &[(Place, Manifest)]) {
 fn list(global: &Global, place: &Place) -> Result<(), Failure> {
     let found = backups(place)?;
     warn_of_missing_bases(&found);
+    found.iter().for_each(|(place, manifest)| warn_of_loss(place, manifest));
     let changes = place.segments()?;
     let has_segments = !changes.numbers().is_empty();
     let survey = has_segments.then(|| Survey::new(&changes, &found, false)).transpose()?;
@@ -172,6 +188,7 @@ fn list(global: &Global, place: &Place) -> Result<(), Failure> {
 
 fn show(global: &Global, place: &Place) -> Result<(), Failure> {
     let manifest = place.manifest()?;
+    warn_of_loss(place, &manifest);
     let encoding = global.encoding();
     let prefix = manifest.prefix();
     if global.format() == Format::Json {

@@ -1,6 +1,7 @@
 //! `restore`: the question, the progress bars and the report around `isotherm_copier::restore`.
 
-use super::{restore_failure, with_note};
+use super::segments::instant;
+use super::{FOLLOWS_LOSS, restore_failure, warn, with_note};
 use crate::args::{Global, Restore};
 use crate::command::at::ReadTime;
 use crate::command::client;
@@ -13,7 +14,9 @@ use crate::text::Encoding;
 use indicatif::ProgressBar;
 use isotherm_backup::{Manifest, Place};
 use isotherm_client::Client;
-use isotherm_copier::restore::{ChosenBackup, Event, ExistingRows, RestoreOptions, RestorePlan};
+use isotherm_copier::restore::{
+    ChosenBackup, Event, ExistingRows, Notice, RestoreOptions, RestorePlan,
+};
 use isotherm_types::KeyRange;
 use serde_json::json;
 use std::time::Instant;
@@ -48,7 +51,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
             true => "rows of the cluster".to_owned(),
             false => format!("rows with the prefix {}", global.encoding().show(plan.prefix())),
         };
-        let rows = if is_part { format!("{rows} in {span}") } else { rows };
+        let rows = if is_part { format!("{rows} in {}", plan.span()) } else { rows };
         let what = match args.overwrite {
             true => format!("remove all {rows}"),
             false => format!("write over {rows} that may be newer than the backup"),
@@ -88,12 +91,14 @@ async fn check(
     args: &Restore,
 ) -> Result<(ChosenBackup, RestorePlan), Failure> {
     let place = Place::parse(&args.place)?;
-    let at = ReadTime::resolve(client, args.at.clone()).await?.at();
-    let backup = match args.latest {
-        true => ChosenBackup::latest(&place).await,
-        false => ChosenBackup::find(&place, at).await,
+    let at = ReadTime::resolve(client, args.at.clone().or(args.before.clone())).await?.at();
+    let backup = match at {
+        None if args.latest => ChosenBackup::latest(&place).await,
+        Some(end) if args.before.is_some() => ChosenBackup::before(&place, end).await,
+        at => ChosenBackup::find(&place, at).await,
     };
     let backup = backup.map_err(|error| restore_failure::of_find(error, &place))?;
+    backup.notices().iter().for_each(|notice| warn(&describe(notice)));
     let options = RestoreOptions {
         into: args.into.as_deref().map(|prefix| encoding.parse(prefix)).transpose()?,
         span: span(encoding, args)?,
@@ -107,6 +112,27 @@ async fn check(
     };
     let plan = RestorePlan::check(client, &backup, options).await?;
     Ok((backup, plan))
+}
+
+fn describe(notice: &Notice) -> String {
+    match notice {
+        Notice::AfterRecovery { is_acknowledged, before } => {
+            let state = match is_acknowledged {
+                true => "follows a recovery whose possible loss was acknowledged",
+                false => FOLLOWS_LOSS,
+            };
+            let advice = before.map(|at| {
+                format!(". For the last rows before it, give --at the timestamp of {}", instant(at))
+            });
+            format!("this state {state}{}", advice.unwrap_or_default())
+        }
+        Notice::Damaged(why) => format!("a damaged backup is not used: {why}"),
+        Notice::SegmentsBeside(directory) => {
+            format!(
+                "the segments beside this backup are not used: for the changes since, restore {directory}"
+            )
+        }
+    }
 }
 
 /// Shows progress and warnings on stderr.

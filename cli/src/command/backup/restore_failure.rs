@@ -1,7 +1,7 @@
 //! The exit codes of `restore`, and its advice in terms of flags.
 
 use super::segments::instant;
-use super::with_note;
+use super::{FOLLOWS_LOSS, with_note};
 use crate::command::at::time;
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNHEALTHY};
 use crate::output;
@@ -43,6 +43,15 @@ impl From<RestoreError> for Failure {
                     );
                 }
                 failure
+            }
+            RestoreError::FollowsLoss { before, latest } => {
+                let [then, now] = [before, latest].map(|at| time(at.physical_ms()));
+                let why = format!(
+                    "{error}. Choose an instant:\n  \
+                     --at {before} has the last rows before the recovery, as of {then}\n  \
+                     --at {latest} has the latest rows, as of {now}"
+                );
+                Self::new(CONDITION, why)
             }
             RestoreError::OutsideBackup => {
                 Self::usage(format!("{error}: compare --from and --to with `isotherm backup show`"))
@@ -94,15 +103,23 @@ pub fn of_find(error: RestoreError, place: &Place) -> Failure {
 fn directory_note(place: &Place) -> Option<String> {
     let mut all = place.backups().ok()?;
     all.retain(|backup| !matches!(backup, Err(BackupError::Incomplete(_))));
-    let readable = all.iter().flatten();
+    let source = place.segments().and_then(|segments| segments.source()).ok().flatten();
+    let readable = all
+        .iter()
+        .flatten()
+        .filter(|(_, own)| source.as_ref().is_none_or(|source| source.belongs_to(own)));
     let (newest, manifest) =
         readable.max_by_key(|(_, manifest)| manifest.at.parse::<u64>().unwrap_or_default())?;
     let which = if all.iter().all(Result::is_ok) { "newest" } else { "newest readable one" };
-    let has_segments = place.segments().is_ok_and(|found| !found.numbers().is_empty());
+    let loss = if manifest.follows_loss() {
+        format!(" The newest {FOLLOWS_LOSS}.")
+    } else {
+        String::new()
+    };
     let instants =
-        if has_segments { " For an instant after it, add --at or --latest." } else { "" };
+        if source.is_some() { " For an instant after it, add --at or --latest." } else { "" };
     Some(format!(
-        "It is a directory of {}. The {which} is {newest}, as of {}: name it, or another one in `isotherm backup list`.{instants}",
+        "It is a directory of {}. The {which} is {newest}, as of {}: name it, or another one in `isotherm backup list`.{instants}{loss}",
         output::count(all.len(), "backup"),
         manifest.time
     ))

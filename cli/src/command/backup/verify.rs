@@ -1,6 +1,6 @@
 //! `backup verify`: reads the files of a backup, and of those that it is based on, or all files of a directory with segments.
 
-use super::{segments, size};
+use super::{segments, size, warn_of_loss};
 use crate::args::Global;
 use crate::command::import::bar;
 use crate::failure::{Failure, UNHEALTHY};
@@ -22,6 +22,7 @@ pub fn run(global: &Global, place: &Place, deep: bool) -> Result<(), Failure> {
     }
     let chain = chain?;
     let manifest = &chain[0].1;
+    warn_of_loss(place, manifest);
     let objects = || chain.iter().flat_map(|(_, manifest)| &manifest.objects);
     let damage = damage_of(&chain, deep);
     match global.format() {
@@ -57,6 +58,7 @@ fn directory(
     for found in place.backups()? {
         match found.and_then(|backup| Ok((backup.0.chain()?, backup))) {
             Ok((chain, backup)) => {
+                warn_of_loss(&backup.0, &backup.1);
                 let own = damage_of(&chain, deep);
                 damage.extend(own.iter().map(|why| format!("in {}, {why}", backup.0)));
                 backups.extend(own.is_empty().then_some(backup));

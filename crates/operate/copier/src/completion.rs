@@ -67,6 +67,7 @@ impl BegunBackup {
             time: time_of(self.at),
             settings: settings_to_copy(client).await?,
             base: self.plan.base().cloned(),
+            recovery: crate::last_recovery::last_recovery(client, self.at).await?,
             ..Manifest::default()
         })
     }

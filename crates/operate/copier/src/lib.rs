@@ -15,6 +15,7 @@ mod copier;
 mod digest;
 mod error;
 pub mod follow;
+mod last_recovery;
 mod pace;
 mod piece_writer;
 mod pieces;

@@ -1,23 +1,25 @@
 //! Finds the backup to restore, and the segments after it.
 
+use super::contents::{Backup, Contents, Covered};
 use super::error::RestoreError;
 use super::instant::chain_at;
-use isotherm_backup::{BackupError, Manifest, Place, Replay, Segments, Survey};
+use super::notice::Notice;
+use isotherm_backup::{BackupError, Manifest, Place, Replay, Rows, SavedSettings, Segments};
 use isotherm_task::blocking;
-use isotherm_types::Timestamp;
-use std::collections::BTreeSet;
+use isotherm_types::{KeyRange, Timestamp};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
-
-type Backup = (Place, Manifest);
 
 /// A complete backup whose bases exist, or an instant after one. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ChosenBackup {
     /// The chosen backup or instant, and what it is based on.
     pub(super) chain: Arc<[Backup]>,
-    /// Owns the temporary files of an instant.
-    replay: Option<Arc<Replay>>,
+    /// The index of the backup in the chain. The changes up to an instant come before it.
+    backup: usize,
+    /// The settings of an instant, and their folder.
+    settings: Option<(SavedSettings, Place)>,
+    notices: Vec<Notice>,
 }
 
 impl ChosenBackup {
@@ -26,31 +28,33 @@ impl ChosenBackup {
     pub async fn find(place: &Place, at: Option<Timestamp>) -> Result<Self, RestoreError> {
         let place = place.clone();
         let find = move || -> Result<Self, RestoreError> {
-            let Some(at) = at else { return Self::of(&place) };
-            let (backups, segments) = contents(&place)?;
-            Self::choose(&place, &backups, segments.as_ref(), at)
+            let Some(at) = at else { return Ok(Self::of(&place)?.with_recovery(None)) };
+            let contents = Contents::read(&place)?;
+            if contents.segments.is_some() {
+                return Self::exactly(contents, at);
+            }
+            match contents.backup_as_of(at).map(|(_, named)| named.timestamp()) {
+                Some(at) => Self::exactly(contents, at),
+                None => Self::last_until(contents, at),
+            }
         };
         blocking(find).await?
     }
 
     /// The newest state in `place`: the end of its segments, or its newest backup.
     pub async fn latest(place: &Place) -> Result<Self, RestoreError> {
-        let place = place.clone();
-        let find = move || -> Result<Self, RestoreError> {
-            let (backups, segments) = contents(&place)?;
-            let Some(mut at) = backups.iter().map(|(_, own)| own.timestamp()).max() else {
-                return Err(BackupError::Incomplete(place.to_string()).into());
-            };
-            match segments.as_ref().map(|segments| (segments, segments.newest())) {
-                Some((_, Ok(Some(newest)))) => at = at.max(Timestamp(newest.until)),
-                Some((segments, Err(error))) => {
-                    return Err(gap(segments, &backups, Timestamp::MAX, Some(error)));
-                }
-                _ => {}
+        match Self::before(place, Timestamp::MAX).await {
+            Err(RestoreError::NoBackupUntil(place, _)) => {
+                Err(BackupError::Incomplete(place).into())
             }
-            Self::choose(&place, &backups, segments.as_ref(), at)
-        };
-        blocking(find).await?
+            chosen => chosen,
+        }
+    }
+
+    /// The newest state in `place` that is older than `end`.
+    pub async fn before(place: &Place, end: Timestamp) -> Result<Self, RestoreError> {
+        let (place, limit) = (place.clone(), Timestamp(end.get().saturating_sub(1)));
+        blocking(move || Self::last_until(Contents::read(&place)?, limit)).await?
     }
 
     /// Where it is. For an instant, where the backup before it is.
@@ -65,91 +69,121 @@ impl ChosenBackup {
 
     /// Whether it needs segments, so that [`Self::place`] alone has other rows.
     pub fn is_instant(&self) -> bool {
-        self.replay.is_some()
+        self.backup > 0
+    }
+
+    /// What the user should know about this choice.
+    pub fn notices(&self) -> &[Notice] {
+        &self.notices
+    }
+
+    /// Its rows. Reading them blocks the thread.
+    pub fn rows(&self) -> Result<Rows, BackupError> {
+        Rows::new(&self.chain, &KeyRange::all())
     }
 
     /// Bounds of the ranges that the backup was made from, except for the first.
     pub(super) fn range_bounds(&self) -> Vec<Vec<u8>> {
-        let index = self.replay.as_ref().map_or(0, |replay| 1 + replay.layers.len());
-        self.chain[index].1.range_bounds()
+        self.chain[self.backup].1.range_bounds()
     }
 
-    fn of(backup: &Place) -> Result<Self, RestoreError> {
-        Ok(Self { chain: backup.chain()?.into(), replay: None })
-    }
-
-    fn choose(
-        place: &Place,
-        backups: &[Backup],
-        segments: Option<&Segments>,
-        at: Timestamp,
-    ) -> Result<Self, RestoreError> {
-        let before = newest(backups, |manifest| manifest.timestamp() <= at);
-        let Some(segments) = segments else {
-            let listed = newest(backups, |manifest| is_listed_as(manifest, at));
-            let none = || RestoreError::NoBackupUntil(place.to_string(), at);
-            return Self::of(&listed.or(before).ok_or_else(none)?.0);
-        };
-        let replay = match before {
-            Some((backup, manifest)) if manifest.timestamp() == at => return Self::of(backup),
-            Some((_, manifest)) => Replay::new(segments, manifest, at),
-            None => Ok(None),
-        };
-        match (replay, before) {
-            (Ok(Some(replay)), Some((backup, _))) => {
-                let chain = chain_at(backup.chain()?, &replay, at)?;
-                Ok(Self { chain: chain.into(), replay: Some(Arc::new(replay)) })
-            }
-            (replay, _) => Err(gap(segments, backups, at, replay.err())),
+    /// The settings of the instant if its segment has them, or else those of the backup.
+    pub(super) async fn settings(&self) -> Result<BTreeMap<String, String>, RestoreError> {
+        match self.settings.clone() {
+            Some((saved, folder)) => Ok(blocking(move || saved.read(&folder)).await??),
+            None => Ok(self.manifest().settings.clone()),
         }
     }
-}
 
-/// The backups in the directory `place` with its segments, if it has any. If `place` is a backup, its chain.
-fn contents(place: &Place) -> Result<(Vec<Backup>, Option<Segments>), RestoreError> {
-    let (found, segments) = if place.manifest().is_ok() {
-        (place.chain()?, None)
-    } else {
-        // A backup that cannot be read may be the wanted one: an older one must not take its place.
-        let mut all = place.backups()?;
-        all.retain(|backup| !matches!(backup, Err(BackupError::Incomplete(_))));
-        (all.into_iter().collect::<Result<Vec<_>, _>>()?, Some(place.segments()?))
-    };
-    let sources: BTreeSet<_> =
-        found.iter().map(|(_, manifest)| (&manifest.cluster, &manifest.prefix)).collect();
-    if sources.len() > 1 {
-        return Err(RestoreError::SeveralSources(place.to_string()));
+    /// The time of the settings, if they are older than the rows.
+    pub(super) fn older_settings(&self) -> Option<&String> {
+        (self.is_instant() && self.settings.is_none()).then(|| &self.chain[self.backup].1.time)
     }
-    Ok((found, segments.filter(|segments| !segments.numbers().is_empty())))
-}
 
-fn newest(backups: &[Backup], is_wanted: impl Fn(&Manifest) -> bool) -> Option<&Backup> {
-    backups.iter().filter(|(_, own)| is_wanted(own)).max_by_key(|(_, own)| own.timestamp())
-}
+    fn of(backup: &Place) -> Result<Self, BackupError> {
+        Ok(Self { chain: backup.chain()?.into(), backup: 0, settings: None, notices: Vec::new() })
+    }
 
-/// `backup list` shows whole seconds, and such a time has to find its backup.
-fn is_listed_as(manifest: &Manifest, at: Timestamp) -> bool {
-    let time = UNIX_EPOCH + Duration::from_millis(at.physical_ms());
-    at == Timestamp::from_physical_ms(at.physical_ms() / 1000 * 1000)
-        && humantime::parse_rfc3339(&manifest.time).is_ok_and(|shown| shown == time)
-}
+    /// Refuses to choose across an unacknowledged loss: the state before it lacks the later writes, and the state after it may
+    /// lack any rows.
+    fn last_until(contents: Contents, limit: Timestamp) -> Result<Self, RestoreError> {
+        let Covered { at, recovery } = match contents.last_until(limit) {
+            Ok(Some(last)) => last,
+            Ok(None) if contents.damage().is_none() => {
+                return Err(RestoreError::NoBackupUntil(contents.place.to_string(), limit));
+            }
+            failed => return Err(contents.gap(limit, failed.err())),
+        };
+        if let Some(recovery) = recovery.filter(|recovery| recovery.is_open_at(at))
+            && let Some(before) = contents.last_before(recovery)?
+        {
+            return Err(RestoreError::FollowsLoss { before, latest: at });
+        }
+        Self::exactly(contents, at)
+    }
 
-/// The error for an instant that the segments do not reach. `cause` is what has ended their reading, if anything.
-fn gap(
-    segments: &Segments,
-    backups: &[Backup],
-    at: Timestamp,
-    cause: Option<BackupError>,
-) -> RestoreError {
-    let damage = match cause {
-        Some(error) if !error.is_damage() => return error.into(),
-        cause => cause.map(|error| error.to_string()),
-    };
-    let periods = match Survey::new(segments, backups, damage.is_some()) {
-        Ok(survey) => survey.periods,
-        Err(error) => return error.into(),
-    };
-    let before = periods.iter().map(|(_, last)| *last).filter(|last| *last < at).max();
-    let after = periods.iter().map(|(first, _)| *first).find(|first| *first > at);
-    RestoreError::Gap { before, after, damage }
+    /// The instant `at`, from the newest intact backup that leads to it.
+    fn exactly(mut contents: Contents, at: Timestamp) -> Result<Self, RestoreError> {
+        let mut chosen = loop {
+            let last = contents.last_until(at).map_err(|error| contents.gap(at, Some(error)))?;
+            let before = last.map(|last| last.at);
+            let Some(index) = contents.backup_until(at).filter(|_| before == Some(at)) else {
+                let after =
+                    contents.backups.iter().map(|(_, own)| own.timestamp()).find(|own| *own > at);
+                return Err(RestoreError::Gap { before, after, damage: contents.damage() });
+            };
+            let (backup, manifest) = &contents.backups[index];
+            let Some(segments) = &contents.segments else { break Self::of(backup)? };
+            let chosen = if manifest.timestamp() == at {
+                Self::verified(backup)
+            } else {
+                match Replay::new(segments, manifest, at) {
+                    Ok(Some(replay)) => Self::replayed(backup, segments, &replay, at),
+                    failed => return Err(contents.gap(at, failed.err())),
+                }
+            };
+            match chosen {
+                Err(error) if error.is_damage() => {
+                    contents.notices.push(Notice::Damaged(format!("in {backup}, {error}")));
+                    contents.backups.remove(index);
+                }
+                chosen => break chosen?,
+            }
+        };
+        let before = chosen.manifest().recovery.map(|own| contents.last_before(own)).transpose()?;
+        chosen.notices = contents.notices;
+        Ok(chosen.with_recovery(before.flatten()))
+    }
+
+    fn verified(backup: &Place) -> Result<Self, BackupError> {
+        let chosen = Self::of(backup)?;
+        chosen.chain.iter().try_for_each(|(place, own)| place.check_objects(&own.objects))?;
+        Ok(chosen)
+    }
+
+    fn replayed(
+        backup: &Place,
+        segments: &Segments,
+        replay: &Replay,
+        at: Timestamp,
+    ) -> Result<Self, BackupError> {
+        Ok(Self {
+            chain: chain_at(backup.chain()?, replay, at)?.into(),
+            backup: 1 + replay.layers.len(),
+            settings: replay
+                .last
+                .settings_at(at)
+                .map(|saved| (saved.clone(), segments.folder().clone())),
+            notices: Vec::new(),
+        })
+    }
+
+    /// An operator can acknowledge a loss before the rows are back, so the notice stays as long as there is an instant `before` it.
+    fn with_recovery(mut self, before: Option<Timestamp>) -> Self {
+        let is_acknowledged = !self.manifest().follows_loss();
+        if !is_acknowledged || before.is_some() {
+            self.notices.push(Notice::AfterRecovery { is_acknowledged, before });
+        }
+        self
+    }
 }

@@ -34,8 +34,18 @@ pub enum RestoreError {
         before: Option<Timestamp>,
         /// The first one after it.
         after: Option<Timestamp>,
-        /// The missing or damaged segment, if that is the reason.
+        /// The missing or damaged file, if that is the reason.
         damage: Option<String>,
+    },
+    /// The newest state follows a loss that was not acknowledged by then, and the directory has one from before it.
+    #[error(
+        "the latest rows were copied after a recovery and before `isotherm recover acknowledge`, so some may be missing"
+    )]
+    FollowsLoss {
+        /// The last instant before the recovery.
+        before: Timestamp,
+        /// The instant that would have been chosen.
+        latest: Timestamp,
     },
     /// The manifest has no valid span.
     #[error("the span of the backup is unreadable")]

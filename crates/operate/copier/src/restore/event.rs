@@ -31,6 +31,11 @@ pub enum Warning {
         .0.replace('\'', "%27")
     )]
     RedisPrefixes(String),
+    /// The segment of the instant has no settings, so they are those of the backup as of this time.
+    #[error(
+        "warning: the settings are those of the backup as of {0}: repeat later revocations and changes of users"
+    )]
+    OlderSettings(String),
     /// The ranges were not prepared completely.
     #[error(transparent)]
     Presplit(PresplitWarning),

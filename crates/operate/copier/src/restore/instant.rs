@@ -38,6 +38,7 @@ pub fn chain_at(
         bytes: found.bytes,
         digest: found.digest.to_string(),
         objects: Vec::new(),
+        recovery: last.recovery.or(manifest.recovery),
         ..manifest
     };
     chain.insert(0, (place, manifest));

@@ -8,10 +8,12 @@
 //! Only [`RestorePlan::run`] writes, with the client and the options that were checked.
 
 mod chosen;
+mod contents;
 mod error;
 mod event;
 mod expired;
 mod instant;
+mod notice;
 mod options;
 mod plan;
 mod run;
@@ -21,6 +23,7 @@ pub use chosen::ChosenBackup;
 pub use error::{RestoreError, RunError, Stage};
 pub use event::{Event, Warning};
 pub use instant::chain_at;
+pub use notice::Notice;
 pub use options::{ExistingRows, RestoreOptions};
 pub use plan::{Content, RestorePlan};
 pub use run::Restored;

@@ -9,7 +9,7 @@ use isotherm_types::KeyRange;
 pub struct RestoreOptions {
     /// The prefix that the keys get in place of the one that the backup was made with.
     pub into: Option<Bytes>,
-    /// Only these keys of the cluster are restored, and no others are changed.
+    /// Only these keys of the backup are restored, and only the keys that they become are changed.
     pub span: KeyRange,
     /// What happens if the target has rows.
     pub existing: ExistingRows,

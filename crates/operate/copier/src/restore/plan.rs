@@ -5,7 +5,7 @@ use super::chosen::ChosenBackup;
 use super::error::RestoreError;
 use super::event::Warning;
 use super::options::{ExistingRows, RestoreOptions};
-use super::settings;
+use super::settings::{self, Settings};
 use crate::digest::digest;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -41,6 +41,16 @@ impl Target {
         })
     }
 
+    /// The target of those keys of the backup that are in `span`.
+    fn part(&self, manifest: &Manifest, span: &KeyRange) -> Option<Self> {
+        let all = manifest.span()?;
+        let part = all.intersect(span)?;
+        // The end of a prefix is the only bound that does not begin with it.
+        let end =
+            if part.end() == all.end() { self.span.end().clone() } else { self.key(part.end()) };
+        Some(Self { span: KeyRange::new(self.key(part.start()), end).ok()?, ..self.clone() })
+    }
+
     pub fn key(&self, key: &[u8]) -> Key {
         [&self.new, key.get(self.old..).unwrap_or_default()].concat().into()
     }
@@ -68,6 +78,7 @@ pub struct RestorePlan {
     pub(super) options: RestoreOptions,
     pub(super) target: Target,
     pub(super) content: Content,
+    pub(super) settings: Settings,
     /// The keys of the target at which the ranges of the backup begin.
     pub(super) bounds: Vec<Key>,
     /// Whether the target has rows now.
@@ -87,8 +98,12 @@ impl RestorePlan {
     ) -> Result<Self, RestoreError> {
         let manifest = backup.manifest();
         let whole = Target::of(manifest, options.into.clone())?;
-        let span = whole.span.intersect(&options.span).ok_or(RestoreError::OutsideBackup)?;
-        let target = Target { span, ..whole.clone() };
+        let target = whole.part(manifest, &options.span).ok_or(RestoreError::OutsideBackup)?;
+        let saved = match backup.settings().await {
+            // They then only decide about a warning, which must not cost the rows.
+            Err(_) if !options.settings => manifest.settings.clone(),
+            saved => saved?,
+        };
         // First, because it can take hours, in which the cluster and the rights can change.
         let content = check_rows_on_thread(backup.clone(), target.clone()).await?;
         // Fails if a node does not know the digest yet.
@@ -98,7 +113,7 @@ impl RestorePlan {
             check_options(&options, &target)?;
         }
         if options.settings {
-            settings::check(client, manifest).await?;
+            settings::check(client, &saved).await?;
         }
         let is_admin = match client.admin().status().await {
             Err(error) if error.kind == ErrorKind::Condition => false,
@@ -112,15 +127,15 @@ impl RestorePlan {
         if content.has_hashes {
             check_hashes(client, &target, is_admin).await?;
         }
+        let mut bounds = backup.range_bounds();
+        bounds.retain(|key| options.span.contains(key) && key != options.span.start());
         // A bound need not be the key of a row, so it can become too long although all rows fit.
-        let mut bounds: Vec<Key> =
-            backup.range_bounds().iter().map(|key| target.key(key)).collect();
-        bounds
-            .retain(|key| is_key(key) && options.span.contains(key) && key != options.span.start());
-        let sets_prefixes = options.settings && manifest.settings.contains_key(REDIS_PREFIXES.name);
+        let bounds: Vec<Key> =
+            bounds.iter().map(|key| target.key(key)).filter(|key| is_key(key)).collect();
+        let sets_prefixes = options.settings && saved.contains_key(REDIS_PREFIXES.name);
         let redis_prefixes = match sets_prefixes || options.into.is_some() {
             true => None,
-            false => settings::other_redis_prefixes(client, manifest, &target.span).await?,
+            false => settings::other_redis_prefixes(client, &saved, &target.span).await?,
         };
         let (client, backup) = (client.clone(), backup.clone());
         Ok(Self {
@@ -129,6 +144,7 @@ impl RestorePlan {
             options,
             target,
             content,
+            settings: saved,
             bounds,
             has_rows,
             is_admin,
@@ -146,6 +162,11 @@ impl RestorePlan {
         &self.target.new
     }
 
+    /// The keys of the cluster that it can change.
+    pub fn span(&self) -> &KeyRange {
+        &self.target.span
+    }
+
     /// Whether the target has rows, which the restore removes or writes over.
     pub fn has_rows(&self) -> bool {
         self.has_rows
@@ -154,7 +175,11 @@ impl RestorePlan {
     /// What the restore will leave out, as far as that is known before it runs.
     pub fn warnings(&self) -> impl Iterator<Item = Warning> {
         let ranges = (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin);
-        ranges.into_iter().chain(self.redis_prefixes.clone().map(Warning::RedisPrefixes))
+        let older = self.backup.older_settings().filter(|_| self.options.settings).cloned();
+        ranges
+            .into_iter()
+            .chain(older.map(Warning::OlderSettings))
+            .chain(self.redis_prefixes.clone().map(Warning::RedisPrefixes))
     }
 }
 
@@ -282,7 +307,7 @@ fn check_rows(
         }
         let row = row?;
         let key = target.key(&row.key);
-        if !is_key(&key) {
+        if !is_key(&key) && target.span.contains(&key) {
             return Err(RestoreError::KeyLength(key.len()));
         }
         rows += 1;

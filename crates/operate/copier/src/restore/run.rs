@@ -9,10 +9,10 @@ use super::settings;
 use crate::bulk::{Lanes, Speed, delete_span, presplit, row_queue};
 use crate::digest::digest_with_timestamps;
 use bytes::Bytes;
-use isotherm_backup::{Rows, StoredRow};
+use isotherm_backup::StoredRow;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
-use isotherm_types::{Expiry, KeyRange, Timestamp, limits};
+use isotherm_types::{Expiry, Timestamp, limits};
 use tokio_util::sync::CancellationToken;
 
 /// The result of a restore.
@@ -39,7 +39,7 @@ impl RestorePlan {
         let restored = restore_rows(&self, stop, &mut on_event).await?;
         if self.options.settings {
             let warn = |warning| on_event(Event::Warning(warning));
-            let written = settings::write(&self.client, self.backup.manifest(), warn);
+            let written = settings::write(&self.client, &self.settings, warn);
             step(stop, written, Stage::Settings).await?;
         }
         Ok(restored)
@@ -120,9 +120,9 @@ async fn write(
     on_event: &mut impl FnMut(Event),
 ) -> Result<(), RestoreError> {
     let (rows, mut queue) = row_queue::channel::<StoredRow>(|row| row.key.len() + row.value.len());
-    let read = backup.chain.clone();
+    let read = backup.clone();
     let reader = blocking(move || {
-        for row in Rows::new(&read, &KeyRange::all())? {
+        for row in read.rows()? {
             let row = row?;
             // Copies, because a small row would keep its whole block in memory.
             let (key, value) =

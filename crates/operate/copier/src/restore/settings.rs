@@ -2,22 +2,21 @@
 
 use super::error::RestoreError;
 use super::event::Warning;
-use isotherm_backup::Manifest;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
 use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
 use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, ScriptAccess, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
-type Settings = BTreeMap<String, String>;
+pub type Settings = BTreeMap<String, String>;
 
 /// Fails if this client may not change settings, or if the users, revocations or audited prefixes do not fit into the
 /// cluster.
-pub async fn check(client: &Client, manifest: &Manifest) -> Result<(), RestoreError> {
+pub async fn check(client: &Client, saved: &Settings) -> Result<(), RestoreError> {
     let current = current(client).await?;
     let version = client.admin().upgrade_status().await?.cluster_version;
     let has_catalog = version >= ClusterVersion::CATALOG;
-    check_limits(&current, &changes(&current, &manifest.settings), has_catalog)
+    check_limits(&current, &changes(&current, saved), has_catalog)
         .map_err(|why| RestoreError::SettingsTooLarge { why, has_catalog })
 }
 
@@ -25,17 +24,17 @@ pub async fn check(client: &Client, manifest: &Manifest) -> Result<(), RestoreEr
 /// as is another number of replicas.
 pub async fn write(
     client: &Client,
-    manifest: &Manifest,
+    saved: &Settings,
     mut warn: impl FnMut(Warning),
 ) -> Result<(), RestoreError> {
     // Read again, because restoring the rows can have taken hours.
     let before = current(client).await?;
-    let existing = manifest.settings.keys().filter(|name| before.contains_key(*name));
+    let existing = saved.keys().filter(|name| before.contains_key(*name));
     for user in existing.filter_map(|name| name.strip_prefix(User::SETTING)) {
         warn(Warning::UserExists(user.to_owned()));
     }
     let mut failure = None;
-    for (name, value) in changes(&before, &manifest.settings) {
+    for (name, value) in changes(&before, saved) {
         if name == Policy::REVOKED {
             continue;
         }
@@ -60,7 +59,7 @@ pub async fn write(
         }
     }
     // Last, because the certificate of this client can be among them.
-    let left = changes(&current(client).await?, &manifest.settings);
+    let left = changes(&current(client).await?, saved);
     if let Some(revoked) = left.get(Policy::REVOKED) {
         client.admin().set_setting(Policy::REVOKED, revoked).await.map_err(|mut error| {
             error.message = format!("the setting {} was not restored: {error}", Policy::REVOKED);
@@ -74,7 +73,7 @@ pub async fn write(
 /// may not read settings, the cluster is taken to have the default.
 pub async fn other_redis_prefixes(
     client: &Client,
-    manifest: &Manifest,
+    saved: &Settings,
     span: &KeyRange,
 ) -> Result<Option<String>, RestoreError> {
     let settings = match client.admin().settings_without_users().await {
@@ -83,7 +82,7 @@ pub async fn other_redis_prefixes(
     };
     let current = settings.iter().find(|setting| setting.name == REDIS_PREFIXES.name);
     let current = current.map_or("", |setting| &setting.value);
-    let saved = manifest.settings.get(REDIS_PREFIXES.name).map_or("", String::as_str);
+    let saved = saved.get(REDIS_PREFIXES.name).map_or("", String::as_str);
     let [old, new] = [saved, current]
         .map(|text| RedisSettings::parse(text, ScriptAccess::Off).unwrap_or_default().prefixes);
     let is_restored = |prefix: &[u8]| KeyRange::prefix(prefix).intersect(span).is_some();
