@@ -1,21 +1,23 @@
 //! `backup follow`: writes segments without a pause, and makes the backups that they need beside that.
 
-use super::create;
 use super::segments::instant;
+use super::{create, warn, with_note};
 use crate::args::{CreateBackup, FollowBackup, Global};
 use crate::command::client;
 use crate::command::signals::stop_signal;
-use crate::failure::{CONDITION, Failure, REFUSED, UNHEALTHY, USAGE};
+use crate::failure::{CONDITION, Failure, INTERRUPTED, REFUSED, UNHEALTHY, USAGE};
 use crate::output::{self, Format};
 use isotherm_backup::{BackupError, Place};
 use isotherm_client::Client;
-use isotherm_copier::follow::{Follower, Step};
+use isotherm_copier::CopyError;
+use isotherm_copier::follow::{Follower, Inspector, Step};
 use isotherm_types::Timestamp;
 use serde_json::json;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::Mutex;
-use tokio::time::sleep;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The backups of a follower are numbered, so that it finds an interrupted one, and so that two followers make the same one.
 const BACKUP_NAME: &str = "base-";
@@ -24,6 +26,15 @@ const CHECK_PAUSE: Duration = Duration::from_secs(60);
 /// The pause after a failure doubles between these. It stays short, because it adds to the writes that can be lost.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(250);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A search for missing files lists all segments, so the pause after it grows with their number.
+const INSPECTION_PAUSE_PER_SEGMENT: Duration = Duration::from_millis(50);
+const INSPECTION_PAUSE_MAX: Duration = Duration::from_secs(3600);
+/// The first search also reads so much of the files. Reading all of them is the job of `backup verify`.
+const INSPECTED_BYTES: u64 = 64 << 20;
+/// A follower that is further behind says so, at most once in this time.
+const LAG_MAX: Duration = Duration::from_secs(60);
+/// The time for the last segment. Kubernetes kills a process 30 seconds after it has asked it to stop.
+const STOP_MAX: Duration = Duration::from_secs(20);
 
 pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
     let address = create::absolute(args.place.trim_end_matches('/'));
@@ -33,17 +44,28 @@ pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
         let why = format!("{place} is a backup: name a directory for several backups");
         return Err(Failure::new(CONDITION, why));
     }
-    let follower = Follower::new(client.clone(), place.clone(), &prefix, args.keep_history);
-    let job = Job { global, args, client, place, must_restart: Mutex::new(false) };
+    let mut follower = Follower::new(client.clone(), place.clone(), &prefix, args.keep_history);
+    let job = Job {
+        inspector: Inspector::new(client.clone(), place.clone(), &prefix),
+        global,
+        args,
+        client,
+        place,
+        must_restart: Mutex::new(false),
+        has_position: Notify::new(),
+        is_damaged: AtomicBool::new(false),
+    };
     let work = async {
         tokio::select! {
-            ended = job.write_segments(follower) => ended,
+            ended = job.write_segments(&mut follower) => ended,
             never = job.renew_backups(), if !job.args.once => match never {},
         }
     };
-    // Nothing needs to be completed: the next start continues after the newest segment.
-    let stop = stop_signal()?;
-    stop.run_until_cancelled(Box::pin(work)).await.unwrap_or(Ok(()))
+    match stop_signal()?.run_until_cancelled(Box::pin(work)).await {
+        Some(ended) => ended,
+        None if job.args.once => Err(job.interrupted(&follower, "run it again")),
+        None => Box::pin(job.stop(&mut follower)).await,
+    }
 }
 
 struct Job<'a> {
@@ -51,35 +73,48 @@ struct Job<'a> {
     args: FollowBackup,
     client: Client,
     place: Place,
+    inspector: Inspector,
     /// Whether the unfinished backup cannot be continued. It is locked while a backup is made.
     must_restart: Mutex<bool>,
+    /// Notified when the follower has found that the directory is its own.
+    has_position: Notify,
+    /// Whether new segments are useless until there is a new backup.
+    is_damaged: AtomicBool,
 }
 
 impl Job<'_> {
-    async fn write_segments(&self, mut follower: Follower) -> Result<(), Failure> {
+    async fn write_segments(&self, follower: &mut Follower) -> Result<(), Failure> {
         let once = self.args.once;
         let interval = if once { Duration::ZERO } else { self.args.interval };
-        let (mut pause, mut is_reported) = (RETRY_PAUSE_MIN, false);
+        let (mut pause, mut is_reported, mut lag_due) = (RETRY_PAUSE_MIN, false, Instant::now());
         loop {
-            let step = follower.step(interval).await.map_err(Failure::from);
+            let step = follower.step(interval).await.map_err(step_failure);
+            follower.set_damaged(self.is_damaged.load(Ordering::Relaxed));
             if step.is_ok()
                 && let Err(error) = follower.announce().await
             {
                 warn(&format!("the protected timestamp or backup.last was not advanced: {error}"));
             }
             let failure = match step {
-                Ok(Step::Reached(at)) => {
-                    if once {
-                        self.renew_backup().await?;
-                        return self.report(at);
+                Ok(Step::Reached(at)) if once => {
+                    self.test_store();
+                    self.mend(INSPECTED_BYTES).await?;
+                    self.renew_backup().await?;
+                    return self.report(at);
+                }
+                Ok(step @ (Step::Reached(_) | Step::Behind)) => {
+                    self.has_position.notify_one();
+                    if let Step::Reached(at) = step {
+                        if !is_reported {
+                            self.report(at)?;
+                        }
+                        (pause, is_reported) = (RETRY_PAUSE_MIN, true);
                     }
-                    if !is_reported {
-                        self.report(at)?;
+                    if !once && lag_due <= Instant::now() && self.warn_if_behind(follower).await {
+                        (lag_due, is_reported) = (Instant::now() + LAG_MAX, false);
                     }
-                    (pause, is_reported) = (RETRY_PAUSE_MIN, true);
                     continue;
                 }
-                Ok(Step::Behind) => continue,
                 Ok(Step::Overtaken) => {
                     // If the cause is not another follower, it must not become a busy loop.
                     sleep(RETRY_PAUSE_MIN).await;
@@ -87,13 +122,14 @@ impl Job<'_> {
                 }
                 Ok(Step::Lost(at)) => {
                     warn(&format!(
-                        "the cluster no longer has the changes after {}: there is a gap until the next backup",
+                        "the cluster no longer has the changes after {}: there is a gap until the next backup. The cause is a \
+                         recovery, a nearly full disk, or a pause beyond --keep-history",
                         instant(at)
                     ));
                     is_reported = false;
                     continue;
                 }
-                Ok(Step::NeedsBackup(after)) => match self.make_backup(after).await {
+                Ok(Step::NeedsBackup(after)) => match self.make_backup(after, after).await {
                     Ok(()) => continue,
                     Err(failure) => failure,
                 },
@@ -104,10 +140,13 @@ impl Job<'_> {
                     );
                     return Err(Failure::new(CONDITION, why));
                 }
-                // A missing right or an older cluster needs an operator.
-                Err(failure) if matches!(failure.code, USAGE | CONDITION) => return Err(failure),
+                // A missing right, or an older or another cluster, needs an operator.
+                Err(failure) if matches!(failure.code, USAGE | CONDITION) => {
+                    return Err(self.with_end(failure, follower));
+                }
                 Err(failure) => failure,
             };
+            let failure = self.with_end(failure, follower);
             if once {
                 return Err(failure);
             }
@@ -117,8 +156,88 @@ impl Job<'_> {
         }
     }
 
+    /// Returns whether it has warned. If the cluster does not respond, the next step says so.
+    async fn warn_if_behind(&self, follower: &Follower) -> bool {
+        let (Some(end), Ok(now)) = (follower.reached(), self.client.timestamp().await) else {
+            return false;
+        };
+        let lag = Duration::from_secs(now.physical_ms().saturating_sub(end.physical_ms()) / 1000);
+        if lag > LAG_MAX {
+            let lag = humantime::format_duration(lag);
+            warn(&format!(
+                "{} is {lag} behind: it has the changes up to {}",
+                self.place,
+                instant(end)
+            ));
+        }
+        lag > LAG_MAX
+    }
+
+    /// Copies the changes up to now, so that a planned stop loses no write.
+    async fn stop(&self, follower: &mut Follower) -> Result<(), Failure> {
+        let last_segment = async {
+            let now = self.client.timestamp().await?;
+            while !self.is_damaged.load(Ordering::Relaxed) {
+                match follower.step(Duration::ZERO).await.map_err(step_failure)? {
+                    Step::Reached(at) if at >= now => return Ok(at),
+                    Step::Reached(_) | Step::Behind => {}
+                    Step::Overtaken => sleep(RETRY_PAUSE_MIN).await,
+                    Step::Lost(_) | Step::NeedsBackup(_) | Step::OtherSource => break,
+                }
+            }
+            Err(Failure::new(INTERRUPTED, "the directory needs a new backup"))
+        };
+        let copied = timeout(STOP_MAX, last_segment).await;
+        output::stderr_line(&format!(
+            "The cluster keeps its history for the next start, until --keep-history has passed: \
+             `isotherm config set {} \"\"` releases it.",
+            follower.protection_name()
+        ));
+        match copied {
+            Ok(Ok(at)) => self.report(at),
+            Ok(Err(failure)) => Err(self.interrupted(follower, &failure.message)),
+            Err(_) => Err(self.interrupted(follower, "copy the rest with --once")),
+        }
+    }
+
+    fn interrupted(&self, follower: &Follower, detail: &str) -> Failure {
+        let why = format!("interrupted before all changes were copied: {detail}");
+        self.with_end(Failure::new(INTERRUPTED, why), follower)
+    }
+
+    /// Adds how far the directory reaches, if that is known.
+    fn with_end(&self, failure: Failure, follower: &Follower) -> Failure {
+        let Some(end) = follower.reached() else { return failure };
+        with_note(failure, &format!("The changes in {} end at {}.", self.place, instant(end)))
+    }
+
+    /// One follower works with such a store, so it is not refused.
+    fn test_store(&self) {
+        match self.place.ignores_conditions() {
+            Ok(false) => {}
+            Ok(true) => warn(&format!(
+                "the store of {} ignores If-None-Match: never run two followers there, because they would replace each \
+                 other's segments",
+                self.place
+            )),
+            Err(error) => warn(&format!("conditional writes were not tested: {error}")),
+        }
+    }
+
     async fn renew_backups(&self) -> Infallible {
+        self.has_position.notified().await;
+        self.test_store();
+        let (mut inspection_due, mut read_bytes) = (Instant::now(), INSPECTED_BYTES);
         loop {
+            if inspection_due <= Instant::now() {
+                match self.mend(read_bytes).await {
+                    Ok(pause) => (inspection_due, read_bytes) = (Instant::now() + pause, 0),
+                    Err(failure) => warn(&format!(
+                        "the files were not checked or replaced: {}",
+                        failure.message
+                    )),
+                }
+            }
             sleep(CHECK_PAUSE).await;
             if let Err(failure) = self.renew_backup().await {
                 warn(&format!("no new backup was made: {}", failure.message));
@@ -126,16 +245,37 @@ impl Job<'_> {
         }
     }
 
-    async fn renew_backup(&self) -> Result<(), Failure> {
-        let now = self.client.timestamp().await?;
-        self.make_backup(now.minus_ms(self.args.base_interval.as_millis() as u64)).await
+    /// Makes a backup if a file that new segments build on is missing or damaged. Returns the pause until the next call.
+    async fn mend(&self, read_bytes: u64) -> Result<Duration, Failure> {
+        let found = self.inspector.inspect(read_bytes).await?;
+        if let Some((newest, why)) = found.damage {
+            self.is_damaged.store(true, Ordering::Relaxed);
+            warn(&format!(
+                "a new backup is made, because the latest changes build on a bad file: {why}"
+            ));
+            // An unfinished backup can be older than the bad segment.
+            self.make_backup(newest, self.client.timestamp().await?).await?;
+        }
+        self.is_damaged.store(false, Ordering::Relaxed);
+        Ok(INSPECTION_PAUSE_MAX.min(INSPECTION_PAUSE_PER_SEGMENT * found.segments as u32))
     }
 
-    /// Makes a backup, unless the directory has one that is newer than `after`.
-    async fn make_backup(&self, after: Timestamp) -> Result<(), Failure> {
+    async fn renew_backup(&self) -> Result<(), Failure> {
+        let now = self.client.timestamp().await?;
+        self.make_backup(now.minus_ms(self.args.base_interval.as_millis() as u64), Timestamp::ZERO)
+            .await
+    }
+
+    /// Makes a backup, unless the directory has one that is newer than `after`. It continues an unfinished one only if that is
+    /// newer than `useless`.
+    async fn make_backup(&self, after: Timestamp, useless: Timestamp) -> Result<(), Failure> {
         let mut must_restart = self.must_restart.lock().await;
-        let backups = self.place.readable_backups()?;
-        if backups.iter().any(|(_, manifest)| manifest.timestamp() > after) {
+        if self
+            .inspector
+            .newest_backup()
+            .await?
+            .is_some_and(|(_, newest)| newest.timestamp() > after)
+        {
             return Ok(());
         }
         let address = self.next_address()?;
@@ -149,7 +289,7 @@ impl Job<'_> {
             prefix: self.args.prefix.clone(),
             at: None,
             gentle: self.args.gentle,
-            restart: *must_restart || begun.is_some_and(|at| at < oldest),
+            restart: *must_restart || begun.is_some_and(|at| at < oldest || at <= useless),
             keep_history: self.args.keep_history,
         };
         let made = Box::pin(create::run(self.global, args)).await;
@@ -183,6 +323,13 @@ impl Job<'_> {
     }
 }
 
-fn warn(text: &str) {
-    output::stderr_line(&format!("warning: {text}"));
+fn step_failure(error: CopyError) -> Failure {
+    match error {
+        CopyError::Client(error) if error.is_other_cluster() => Failure::new(CONDITION, error),
+        CopyError::Backup(error @ BackupError::Damaged { .. }) => with_note(
+            error.into(),
+            "To continue, move this file and idle.json out of the folder of the segments.",
+        ),
+        error => error.into(),
+    }
 }

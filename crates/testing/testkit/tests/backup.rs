@@ -1,11 +1,13 @@
 //! Backups of a cluster under load, and restoring them into others.
 
+mod after_recovery;
 mod bucket;
 mod deadlines;
 mod directory;
 mod failed_create;
 mod fixture;
 mod follow;
+mod follow_faults;
 mod hashes;
 mod library;
 mod memory;

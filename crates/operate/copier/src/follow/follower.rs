@@ -1,11 +1,11 @@
 //! Finds the end of the segments, and appends to it.
 
-use super::open_segment::OpenSegment;
+use super::position::{Position, append, later_by};
 use crate::completion::{note_last_backup, time_of};
 use crate::{CopyError, Result};
-use isotherm_backup::{Manifest, Place, Segment, Segments};
+use isotherm_backup::{Manifest, Place, Segment};
 use isotherm_client::aggregate::Digest;
-use isotherm_client::{Client, ErrorKind, WatchOptions};
+use isotherm_client::{Client, ErrorKind};
 use isotherm_task::blocking;
 use isotherm_types::{HistoryProtection, KeyRange, Timestamp, limits};
 use std::sync::Arc;
@@ -31,19 +31,8 @@ pub enum Step {
     Lost(Timestamp),
     /// The directory needs a backup that is newer than this timestamp.
     NeedsBackup(Timestamp),
-    /// The directory has backups or segments of another cluster or prefix.
+    /// The directory has the segments of another cluster or prefix, or only such backups.
     OtherSource,
-}
-
-/// The end of the segments.
-struct Position {
-    segments: Arc<Segments>,
-    /// Number of the newest segment.
-    previous: Option<u64>,
-    /// The next segment, as far as it is known to have no changes.
-    next: Segment,
-    /// Where the copy that has begun ends. It stays fixed, so that new writes cannot keep the follower from reaching it.
-    target: Option<Timestamp>,
 }
 
 /// Appends the changes of all keys with a prefix to a directory of backups. Needs the role admin.
@@ -65,6 +54,8 @@ pub struct Follower {
     /// The timestamp that it has protected last.
     protected: Timestamp,
     has_caught_up: bool,
+    reached: Option<Timestamp>,
+    is_damaged: bool,
 }
 
 impl Follower {
@@ -82,6 +73,8 @@ impl Follower {
             announced: None,
             protected: Timestamp::ZERO,
             has_caught_up: false,
+            reached: None,
+            is_damaged: false,
         }
     }
 
@@ -98,17 +91,17 @@ impl Follower {
                 self.announced = None;
             }
             // A follower that is always overtaken must not hold old history.
-            (self.needed, self.awaits_backup) = (Timestamp(position.next.until), false);
+            (self.needed, self.awaits_backup) = (position.reached(), false);
+            self.reached = Some(self.needed);
             self.position = Some(position);
             return Ok(Step::Behind);
         };
-        let copied = self.copy(&mut position, interval).await;
-        let reached = Timestamp(position.next.until);
-        match copied {
+        let before = position.reached();
+        match position.advance(interval).await {
             Ok(true) => {
-                position.target = position.target.filter(|target| *target > reached);
-                let is_behind = position.target.is_some();
-                (self.position, self.needed) = (Some(position), reached);
+                let (reached, is_behind) = (position.reached(), position.is_behind);
+                (self.position, self.needed, self.reached) =
+                    (Some(position), reached, Some(reached));
                 if is_behind {
                     return Ok(Step::Behind);
                 }
@@ -120,11 +113,39 @@ impl Follower {
             }
             Ok(false) => Ok(Step::Overtaken),
             Err(CopyError::Client(error)) if error.kind == ErrorKind::SnapshotTooOld => {
-                self.lost = reached;
-                Ok(Step::Lost(reached))
+                // Backups before the oldest readable timestamp cannot be continued either.
+                let oldest = error.safe_point.unwrap_or_default();
+                self.lost = before.max(Timestamp(oldest.get().saturating_sub(1)));
+                Ok(Step::Lost(before))
             }
-            Err(error) => Err(error),
+            Err(error) => {
+                if matches!(error, CopyError::Client(_)) && position.has_begun() {
+                    self.position = Some(position);
+                }
+                Err(error)
+            }
         }
+    }
+
+    /// The end of the changes in the directory, as far as it knows.
+    pub fn reached(&self) -> Option<Timestamp> {
+        self.reached
+    }
+
+    /// Tells it whether a file is damaged that its segments build on. Until a backup mends that, it does not advance `backup.last`.
+    pub fn set_damaged(&mut self, is_damaged: bool) {
+        self.is_damaged = is_damaged;
+    }
+
+    /// Name of the setting that protects its history.
+    pub fn protection_name(&self) -> String {
+        let mut id = Digest::default();
+        id.add(self.owner().as_bytes(), b"", &mut Vec::new());
+        format!("{}follow-{:08x}", HistoryProtection::SETTING, id.0 as u32)
+    }
+
+    fn owner(&self) -> String {
+        format!("the follower of {}", self.place)
     }
 
     /// Makes the cluster keep the history that the next step needs for `keep` from now on, and advances `backup.last`. Does
@@ -137,17 +158,21 @@ impl Follower {
         }
         self.announced = Some(Instant::now());
         let until = later_by(self.client.timestamp().await?, self.keep);
-        let mut owner = format!("the follower of {}", self.place);
-        let mut id = Digest::default();
-        id.add(owner.as_bytes(), b"", &mut Vec::new());
+        let (name, mut owner) = (self.protection_name(), self.owner());
         limits::cut_to(&mut owner, HistoryProtection::OWNER_BYTES_MAX);
-        let name = format!("{}follow-{:08x}", HistoryProtection::SETTING, id.0 as u32);
-        let value = HistoryProtection { at: self.needed, until, owner }.to_string();
-        let protected = self.client.admin().set_setting(&name, &value).await;
+        let value = |at| HistoryProtection { at, until, owner: owner.clone() }.to_string();
+        let mut protected = self.client.admin().set_setting(&name, &value(self.needed)).await;
+        // After a recovery the history is shorter than the head start, and the backup cannot be older than it either.
+        if self.awaits_backup
+            && let Some(oldest) = protected.as_ref().err().and_then(|error| error.safe_point)
+        {
+            self.needed = oldest;
+            protected = self.client.admin().set_setting(&name, &value(oldest)).await;
+        }
         if protected.is_ok() {
             self.protected = self.needed;
         }
-        if !self.awaits_backup && self.span == KeyRange::all() {
+        if !self.awaits_backup && !self.is_damaged && self.span == KeyRange::all() {
             note_last_backup(&self.client, &time_of(self.needed)).await?;
         }
         Ok(protected?)
@@ -164,11 +189,15 @@ impl Follower {
             let newest = segments.idle().cloned().or(last);
             Result::Ok((Arc::new(segments), newest, place.readable_backups()?))
         };
-        let (segments, newest, backups) = blocking(read).await??;
+        let (segments, newest, mut backups) = blocking(read).await??;
         let is_own = |id: &str, prefix: &[u8]| id == cluster && *prefix == self.span.start()[..];
-        if newest.iter().any(|segment| !is_own(&segment.cluster, &segment.prefix()))
-            || backups.iter().any(|(_, backup)| !is_own(&backup.cluster, &backup.prefix()))
-        {
+        let has_backups = !backups.is_empty();
+        backups.retain(|(_, backup)| is_own(&backup.cluster, &backup.prefix()));
+        let is_foreign = match &newest {
+            Some(segment) => !is_own(&segment.cluster, &segment.prefix()),
+            None => has_backups && backups.is_empty(),
+        };
+        if is_foreign {
             return Ok(Err(Step::OtherSource));
         }
         let backup = backups.into_iter().map(|(_, own)| own).max_by_key(Manifest::timestamp);
@@ -176,7 +205,7 @@ impl Follower {
         let mut previous = segments.numbers().last().copied();
         if let Some(newest) = newest.filter(|_| end > self.lost.get() && backup.is_some()) {
             let next = if segments.idle().is_some() { newest } else { newest.successor() };
-            return Ok(Ok(Position { segments, previous, next, target: None }));
+            return Ok(Ok(Position::new(self.client.clone(), segments, previous, next)));
         }
         let too_old = self.lost.max(Timestamp(end));
         let Some(backup) = backup.filter(|backup| backup.timestamp() > too_old) else {
@@ -202,50 +231,6 @@ impl Follower {
             previous = Some(follows);
         }
         let next = Segment::after_backup(&backup, end);
-        Ok(Ok(Position { segments, previous, next, target: None }))
+        Ok(Ok(Position::new(self.client.clone(), segments, previous, next)))
     }
-
-    /// Advances `position` by one segment. Returns `false` if another follower was faster.
-    async fn copy(&self, position: &mut Position, interval: Duration) -> Result<bool> {
-        let after = Timestamp(position.next.until);
-        // A watch resolves its end in time even if nothing changes.
-        let until = match position.target {
-            Some(target) => target,
-            None => later_by(self.client.timestamp().await?, interval).max(after.next()),
-        };
-        position.target = Some(until);
-        let options = WatchOptions::new(self.span.clone()).after(after).until(until);
-        let mut watch = self.client.watch(options.with_previous());
-        let folder = position.segments.folder().clone();
-        let mut open = OpenSegment::new(folder, position.next.clone());
-        while let Some(message) = watch.next().await? {
-            open.add(message.changes).await?;
-            let Some(end) = message.resolved.filter(|end| *end >= until || open.is_full()) else {
-                continue;
-            };
-            let segment = open.finish(end).await?;
-            if segment.objects.is_empty() && segment.follows == segment.after {
-                let (segments, idle) = (position.segments.clone(), segment.clone());
-                blocking(move || segments.set_idle(&idle)).await??;
-                position.next = segment;
-            } else {
-                let (follows, next) = (segment.follows, segment.successor());
-                if !append(&position.segments, segment, position.previous).await? {
-                    return Ok(false);
-                }
-                (position.previous, position.next) = (Some(follows), next);
-            }
-            return Ok(true);
-        }
-        Ok(true)
-    }
-}
-
-async fn append(segments: &Arc<Segments>, segment: Segment, previous: Option<u64>) -> Result<bool> {
-    let segments = segments.clone();
-    Ok(blocking(move || segments.append(&segment, previous)).await??)
-}
-
-fn later_by(at: Timestamp, duration: Duration) -> Timestamp {
-    Timestamp::from_physical_ms(at.physical_ms() + duration.as_millis() as u64).max(at)
 }

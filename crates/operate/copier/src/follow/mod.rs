@@ -1,8 +1,11 @@
 //! Writes the changes of a span as segments, beside its backups (ADR 0044).
 //!
-//! The files are the only state. After any failure a [`Follower`] reads the newest segment, and continues there.
+//! The files are the only state. After a crash, or a failure of the files, a [`Follower`] reads the newest segment, and continues there.
 
 mod follower;
+mod inspector;
 mod open_segment;
+mod position;
 
 pub use follower::{Follower, Step};
+pub use inspector::{Inspection, Inspector};

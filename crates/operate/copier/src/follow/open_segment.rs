@@ -40,8 +40,8 @@ impl OpenSegment {
         }
     }
 
-    /// Adds the next changes of a watch that returns previous rows. Writes an object whenever the memory is full, so one
-    /// timestamp can have any number of changes.
+    /// Adds the next changes with their previous rows, those of each key in order. Writes an object whenever the memory is
+    /// full, so one timestamp can have any number of changes.
     pub async fn add(&mut self, changes: Vec<isotherm_client::Change>) -> Result<()> {
         for change in changes {
             if let Some(old) = &change.previous {

@@ -167,3 +167,36 @@ async fn continuous_backup_in_a_bucket_restores_an_instant_and_outlasts_a_lost_r
         assert_eq!(f.client.get(key).await.unwrap().unwrap().value, value);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn segments_in_a_bucket_are_read_in_parallel_and_not_for_a_time_after_them() {
+    let (s3, f) = start().await;
+    let refusal = || {
+        s3.state().requests = 0;
+        f.ends("restore s3://bucket/b --at -0s --into copy/", 4, "nearest earlier time");
+        s3.state().requests
+    };
+    let requests = [1, 2, 3].map(|round| {
+        f.ok(&format!("put a {round}"));
+        f.ok("backup follow s3://bucket/b --once");
+        refusal()
+    });
+    for (line, files) in [
+        ("backup list s3://bucket/b", "GET /bucket/b/segments/0"),
+        ("restore s3://bucket/b --latest --into copy/", ".rows "),
+    ] {
+        s3.state().faults = vec![(files, Fault::Paired); 2];
+        f.ok(line);
+        assert!(s3.state().faults.is_empty());
+    }
+    assert_eq!(requests, [requests[0]; 3]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_warns_of_a_store_that_ignores_conditions() {
+    let (s3, f) = start().await;
+    let follow = "backup follow s3://bucket/b --once";
+    assert_eq!([f.ok(follow).err, f.ok(follow).err], ["", ""]);
+    s3.state().ignores_conditions = true;
+    f.ends(follow, 0, "ignores If-None-Match");
+}

@@ -1,9 +1,9 @@
-//! A cluster with one node, and commands that run in a directory for backups.
+//! A small cluster, and commands that run in a directory for backups.
 
 use crate::common::script::{CommandOutput, Script};
 use crate::common::{client, eventually, ranges};
 use isotherm_client::Client;
-use isotherm_testkit::{ClusterOptions, ProcessCluster};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +16,7 @@ pub struct Fixture {
     pub client: Client,
     pub script: Script,
     env: BTreeMap<String, String>,
-    _cluster: ProcessCluster,
+    pub cluster: ProcessCluster,
     dir: TempDir,
 }
 
@@ -27,14 +27,34 @@ impl Fixture {
 
     /// The commands get the same environment as the cluster.
     pub async fn with(options: ClusterOptions) -> Self {
-        let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..options };
+        Self::with_nodes(1, options).await
+    }
+
+    /// Two nodes. The returned one has only the keys from `key` on, and the other one has the rest.
+    pub async fn divided_at(key: &str) -> (Self, Member) {
+        let f = Self::with_nodes(2, ClusterOptions::default()).await;
+        f.ok("config set scheduler.enabled false");
+        f.split(key).await;
+        let range = ranges(&f.client).await.remove(1).descriptor;
+        let (from, id) = (range.replicas[0].node, |node| node_id(&f.cluster, node));
+        let to = f.cluster.nodes().into_iter().find(|node| id(*node) != from.get()).unwrap();
+        f.ok(&format!(
+            "range move {} --from {from} --to {} --wait --timeout 60s",
+            range.id,
+            id(to)
+        ));
+        (f, to)
+    }
+
+    async fn with_nodes(nodes: usize, options: ClusterOptions) -> Self {
+        let options = ClusterOptions { nodes, replicas: 1, ranges: 1, ..options };
         let mut cluster = ProcessCluster::start(&options).unwrap();
         cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
         Self {
             client: client(&cluster),
             script: Script { meta: cluster.meta_addresses().join(",") },
             env: options.env,
-            _cluster: cluster,
+            cluster,
             dir: tempfile::tempdir().unwrap(),
         }
     }
@@ -95,4 +115,9 @@ impl Fixture {
         let _ = fs::remove_file(self.path(link));
         std::os::unix::fs::symlink(to, self.path(link)).unwrap();
     }
+}
+
+fn node_id(cluster: &ProcessCluster, node: Member) -> u64 {
+    let identity = fs::read(cluster.process(node).spec().data_dir.join("identity.json")).unwrap();
+    serde_json::from_slice::<Value>(&identity).unwrap()["node"].as_u64().unwrap()
 }

@@ -10,7 +10,7 @@ use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+pub const PATIENCE: Duration = Duration::from_secs(30);
 
 type Row = (Bytes, Bytes, ValueKind, Option<Timestamp>);
 
@@ -30,12 +30,12 @@ impl Drop for Follower {
     }
 }
 
-fn segments(f: &Fixture) -> Segments {
+pub fn segments(f: &Fixture) -> Segments {
     Place::parse(f.path("b").to_str().unwrap()).unwrap().segments().unwrap()
 }
 
 /// Waits until the directory has all changes up to now.
-async fn catch_up(f: &Fixture) {
+pub async fn catch_up(f: &Fixture) {
     let now = f.client.timestamp().await.unwrap();
     eventually(PATIENCE, async || {
         let end = segments(f).newest().unwrap().map_or(0, |segment| segment.until);
@@ -45,7 +45,7 @@ async fn catch_up(f: &Fixture) {
 }
 
 /// The rows with `prefix`, without it.
-async fn rows(f: &Fixture, prefix: &str, at: Option<Timestamp>) -> Vec<Row> {
+pub async fn rows(f: &Fixture, prefix: &str, at: Option<Timestamp>) -> Vec<Row> {
     let span = KeyRange::prefix(prefix.as_bytes());
     let mut scan = f.client.scan(ScanOptions { span, at, ..ScanOptions::default() });
     let mut rows = Vec::new();
@@ -169,4 +169,71 @@ async fn two_followers_write_one_history_and_prune_keeps_what_is_needed() {
         let report = f.ok(&format!("restore b --at {at} --into copy/ --dry-run")).json();
         assert_eq!(text(&report["digest"]), digest(&f.script, Some(&at.to_string())).1);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_of_another_prefix_disturbs_neither_the_follower_nor_a_restore() {
+    let f = Fixture::start().await;
+    f.ok("backup follow b --once");
+    f.ok("put orders/1 a");
+    f.ok("put users/1 b");
+    f.ok("backup create b/orders --prefix orders/");
+    f.ok("backup follow b --once");
+    f.ok("backup create b/orders-again --prefix orders/");
+    assert_eq!(f.ok("restore b --latest --into copy/").json()["rows"], 2);
+    f.ends("restore b/base-000001 --latest --into old/", 0, "segments beside this backup");
+    // It is no base for the segments either.
+    std::fs::remove_dir_all(f.path("b/base-000001")).unwrap();
+    f.ok("backup follow b --once");
+    assert_eq!(f.ok("restore b --latest --into again/").json()["rows"], 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn instant_is_restored_with_the_settings_of_its_time_also_after_a_prune() {
+    let (f, new) = (Fixture::start().await, Fixture::start().await);
+    let restore =
+        |flags: &str| format!("restore {} {flags} --overwrite --yes", f.path("b").display());
+    let revoked = |flags: &str| {
+        new.ok(&restore(&format!("{flags} --settings")));
+        new.ok("config show").json()["certificate.revoked"].clone()
+    };
+    f.ok("backup follow b --once");
+    let early = f.client.timestamp().await.unwrap();
+    f.ok("backup follow b --once");
+    f.ok("config set certificate.revoked old-app");
+    f.ok("backup follow b --once");
+    assert_eq!(revoked(&format!("--at {early}")), "");
+    assert_eq!(revoked("--latest"), "old-app");
+
+    for line in ["put a 1", "backup create b/newer", "put a 2"] {
+        f.ok(line);
+        f.ok("backup follow b --once");
+    }
+    f.ok("backup prune b --keep 1 --yes");
+    let mut files = segments(&f).folder().names().unwrap();
+    files.retain(|name| name.starts_with("settings-"));
+    assert_eq!(files.len(), 1, "only the settings that are still needed");
+    f.ok("backup verify b");
+
+    flip(&f.path("b/segments").join(&files[0]));
+    f.ends("backup verify b", 6, "1 problem");
+    new.ends(&restore("--latest --settings"), 6, &files[0]);
+    new.ok(&restore("--latest"));
+    f.ok("backup follow b --once");
+    new.ok(&restore("--latest --settings"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn part_of_a_backup_is_restored_under_another_prefix() {
+    let f = Fixture::start().await;
+    for key in ["t/a", "t/h", "t/m", "old/a", "old/i", "old0"] {
+        f.client.put(key, key).await.unwrap();
+    }
+    f.ok("backup create b --prefix t/");
+    let values = async || Vec::from_iter(rows(&f, "old", None).await.into_iter().map(|row| row.1));
+    f.ok("restore b --from t/h --to t/m --into old/ --overwrite --yes");
+    assert_eq!(values().await, ["old/a", "t/h", "old0"]);
+    f.ok("restore b --from t/m --to u --into old/");
+    assert_eq!(values().await, ["old/a", "t/h", "t/m", "old0"]);
+    f.ends("restore b --from old/ --to old0 --into old/", 2, "other keys");
 }

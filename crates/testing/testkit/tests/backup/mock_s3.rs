@@ -15,6 +15,8 @@ pub enum Fault {
     LostResponse,
     /// Is silent until the client gives up. A client that waits for ten seconds gets a final error.
     Silence,
+    /// Waits until another request has taken the other such fault, and gets a final error if none does in ten seconds.
+    Paired,
 }
 
 #[derive(Default)]
@@ -22,6 +24,8 @@ pub struct State {
     pub objects: BTreeMap<String, Vec<u8>>,
     /// Each affects one request: the next one whose first line contains the text.
     pub faults: Vec<(&'static str, Fault)>,
+    pub ignores_conditions: bool,
+    pub requests: usize,
 }
 
 pub struct MockS3 {
@@ -99,6 +103,7 @@ fn serve(mut stream: TcpStream, state: &Mutex<State>) -> io::Result<()> {
             let _ = stream.read_exact(&mut [0]);
             (400, Vec::new())
         }
+        Some(Fault::Paired) if !finds_partner(state) => (400, Vec::new()),
         _ => state.lock().unwrap().execute(request),
     };
     if fault == Some(Fault::LostResponse) {
@@ -112,6 +117,13 @@ fn serve(mut stream: TcpStream, state: &Mutex<State>) -> io::Result<()> {
     stream.write_all(&[head.into_bytes(), body].concat())
 }
 
+fn finds_partner(state: &Mutex<State>) -> bool {
+    (0..1000).any(|_| {
+        thread::sleep(Duration::from_millis(10));
+        state.lock().unwrap().faults.iter().all(|(_, fault)| *fault != Fault::Paired)
+    })
+}
+
 impl State {
     fn take_fault(&mut self, line: &str) -> Option<Fault> {
         let at = self.faults.iter().position(|(text, _)| line.contains(*text))?;
@@ -119,6 +131,8 @@ impl State {
     }
 
     fn execute(&mut self, request: Request) -> (u16, Vec<u8>) {
+        self.requests += 1;
+        let is_conditional = request.is_conditional && !self.ignores_conditions;
         let mut words = request.line.split(' ');
         let (method, url) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
         let (path, query) = url.split_once('?').unwrap_or((url, ""));
@@ -129,7 +143,7 @@ impl State {
                 (200, self.list(&decode(prefix.unwrap_or_default())).into_bytes())
             }
             "GET" => self.objects.get(&key).map_or((404, Vec::new()), |body| (200, body.clone())),
-            "PUT" if request.is_conditional && self.objects.contains_key(&key) => (412, Vec::new()),
+            "PUT" if is_conditional && self.objects.contains_key(&key) => (412, Vec::new()),
             "PUT" => {
                 self.objects.insert(key, request.body);
                 (200, Vec::new())
