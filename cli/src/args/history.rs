@@ -39,6 +39,12 @@ pub struct Undo {
     /// Undo only the changes up to this time; keys that were written again later stay as they are [default: now]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub until: Option<At>,
+    /// Write nothing, and exit with 5, if a key was written again later: leaving it out can take back half of a transaction
+    #[arg(long)]
+    pub no_partial: bool,
+    /// Keep the keys that would have expired without the changes, such as renewed sessions, instead of deleting them
+    #[arg(long)]
+    pub keep_renewed: bool,
     /// Count the keys, show some of them, and write nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -1,5 +1,6 @@
 //! `undo`: returns the keys of a prefix to a past time.
 
+mod notes;
 mod report;
 
 use super::at::{timestamp_of, too_old};
@@ -23,11 +24,20 @@ pub async fn run(global: &Global, args: args::Undo) -> Result<(), Failure> {
     let now = client.timestamp().await?;
     let to = timestamp_of(&args.to, now);
     let until = args.until.as_ref().map(|until| timestamp_of(until, now));
-    let command = Command { global, args: &args, to, now };
+    let mut command = Command { global, args: &args, to, now, needs_history: true };
     let undo = Undo::prepare(&client, KeyRange::prefix(&prefix), to, until).await;
-    let undo = undo.map_err(|error| command.failure(error))?;
-    let result = command.run(&undo).await;
-    undo.release().await;
+    let undo = undo.map_err(|error| command.failure(error))?.keep_renewed(args.keep_renewed);
+    let mut result = command.run(&undo).await;
+    if !command.needs_history {
+        undo.release().await;
+        return result;
+    }
+    let until = undo.until();
+    let note = notes::kept_history(&undo.suspend().await, to, until);
+    match &mut result {
+        Err(failure) if !failure.message.is_empty() => failure.message += &format!("\n{note}"),
+        _ => output::stderr_line(&note),
+    }
     result
 }
 
@@ -37,30 +47,37 @@ struct Command<'a> {
     args: &'a args::Undo,
     to: Timestamp,
     now: Timestamp,
+    /// Whether a repetition of the command may have keys to write.
+    needs_history: bool,
 }
 
 impl Command<'_> {
-    async fn run(&self, undo: &Undo) -> Result<(), Failure> {
+    async fn run(&mut self, undo: &Undo) -> Result<(), Failure> {
         let (args, to, until) = (self.args, self.to, undo.until());
         let progress = bar(None, "keys compared");
         let tally = undo.survey(|keys| progress.inc(keys)).await;
         progress.finish_and_clear();
         let tally = tally.map_err(|error| self.failure(error))?;
-        let done = if args.dry_run || tally.writes() == 0 {
+        let is_refused = args.no_partial && tally.changed.count > 0;
+        let is_dry_run = args.dry_run || is_refused;
+        self.needs_history = tally.writes() > 0;
+        for warning in notes::warnings(&tally, args) {
+            output::stderr_line(&format!("warning: {warning}"));
+        }
+        let done = if is_dry_run || tally.writes() == 0 {
             Undone { tally, ..Undone::default() }
         } else {
-            let restored = output::count(tally.restored.count as usize, "key");
-            let (deleted, prefix) = (tally.deleted.count, &args.prefix);
-            let what = format!("restore {restored} and delete {deleted} under {prefix:?}");
-            confirm(&what, args.yes)?;
+            confirm(&notes::question(&tally, &args.prefix), args.yes)?;
             // Not earlier, so that Ctrl-C ends the question.
             let stop = stop_signal()?;
             let progress = bar(None, "keys done");
             let done = undo.run(&stop, |keys| progress.inc(keys)).await;
             progress.finish_and_clear();
+            self.needs_history = done.failure.is_some();
             done
         };
-        let report = Report { done: &done, to, until, is_dry_run: args.dry_run };
+        let report =
+            Report { done: &done, to, until, is_dry_run, keeps_renewed: args.keep_renewed };
         // A closed pipe must not hide that keys are left.
         let printed = report.print(self.global);
         if let Some(error) = done.failure {
@@ -71,8 +88,14 @@ impl Command<'_> {
             );
             return Err(failure);
         }
+        let keys = output::count(done.tally.changed.count as usize, "key");
+        if is_refused {
+            let why = format!(
+                "nothing was written, because {keys} changed again after timestamp {until}\nGive a later --until to take those changes back too, or leave out --no-partial to undo only the other keys."
+            );
+            return Err(Failure::new(CONDITION, why));
+        }
         if done.tally.changed.count > 0 && !args.dry_run {
-            let keys = output::count(done.tally.changed.count as usize, "key");
             let why = format!(
                 "not undone: {keys} that changed again after timestamp {until}\nIf you repeat the command, give --until {until}, or it undoes those changes too."
             );
@@ -81,7 +104,7 @@ impl Command<'_> {
         printed
     }
 
-    fn failure(&self, error: UndoError) -> Failure {
+    fn failure(&mut self, error: UndoError) -> Failure {
         match error {
             UndoError::Future(ts) => {
                 let flag = if ts == self.to { "--to" } else { "--until" };
@@ -90,6 +113,7 @@ impl Command<'_> {
             UndoError::Reversed => Failure::usage("--until is before --to: give a later time"),
             UndoError::Interrupted => Failure::new(INTERRUPTED, error),
             UndoError::Client(error) if error.kind == ErrorKind::SnapshotTooOld => {
+                self.needs_history = false;
                 let name = format!("--to {}", self.args.to.typed);
                 let why = match error.safe_point {
                     Some(oldest) => too_old(&name, oldest, self.now),

@@ -16,6 +16,7 @@ pub struct Report<'a> {
     pub to: Timestamp,
     pub until: Timestamp,
     pub is_dry_run: bool,
+    pub keeps_renewed: bool,
 }
 
 impl Report<'_> {
@@ -27,7 +28,7 @@ impl Report<'_> {
     }
 
     fn json(&self, encoding: Encoding) -> Value {
-        let Tally { restored, deleted, changed, equal, expired } = &self.done.tally;
+        let Tally { restored, deleted, changed, renewed, equal, expired } = &self.done.tally;
         let list = |keys: &CountedKeys, most: usize| -> Value {
             let objects = keys.first.iter().take(most).map(|key| {
                 let mut object = Map::new();
@@ -45,18 +46,20 @@ impl Report<'_> {
             "restored": restored.count,
             "deleted": deleted.count,
             "changed": changed.count,
+            "renewed": renewed.count,
             "equal": equal,
             "expired": expired,
             "restored_keys": list(restored, EXAMPLES),
             "deleted_keys": list(deleted, EXAMPLES),
             "changed_keys": list(changed, usize::MAX),
+            "renewed_keys": list(renewed, EXAMPLES),
             "undo_to": self.done.began.map(digits),
             "undo_until": self.done.last_write.map(digits),
         })
     }
 
     fn lines(&self, encoding: Encoding) -> Vec<String> {
-        let Tally { restored, deleted, changed, equal, expired } = &self.done.tally;
+        let Tally { restored, deleted, changed, renewed, equal, expired } = &self.done.tally;
         let count = |n: u64| output::count(n as usize, "key");
         let list = |what: &str, keys: &CountedKeys, most: usize| {
             let mut lines = vec![format!("{} {what}", count(keys.count))];
@@ -77,6 +80,10 @@ impl Report<'_> {
         if *expired > 0 {
             lines
                 .push(format!("{} not brought back: the old deadline has passed", count(*expired)));
+        }
+        if renewed.count > 0 {
+            let fate = if self.keeps_renewed { "kept" } else { "among the deleted" };
+            lines.extend(list(&format!("renewed since, and {fate}"), renewed, EXAMPLES));
         }
         if changed.count > 0 {
             lines.extend(list("changed again later, and kept", changed, usize::MAX));

@@ -1,12 +1,16 @@
 //! `isotherm undo` returns keys to a past time, and keeps what was written after its end.
 
+use crate::common::eventually;
+use crate::common::operated::{PATIENCE, with_redis};
+use crate::common::operator::Operator;
 use crate::common::script::{CommandOutput, Script};
 use bytes::Bytes;
 use isotherm_client::values::ValueOp;
 use isotherm_client::{
     Action, Client, KeyRange, ScanOptions, Timestamp, TransactOutcome, ValueKind,
 };
-use isotherm_testkit::{ClusterOptions, ProcessCluster};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use isotherm_types::HistoryProtection;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -23,8 +27,18 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        let options =
-            ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+        Self::start_with(&[]).await
+    }
+
+    async fn start_with(node_flags: &[&str]) -> Self {
+        let member_args = [(Member::Node(0), node_flags.iter().map(Into::into).collect())].into();
+        let options = ClusterOptions {
+            nodes: 1,
+            replicas: 1,
+            ranges: 1,
+            member_args,
+            ..ClusterOptions::default()
+        };
         let mut cluster = ProcessCluster::start(&options).unwrap();
         cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
         let script = Script { meta: cluster.meta_addresses().join(",") };
@@ -47,6 +61,14 @@ impl Fixture {
         let output = self.run(&format!("undo --prefix u/ -o json {flags}"));
         assert_eq!(output.code, code, "{output:?}");
         output.json()
+    }
+
+    /// The timestamps that settings protect, each with the minutes that it has left.
+    async fn protected(&self) -> Vec<(Timestamp, u64)> {
+        let settings = self.client.admin().settings().await.unwrap();
+        let now_ms = self.client.timestamp().await.unwrap().physical_ms();
+        let all = settings.iter().filter_map(|s| HistoryProtection::of_setting(&s.name, &s.value));
+        all.map(|kept| (kept.at, (kept.until.physical_ms() - now_ms) / 60_000)).collect()
     }
 
     async fn rows(&self) -> Vec<Row> {
@@ -156,4 +178,115 @@ async fn later_writes_stay_and_expired_rows_do_not_come_back() {
     let old = test.run("undo --prefix u/ --to -30d --yes");
     let names_remedies = old.err.contains("history.retention") && old.err.contains("--into");
     assert!(old.code == 8 && names_remedies, "{old:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn partial_undo_is_announced_and_can_be_refused() {
+    let test = Fixture::start().await;
+    let to = test.write(vec![Action::put("u/a", "100"), Action::put("u/b", "0")]).await;
+    let before = test.rows().await;
+    let until = test.write(vec![Action::put("u/a", "40"), Action::put("u/b", "60")]).await;
+    test.write(vec![Action::put("u/b", "50"), Action::put("u/c", "10")]).await;
+    let after = test.rows().await;
+
+    let flags = format!("--to {to} --until {until}");
+    let dry = test.run(&format!("undo --prefix u/ {flags} --dry-run"));
+    assert!(dry.code == 0 && dry.err.contains("half of a transaction"), "{dry:?}");
+    let asked = test.run(&format!("undo --prefix u/ {flags}"));
+    assert!(asked.code == 2 && asked.err.contains("but leave 1 key"), "{asked:?}");
+    for mode in ["--dry-run", "--yes"] {
+        let refused = test.undo(&format!("{flags} --no-partial {mode}"), 5);
+        assert_eq!(refused["changed_keys"], json!([{"key": "u/b"}]));
+        assert_eq!(refused["dry_run"], true);
+    }
+    assert_eq!(test.rows().await, after);
+    test.undo(&format!("--to {to} --no-partial --yes"), 0);
+    assert_eq!(test.rows().await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renewed_keys_are_announced_and_can_be_kept() {
+    let test = Fixture::start().await;
+    let session = |ttl| Action::put("u/session", "ada").ttl(ttl);
+    let outcome = test.client.transact(vec![session(Duration::from_secs(1))]).await.unwrap();
+    let TransactOutcome::Committed { ts: to, .. } = outcome else { panic!("{outcome:?}") };
+    test.write(vec![session(HOUR)]).await;
+    let renewed = test.rows().await;
+    test.write(vec![Action::put("u/mistake", "1")]).await;
+    eventually(PATIENCE, async || {
+        let now = test.client.timestamp().await.unwrap();
+        if now.minus_ms(1001) > to { Ok(()) } else { Err("not expired".to_owned()) }
+    })
+    .await;
+
+    let dry = test.run(&format!("undo --prefix u/ --to {to} --dry-run -o json"));
+    assert!(dry.err.contains("--keep-renewed"), "{dry:?}");
+    assert_eq!(dry.json()["renewed_keys"], json!([{"key": "u/session"}]));
+    assert_eq!(counts(&dry.json()), [0, 2, 0, 1, 0]);
+    assert_eq!(counts(&test.undo(&format!("--to {to} --keep-renewed --yes"), 0)), [0, 1, 0, 1, 0]);
+    assert_eq!(test.rows().await, renewed);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_undo_keeps_its_history_until_it_is_completed() {
+    // Slow syncs leave time between the first of twelve batches and the last.
+    let test = Fixture::start_with(&["--log-sync-delay", "200ms"]).await;
+    let to = test.client.timestamp().await.unwrap();
+    let mut until = to;
+    for part in 0..6 {
+        let puts = (0..1000).map(|n| Action::put(format!("u/{part}/{n}"), "wrong"));
+        until = test.write(puts.collect()).await;
+    }
+    let flags = format!("--to {to} --until {until}");
+    let line = format!("undo --prefix u/ {flags} --yes");
+    let mut undo = test.script.command(&Vec::from_iter(line.split(' '))).spawn().unwrap();
+    eventually(PATIENCE, async || {
+        test.client.get("u/0/0").await.unwrap().map_or(Ok(()), |_| Err("no write".to_owned()))
+    })
+    .await;
+    undo.kill().unwrap();
+    assert!(!undo.wait().unwrap().success());
+
+    // A dry run alone would keep it for ten minutes.
+    test.undo(&format!("{flags} --dry-run"), 0);
+    let protected = test.protected().await;
+    assert!(matches!(protected[..], [(at, 55..=60)] if at == to), "{protected:?}");
+    test.undo(&format!("{flags} --yes"), 0);
+    assert_eq!(test.rows().await, []);
+    assert_eq!(test.protected().await, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dry_runs_keep_their_history_but_leave_room_for_backups() {
+    let test = Fixture::start().await;
+    let to = test.client.timestamp().await.unwrap();
+    let line = format!("undo --prefix u/ --to {to} --dry-run");
+    assert_eq!(test.run(&line).code, 0);
+    assert_eq!(test.protected().await, [], "there is nothing to undo");
+    test.write(vec![Action::put("u/mistake", "1")]).await;
+    for run in 0..11 {
+        let dry = test.run(&line);
+        let note = if run < 10 { "config set protected.undo-" } else { "10 other undos" };
+        assert!(dry.code == 0 && dry.err.contains(note), "{dry:?}");
+    }
+    let protected = test.protected().await;
+    assert_eq!(protected.len(), 10);
+    assert!(
+        protected.iter().all(|kept| matches!(kept, (at, 5..=10) if *at == to)),
+        "{protected:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn user_without_the_right_to_protect_history_is_told_so_and_can_undo() {
+    let dir = tempfile::tempdir().unwrap();
+    let (root, _cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
+    root.ok("cert create-client shop --write u/ --ca ca --out shop");
+    let (shop, to) = (root.acting_as("shop"), root.client().timestamp().await.unwrap());
+    shop.until_ok("put u/mistake 1");
+    let dry = shop.ok(&format!("undo --prefix u/ --to {to} --dry-run"));
+    assert!(dry.err.contains("for 1 minute,") && dry.err.contains("admin"), "{dry:?}");
+    shop.ok(&format!("undo --prefix u/ --to {to} --yes"));
+    assert_eq!(shop.run("get u/mistake").code, 4);
 }

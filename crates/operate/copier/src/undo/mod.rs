@@ -6,6 +6,7 @@
 
 mod batches;
 mod error;
+mod history;
 mod run;
 mod step;
 mod tally;
@@ -13,6 +14,7 @@ mod undone;
 mod write;
 
 pub use error::UndoError;
+pub use history::KeptHistory;
 pub use run::Undo;
 pub use tally::{CountedKeys, Tally};
 pub use undone::Undone;

@@ -2,6 +2,8 @@
 
 use super::batches::Batches;
 use super::error::UndoError;
+use super::history::{History, KeptHistory, Stage};
+use super::step::{Step, Verdict};
 use super::tally::Tally;
 use super::undone::Undone;
 use super::write::write;
@@ -14,7 +16,9 @@ pub struct Undo {
     client: Client,
     span: KeyRange,
     hold: ProtectedTimestamp,
+    history: History,
     until: Timestamp,
+    keeps_renewed: bool,
 }
 
 impl Undo {
@@ -35,7 +39,13 @@ impl Undo {
         }
         // No row is as old as timestamp 1, and unlike for 0, its refusal says where the history begins.
         let hold = client.hold(to.max(Timestamp(1))).await?;
-        Ok(Self { client: client.clone(), span, hold, until })
+        let history = History::new(client, &span, hold.at(), until);
+        Ok(Self { client: client.clone(), span, hold, history, until, keeps_renewed: false })
+    }
+
+    /// Whether the keys of [`Tally::renewed`] stay as they are. By default they are deleted.
+    pub fn keep_renewed(self, keeps_renewed: bool) -> Self {
+        Self { keeps_renewed, ..self }
     }
 
     /// The timestamp of the last changes that it takes back.
@@ -44,9 +54,13 @@ impl Undo {
     }
 
     /// Counts what [`Self::run`] would do now, and checks its writes. `on_keys` gets the number of keys of each batch.
-    pub async fn survey(&self, mut on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
+    pub async fn survey(&self, on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
+        self.history.keep_during(Stage::Surveying, Box::pin(self.count_all(on_keys))).await
+    }
+
+    async fn count_all(&self, mut on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
         let (mut batches, mut tally) = (self.batches(), Tally::default());
-        while let Some(steps) = batches.read().await? {
+        while let Some(steps) = self.read(&mut batches).await? {
             for step in &steps {
                 if step.is_write() {
                     step.actions().iter().try_for_each(Action::validate)?;
@@ -61,13 +75,22 @@ impl Undo {
     /// Writes the old rows, until `stop`. `on_keys` gets the number of keys of each batch.
     pub async fn run(&self, stop: &CancellationToken, on_keys: impl FnMut(u64)) -> Undone {
         let mut done = Undone::default();
-        let failure = self.write_all(stop, on_keys, &mut done).await.err();
+        let writing = Box::pin(self.write_all(stop, on_keys, &mut done));
+        let failure = self.history.keep_during(Stage::Writing, writing).await.err();
         Undone { failure, ..done }
     }
 
     /// Ends the protection of the history.
     pub async fn release(self) {
+        self.history.release().await;
         self.hold.release().await;
+    }
+
+    /// Leaves the history protected for a while, for another undo with the same span and timestamps.
+    pub async fn suspend(self) -> KeptHistory {
+        let kept = self.history.leave().await;
+        self.hold.release().await;
+        kept
     }
 
     async fn write_all(
@@ -79,7 +102,7 @@ impl Undo {
         let mut batches = self.batches();
         // A write is never dropped, so that the numbers are exact after a stop.
         while !stop.is_cancelled()
-            && let Some(read) = stop.run_until_cancelled(batches.read()).await
+            && let Some(read) = stop.run_until_cancelled(self.read(&mut batches)).await
         {
             let Some(steps) = read? else { return Ok(()) };
             if done.began.is_none() && steps.iter().any(|step| step.is_write()) {
@@ -90,6 +113,16 @@ impl Undo {
             on_keys(keys);
         }
         Err(UndoError::Interrupted)
+    }
+
+    async fn read(&self, batches: &mut Batches<'_>) -> Result<Option<Vec<Step>>, UndoError> {
+        let mut steps = batches.read().await?;
+        for step in steps.iter_mut().flatten() {
+            if self.keeps_renewed && step.is_renewed() {
+                step.verdict = Verdict::Spared;
+            }
+        }
+        Ok(steps)
     }
 
     fn batches(&self) -> Batches<'_> {

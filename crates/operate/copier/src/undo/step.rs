@@ -13,6 +13,8 @@ pub(super) enum Verdict {
     Changed,
     Restore,
     Delete,
+    /// It is [renewed](Step::is_renewed), and the caller wants it to stay.
+    Spared,
 }
 
 /// A change, compared with the present row of its key.
@@ -53,6 +55,11 @@ impl Step {
 
     pub fn is_write(&self) -> bool {
         matches!(self.verdict, Verdict::Restore | Verdict::Delete)
+    }
+
+    /// Whether the key is alive only because of the change: without that it would have expired by now.
+    pub fn is_renewed(&self) -> bool {
+        self.has_expired && matches!(self.verdict, Verdict::Delete | Verdict::Spared)
     }
 
     /// The guard and the write of a step that is one.

@@ -35,6 +35,8 @@ pub struct Tally {
     pub deleted: CountedKeys,
     /// They were written again later, and stay as they are.
     pub changed: CountedKeys,
+    /// They are alive, but the deadlines of their old rows have passed. Unless they are kept, they count as deleted too.
+    pub renewed: CountedKeys,
     /// Number of keys that need no write.
     pub equal: u64,
     /// Number of old rows whose deadlines have passed. Those whose keys must be removed count as deleted too.
@@ -53,6 +55,10 @@ impl Tally {
             Verdict::Restore => self.restored.add(step.key()),
             Verdict::Delete => self.deleted.add(step.key()),
             Verdict::Done => self.equal += u64::from(!step.has_expired),
+            Verdict::Spared => {}
+        }
+        if step.is_renewed() {
+            self.renewed.add(step.key());
         }
         self.expired += u64::from(step.has_expired && step.verdict != Verdict::Changed);
     }
