@@ -73,6 +73,7 @@ mod redis_port;
 mod redis_rights;
 mod redis_script_users;
 mod redis_scripts;
+mod redis_sources;
 mod redis_spans;
 mod redis_start;
 mod redis_transactions;

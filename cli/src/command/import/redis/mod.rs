@@ -2,6 +2,7 @@
 
 mod server;
 mod tally;
+mod url;
 
 use crate::args::{Global, Import};
 use crate::command::signals::stop_signal;

@@ -3,16 +3,14 @@
 //! Types and sizes are asked for before the values, so that the replies to one pipeline have a bounded size, and a value that
 //! is too large is never fetched.
 
+use super::url::{PASSWORD_VARIABLE, client_of};
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE};
 use bytes::Bytes;
 use isotherm_client::values::hash;
 use isotherm_types::ValueKind;
 use isotherm_types::limits::{HASH_BYTES_MAX, VALUE_BYTES_MAX};
 use redis::aio::{ConnectionLike, MultiplexedConnection};
-use redis::{
-    AsyncConnectionConfig, Cmd, ConnectionInfo, IntoConnectionInfo, Pipeline, RedisError, Value,
-    cmd,
-};
+use redis::{AsyncConnectionConfig, Cmd, ConnectionAddr, Pipeline, RedisError, Value, cmd};
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -26,8 +24,7 @@ const FETCH_BYTES: usize = 8 << 20;
 const HASH_FIELDS_MAX: usize = HASH_BYTES_MAX / 8;
 /// A hash that takes more memory in Redis is too large here, whatever the overhead of its fields is.
 const HASH_MEMORY_MAX: usize = 32 * HASH_BYTES_MAX;
-/// The variable in which `redis-cli` takes a password, which keeps it out of the list of processes.
-const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
+const FORBIDDEN: &str = "key that this user may not read";
 const LARGE_STRING: &str = "string above 1 MiB";
 const LARGE_HASH: &str = "hash above 128 KiB";
 
@@ -38,7 +35,7 @@ pub enum Content {
         kind: ValueKind,
         expires_ms: Option<u64>,
     },
-    /// Its type, or the limit that it exceeds.
+    /// Its type, the limit that it exceeds, or another reason.
     LeftOut(String),
     /// It has expired or was deleted since it was listed.
     Gone,
@@ -75,7 +72,16 @@ fn failure(address: &str, error: &RedisError) -> Failure {
         () if error.is_io_error() => {
             Failure::new(UNREACHABLE, format!("Redis at {address} does not respond: {error}"))
         }
-        () => Failure::new(UNEXPECTED, format!("Redis at {address}: {error}")),
+        () => {
+            let how = match error.code() {
+                Some("NOPERM") => "\nGive the user the rights +@read +select +info +time +readonly",
+                Some("MOVED" | "ASK") => {
+                    "\nOn a replica, give the user the right +readonly. If slots are moving, wait until that has ended"
+                }
+                _ => "",
+            };
+            Failure::new(UNEXPECTED, format!("Redis at {address}: {error}{how}"))
+        }
     }
 }
 
@@ -86,28 +92,39 @@ fn size(reply: &Value) -> Option<usize> {
     }
 }
 
-fn parse(url: &str) -> Result<ConnectionInfo, Failure> {
-    // The error does not repeat the URL, which may have a password.
-    let info = url.into_connection_info().map_err(|error| {
-        Failure::usage(format!("not a URL such as redis://USER:PASSWORD@HOST:6379/0, with %2F for a slash in a password: {error}"))
-    })?;
-    let mut settings = info.redis_settings().clone().set_protocol(redis::ProtocolVersion::RESP2);
-    if let (None, Ok(password)) = (settings.password(), std::env::var(PASSWORD_VARIABLE)) {
-        settings = settings.set_password(password);
-    }
-    Ok(info.set_redis_settings(settings))
+/// Whether the user lacks the right to a key. Redis has the same code for a forbidden command.
+fn is_forbidden_key(reply: &Value) -> bool {
+    matches!(reply, Value::ServerError(error)
+        if error.code() == "NOPERM" && error.details().is_some_and(|why| why.contains(" to access ")))
+}
+
+/// Whether the server has the command and allows it. It checks that before it looks at the key.
+fn accepts_command(reply: &Value) -> bool {
+    let Value::ServerError(error) = reply else { return true };
+    is_forbidden_key(reply) || matches!(error.code(), "MOVED" | "ASK" | "CLUSTERDOWN")
 }
 
 impl Server {
     pub async fn connect(url: &str) -> Result<Self, Failure> {
-        let info = parse(url)?;
+        let client = client_of(url)?;
+        let has_tls = matches!(client.get_connection_info().addr(), ConnectionAddr::TcpTls { .. });
+        Self::open(&client).await.map_err(|mut failure| {
+            // In TLS 1.3 a client is refused after its handshake, so it may see only a closed connection.
+            if has_tls && failure.code == UNREACHABLE {
+                failure.message += "\nWith TLS, Redis demands a certificate by default: end the URL with \
+                    ?ssl_certfile=FILE&ssl_keyfile=FILE, and add &ssl_ca_certs=FILE for your own authority";
+            }
+            failure
+        })
+    }
+
+    async fn open(client: &redis::Client) -> Result<Self, Failure> {
+        let info = client.get_connection_info();
         let (address, database) = (info.addr().to_string(), info.redis_settings().db());
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(CONNECT_TIMEOUT))
             .set_response_timeout(Some(RESPONSE_TIMEOUT));
-        let connecting = async {
-            redis::Client::open(info)?.get_multiplexed_async_connection_with_config(&config).await
-        };
+        let connecting = client.get_multiplexed_async_connection_with_config(&config);
         let connection = connecting.await.map_err(|error| failure(&address, &error))?;
         let mut server = Self {
             connection,
@@ -117,8 +134,10 @@ impl Server {
             cursor: Some(0),
             listed: VecDeque::new(),
         };
-        server.has_expiry_times =
-            server.optional::<i64>(cmd("PEXPIRETIME").arg("")).await?.is_some();
+        // Without it, a replica in a Redis Cluster redirects every read to its primary.
+        server.optional::<()>(&cmd("READONLY")).await?;
+        let probe = server.replies(redis::pipe().cmd("PEXPIRETIME").arg("")).await?;
+        server.has_expiry_times = probe.first().is_some_and(accepts_command);
         Ok(server)
     }
 
@@ -187,6 +206,10 @@ impl Server {
         let types = self.replies(&commands).await?;
         let (mut commands, mut wanted, mut others) = (redis::pipe(), Vec::new(), Vec::new());
         for (key, kind) in keys.into_iter().zip(types) {
+            if is_forbidden_key(&kind) {
+                others.push((key, Content::LeftOut(FORBIDDEN.into())));
+                continue;
+            }
             match self.parsed::<String>(kind)?.as_str() {
                 "string" => {
                     commands.cmd("STRLEN").arg(&key);
@@ -259,6 +282,9 @@ impl Server {
         if matches!(&value, Value::ServerError(error) if error.code() == "WRONGTYPE") {
             return Ok(Content::LeftOut("type changed during the import".into()));
         }
+        if is_forbidden_key(&value) || is_forbidden_key(&expiry) {
+            return Ok(Content::LeftOut(FORBIDDEN.into()));
+        }
         let value = match kind {
             ValueKind::String => self.parsed::<Option<Vec<u8>>>(value)?.map(Bytes::from),
             ValueKind::Hash => Some(self.parsed::<Vec<(Vec<u8>, Vec<u8>)>>(value)?)
@@ -286,7 +312,7 @@ impl Server {
 fn warnings(info: &str, database: i64) -> Vec<String> {
     let mut warnings = Vec::new();
     if info.lines().any(|line| line == "cluster_enabled:1") {
-        warnings.push("this is one server of a Redis Cluster, with a part of the keys: import from every primary".to_owned());
+        warnings.push("this is one server of a Redis Cluster, with a part of the keys: import from every primary, or from one replica of each".to_owned());
     }
     if info.lines().any(|line| line == "master_link_status:down") {
         warnings.push(
@@ -301,7 +327,7 @@ fn warnings(info: &str, database: i64) -> Vec<String> {
         };
         if number != database {
             warnings.push(format!(
-                "database {number} has keys too: to import them, end the URL with /{number}"
+                "database {number} has keys too: to import them, name it in the URL, as in redis://HOST/{number}"
             ));
         } else if let Some(hashes @ 1..) =
             count("subexpiry=").or(count("keys_with_volatile_items="))

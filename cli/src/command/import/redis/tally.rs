@@ -105,7 +105,7 @@ impl Tally {
             true => Ok(()),
             false => Err(Failure::new(
                 UNEXPECTED,
-                format!("left out {count} that Isotherm cannot store: {}", reasons.join("; ")),
+                format!("left out {count} that cannot be copied: {}", reasons.join("; ")),
             )),
         }
     }

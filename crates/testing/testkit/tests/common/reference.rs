@@ -20,6 +20,11 @@ pub struct Reference {
 impl Reference {
     /// Skips the test without Redis 7.0: other versions have other error texts.
     pub async fn start() -> Option<Self> {
+        Self::start_with("").await
+    }
+
+    /// As [`Self::start`], with the words of `flags` as further arguments.
+    pub async fn start_with(flags: &str) -> Option<Self> {
         let version = match Command::new("redis-server").arg("--version").output() {
             Ok(output) => String::from_utf8_lossy(&output.stdout).into_owned(),
             Err(error) => error.to_string(),
@@ -35,7 +40,7 @@ impl Reference {
         let mut command = Command::new("redis-server");
         command.current_dir(dir.path()).stdin(Stdio::null());
         command.args(["--bind", "127.0.0.1", "--save", "", "--logfile", "log"]);
-        command.arg("--port").arg(address.port().to_string());
+        command.arg("--port").arg(address.port().to_string()).args(flags.split_whitespace());
         // Strings get the limit of Isotherm, and hashes keep the encoding that HSCAN returns as one page.
         for limit in ["--proto-max-bulk-len", "--hash-max-listpack-value"] {
             command.arg(limit).arg(VALUE_BYTES_MAX.to_string());
