@@ -41,6 +41,7 @@ const CHANGES: &[&str] = &[
     "backup prune backups --keep 2 --yes",
     "backup create followed/first --prefix k",
     "backup follow followed --prefix k --once",
+    "restore followed --latest --into latest/",
     "backup prune followed --keep 1 --yes",
     "cert create-ca ca",
     "cert create-client shop --read k --ca ca --out shop",

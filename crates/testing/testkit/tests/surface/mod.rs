@@ -6,6 +6,7 @@ mod names;
 mod redis;
 mod rust_api;
 mod rust_items;
+mod sql;
 
 use std::path::{Path, PathBuf};
 

@@ -63,8 +63,8 @@ fn metrics_and_their_labels_are_only_added() {
     let declared = crate::metrics::declared();
     let mut lines: Lines =
         declared.values().map(|(kind, name, _)| format!("{name}: {kind:?}")).collect();
-    // The snapshot has the labels of this crate only.
-    let all = tokens(&["crates/base/telemetry/src"]);
+    let all =
+        tokens(&["cli/src", "crates/base", "crates/range", "crates/serve", "meta/src", "node/src"]);
     for (at, call) in all.windows(7).enumerate() {
         if let ("counter" | "gauge" | "histogram", "!(names::", Some((_, name, _))) =
             (call[0].as_str(), call[1..6].concat().as_str(), declared.get(&call[6]))

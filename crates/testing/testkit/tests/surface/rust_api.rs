@@ -4,7 +4,7 @@ use super::root;
 use super::rust_items::{Items, Name, is_for_tests, is_hidden, is_public, segments};
 use isotherm_compat::{Lines, Snapshot};
 use quote::ToTokens;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
 use syn::{Attribute, Fields, FnArg, ImplItem, Item, ItemImpl, Signature, Token, Type};
@@ -167,9 +167,14 @@ impl<'a> Describer<'a> {
     }
 }
 
-/// Adds a line for each export of `module`, which programs call `path`, and returns the exported definitions.
-fn exports(items: &Items, module: &[String], path: &str, lines: &mut Lines) -> Vec<Name> {
-    let mut definitions = Vec::new();
+/// Adds a line for each export of `module`, which programs call `path`, and returns the exported definitions by their paths.
+fn exports(
+    items: &Items,
+    module: &[String],
+    path: &str,
+    lines: &mut Lines,
+) -> BTreeMap<String, Name> {
+    let mut definitions = BTreeMap::new();
     for name in items.public.iter().filter(|name| name[..name.len() - 1] == *module) {
         let path = format!("{path}::{}", name[module.len()]);
         let target = items.origin(module, &name[module.len()..]);
@@ -182,7 +187,7 @@ fn exports(items: &Items, module: &[String], path: &str, lines: &mut Lines) -> V
         if items.modules.contains(&target) {
             definitions.extend(exports(items, &target, &path, lines));
         } else {
-            definitions.push(target);
+            definitions.insert(path, target);
         }
     }
     definitions
@@ -204,7 +209,8 @@ struct Surface {
 
 fn surface(items: &Items, package: &str) -> Surface {
     let (mut lines, mut seen) = (Lines::new(), BTreeSet::new());
-    let exported = exports(items, &[package.to_owned()], package, &mut lines);
+    let paths = exports(items, &[package.to_owned()], package, &mut lines);
+    let exported: Vec<Name> = paths.values().cloned().collect();
     let mut next = exported.clone();
     while let Some(name) = next.pop() {
         if !seen.insert(name.clone()) || !items.definitions.contains_key(&name) {
@@ -223,6 +229,12 @@ fn surface(items: &Items, package: &str) -> Surface {
             }
         }
         lines.extend(describer.facts.iter().map(|fact| format!("{short}: {fact}")));
+        // Under the short name, a namesake would hide the loss of a fact that both have.
+        if exported.iter().any(|other| *other != name && other.last() == Some(short)) {
+            for (path, _) in paths.iter().filter(|(_, target)| **target == name) {
+                lines.extend(describer.facts.iter().map(|fact| format!("{path}: {fact}")));
+            }
+        }
         next.extend(describer.mentioned);
         next.extend(describer.foreign);
     }
@@ -355,6 +367,16 @@ fn changes_that_break_rust_programs_are_told_from_additions() {
             "{old} to {new}"
         );
     }
+}
+
+#[test]
+fn types_with_one_name_do_not_stand_in_for_each_other() {
+    let of = |derive: &str| {
+        let other = "pub mod other { #[derive(Clone)] pub struct Total; }";
+        surface_of_source(&format!("{derive} pub struct Total; {other}")).lines
+    };
+    assert!(!of("#[derive(Clone)]").is_subset(&of("")));
+    assert!(of("").is_subset(&of("#[derive(Clone)]")));
 }
 
 /// The sources do not show auto traits, so the compiler checks them.
