@@ -334,7 +334,7 @@ book-commands: tools ## Check: write the reference of commands, settings and met
 # Upgrades a cluster of the released binary process by process, under load. The first call builds that binary.
 .PHONY: test-upgrade
 test-upgrade: test-binary tools ## Test: upgrade a cluster of the release under load, with a step back
-	released=$$(scripts/released.sh) && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
+	released=$${ISOTHERM_RELEASED_BIN:-$$(scripts/released.sh)} && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
 	  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
 
 # Tests backups in a bucket of SeaweedFS, if it is installed.

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Lets a released binary write the archive that crates/testing/testkit/tests/golden/release.rs opens.
 
-    scripts/golden.py "$(scripts/released.sh)" crates/testing/testkit/tests/golden/cluster-version-9.tar.gz
+    scripts/golden.py "$(scripts/released.sh)" crates/testing/testkit/tests/golden/cluster-version-10.tar.gz
 
-The archive has the directories of three meta members and three nodes, a full and an incremental backup, and
+The archive has the directories of three meta members and three nodes, a full, an incremental and a continuous backup, and
 expected.json: commands, with what the release printed for them. It has no certificates: the test makes its own.
 The directories contain a row that expires while they are down, and transactions that were interrupted.
 The latter depends on timing: `isotherm debug dump` should show a Prepare without a Commit, and a Commit without a Resolve.
@@ -31,6 +31,7 @@ META = [f"{HOST}:{PORT + n}" for n in range(3)]
 MEMBERS = [f"{kind}-{n}" for kind in ("meta", "node") for n in (1, 2, 3)]
 # The meta service logs the absolute path of a backup. This one is the same on every machine.
 BACKUPS = "/proc/self/cwd/backups"
+FOLLOW = "backup follow /proc/self/cwd/followed --once"
 # Tokens, deadlines and the protected timestamp last until the year 3000.
 END, END_SECONDS = "3000-01-01T00:00:00.000Z", 32503680000
 META_SNAPSHOT_ENTRIES = 5000
@@ -195,14 +196,34 @@ def write_second_half(cluster: Cluster) -> None:
         cluster.run(line)
 
 
-def contents(cluster: Cluster) -> list[dict[str, Any]]:
-    """What a backup of this moment has to restore."""
+def write_in_bulk(cluster: Cluster) -> None:
+    """Leaves a bounded add, a large write, the delete of a span and an expiry in the logs and in a segment."""
+    cluster.run("put brief 1 --ttl 1ms")
+    cluster.redis("ISO.ADD quota 5 MAX 10")
+    cluster.redis("MSET kept yes " + " ".join(f"bulk{n} {n}" for n in range(1100)))
+    cluster.run("delete --prefix redis/0/bulk --yes")
+
+
+def instant(cluster: Cluster) -> dict[str, Any]:
+    """A timestamp, with what a continuous backup has to restore for it."""
+    return {"at": cluster.values("incr instants")[0]["ts"], "rows": rows(cluster)}
+
+
+def rows(cluster: Cluster) -> list[dict[str, Any]]:
+    """The values, types and deadlines of this moment."""
     reads = ["HGET cart pears", "HLEN cart", "HGET session user"]
     reads += [f"EXPIRETIME {key}" for key in ("lease", "persisted", "cart", "session")]
     return [
         cluster.answer("scan --hex", "key value type expires_at"),
         *({"redis": line, "output": cluster.redis(line)} for line in reads),
         cluster.answer(f"aggregate {TOTALS}", "rows groups"),
+    ]
+
+
+def contents(cluster: Cluster) -> list[dict[str, Any]]:
+    """What a backup of this moment has to restore."""
+    return [
+        *rows(cluster),
         cluster.answer("user list"),
         cluster.answer("index list", "name fn value group_by from to"),
         cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked redis.prefixes"),
@@ -234,12 +255,22 @@ def write(cluster: Cluster) -> dict[str, Any]:
     at = write_first_half(cluster)
     cluster.run(f"backup create {BACKUPS}/full")
     expected = {"full": contents(cluster)}
+    cluster.run(FOLLOW)
     fill_meta_log(cluster)
     # A clean stop flushes the first half into tables. The second half stays in the logs.
     cluster.stop()
     # Slow syncs give transactions the time to be interrupted.
     cluster.start("--log-sync-delay 200ms")
+    # The first instant is inside of a segment, and the second at its end.
+    expected["instants"] = [instant(cluster)]
     write_second_half(cluster)
+    expected["instants"].append(instant(cluster))
+    cluster.run(FOLLOW)
+    write_in_bulk(cluster)
+    cluster.run(FOLLOW)
+    # Without changes it writes the file of an idle follower.
+    cluster.run(FOLLOW)
+    expected["latest"] = rows(cluster)
     expected["incremental"] = contents(cluster)
     # The backup, the index and the directories have this row, but it has expired when they are opened.
     cluster.run("put sales/b/offer 500 --ttl 40s")
@@ -249,7 +280,7 @@ def write(cluster: Cluster) -> dict[str, Any]:
     time.sleep(3)
     cluster.run("get sales/b/offer")
     interrupt_transactions(cluster)
-    for name in ["backups", *(f"{member}-data" for member in MEMBERS)]:
+    for name in ["backups", "followed", *(f"{member}-data" for member in MEMBERS)]:
         shutil.copytree(name, f"archive/{name}")
     # The release shows what becomes of that row and of the transactions.
     time.sleep(40)

@@ -3,7 +3,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-commit=e7401da4
+commit=a22ebae8
 dir=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/released/$commit
 
 mkdir -p "$dir"

@@ -1,4 +1,4 @@
-//! What the releases with cluster versions 8 and 9 have stored opens whole. `scripts/golden.py` wrote the archives.
+//! What the releases with cluster versions 8, 9 and 10 have stored opens whole. `scripts/golden.py` wrote the archives.
 
 use super::unpack;
 use crate::common::eventually;
@@ -87,6 +87,11 @@ async fn released_cluster_keeps_everything_with_deadlines_hashes_and_unfinished_
     upgrade_and_restart(9).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn released_cluster_keeps_everything_with_bulk_writes_and_continues_its_segments() {
+    upgrade_and_restart(10).await;
+}
+
 async fn upgrade_and_restart(released: u16) {
     let dir = unpack(released, &[]);
     let options = ClusterOptions { redis: true, ..with_members(3) };
@@ -113,6 +118,29 @@ async fn upgrade_and_restart(released: u16) {
     root.ok("backup create backups/next --base backups/incremental");
     root.ok("backup prune backups --keep 1 --yes");
     root.ok("backup verify backups/next --deep");
+    if ClusterVersion(released) >= ClusterVersion::WATCHES {
+        continue_segments(&root, dir.path());
+    }
+}
+
+/// Today's follower appends to the segments of the release, and a restore reads both kinds.
+fn continue_segments(root: &Operator, dir: &Path) {
+    root.ok("put written-after upgrade");
+    // A new backup is due on every date. Without it, the restore needs all segments.
+    root.ok("backup follow followed --once --base-interval 1m");
+    std::fs::remove_dir_all(dir.join("followed/base-000002")).unwrap();
+    root.ok("backup verify followed --deep");
+    // Restored rows have new timestamps.
+    let rows = || -> Vec<_> {
+        let out = root.ok("scan --hex -o json").out;
+        let rows = out.lines().map(|line| line.parse::<Value>().unwrap());
+        rows.map(|row| ["key", "value", "type", "expires_at"].map(|name| row[name].clone()))
+            .collect()
+    };
+    let before = rows();
+    root.ok("delete --all --yes");
+    root.ok("restore followed --latest");
+    assert_eq!(rows(), before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,6 +151,25 @@ async fn released_backups_restore_rows_settings_indexes_and_users() {
 #[tokio::test(flavor = "multi_thread")]
 async fn released_backups_restore_deadlines_and_hashes() {
     restore(9).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_backups_restore_bulk_writes() {
+    restore(10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_segments_restore_each_recorded_instant() {
+    let dir = unpack(10, &["expected.json", "followed"]);
+    let (root, cluster, expected) = start(dir.path(), with_redis(1));
+    root.ok("backup verify followed --deep");
+    root.ok("restore followed --latest --settings --yes");
+    assert_answers(&root, &cluster, &expected["latest"]).await;
+    for instant in expected["instants"].as_array().unwrap() {
+        let at = instant["at"].as_str().unwrap();
+        root.ok(&format!("restore followed --at {at} --overwrite --yes"));
+        assert_answers(&root, &cluster, &instant["rows"]).await;
+    }
 }
 
 async fn restore(released: u16) {

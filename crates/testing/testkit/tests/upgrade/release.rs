@@ -4,7 +4,7 @@ use crate::common::eventually;
 use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
 use crate::common::sql_answer::shown;
-use crate::watch::{failure, next, of_prefix};
+use crate::watch::{next, of_prefix};
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOTAL: &str = "aggregate --prefix count/ --fn sum";
+const FOLLOW: &str = "backup follow followed --prefix count/ --once";
 /// Its keys are in two ranges, and one of them has a deadline.
 const TRANSFER: &str = "add asset 1 --ttl 1h\nadd debt -1\n";
 
@@ -100,8 +101,8 @@ impl Rollout {
             self.old.ok(TOTAL);
             self.check_sql().await;
             self.delete_span();
+            self.old.ok(FOLLOW);
             let (mut redis, restarts) = (self.old.redis(&self.cluster).await, self.users.len());
-            // An increment and a read of several keys take forms that an older leader does not know.
             for line in ["HINCRBY stats restarts 1", "INCR restarts"] {
                 assert_eq!(redis.run(line).await.text(), restarts.to_string(), "{line}");
             }
@@ -116,25 +117,19 @@ impl Rollout {
         }
     }
 
-    /// A total is right, or is refused because a node still runs the release.
+    /// Nodes of both versions run each other's plans, for the clients of both.
     async fn check_sql(&self) {
-        let client = self.new.client();
-        let is_old = |node: &Member| self.cluster.process(*node).spec().program == self.old.binary;
-        // An older node that ignored a part of the plan would return another number.
-        match client.query(r#"SELECT sum(2 * _value) FROM "count/""#).await {
-            Ok(result) => {
-                let total = self.old.ok(&format!("{TOTAL} --at {}", result.at.get())).json();
-                assert_eq!(shown(&result), (2 * total["sum"].as_u64().unwrap()).to_string());
-            }
-            Err(error) => assert!(
-                error.message.contains("a node is too old")
-                    && self.cluster.nodes().iter().any(is_old),
-                "{error:?}"
-            ),
-        }
+        const DOUBLED: &str = r#"SELECT sum(2 * _value) FROM "count/""#;
+        let result = self.new.client().query(DOUBLED).await.unwrap();
+        let at = result.at.to_string();
+        let total = self.old.ok(&format!("{TOTAL} --at {at}")).json();
+        let doubled = 2 * total["sum"].as_u64().unwrap();
+        assert_eq!(shown(&result), doubled.to_string());
+        let released = self.old.run_args(&["sql", DOUBLED, "--at", &at, "-o", "json"]);
+        assert_eq!(released.json()["rows"][0][0], doubled);
     }
 
-    /// An older leader refuses the request of a limited user as one that needs all rights.
+    /// A limited user deletes a span, whichever version leads its range.
     fn delete_span(&self) {
         let shop = self.new.acting_as("shop");
         shop.ok("put count/gone/1 0");
@@ -220,10 +215,6 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     rollout.roll(&nodes_first, &released).await;
     rollout.roll(&nodes_first, &current).await;
     assert_eq!(rollout.old.cluster_version(), version, "only `finalize` may raise the version");
-    if version.as_u64().unwrap() < u64::from(ClusterVersion::WATCHES.0) {
-        let refused = failure(&mut rollout.new.client().watch(of_prefix("count/"))).await;
-        assert!(refused.message.contains("upgrade finalize"), "{refused}");
-    }
     rollout.new.finalize();
     assert!(next(&mut rollout.new.client().watch(of_prefix("count/"))).await.resolved.is_some());
     rollout.roll(&metas_first, &current).await;
@@ -238,6 +229,10 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
         assert_eq!(root.ok(TOTAL).json()["sum"], sum);
         assert_eq!(root.ok(&format!("{TOTAL} --no-index")).json()["sum"], sum);
     }
+    new.ok(FOLLOW);
+    assert!(!dir.path().join("followed/base-000002").exists(), "a follower has found a gap");
+    new.ok("restore followed --latest --into latest/");
+    assert_eq!(new.ok("aggregate --prefix latest/ --fn sum").json()["sum"], sum);
     administer(&old, users.len() + 1);
     assert_eq!(old.ok("aggregate --prefix copy/ --fn sum").json()["sum"], sum);
     old.wait_ready(&cluster);
