@@ -65,7 +65,8 @@ impl From<&str> for Sql {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryWarning {
-    /// `unknown_column`, `unseen_column`, `invalid_values`, `empty_table`, `omitted_columns` or `sampled`. More may be added.
+    /// `unknown_column`, `unseen_column`, `invalid_values`, `empty_table`, `omitted_columns`, `sampled` or
+    /// `literal_backslash`. More may be added.
     pub code: String,
     /// A sentence for people. It can contain any text of a row.
     pub message: String,

@@ -2,7 +2,7 @@
 
 use crate::batch::{BatchBuilder, Extractor, Field};
 use crate::error::{PlanError, Result, require};
-use crate::expr::{ExprId, Program};
+use crate::expr::{Expr, ExprId, Program};
 use crate::sink::{Aggregate, Function, MEMORY_MAX, Ranking};
 use isotherm_types::limits::{PLAN_BYTES_MAX, SQL_COLUMNS_MAX};
 use serde::de::DeserializeOwned;
@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// The first byte of plans and their partials. A plan with a new operation needs a higher one, which older nodes refuse.
 const FORMAT: u8 = 1;
+/// The highest format that an operation needs.
+const FORMAT_MAX: u8 = 2;
 
 /// The part of a query that runs beside the rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +57,7 @@ pub(crate) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let [FORMAT, rest @ ..] = bytes else { return Err(PlanError::TooNew) };
+    let [FORMAT..=FORMAT_MAX, rest @ ..] = bytes else { return Err(PlanError::TooNew) };
     let config = bincode::config::standard().with_limit::<MEMORY_MAX>();
     let (value, read) =
         bincode::serde::decode_from_slice(rest, config).map_err(PlanError::malformed)?;
@@ -71,7 +73,12 @@ fn check_size(encoded: &[u8]) -> Result<()> {
 impl Plan {
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let bytes = encode(self)?;
+        let mut bytes = encode(self)?;
+        for expr in &self.program.0 {
+            if let Expr::Call(op, _) = expr {
+                bytes[0] = bytes[0].max(op.format());
+            }
+        }
         check_size(&bytes).map(|()| bytes)
     }
 

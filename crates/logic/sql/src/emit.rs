@@ -1,6 +1,7 @@
 //! From the graph to the two programs: one over rows, and one over groups.
 
 use crate::error::{Result, refuse};
+use crate::first_format::in_first_format;
 use crate::graph::{Graph, Node, NodeId};
 use indexmap::{IndexMap, IndexSet};
 use isotherm_plan::batch::Field;
@@ -64,7 +65,11 @@ impl<'g> Emitter<'g> {
         }
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
-            (Node::Call(op, arguments), _) => Expr::Call(*op, self.all(arguments)?),
+            (Node::Call(op, arguments), _) => {
+                let arguments = self.all(arguments)?;
+                in_first_format(&mut self.program, *op, &arguments)
+                    .unwrap_or(Expr::Call(*op, arguments))
+            }
             (Node::Key, None) => {
                 Expr::Key { column: self.field(Field::Key, None), skipped: self.namespace_bytes }
             }

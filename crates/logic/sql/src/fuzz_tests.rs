@@ -7,12 +7,13 @@ use isotherm_plan::{Partial, Plan};
 use isotherm_types::KeyRange;
 
 /// Together they use every operation, function and sink.
-const STATEMENTS: [&str; 5] = [
+const STATEMENTS: [&str; 6] = [
     "SELECT date_trunc('month', day) m, avg(price * qty), min(day), max(zip), stddev(qty) FROM t GROUP BY 1 HAVING count(*) > 0 ORDER BY m DESC",
     "SELECT count(DISTINCT region), median(-qty), approx_count_distinct(_value), approx_quantile(qty, 0.5) FILTER (WHERE qty <> 1) FROM t",
     "SELECT *, upper(substr(region, 2, 3)) || length(zip), split_part(_key, '/', 2) FROM t WHERE region ILIKE 'n_r%' OR t.to.tags[0] IN ('a', 1e50) LIMIT 3",
     "SELECT qty::int, zip::text, qty::bool, day::date, day::timestamp, to_timestamp(qty), abs(qty % 2 / 3) FROM t ORDER BY \"price\" NULLS FIRST OFFSET 1",
     "SELECT DISTINCT extract(epoch FROM day + INTERVAL '1 day'), coalesce(ceil(qty + 1), 0) FROM t WHERE zip IS NULL AND day BETWEEN now() AND '3'",
+    "SELECT starts_with(day, qty), starts_with(region, 'n_'), zip LIKE '%!_%' ESCAPE '!' FROM t WHERE starts_with(_key, 't/0')",
 ];
 
 fn prepare(sql: &str) -> (Cursor, Plan) {

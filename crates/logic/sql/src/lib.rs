@@ -10,6 +10,7 @@
 mod cursor;
 mod emit;
 mod error;
+mod first_format;
 #[cfg(test)]
 mod fuzz_tests;
 mod graph;

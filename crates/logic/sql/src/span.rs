@@ -2,7 +2,7 @@
 
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
-use isotherm_plan::expr::{Comparison, Op};
+use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
 use isotherm_types::KeyRange;
 use isotherm_types::limits::KEY_BYTES_MAX;
@@ -87,6 +87,8 @@ fn accepted(
     else {
         return None;
     };
+    let pattern = op.pattern(text);
+    let text = pattern.as_ref().map_or(&text[..], Pattern::bytes);
     let key =
         Some([namespace, text].concat()).filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()))?;
     let point = KeyRange::point(&key);
@@ -98,9 +100,7 @@ fn accepted(
         Op::Compare(Comparison::LessOrEqual) => KeyRange::new("", point.end().clone()),
         Op::Compare(Comparison::Greater) => KeyRange::new(point.end().clone(), ""),
         Op::Compare(Comparison::GreaterOrEqual) => KeyRange::new(key, ""),
-        Op::Like => match (0..text.len())
-            .find(|at| text[*at] == b'%' || (text[*at] == b'_' && *at >= known))
-        {
+        _ => match pattern.as_ref()?.wildcards().find(|at| text[*at] == b'%' || *at >= known) {
             Some(fixed) => {
                 return Some((
                     KeyRange::prefix(&key[..namespace.len() + fixed]),
@@ -109,7 +109,6 @@ fn accepted(
             }
             None => Ok(point),
         },
-        _ => return None,
     };
     Some((span.ok()?, true))
 }

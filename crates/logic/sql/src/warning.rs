@@ -74,6 +74,16 @@ impl Warning {
         )
     }
 
+    pub(crate) fn backslash(pattern: &str) -> Self {
+        Self::new(
+            "literal_backslash",
+            0,
+            format!(
+                r"the backslash in the pattern '{pattern}' matches a backslash: add ESCAPE '\' if it should escape the wildcard, or else ESCAPE ''"
+            ),
+        )
+    }
+
     pub(crate) fn sampled(rows: u64) -> Self {
         Self::new(
             "sampled",

@@ -23,6 +23,11 @@ async fn sql_shows_a_limited_user_neither_rows_nor_field_names_of_another() {
             answer(&client, Sql::new(format!("SELECT * {own}"))).await,
             format!("orders/{name}/1 5")
         );
+        for (condition, end) in [("starts_with(_key, $1)", "/"), ("_key LIKE $1 ESCAPE '!'", "!/%")]
+        {
+            let sql = Sql::new(format!("SELECT count(*) FROM orders WHERE {condition}"));
+            assert_eq!(answer(&client, sql.bind(format!("orders/{name}{end}"))).await, "1");
+        }
         let described = answer(&client, Sql::new(format!(r#"DESCRIBE "orders/{name}/""#))).await;
         let mistyped = client.query(Sql::new(format!("SELECT sum(price) {own}"))).await.unwrap();
         for text in [described, format!("{:?}", mistyped.summary.warnings)] {

@@ -3,6 +3,7 @@
 mod evaluation;
 mod loops;
 mod op;
+mod pattern;
 mod program;
 #[cfg(test)]
 mod tests;
@@ -12,5 +13,6 @@ mod vector;
 pub use evaluation::{Evaluation, Input};
 pub use loops::compare_column;
 pub use op::{Comparison, Op};
+pub use pattern::Pattern;
 pub use program::{Expr, ExprId, External, ExternalFunction, Program};
 pub use vector::{Integers, Vector};

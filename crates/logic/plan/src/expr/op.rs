@@ -1,5 +1,6 @@
 //! Operations. [`Op::apply`] defines what each one means; the typed loops must agree with it.
 
+use super::pattern::Pattern;
 use super::text;
 use crate::value::{Exact, Interval, Rounding, Time, TimeUnit, Value};
 use isotherm_types::limits::VALUE_BYTES_MAX;
@@ -88,9 +89,30 @@ pub enum Op {
     Upper,
     Substring,
     SplitPart,
+    /// `LIKE` with this escape character.
+    LikeEscaped(u8),
+    StartsWith,
 }
 
 impl Op {
+    /// The first format of plans that has it.
+    pub(crate) fn format(self) -> u8 {
+        match self {
+            Self::LikeEscaped(_) | Self::StartsWith => 2,
+            _ => 1,
+        }
+    }
+
+    /// What it matches its first argument with, if `second` is a valid pattern or prefix for it.
+    pub fn pattern(self, second: &[u8]) -> Option<Pattern<'_>> {
+        match self {
+            Self::Like => Some(Pattern::plain(second)),
+            Self::LikeEscaped(escape) => Pattern::with_escape(second, escape),
+            Self::StartsWith => Some(Pattern::of_prefix(second)),
+            _ => None,
+        }
+    }
+
     /// Whether it takes so many arguments.
     pub fn takes(self, count: usize) -> bool {
         match self {
@@ -104,6 +126,8 @@ impl Op {
             | Self::Remainder
             | Self::Round(_)
             | Self::Like
+            | Self::LikeEscaped(_)
+            | Self::StartsWith
             | Self::Concat => count == 2,
             Self::Substring => matches!(count, 2 | 3),
             Self::Within | Self::SplitPart => count == 3,
@@ -147,7 +171,9 @@ impl Op {
     /// Upper bound of the work and the memory of [`Self::apply`] beyond that for small numbers, in bytes.
     pub fn cost(self, arguments: &[Value]) -> usize {
         match (self, arguments) {
-            (Self::Like, [text, Value::Text(pattern)]) if pattern.contains(&b'_') => {
+            (Self::Like | Self::LikeEscaped(_), [text, Value::Text(pattern)])
+                if pattern.contains(&b'_') =>
+            {
                 (text.heap_bytes() + 16) * pattern.len().div_ceil(2)
             }
             (Self::Compare(_), [Value::Text(a), Value::Text(b)]) => a.len().min(b.len()),
@@ -204,7 +230,10 @@ impl Op {
             Self::Shift(interval) => time()?.shifted(interval).map(Value::Time),
             Self::Extract(unit) => Some(Value::Number(time()?.part(unit))),
             Self::Truncate(unit) => time()?.truncated(unit).map(Value::Time),
-            Self::Like => Some(Value::Bool(text::is_like(&text(0)?, &text(1)?))),
+            Self::Like | Self::LikeEscaped(_) => {
+                Some(Value::Bool(self.pattern(&text(1)?)?.matches(&text(0)?)))
+            }
+            Self::StartsWith => Some(Value::Bool(text(0)?.starts_with(&text(1)?))),
             Self::Concat => {
                 let parts = [text(0)?, text(1)?];
                 (parts[0].len() + parts[1].len() <= VALUE_BYTES_MAX)

@@ -1,6 +1,6 @@
 //! The evaluation of batches against the scalar functions.
 
-use super::{Comparison, Evaluation, Expr, Input, Op, Program, text};
+use super::{Comparison, Evaluation, Expr, Input, Op, Pattern, Program};
 use crate::batch::{Batch, Cell, Column};
 use crate::value::Value;
 use proptest::prelude::*;
@@ -60,6 +60,9 @@ fn column() -> impl Strategy<Value = Vec<Cell<'static>>> {
 fn is_like(text: &[char], pattern: &[char]) -> bool {
     match pattern.split_first() {
         None => text.is_empty(),
+        Some(('!', [wanted, rest @ ..])) => {
+            text.first() == Some(wanted) && is_like(&text[1..], rest)
+        }
         Some(('%', rest)) => (0..=text.len()).any(|skipped| is_like(&text[skipped..], rest)),
         Some((wanted, rest)) => {
             text.first().is_some_and(|first| *wanted == '_' || first == wanted)
@@ -100,6 +103,12 @@ proptest! {
 
     #[test]
     fn like_agrees_with_its_definition(text in prop::collection::vec(select(&['a', 'é']), 0..6), pattern in prop::collection::vec(select(&['a', 'é', '%', '_']), 0..6)) {
-        prop_assert_eq!(text::is_like(String::from_iter(&text).as_bytes(), String::from_iter(&pattern).as_bytes()), is_like(&text, &pattern));
+        prop_assert_eq!(Pattern::plain(String::from_iter(&pattern).as_bytes()).matches(String::from_iter(&text).as_bytes()), is_like(&text, &pattern));
+    }
+
+    #[test]
+    fn like_with_an_escape_agrees_with_its_definition(text in "[é%_!]{0,4}", pattern in "([é%_]|![é%_!]){0,4}") {
+        let found = Pattern::with_escape(pattern.as_bytes(), b'!').expect("valid").matches(text.as_bytes());
+        prop_assert_eq!(found, is_like(&Vec::from_iter(text.chars()), &Vec::from_iter(pattern.chars())));
     }
 }

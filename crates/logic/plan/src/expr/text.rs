@@ -43,30 +43,3 @@ pub(super) fn with_case(text: &[u8], is_upper: bool) -> Vec<u8> {
     }
     out
 }
-
-/// The rest of `text` after a beginning that matches `piece`, which has no `%`.
-fn after<'t>(text: &'t [u8], piece: &[u8]) -> Option<&'t [u8]> {
-    piece.iter().try_fold(text, |text, wanted| match wanted {
-        b'_' => text.get(starts(text).nth(1).unwrap_or(text.len().max(1))..),
-        _ => text.strip_prefix(&[*wanted]),
-    })
-}
-
-/// `%` matches any text, and `_` one character. Takes linear time unless the pattern has both.
-pub(super) fn is_like(text: &[u8], pattern: &[u8]) -> bool {
-    let mut pieces = pattern.split(|byte| *byte == b'%');
-    let Some(rest) = pieces.next().and_then(|first| after(text, first)) else { return false };
-    let Some(last) = pieces.next_back() else { return rest.is_empty() };
-    // The earliest match of each piece leaves the most for the others.
-    let rest = pieces.try_fold(rest, |rest, piece| match piece.contains(&b'_') {
-        true => starts(rest).find_map(|at| after(&rest[at..], piece)),
-        false => memmem::find(rest, piece).map(|at| &rest[at + piece.len()..]),
-    });
-    rest.is_some_and(|rest| match last.contains(&b'_') {
-        true => {
-            starts(rest).nth_back(starts(last).count() - 1).and_then(|at| after(&rest[at..], last))
-                == Some(&[])
-        }
-        false => rest.ends_with(last),
-    })
-}

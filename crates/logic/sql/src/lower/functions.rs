@@ -34,6 +34,7 @@ const USAGE: &[&str] = &[
     "length(text)",
     "substr(text, start [, length])",
     "split_part(text, separator, number)",
+    "starts_with(text, prefix)",
     "date_trunc('unit', time)",
     "date_part('unit', time)",
     "extract(unit FROM time)",
@@ -211,6 +212,9 @@ impl Lowering {
             ("length", [text]) => (Op::Length, vec![self.text(text)?]),
             ("split_part", [text, separator, number]) => {
                 (Op::SplitPart, vec![self.text(text)?, self.text(separator)?, self.expr(number)?])
+            }
+            ("starts_with", [text, prefix]) => {
+                (Op::StartsWith, vec![self.text(text)?, self.text(prefix)?])
             }
             ("date_trunc", [unit, time]) => match self.unit(unit)? {
                 unit if Interval::default().plus(1, unit).is_some() => {

@@ -4,6 +4,7 @@ mod columns;
 mod comparisons;
 mod functions;
 mod operators;
+mod patterns;
 mod state;
 mod types;
 

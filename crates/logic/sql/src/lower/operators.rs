@@ -167,12 +167,9 @@ impl Lowering {
             }
             Expr::Like { negated, any, expr, pattern, escape_char }
             | Expr::ILike { negated, any, expr, pattern, escape_char } => {
-                refuse_present(&[(*any, "LIKE ANY"), (escape_char.is_some(), "ESCAPE")])?;
-                let mut sides = [self.text(expr)?, self.text(pattern)?];
-                if let Expr::ILike { .. } = whole {
-                    sides = sides.map(|side| self.graph.call(Op::Lower, &[side]));
-                }
-                (self.graph.call(Op::Like, &sides), *negated)
+                refuse_present(&[(*any, "LIKE ANY")])?;
+                let ignores_case = matches!(whole, Expr::ILike { .. });
+                (self.like(expr, pattern, escape_char.as_deref(), ignores_case)?, *negated)
             }
             other => return unsupported(other),
         })

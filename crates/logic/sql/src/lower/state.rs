@@ -1,6 +1,7 @@
 //! What expressions can refer to.
 
 use crate::graph::{Graph, NodeId};
+use crate::warning::Warning;
 use isotherm_plan::value::Value;
 use isotherm_types::{Key, Timestamp};
 
@@ -32,4 +33,6 @@ pub(crate) struct Lowering {
     /// The aliases that the current clause can use.
     pub aliases: Vec<Alias>,
     pub depth: usize,
+    /// About the statement itself, whatever the rows are.
+    pub warning: Option<Warning>,
 }

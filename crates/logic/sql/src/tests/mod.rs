@@ -1,5 +1,6 @@
 //! Statements over tables in memory.
 
+mod patterns;
 mod refusals;
 mod results;
 pub(crate) mod table;

@@ -12,6 +12,7 @@ from terms import (
     Width,
     cast_in_duckdb,
     either,
+    escaped,
     listed,
     never_invalid,
     quoted,
@@ -256,6 +257,17 @@ class Expressions(ABC):
         piece = self.pick(*"rthanoN", self.pick(*tables.SYLLABLES), self.pick(*tables.SYLLABLES))
         return quoted(self.pick("%", "%", "", "_", "%_", "_%") + piece + self.pick("%", "%", "", "_%", "%__", "%h"))
 
+    def escaped_pattern(self) -> str:
+        escape = self.pick("\\", "!", "-")
+        piece = escaped(self.pick(*"%_%_", escape, self.pick(*tables.SYLLABLES)), escape)
+        pattern = self.pick("%", "%", "", "", "_") + piece + self.pick("%", "%", "", "_%")
+        return f"{quoted(pattern)} ESCAPE {quoted(escape)}"
+
+    def prefix(self) -> str:
+        if self.chance(0.3):
+            return f"substr({self.leaf(Kind.TEXT)}, 1, 1)"
+        return quoted(self.pick("", "%", "_", self.pick(*tables.SYLLABLES), self.pick(*tables.REGIONS)[:2]))
+
     def predicate(self, depth: int) -> str:
         negation = self.pick("", "NOT ")
         if depth > 0 and self.chance(0.4):
@@ -264,7 +276,7 @@ class Expressions(ABC):
                 text += f" {self.pick('AND', 'OR')} {self.predicate(depth - 1)}"
             return f"({text})"
         a, b, c = self.comparable(depth)
-        match self.random.randrange(12):
+        match self.random.randrange(14):
             case 0:
                 return f"{a} IS {negation}NULL"
             case 1:
@@ -282,5 +294,10 @@ class Expressions(ABC):
                 return self.pick(
                     f"{negation}{self.leaf(Kind.BOOLEAN)}", f"CAST({self.of(Kind.NUMBER, depth)} AS BOOLEAN)"
                 )
+            case 8:
+                operator = f"{negation}{self.pick('LIKE', 'ILIKE')}"
+                return f"{self.converted(Kind.TEXT, depth)} {operator} {self.escaped_pattern()}"
+            case 9:
+                return f"{negation}starts_with({self.converted(Kind.TEXT, depth)}, {self.prefix()})"
             case _:
                 return f" {self.pick(*COMPARISONS)} ".join(map(str, (a, b) if self.chance(0.7) else (b, a)))

@@ -5,7 +5,7 @@ from random import Random
 
 from expressions import COMPARISONS, QUOTIENT_TOLERANCE, Expressions, literal_of
 from tables import Column, Table
-from terms import Kind, Term, Width, either, listed, quoted
+from terms import Kind, Term, Width, either, escaped, listed, quoted
 
 # DuckDB subtracts doubles that are close to each other, which costs up to as many digits as they have.
 STDDEV_TOLERANCE, STDDEV_DIGITS_MAX = 1e-9, 9
@@ -96,7 +96,7 @@ class Rows(Expressions):
 
         low, high = map(quoted, sorted([bound(), bound()]))
         folder, negation = self.random.choice(self.table.keys).rpartition("/")[0], self.pick("", "", "", "NOT ")
-        match self.random.randrange(7):
+        match self.random.randrange(9):
             case 0 | 1:
                 return f"_key {negation}LIKE '{folder}{self.pick('%', '/%', '/%', '/1%', '/%1', '/__', '_%')}'"
             case 2:
@@ -105,6 +105,11 @@ class Rows(Expressions):
                 return f"_key {negation}IN ({listed(high, low, quoted(bound()))})"
             case 4:
                 return f"{negation}({self.key_condition()} {self.pick('AND', 'OR', 'OR')} {self.key_condition()})"
+            case 5:
+                return f"{negation}starts_with(_key, {quoted(self.pick(folder, folder + '/', bound()))})"
+            case 6:
+                pattern = escaped(self.pick(folder, bound()), "!") + self.pick("%", "%", "", "/%1", "%!_%")
+                return f"_key {negation}LIKE {quoted(pattern)} ESCAPE '!'"
             case _:
                 return f" {self.pick(*COMPARISONS)} ".join(self.random.sample(["_key", quoted(bound())], 2))
 

@@ -77,5 +77,10 @@ def quoted(text: object) -> str:
     return "'" + str(text).replace("'", "''") + "'"
 
 
+def escaped(text: str, escape: str) -> str:
+    """The pattern of LIKE that matches only this text."""
+    return "".join(escape + letter if letter in ("%", "_", escape) else letter for letter in text)
+
+
 def listed(*terms: object) -> str:
     return ", ".join(map(str, terms))

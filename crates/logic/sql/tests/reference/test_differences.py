@@ -60,6 +60,9 @@ CASES = [
     ("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", "None", "1:00:00"),
     # A letter whose capital is several letters stays.
     ("upper('ßᾳ')", "ßᾳ", "ẞᾼ"),
+    # The escape character is a constant, and has no case.
+    ("'a_' ILIKE 'AX_' ESCAPE 'x'", REFUSED, "True"),
+    ("'a' LIKE 'a' ESCAPE NULL", REFUSED, "None"),
     # Names and paths.
     ("tags[1] FROM t", "b, d", "a, c"),
     ('"N" FROM t', REFUSED, "1, 2"),
@@ -76,6 +79,10 @@ ALIKE = [
     ("count(DISTINCT coalesce(due, DATE '2024-01-31')) FROM t", "1"),
     ("min(coalesce(due, DATE '2099-01-01')) FROM t", "2024-01-31"),
     ("min(CASE WHEN n = 1 THEN due ELSE DATE '2099-01-01' END) FROM t", "2024-01-31"),
+    # Only ESCAPE makes an escape character.
+    (r"'a_' LIKE 'a\_', 'a_' LIKE 'a\_' ESCAPE '\', 'a\b' LIKE 'a\_' ESCAPE ''", "False, True, True"),
+    ("'a%' LIKE 'a%%' ESCAPE '%', 'ab' LIKE 'a%%' ESCAPE '%', 'ab' LIKE 'a!b' ESCAPE '!'", "True, False, True"),
+    ("'ab' LIKE 'a!' ESCAPE '!'", REFUSED),
     # The default precedence of sqlparser would read these otherwise. Random queries have parentheses here.
     ("n || 9 + 1 FROM t", "110, 210"),
     ("n + 1 || 'a' FROM t", "2a, 3a"),
