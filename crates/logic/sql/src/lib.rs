@@ -8,6 +8,7 @@
 //! refused: a new clause in the library is then an error of the compiler, and never ignored.
 
 mod cursor;
+mod depth;
 mod emit;
 mod error;
 mod first_format;

@@ -1,5 +1,6 @@
 //! From text to a syntax tree, within limits.
 
+use crate::depth::{PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, check_brackets};
 use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Ident, Query};
@@ -10,14 +11,10 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use std::any::TypeId;
 use std::cell::Cell;
 
-/// Bounds the depth of `1+1+…`, which the parser does not count, and which is dropped recursively.
-const TOKENS_MAX: usize = 4096;
 /// The parser backtracks, which can take exponential time. It may begin so many expressions.
 const ATTEMPTS_MAX: usize = 8 * TOKENS_MAX;
 /// Characters that are shown on each side of a syntax error.
 const CONTEXT_CHARS: usize = 50;
-
-pub(crate) const TOO_DEEP: &str = "the statement is nested too deeply: simplify it";
 
 /// What is asked about a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +36,10 @@ pub(crate) enum Parsed {
 #[derive(Debug, Default)]
 struct Bounded {
     attempts: Cell<usize>,
+    /// The next call of `parse_prefix` comes from that function itself.
+    is_delegating: Cell<bool>,
+    /// At its limit the parser takes `CASE` or `NOT` for a column, and then blames the syntax.
+    was_too_deep: Cell<bool>,
 }
 
 impl Dialect for Bounded {
@@ -101,9 +102,24 @@ impl Dialect for Bounded {
         Some(Ok(self.prec_value(above) - 1))
     }
 
-    fn parse_prefix(&self, _: &mut Parser<'_>) -> Option<std::result::Result<Expr, ParserError>> {
+    /// Lets the library do the work, but counts its attempts and sees their errors.
+    fn parse_prefix(
+        &self,
+        parser: &mut Parser<'_>,
+    ) -> Option<std::result::Result<Expr, ParserError>> {
+        if self.is_delegating.take() {
+            return None;
+        }
         self.attempts.update(|attempts| attempts + 1);
-        (self.attempts.get() > ATTEMPTS_MAX).then_some(Err(ParserError::RecursionLimitExceeded))
+        if self.attempts.get() > ATTEMPTS_MAX {
+            return Some(Err(ParserError::RecursionLimitExceeded));
+        }
+        self.is_delegating.set(true);
+        let parsed = parser.parse_prefix();
+        if let Err(ParserError::RecursionLimitExceeded) = parsed {
+            self.was_too_deep.set(true);
+        }
+        Some(parsed)
     }
 }
 
@@ -112,14 +128,20 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
     if text.len() > SQL_BYTES_MAX {
         return refuse(format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"));
     }
-    let (dialect, syntax) = (Bounded::default(), |error| syntax_error(text, error));
+    let dialect = Bounded::default();
+    let syntax = |error| match dialect.was_too_deep.get() {
+        true => SqlError(TOO_DEEP.to_owned()),
+        false => syntax_error(text, error),
+    };
     let mut tokens = Tokenizer::new(&dialect, text)
         .tokenize_with_location()
         .map_err(|error| syntax(error.into()))?;
     tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
     // A wrong first word is reported before this, because it explains the rest.
     let checked = check_tokens(&tokens, parameters);
-    let mut parser = Parser::new(&dialect).with_tokens_with_locations(tokens);
+    let mut parser = Parser::new(&dialect)
+        .with_recursion_limit(PARSER_DEPTH_MAX)
+        .with_tokens_with_locations(tokens);
     let parsed = if parser.parse_one_of_keywords(&[Keyword::DESCRIBE, Keyword::DESC]).is_some() {
         checked?;
         parser.parse_identifier().map(Parsed::Describe)
@@ -173,6 +195,7 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
     if tokens.len() > TOKENS_MAX {
         return refuse(format!("the statement has more than {TOKENS_MAX} tokens: shorten it"));
     }
+    check_brackets(tokens)?;
     let mut used = 0;
     for (at, token) in tokens.iter().enumerate() {
         let is_keyword = |token: &TokenWithSpan, keyword| matches!(&token.token, Token::Word(word) if word.keyword == keyword);

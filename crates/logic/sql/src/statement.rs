@@ -1,6 +1,7 @@
 //! A statement whose span is known.
 
 use crate::cursor::Cursor;
+use crate::depth::on_own_stack;
 use crate::error::{Result, refuse};
 use crate::graph::NodeId;
 use crate::lower::{Context, Lowering};
@@ -27,6 +28,10 @@ pub struct Statement {
 impl Statement {
     /// Parses a statement. That can take some milliseconds.
     pub fn parse(text: &str, context: Context) -> Result<Self> {
+        on_own_stack(|| Self::of_text(text, context))
+    }
+
+    fn of_text(text: &str, context: Context) -> Result<Self> {
         let (parameters, namespace) = (&context.parameters, context.namespace.clone());
         if parameters.len() > SQL_PARAMETERS_MAX
             || parameters.iter().map(Value::heap_bytes).sum::<usize>() > SQL_PARAMETERS_BYTES_MAX
@@ -80,12 +85,14 @@ impl Statement {
 
     /// Plans the statement.
     pub fn plan(self, sample: &Sample) -> Result<Cursor> {
-        Ok(match &self.select {
-            Some(select) => Cursor::of_query(
-                self.keys,
-                planner::plan(select, self.lowering, self.condition, sample)?,
-            ),
-            None => Cursor::of_description(self.keys, sample),
+        on_own_stack(|| {
+            Ok(match self.select {
+                Some(select) => Cursor::of_query(
+                    self.keys,
+                    planner::plan(&select, self.lowering, self.condition, sample)?,
+                ),
+                None => Cursor::of_description(self.keys, sample),
+            })
         })
     }
 }

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `seeds` | the committed inputs of a target |
 //! | `mutation` | random changes of seeds |
+//! | `nesting` | deeply nested inputs, which random changes do not produce |
 //! | `record` | the properties of records of the codec |
 //! | `limits` | runs one input, and limits its memory and time |
 //! | `coverage` | runs a target with libFuzzer |
@@ -16,10 +17,12 @@
 mod coverage;
 mod limits;
 mod mutation;
+mod nesting;
 mod record;
 mod seeds;
 
 use limits::run;
+pub use nesting::{nested, on_node_stack};
 pub use record::check_record;
 
 /// Calls `check` with the seeds of `target`, with `samples`, and with random changes of both. `check` panics if a

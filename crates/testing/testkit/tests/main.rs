@@ -53,6 +53,7 @@ mod memory;
 mod meta_changes;
 mod metrics;
 mod modules;
+mod nesting;
 mod node_address;
 mod numbers;
 mod observe;

@@ -2,9 +2,10 @@
 
 use super::state::Lowering;
 use super::types::time_unit;
+use crate::depth::{DEPTH_MAX, TOO_DEEP};
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_present, unsupported};
 use crate::graph::NodeId;
-use crate::parse::{TOO_DEEP, parameter};
+use crate::parse::parameter;
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{
@@ -12,8 +13,6 @@ use sqlparser::ast::{
     TypedString, UnaryOperator,
 };
 use std::fmt::Display;
-
-const DEPTH_MAX: usize = 64;
 
 impl Lowering {
     pub fn label(&mut self, id: NodeId, text: impl Display) -> NodeId {

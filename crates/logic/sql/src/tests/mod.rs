@@ -1,5 +1,6 @@
 //! Statements over tables in memory.
 
+mod nesting;
 mod patterns;
 mod refusals;
 mod results;
