@@ -94,7 +94,12 @@ impl Plan {
         self.program.validate(self.fields.len())?;
         let is_too_deep = |field: &Field| matches!(field, Field::Path(steps, _) if steps.len() > Extractor::STEPS_MAX);
         let mut used = self.deciding();
-        if self.fields.len() > SQL_COLUMNS_MAX
+        // The planner adds these by itself.
+        let added = [Field::Key, Field::Unlisted]
+            .iter()
+            .filter(|field| self.fields.contains(field))
+            .count();
+        if self.fields.len() - added > SQL_COLUMNS_MAX
             || used.len() > 2 * SQL_COLUMNS_MAX
             || self.fields.iter().any(is_too_deep)
         {

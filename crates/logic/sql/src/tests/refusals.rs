@@ -102,3 +102,12 @@ fn memory_and_work_are_limited() {
     check(&table, "SELECT _value, _value, _value FROM t", "2 MiB");
     check(&table, &format!("SELECT _value LIKE '%{}y%' FROM t", "_".repeat(5000)), "too much work");
 }
+
+#[test]
+fn the_stated_number_of_fields_can_be_selected() {
+    let list = |item: fn(usize) -> String| Vec::from_iter((0..1024).map(item)).join(",");
+    let table = Table::of([format!("{{{}}}", list(|at| format!(r#""f{at}":{at}"#)))]);
+    let sql = format!("SELECT {} FROM t", list(|at| format!("f{at}")));
+    assert_eq!(table.ask(&sql), Ok(list(|at| at.to_string())));
+    check(&table, &format!("{sql} WHERE other"), "too many columns");
+}
