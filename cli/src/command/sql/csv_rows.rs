@@ -21,7 +21,9 @@ impl CsvRows {
             encoding,
             is_terminal: stdout().is_terminal(),
             formulas: 0,
-            out: csv::Writer::from_writer(stdout()),
+            out: csv::WriterBuilder::new()
+                .quote_style(csv::QuoteStyle::Never)
+                .from_writer(stdout()),
         }
     }
 
@@ -45,7 +47,15 @@ impl CsvRows {
             text.insert(0, '\'');
             self.formulas += 1;
         }
-        if self.is_terminal { escape_chars(&text, is_unsafe).into_owned() } else { text }
+        quoted(if self.is_terminal { escape_chars(&text, is_unsafe).into_owned() } else { text })
+    }
+}
+
+/// Spreadsheets may also divide at semicolons and tabs, for which the library cannot be told to quote.
+fn quoted(text: String) -> String {
+    match text.contains([',', ';', '\t', '"', '\r', '\n']) {
+        true => format!("\"{}\"", text.replace('"', "\"\"")),
+        false => text,
     }
 }
 
@@ -68,8 +78,14 @@ impl Layout for CsvRows {
 
     fn end(&mut self, _: &QuerySummary) -> Result<(), Failure> {
         if self.formulas > 0 {
+            let advice = match self.encoding {
+                Encoding::Base64 => {
+                    "such a cell is no longer Base64, so use --hex or --output json"
+                }
+                _ => "--output json changes no text",
+            };
             output::stderr_line(&format!(
-                "warning: ' was put before {} that a spreadsheet would evaluate: --output json changes no text",
+                "warning: ' was put before {} that a spreadsheet would evaluate: {advice}",
                 output::count(self.formulas, "cell")
             ));
         }

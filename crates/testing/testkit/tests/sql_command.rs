@@ -118,6 +118,16 @@ async fn formats_keep_digits_and_nulls_and_make_text_harmless() {
     );
     assert_eq!(succeed(&script, &["sql", binary, "-ocsv", "--hex"]).out, "_value\nff\n");
     assert_eq!(script.run(&["sql", binary, "-ocsv"]).code, 1);
+
+    let separators = "SELECT 'x;=1+1' AS \"a;b\", 'x\t=1' AS c, '\"' AS d, 'x\ny' AS e";
+    assert_eq!(
+        succeed(&script, &["sql", separators, "-ocsv"]).out,
+        "\"a;b\",c,d,e\n\"x;=1+1\",\"x\t=1\",\"\"\"\",\"x\ny\"\n"
+    );
+    assert_eq!(succeed(&script, &["sql", "SELECT NULL AS a", "-ocsv"]).out, "a\n\"\"\n");
+    succeed(&script, &["put", "--hex", "622f31", "f80102"]);
+    let marked = succeed(&script, &["sql", binary, "-ocsv", "--base64"]);
+    assert!(marked.out == "_value\n'+AEC\n" && marked.err.contains("--hex"), "{marked:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
