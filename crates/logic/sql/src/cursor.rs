@@ -203,6 +203,7 @@ impl Cursor {
         warnings.extend(self.of_rows.unlisted.as_deref().map(Warning::unlisted));
         match &self.planned {
             Some(planned) => {
+                warnings.extend(planned.warning.clone());
                 warnings.extend(invalid(&self.of_rows, &planned.labels));
                 warnings.extend(
                     planned.finish.iter().flat_map(|(_, labels)| invalid(&self.of_groups, labels)),

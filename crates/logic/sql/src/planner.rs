@@ -6,6 +6,7 @@ use crate::graph::{Node, NodeId};
 use crate::lower::{Alias, Lowering};
 use crate::sample::Sample;
 use crate::select::{Item, Select, Term};
+use crate::warning::Warning;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::{Aggregate, Ranking};
@@ -25,6 +26,7 @@ pub(crate) struct Planned {
     pub field_names: Vec<Option<String>>,
     pub finish: Option<(Finish, Labels)>,
     pub offset: u64,
+    pub warning: Option<Warning>,
 }
 
 /// The clauses as nodes.
@@ -102,7 +104,16 @@ pub(crate) fn plan(
         .filter(|alias| !alias.yields_to_field)
         .map(|alias| alias.name)
         .collect();
-    Ok(Planned { columns, aliases, plan, labels: rows.labels, field_names, finish, offset })
+    Ok(Planned {
+        columns,
+        aliases,
+        plan,
+        labels: rows.labels,
+        field_names,
+        finish,
+        offset,
+        warning: lowering.warning,
+    })
 }
 
 /// The columns of the result. Their aliases can be used from then on.

@@ -51,6 +51,19 @@ fn prefixes_and_escaped_patterns_narrow_the_span() {
 }
 
 #[test]
+fn backslash_without_escape_matches_itself_and_warns() {
+    for (condition, parameter, expected) in [
+        ("_key LIKE $1", r"t/a\_b/%", "100|literal_backslash 0"),
+        ("_key ILIKE $1", r"T/B\%", "NULL|literal_backslash 0"),
+        ("_key LIKE $1 ESCAPE ''", r"t/a\_b/%", "100"),
+        ("_key LIKE $1", r"t/a\b%", "NULL"),
+    ] {
+        let found = customers().run(&sum_where(condition), with(parameter), WHOLE);
+        assert_eq!(found.as_deref(), Ok(expected), "{condition} with {parameter}");
+    }
+}
+
+#[test]
 fn pattern_of_a_row_that_ends_with_its_escape_is_invalid() {
     let found = Table::of(["a!", "a!!"]).ask("SELECT 'a!' LIKE _value ESCAPE '!' FROM t");
     assert_eq!(found.as_deref(), Ok("NULL|true|invalid_values 1"));
