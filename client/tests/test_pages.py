@@ -1,12 +1,13 @@
 """The programs of the manual print what their pages show, and the recipes hold under concurrency and lost responses."""
 
+import json
 import runpy
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
 import pytest
-from isotherm_client import op
+from isotherm_client import GuardFailedError, op
 from isotherm_client._stubs import kv_pb2 as pb
 
 from faults import forward, lose
@@ -16,6 +17,8 @@ from proxy import Proxy
 
 PYTHON, TYPESCRIPT = programs("python"), programs("ts")
 METERING = "recipes-usage-metering-with-a-quota"
+# Each is a prefix, a pattern, an escape or another spelling of a neighbour.
+NAMES = ["a", "a_b", "a-b", "a%", "a/b", "a%2Fb", "a/2026-05", "a\\_b", "a'\"\0é", "1e3", "1000"]
 
 
 @pytest.fixture(autouse=True)
@@ -85,7 +88,103 @@ def test_metering_counts_each_event_once_up_to_the_quota(recipe, direct):
     answers = at_once(lambda event: record("busy", "2026-05", event, "search", 10), events)
     assert answers[::2] == answers[1::2] and sum(answers[::2]) == 10
     assert direct.get("used/busy/2026-05") == b"100"
-    assert direct.query('SELECT sum(units) FROM "usage/busy/"').rows == [(100,)]
+    assert direct.query('SELECT sum(units) FROM "usage/busy/" WHERE counted').rows == [(100,)]
+
+
+@pytest.fixture(params=["python", "ts"])
+def metering(request, recipe, lossy):
+    """Makes calls, which are lists of a name and arguments. Returns their results as JSON has them, or their errors."""
+
+    def in_python(calls):
+        names, outcomes = recipe(METERING), []
+        for name, *arguments in calls:
+            try:
+                outcomes.append(names[name](*arguments))
+            except ValueError as error:
+                outcomes.append(str(error))
+        return json.loads(json.dumps(outcomes, default=str))
+
+    def in_typescript(calls):
+        ending = f"""const outcomes = [];
+            for (const [name, ...args] of {json.dumps(calls)})
+              outcomes.push(await {{ record, bill }}[name](...args).catch((error) => error.message));
+            console.log(JSON.stringify(outcomes));"""
+        source = (NODE_PROJECT / f"{METERING}.js").read_text()
+        (NODE_PROJECT / "metering.js").write_text(source.replace("db.close();", ending))
+        return json.loads(output("node", "metering.js", lossy, cwd=NODE_PROJECT).splitlines()[-1])
+
+    return in_python if request.param == "python" else in_typescript
+
+
+def test_bill_has_only_the_events_of_its_customer(metering):
+    events = [["record", name, "2026-05", "e/1", name, 100] for name in NAMES]
+    outcomes = metering(events + [["bill", name, "2026-05"] for name in [*NAMES, "%"]])
+    assert outcomes == [True] * len(NAMES) + [[[name, "1.5"]] for name in NAMES] + [[]]
+
+
+def test_event_id_has_one_outcome_and_one_content(metering, direct):
+    steps = [
+        (["e1", "search", 60], "True"),
+        (["e1", "search", 1], "another event"),
+        (["e1", "export", 60], "another event"),
+        (["e2", "search", 50], "False"),
+        (["e2", "search", 1], "another event"),
+        (["e2", "search", 50], "False"),
+        (["e3", "search", -1000], "not negative"),
+        (["e3", "search", 0.5], "whole units"),
+        (["", "search", 1], "not empty"),
+        ([None, "search", 1], "must be text"),
+    ]
+    outcomes = metering([["record", "mill", "2026-05", *event] for event, _ in steps])
+    assert all(expected in str(outcome) for (_, expected), outcome in zip(steps, outcomes, strict=True)), outcomes
+    assert direct.get("used/mill/2026-05") == b"60"
+
+
+def test_payment_id_has_one_outcome_and_one_content(recipe, direct):
+    pay = recipe("recipes-a-wallet")["pay"]
+    assert not pay("early", "dock", "mill", 50)
+    direct.put("balance/dock", 80)
+    assert not pay("early", "dock", "mill", 50)
+    assert pay("late", "dock", "mill", 50)
+    for payment_id in ("early", "late"):
+        for other in [("yard", "mill", 50), ("dock", "yard", 50), ("dock", "mill", 1)]:
+            with pytest.raises(ValueError, match="another payment"):
+                pay(payment_id, *other)
+    for wrong in [("own", "yard", "yard", 5000), (None, "dock", "mill", 1)]:
+        with pytest.raises(ValueError, match="needs an id"):
+            pay(*wrong)
+    assert direct.get("balance/dock") == b"30"
+
+
+def test_payment_is_not_declined_if_its_duplicate_overtakes_it(recipe, direct, monkeypatch):
+    names = recipe("recipes-a-wallet")
+    pay, transact = names["pay"], names["db"].transact
+
+    def overtaken(operations):
+        monkeypatch.setattr(names["db"], "transact", transact)
+        with pytest.raises(GuardFailedError) as declined:
+            transact(operations)
+        direct.put("balance/dock", 80)
+        assert pay("raced", "dock", "mill", 50)
+        raise declined.value
+
+    monkeypatch.setattr(names["db"], "transact", overtaken)
+    assert pay("raced", "dock", "mill", 50)
+    assert direct.get("balance/dock") == b"30"
+
+
+def test_other_recipes_keep_similar_names_apart(recipe, direct):
+    pay, allow = recipe("recipes-a-wallet")["pay"], recipe("recipes-a-rate-limiter")["allow"]
+    board, sessions = recipe("recipes-a-leaderboard-with-ranks"), recipe("recipes-sessions")
+    for at, name in enumerate(NAMES):
+        assert pay(name, "ada", name, 1) and direct.get(f"balance/{name}") == b"1"
+        assert allow(name, limit=1, seconds=3600)
+        assert sessions["user_of"](sessions["sign_in"](name)) == name
+        board["submit"](name, 1000 - at)
+        assert board["rank"](name) == at + 1
+    assert [player for player, _ in board["top"](len(NAMES))] == NAMES
+    with pytest.raises(ValueError, match="whole number"):
+        board["submit"]("new", "most")
 
 
 def test_wallet_neither_makes_nor_loses_money(recipe, direct):
