@@ -73,7 +73,7 @@ impl Parts {
             witnesses: Arc::new(Witnesses::new(meta.clone(), registry.clone(), oracle.clone())),
             orphans: Arc::new(Orphans { registry: registry.clone(), leaders: leaders.clone() }),
             upgrader: Arc::new(Upgrader::new(meta.clone(), registry.clone(), members)),
-            safe_point: Arc::new(SafePoint::new(meta.clone(), oracle.clone())),
+            safe_point: Arc::new(SafePoint::new(meta.clone(), registry.clone(), oracle.clone())),
             dispatcher: Arc::new(Dispatcher::new(
                 meta.clone(),
                 registry.clone(),

@@ -140,7 +140,7 @@ fn wait_problem(Nodes { view, states }: &Nodes<'_>) -> Option<String> {
 /// The oldest timestamp that a setting protects, if that keeps much history.
 fn history_problem(state: &MetaState, now: Timestamp) -> Option<String> {
     let (name, protection) =
-        state.protections().into_iter().min_by_key(|(_, protection)| protection.at)?;
+        state.effective_protections().into_iter().min_by_key(|(_, protection)| protection.at)?;
     let age_ms = now.physical_ms().saturating_sub(protection.at.physical_ms());
     let hours = age_ms / (60 * 60 * 1000);
     (hours > PROTECTED_HOURS).then(|| {

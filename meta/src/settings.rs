@@ -13,7 +13,7 @@ use isotherm_types::limits::{
 };
 use isotherm_types::settings::{
     BACKUP_LAST, DEFINITIONS, DURATION_MAX, Definition, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE,
-    HISTORY_BEGINS, HISTORY_RETENTION, REPLICA_COUNT,
+    HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED, HISTORY_RETENTION, REPLICA_COUNT,
 };
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -181,6 +181,9 @@ impl Settings {
             return refused(format!(
                 "only the cluster sets {name}: to keep more history, raise history.retention"
             ));
+        }
+        if name == HISTORY_BEGINS_ACKNOWLEDGED.name {
+            return refused(format!("only `isotherm recover acknowledge` sets {name}"));
         }
         let Some((kind, own)) = kind_of(name) else { return Ok(()) };
         if value.is_empty() {

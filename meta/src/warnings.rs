@@ -2,14 +2,23 @@
 //! no exit code and raise no alert.
 
 use crate::clock_watch::ClockWatch;
+use crate::history::holder_warnings;
 use crate::registry::View;
-use isotherm_types::NodeId;
 use isotherm_types::limits::CLOCK_SKEW_MAX;
+use isotherm_types::{NodeId, Timestamp};
 use std::time::Duration;
 
-/// All warnings, each as a sentence.
-pub(crate) fn warnings(view: &View<'_>, clocks: &ClockWatch) -> Vec<String> {
-    differing_clocks(clocks).into_iter().chain(refused_scripts(view)).collect()
+/// All warnings, each as a sentence. `oldest_read` is the oldest timestamp that a read has registered.
+pub(crate) fn warnings(
+    view: &View<'_>,
+    clocks: &ClockWatch,
+    oldest_read: Option<Timestamp>,
+) -> Vec<String> {
+    differing_clocks(clocks)
+        .into_iter()
+        .chain(refused_scripts(view))
+        .chain(holder_warnings(view, oldest_read))
+        .collect()
 }
 
 fn differing_clocks(watch: &ClockWatch) -> Option<String> {

@@ -25,7 +25,9 @@ use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
 use isotherm_telemetry::resident_bytes;
 use isotherm_transport::{Incarnations, MetaLink, Peers};
 use isotherm_types::limits::{DAMAGED_RANGES_MAX, WAITING_RANGES_MAX};
-use isotherm_types::settings::{RANGE_HIBERNATE_AFTER, READ_CONFIRM, ReadConfirm, SPLIT_HOT_CORES};
+use isotherm_types::settings::{
+    HISTORY_BEGINS, RANGE_HIBERNATE_AFTER, READ_CONFIRM, ReadConfirm, SPLIT_HOT_CORES,
+};
 use isotherm_types::{
     ClusterId, ClusterVersion, Incarnation, NodeId, RangeDescriptor, RangeId, Timestamp,
 };
@@ -266,6 +268,7 @@ impl Heartbeat {
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.
     fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
         self.store.set_read_quorum(READ_CONFIRM.get(settings) == ReadConfirm::Quorum);
+        self.store.note_history_beginning(Timestamp(HISTORY_BEGINS.get(settings)));
         if let Some(cores) = SPLIT_HOT_CORES.get(settings).or(SPLIT_HOT_CORES.default_value()) {
             self.store.set_hot_cores(cores);
         }

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::text::{At, When};
 use isotherm_client::{Client, ClientError, ErrorKind};
-use isotherm_types::Timestamp;
+use isotherm_types::{BEFORE_RECOVERY, Timestamp};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The time at which a command reads.
@@ -51,6 +51,9 @@ impl ReadTime {
                     "{name} is in the future: now is {} (timestamp {now})",
                     time(now.physical_ms())
                 )
+            }
+            ErrorKind::SnapshotTooOld if error.message.contains(BEFORE_RECOVERY) => {
+                format!("{name} cannot be read, because {}", error.message)
             }
             ErrorKind::SnapshotTooOld => {
                 let oldest = match error.safe_point {

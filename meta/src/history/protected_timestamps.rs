@@ -86,6 +86,11 @@ impl ProtectedTimestamps {
         self.by_id.remove(&id);
     }
 
+    /// Ends the registrations of all timestamps below `oldest`. Returns their number.
+    pub fn release_before(&mut self, oldest: Timestamp) -> usize {
+        self.by_id.extract_if(|_, protected| protected.at < oldest).count()
+    }
+
     pub fn len(&self) -> usize {
         self.by_id.len()
     }

@@ -12,14 +12,20 @@
 //! The safe point cannot pass a timestamp while its setting is proposed, because the timestamp is registered first, as
 //! for a read. The registration is refused if the leader may have proposed a higher safe point. It lasts for a minute,
 //! as does the pause of a new leader; the proposal takes only a few seconds.
+//!
+//! Two things override a protection: a recovery, and a disk that is short of space (`pressure.rs`). A setting that the safe
+//! point has passed is removed, which gives its backup up. Only that of a follower stays, so that the status can report the gap.
 
+use super::beginning::last_recovery;
+use super::pressure::{GRACE_MS, Pressure};
 use super::protected_timestamps::{LIFETIME, ProtectRefusal, ProtectedTimestamps};
 use crate::member::Meta;
 use crate::metrics as names;
 use crate::oracle::Oracle;
+use crate::registry::Registry;
 use crate::request_error::{Reason, RequestError};
 use crate::state::{Command, Reply};
-use isotherm_types::Timestamp;
+use isotherm_types::{HistoryProtection, Timestamp, fault, refusal_before_recovery};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,6 +38,7 @@ const STEP_MAX: Duration = Duration::from_secs(10);
 /// left from when the member last led.
 pub(crate) struct SafePoint {
     meta: Arc<Meta>,
+    registry: Arc<Registry>,
     oracle: Oracle,
     protected: Mutex<ProtectedTimestamps>,
     /// When the leader last checked whether the safe point can be raised.
@@ -48,9 +55,9 @@ pub(crate) struct Protection {
 }
 
 impl SafePoint {
-    pub(crate) fn new(meta: Arc<Meta>, oracle: Oracle) -> Self {
+    pub(crate) fn new(meta: Arc<Meta>, registry: Arc<Registry>, oracle: Oracle) -> Self {
         let protected = Mutex::new(ProtectedTimestamps::new(Instant::now(), LIFETIME));
-        Self { meta, oracle, protected, checked_at: Mutex::default() }
+        Self { meta, registry, oracle, protected, checked_at: Mutex::default() }
     }
 
     /// Forgets all protected timestamps: this member was elected just now.
@@ -61,8 +68,9 @@ impl SafePoint {
 
     /// Raises the safe point if that is due.
     pub(crate) async fn raise(&self, term: u64) -> Result<(), RequestError> {
-        let retention = self.meta.settings().retention;
-        let current = self.meta.state().safe_point();
+        // An earlier leader may have failed in the middle of a recovery, or have had older software.
+        let recovered = last_recovery(&self.meta.state());
+        self.drop_before(term, recovered.unwrap_or(Timestamp::ZERO)).await?;
         {
             let protected = self.protected.lock();
             metrics::gauge!(names::PROTECTED_TIMESTAMPS).set(protected.len() as f64);
@@ -70,18 +78,69 @@ impl SafePoint {
                 return Ok(());
             }
         }
+        let retention = self.meta.settings().retention;
         if self.is_too_early((retention / 20).clamp(STEP_MIN, STEP_MAX)) {
             return Ok(());
         }
         let now = self.oracle.timestamps(1).await?;
-        self.remove_expired(term, now).await?;
+        self.remove_ended(term, now).await?;
         let wanted = now.minus_ms(u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
-        let kept = self.meta.state().protections().values().map(|protection| protection.at).min();
-        let to = self.protected.lock().raise_to(kept.unwrap_or(wanted).min(wanted), Instant::now());
-        let oldest = self.protected.lock().oldest().into_iter().chain(kept).min().unwrap_or(now);
+        let pressure = Pressure::highest(&self.registry.view());
+        let spared_from = wanted.min(now.minus_ms(GRACE_MS));
+        let (yielding, kept): (Vec<_>, Vec<_>) =
+            self.meta.state().effective_protections().into_iter().partition(|(_, protection)| {
+                protection.at < spared_from && pressure.overrides(protection)
+            });
+        let kept = kept.iter().map(|(_, protection)| protection.at).min();
+        let (to, oldest_read) = {
+            let mut protected = self.protected.lock();
+            if pressure == Pressure::Critical && protected.release_before(spared_from) > 0 {
+                tracing::warn!("long reads lose their history, because it fills a disk");
+            }
+            (
+                protected.raise_to(kept.unwrap_or(wanted).min(wanted), Instant::now()),
+                protected.oldest(),
+            )
+        };
+        let oldest = oldest_read.into_iter().chain(kept).min().unwrap_or(now);
         let age_ms = now.physical_ms().saturating_sub(oldest.physical_ms());
         metrics::gauge!(names::PROTECTED_AGE_SECONDS).set(age_ms as f64 / 1000.0);
-        let Some(to) = to.filter(|to| *to > current) else { return Ok(()) };
+        let Some(to) = to else { return Ok(()) };
+        for (name, protection) in yielding.iter().filter(|(_, protection)| protection.at < to) {
+            tracing::warn!(
+                name,
+                owner = protection.owner,
+                "a protection gives way, because a disk is short of space"
+            );
+        }
+        self.raise_to(term, to).await
+    }
+
+    /// Gives up all history before the recovery that has just begun, whatever protects it.
+    pub(crate) async fn pass_recovery(&self) -> Result<(), RequestError> {
+        let term = self.meta.leading()?;
+        let noted = last_recovery(&self.meta.state());
+        let recovered = match noted {
+            Some(recovered) => recovered,
+            // The cluster version is too old to note it.
+            None => self.oracle.timestamps(1).await?,
+        };
+        self.drop_before(term, recovered).await
+    }
+
+    async fn drop_before(&self, term: u64, recovered: Timestamp) -> Result<(), RequestError> {
+        if recovered <= self.meta.state().safe_point() || fault!(ReadBeforeRecovery) {
+            return Ok(());
+        }
+        self.raise_to(term, recovered).await?;
+        self.protected.lock().release_before(recovered);
+        self.remove_ended(term, recovered).await
+    }
+
+    async fn raise_to(&self, term: u64, to: Timestamp) -> Result<(), RequestError> {
+        if to <= self.meta.state().safe_point() {
+            return Ok(());
+        }
         if let Reply::Refused(why) =
             self.meta.propose(Command::RaiseSafePoint { to }, Some(term)).await?
         {
@@ -90,20 +149,31 @@ impl SafePoint {
         Ok(())
     }
 
-    /// Removes the settings whose protection has ended at the time `now` of the oracle.
-    async fn remove_expired(&self, term: u64, now: Timestamp) -> Result<(), RequestError> {
-        let expired = || -> Vec<String> {
-            let all = self.meta.state().protections();
-            let expired = all.iter().filter(|(_, protection)| protection.until <= now);
-            expired.map(|(name, _)| name.clone()).collect()
+    /// Removes the settings that have expired at the time `now` of the oracle, or that the safe point has passed.
+    async fn remove_ended(&self, term: u64, now: Timestamp) -> Result<(), RequestError> {
+        let ended = || {
+            let state = self.meta.state();
+            let mut all = state.protections();
+            all.retain(|_, own| {
+                own.until <= now || (own.at < state.safe_point() && own.followed_place().is_none())
+            });
+            all
         };
-        if expired().is_empty() {
+        if ended().is_empty() {
             return Ok(());
         }
         // A backup that is continued may be extending its protection.
         let _in_turn = self.meta.lock_settings().await;
-        for name in expired() {
-            tracing::info!(name, "the protection of a timestamp has expired");
+        for (name, HistoryProtection { until, owner, .. }) in ended() {
+            if until <= now {
+                tracing::info!(name, "the protection of a timestamp has expired");
+            } else {
+                tracing::warn!(
+                    name,
+                    owner,
+                    "a protection is given up, because its history is gone"
+                );
+            }
             let removal = Command::SetSetting { name, value: String::new() };
             self.meta.propose(removal, Some(term)).await?;
         }
@@ -130,9 +200,12 @@ impl SafePoint {
             return Err(RequestError::new(Reason::Invalid, why));
         }
         let safe_point = self.meta.state().safe_point();
+        let recovered = last_recovery(&self.meta.state());
         let protection = {
             let mut protected = self.protected.lock();
-            let id = protected.protect(id, at, safe_point, Instant::now()).map_err(refused)?;
+            let id = protected
+                .protect(id, at, safe_point, Instant::now())
+                .map_err(|refusal| refused(refusal, recovered))?;
             Protection { id, lifetime: protected.lifetime() }
         };
         if self.meta.ensure_leading().await? != term {
@@ -148,6 +221,11 @@ impl SafePoint {
         self.protected.lock().has_reader(at, Instant::now())
     }
 
+    /// The oldest timestamp that a read has registered.
+    pub(crate) fn oldest_read(&self) -> Option<Timestamp> {
+        self.protected.lock().oldest()
+    }
+
     pub(crate) fn release(&self, id: u64) {
         self.protected.lock().release(id);
     }
@@ -159,8 +237,14 @@ impl SafePoint {
     }
 }
 
-fn refused(refusal: ProtectRefusal) -> RequestError {
+fn refused(refusal: ProtectRefusal, recovered: Option<Timestamp>) -> RequestError {
     match refusal {
+        ProtectRefusal::TooOld { safe_point } if recovered == Some(safe_point) => {
+            RequestError::new(
+                Reason::SnapshotTooOld(safe_point),
+                refusal_before_recovery(safe_point),
+            )
+        }
         ProtectRefusal::TooOld { safe_point } => {
             let why = format!(
                 "values as old as that may be gone: read at {safe_point} or later, or keep more \

@@ -47,7 +47,7 @@ impl<'a> Backups<'a> {
     }
 
     fn next_abandoned(&self, attempts: &BackupAttempts<'_>) -> Option<(String, Registration)> {
-        let protections = self.parts.meta.state().protections();
+        let protections = self.parts.meta.state().effective_protections();
         protections.iter().find_map(|(name, protection)| {
             let backup = Registration::of(name, protection)?;
             (attempts.may_start(name) && !self.parts.safe_point.has_reader(protection.at))

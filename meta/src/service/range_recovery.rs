@@ -2,7 +2,7 @@
 
 use super::error::invalid;
 use super::response::{ErrorResponse, respond};
-use crate::history::begin_history;
+use crate::history::{begin_history, note_acknowledgement};
 use crate::member::unexpected;
 use crate::operations::now_ms;
 use crate::parts::Parts;
@@ -124,6 +124,7 @@ impl RangeRecoveryRpc {
         if count > 0 && !fault!(WatchAfterRecovery) {
             // After the exclusions, so that the lost replicas have served no watch beyond it.
             begin_history(&self.0.meta, &self.0.oracle).await?;
+            self.0.safe_point.pass_recovery().await?;
         }
         tracing::warn!(
             plan = name.plan,
@@ -136,6 +137,15 @@ impl RangeRecoveryRpc {
             Reply::Ids { first } => Ok(pb::RecoveryState { first_range_id: first.get(), ..state }),
             other => Err(unexpected(other).into()),
         }
+    }
+
+    async fn acknowledge(&self, name: pb::RecoveryName) -> Outcome {
+        let state = self.get(name).await?;
+        if state.has_loss && !state.is_running && state.plan == name.plan {
+            // First, so that a backup always finds either the loss or this time.
+            note_acknowledgement(&self.0.meta, &self.0.oracle).await?;
+        }
+        self.change(name, RecoveryCommand::Acknowledge { plan: name.plan }).await
     }
 
     async fn replace(&self, request: pb::ReplaceRangesRequest) -> Outcome {
@@ -180,7 +190,6 @@ impl RangeRecoveryService for RangeRecoveryRpc {
     }
 
     async fn acknowledge_loss(&self, request: Request<pb::RecoveryName>) -> RpcResult {
-        let name = request.into_inner();
-        respond(self.change(name, RecoveryCommand::Acknowledge { plan: name.plan })).await
+        respond(self.acknowledge(request.into_inner())).await
     }
 }

@@ -69,7 +69,7 @@ impl Service {
             cluster_id: view.state.cluster().map_or(0, ClusterId::get),
             bootstrapped: view.state.is_bootstrapped(),
             problems: self.parts.problems.find(&view, &states, &ranges, &not_voting),
-            warnings: warnings(&view, &self.parts.clocks),
+            warnings: warnings(&view, &self.parts.clocks, self.parts.safe_point.oldest_read()),
             leader: self.parts.meta.me().get(),
             members: member_list(self.parts.meta.members()),
             nodes: node_list(&view, &states),

@@ -238,6 +238,13 @@ impl MetaState {
             .collect()
     }
 
+    /// The protections that the safe point has not passed.
+    pub fn effective_protections(&self) -> BTreeMap<String, HistoryProtection> {
+        let mut all = self.protections();
+        all.retain(|_, protection| protection.at >= self.safe_point);
+        all
+    }
+
     /// All settings that were changed, without those in the catalog.
     pub fn settings(&self) -> &BTreeMap<String, String> {
         &self.settings

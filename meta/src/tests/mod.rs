@@ -4,6 +4,7 @@ mod bootstrap;
 mod catalog;
 mod fixtures;
 mod generations;
+mod history;
 mod imports;
 mod leadership;
 mod limits;

@@ -380,7 +380,9 @@ pub(super) fn wire_error(error: RangeError) -> WireError {
         RangeError::Indeterminate | RangeError::ResultPending => Code::Indeterminate,
         RangeError::Stale => Code::Stale,
         RangeError::Expired => Code::Expired,
-        RangeError::SnapshotTooOld { .. } => Code::SnapshotTooOld,
+        RangeError::SnapshotTooOld { .. } | RangeError::BeforeRecovery { .. } => {
+            Code::SnapshotTooOld
+        }
         RangeError::TsTooNew => Code::TsTooNew,
         RangeError::Unavailable(_) => Code::Unavailable,
         RangeError::Condition(_) => Code::Condition,
@@ -395,7 +397,9 @@ pub(super) fn wire_error(error: RangeError) -> WireError {
         RangeError::Busy { retry_after } => wire.0.retry_after_ms = millis(retry_after),
         RangeError::NoTimestamps => wire.0.retry_after_ms = millis(NO_TIMESTAMPS_PAUSE),
         RangeError::Waiting(_) => wire.0.retry_after_ms = millis(WAITING_PAUSE),
-        RangeError::SnapshotTooOld { safe_point } => wire.0.safe_point = safe_point.get(),
+        RangeError::SnapshotTooOld { safe_point } | RangeError::BeforeRecovery { safe_point } => {
+            wire.0.safe_point = safe_point.get();
+        }
         _ => {}
     }
     wire

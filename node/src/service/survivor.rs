@@ -9,7 +9,7 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::survivor_service_server::{SurvivorService, SurvivorServiceServer};
 use isotherm_rangestore::ForcedRange;
-use isotherm_recovery::ranges::exclusions_of;
+use isotherm_recovery::ranges::{exclusions_of, history_beginning};
 use isotherm_types::limits::{MESSAGE_BYTES_MAX, RECOVERY_RANGES_MAX};
 use isotherm_types::{RangeDescriptor, RangeId};
 use std::sync::Arc;
@@ -80,6 +80,9 @@ impl SurvivorRpc {
             .await
             .map_err(|error| WireError::new(Code::Unavailable, error.to_string()))?
             .map_err(|error| WireError::new(Code::Internal, error.to_string()))?;
+        // A heartbeat would bring the safe point only after the new ranges have begun to serve.
+        let begins = history_beginning(&ready.meta).await?;
+        ready.store.drop_history(begins).await.map_err(wire_error)?;
         if ranges.is_empty() {
             return Ok(());
         }

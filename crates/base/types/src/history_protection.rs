@@ -5,6 +5,15 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, UNIX_EPOCH};
 
+/// Why a time before a recovery is refused. Its error has the same code as for a time beyond the retention, so commands
+/// recognize it by this text.
+pub const BEFORE_RECOVERY: &str = "a recovery may have lost writes of that time";
+
+/// The whole message of that refusal, for a history that `begins` at the recovery.
+pub fn refusal_before_recovery(begins: Timestamp) -> String {
+    format!("{BEFORE_RECOVERY}: read at {begins} or later, or restore a backup from before it")
+}
+
 /// A timestamp whose history the cluster keeps until a given time. The meta service stores it as a setting, whose
 /// name identifies it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +36,11 @@ impl HistoryProtection {
     pub fn of_setting(name: &str, value: &str) -> Option<Self> {
         name.strip_prefix(Self::SETTING)?;
         value.parse().ok()
+    }
+
+    /// The directory of the continuous backup that this is for, if it is for one. A long address is cut.
+    pub fn followed_place(&self) -> Option<&str> {
+        self.owner.strip_prefix("the follower of ")
     }
 }
 

@@ -36,7 +36,7 @@ pub use epoch::RangeEpoch;
 pub use expiry::Expiry;
 pub use fault::{Fault, FaultSet, enable_fault_switches, has_fault_switches};
 pub use high_water::HighWater;
-pub use history_protection::HistoryProtection;
+pub use history_protection::{BEFORE_RECOVERY, HistoryProtection, refusal_before_recovery};
 pub use http_port::{HTTP_PORT_OFFSET, default_http_address};
 pub use ids::{ClusterId, Incarnation, NodeId, RangeId, ReplicaId};
 pub use key_range::{Key, KeyRange, KeyRangeError};

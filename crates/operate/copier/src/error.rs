@@ -46,6 +46,10 @@ pub enum CopyError {
 impl CopyError {
     /// Whether another attempt with the same files would fail as well.
     pub fn is_permanent(&self) -> bool {
+        if let Self::Client(error) = self {
+            // The history is gone. Without a safe point, only its registration has lapsed.
+            return error.safe_point.is_some();
+        }
         matches!(
             self,
             Self::Differs(_) | Self::Backup(BackupError::Damaged { .. } | BackupError::BaseLost(_))

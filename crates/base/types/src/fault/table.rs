@@ -231,6 +231,8 @@ faults! {
     WatchIgnoresGaps = WATCH_IGNORES_GAPS;
     /// A recovery does not move the beginning of the history, so watches continue across it.
     WatchAfterRecovery = WATCH_AFTER_RECOVERY;
+    /// A recovery does not raise the safe point, so reads and backups of earlier times lack the lost writes.
+    ReadBeforeRecovery = READ_BEFORE_RECOVERY;
     /// A read of changes does not wait for intents.
     WatchIgnoresIntents = WATCH_IGNORES_INTENTS;
     /// A replica serves a read of changes without a proof that it leads.

@@ -90,7 +90,15 @@ settings! {
         default: "0",
         parse: |value| value.parse().map_err(|_| format!("{value:?} is not a timestamp")),
         help: "No watch can continue from before this timestamp. The cluster sets it when it is founded, and when a \
-               recovery may have lost writes.",
+               recovery may have lost writes. After a recovery, no earlier time can be read or backed up either.",
+    }
+    HISTORY_BEGINS_ACKNOWLEDGED: u64 {
+        // Older commands keep the settings that begin with `history.begins` out of their backups.
+        name: "history.begins_acknowledged",
+        default: "0",
+        parse: |value| value.parse().map_err(|_| format!("{value:?} is not a timestamp")),
+        help: "The timestamp of the last `recover acknowledge`, which the cluster sets. A backup between `history.begins` \
+               and this may lack rows that were restored afterwards.",
     }
     HISTORY_RETENTION: Duration {
         name: "history.retention",

@@ -8,7 +8,7 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_recovery_service_client::RangeRecoveryServiceClient;
 use isotherm_proto::internal::survivor_service_client::SurvivorServiceClient;
-use isotherm_transport::{Channel, MetaLink, channel_as, status_text};
+use isotherm_transport::{Channel, MetaClient, MetaLink, channel_as, status_text};
 use isotherm_types::limits::{MESSAGE_BYTES_MAX, RANGES_MAX};
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaId, Timestamp};
 use std::time::Duration;
@@ -108,6 +108,30 @@ pub async fn exclusions_of(link: &MetaLink, plan: u64) -> Result<Vec<NodeId>, Wi
         return Err(WireError::new(Code::Condition, "this recovery is not running"));
     }
     Ok(state.excluded.into_iter().map(NodeId).collect())
+}
+
+/// The timestamp of the last recovery that may have lost writes, or of the founding. `None`: the cluster version is too old
+/// to have it.
+pub async fn history_beginning(link: &MetaLink) -> Result<Option<Timestamp>, WireError> {
+    let call = |mut meta: MetaClient| async move {
+        match meta.get_history(pb::GetHistoryRequest {}).await {
+            // Older software denies the methods that it does not know, if it has certificates.
+            Err(status)
+                if matches!(
+                    status.code(),
+                    tonic::Code::Unimplemented | tonic::Code::PermissionDenied
+                ) =>
+            {
+                Ok(Response::new(pb::GetHistoryResponse::default()))
+            }
+            response => response,
+        }
+    };
+    let response = link.ask(META_TIMEOUT, call).await?;
+    match link.check(response.error) {
+        Err(error) if error.code() == Code::Condition => Ok(None),
+        checked => checked.map(|()| (response.begins > 0).then_some(Timestamp(response.begins))),
+    }
 }
 
 async fn map(link: &MetaLink) -> Result<RangeMap, RecoveryError> {

@@ -21,7 +21,7 @@ mod transactions;
 #[cfg(test)]
 mod transactions_tests;
 
-pub use calls::exclusions_of;
+pub use calls::{exclusions_of, history_beginning};
 pub use error::RecoveryError;
 pub use plan::{DamagedCopy, DoubtfulTransaction, LostPart, Piece, Plan, Survivor};
 pub use steps::{Progress, RangeRecovery};

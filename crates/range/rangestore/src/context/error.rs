@@ -45,7 +45,8 @@ pub enum RangeError {
     /// The disk of the node is nearly full, or those of the followers that it needs. Reads are still served.
     #[error(
         "the disk of this node or of its followers is nearly full: free space, or delete keys. A delete needs \
-         space too: repeat a refused one after history.retention"
+         space too: repeat a refused one after history.retention. If a backup keeps old versions (a setting \
+         protected.*), `isotherm status` names it and the remedy"
     )]
     DiskFull,
     /// The request is invalid.
@@ -70,6 +71,12 @@ pub enum RangeError {
          setting history.retention"
     )]
     SnapshotTooOld {
+        /// The oldest timestamp that can be read.
+        safe_point: Timestamp,
+    },
+    /// A recovery may have lost writes up to that timestamp.
+    #[error("{}", isotherm_types::refusal_before_recovery(*.safe_point))]
+    BeforeRecovery {
         /// The oldest timestamp that can be read.
         safe_point: Timestamp,
     },

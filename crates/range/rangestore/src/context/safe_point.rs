@@ -13,6 +13,7 @@
 //!   compaction, which used a safe point above T; the second check sees that safe point.
 //! * A snapshot lacks the versions that its sender had deleted: it contains the sender's safe point, and this
 //!   node raises its own before it installs the snapshot.
+//! * A recovered range can lack writes, so a recovery raises the safe point of every node before it creates ranges.
 
 use super::RangeError;
 use crate::metrics as names;
@@ -21,6 +22,7 @@ use isotherm_storage::{DataEngine, LogEngine, StorageError};
 use isotherm_types::Timestamp;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Name of the node's record in the log engine; its value is an encoded [`Timestamp`].
 pub const RECORD: &str = "safe-point";
@@ -31,17 +33,24 @@ pub struct SafePoint {
     data: DataEngine,
     /// Held while the safe point is raised.
     raising: Mutex<()>,
+    /// The setting `history.begins`. Only a recovery raises the safe point to exactly this timestamp.
+    beginning: AtomicU64,
 }
 
 impl SafePoint {
     /// The safe point of a node with these engines, not loaded yet.
     pub fn new(log: Arc<dyn LogEngine>, data: DataEngine) -> Self {
-        Self { log, data, raising: Mutex::new(()) }
+        Self { log, data, raising: Mutex::new(()), beginning: AtomicU64::new(0) }
     }
 
     /// The oldest timestamp that can be read.
     pub fn get(&self) -> Timestamp {
         self.data.safe_point()
+    }
+
+    /// Notes where the history of the cluster begins. That changes only the reason that refusals give.
+    pub fn note_beginning(&self, begins: Timestamp) {
+        self.beginning.fetch_max(begins.get(), Ordering::Relaxed);
     }
 
     /// Loads the safe point from disk. Blocking.
@@ -69,6 +78,12 @@ impl SafePoint {
     /// before it takes its snapshot of the data *and* after its last row.
     pub fn check(&self, at: Timestamp) -> Result<(), RangeError> {
         let safe_point = self.get();
-        if at < safe_point { Err(RangeError::SnapshotTooOld { safe_point }) } else { Ok(()) }
+        if at >= safe_point {
+            Ok(())
+        } else if safe_point.get() == self.beginning.load(Ordering::Relaxed) {
+            Err(RangeError::BeforeRecovery { safe_point })
+        } else {
+            Err(RangeError::SnapshotTooOld { safe_point })
+        }
     }
 }

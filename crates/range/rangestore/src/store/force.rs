@@ -80,6 +80,20 @@ impl Store {
         .await
     }
 
+    /// Refuses all reads before a recovery that `begins` the history anew; `None`: the cluster is too old to note that time.
+    /// Synced when it returns. It covers intact ranges too, because they can lack a transaction whose home was lost.
+    pub async fn drop_history(&self, begins: Option<Timestamp>) -> Result<(), RangeError> {
+        if self.ctx.faults.is_on(Fault::ReadBeforeRecovery) {
+            return Ok(());
+        }
+        let begins = match begins {
+            Some(begins) => begins,
+            None => self.ctx.oracle.timestamp().await?,
+        };
+        self.note_history_beginning(begins);
+        self.raise_safe_point(begins).await.map_err(internal)
+    }
+
     /// Creates `ranges`, which are in key order. Rows of their sources that none of them gets are deleted. The caller
     /// ensures that the sources can never be part of a quorum again. It goes on if the future is dropped.
     pub async fn force(self: &Arc<Self>, ranges: Vec<ForcedRange>) -> Result<(), RangeError> {

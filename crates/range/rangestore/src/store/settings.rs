@@ -88,6 +88,11 @@ impl Store {
         self.ctx.safe_point.get()
     }
 
+    /// Notes the setting `history.begins`, so that refused reads can name a recovery as their reason.
+    pub fn note_history_beginning(&self, begins: Timestamp) {
+        self.ctx.safe_point.note_beginning(begins);
+    }
+
     /// Raises the safe point to that of the cluster; a lower value changes nothing. Synced when it returns.
     pub async fn raise_safe_point(&self, to: Timestamp) -> Result<(), StoreError> {
         if to <= self.safe_point() {

@@ -127,7 +127,10 @@ impl Replica {
             };
             let read =
                 self.read_resolved(version, WhenAsleep::SleepOn, span, at, &covers, take_if_swept);
-            match read.await? {
+            let read = read.await?;
+            // It may have waited for a transaction that a recovery has aborted meanwhile.
+            self.ctx.safe_point.check(at)?;
+            match read {
                 Ok(taken) => return Ok(Ok(taken)),
                 Err(Some(_)) if sweeps_left > 0 => {}
                 Err(_) => return Ok(Err(NOT_SWEPT)),
