@@ -2,6 +2,7 @@
 
 mod meta;
 mod ranges;
+mod restore_advice;
 
 use crate::args::{Global, RecoverCommand};
 use crate::failure::Failure;

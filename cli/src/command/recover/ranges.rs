@@ -1,5 +1,6 @@
 //! `recover plan`, `apply` and `acknowledge`: the file, the question and the report around `isotherm_recovery::ranges`.
 
+use super::restore_advice::RestoreAdvice;
 use crate::args::Global;
 use crate::command::data::confirm;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
@@ -73,7 +74,7 @@ pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
         ));
     }
     if global.format() == Format::Json {
-        return report(file, &plan, false);
+        return report(file, &plan, false, &[]);
     }
     let encoding = global.encoding();
     let row = |piece: &Piece| {
@@ -142,14 +143,14 @@ fn effect(plan: &Plan) -> String {
         count => format!("end {} in doubt, ", output::count(count, "transaction")),
     };
     format!(
-        "exclude {} for ever, {damaged}{doubtful}continue {} that may lack writes, and leave {} empty",
+        "exclude {} for ever, end all reads, undos and unfinished backups of earlier times, {damaged}{doubtful}continue {} that may lack writes, and leave {} empty",
         if lost.is_empty() { "no further node".to_owned() } else { lost.join(", ") },
         output::count(plan.pieces.len() - plan.emptied(), "range"),
         output::count(plan.emptied(), "span"),
     )
 }
 
-fn report(file: &Path, plan: &Plan, has_changed: bool) -> Result<(), Failure> {
+fn report(file: &Path, plan: &Plan, has_changed: bool, restores: &[String]) -> Result<(), Failure> {
     output::json(&json!({
         "file": file.display().to_string(),
         "lost_nodes": plan.lost,
@@ -158,6 +159,7 @@ fn report(file: &Path, plan: &Plan, has_changed: bool) -> Result<(), Failure> {
         "transactions_in_doubt": plan.transactions_json(),
         "omits_transactions": plan.omits_transactions,
         "changed": has_changed,
+        "restore_commands": restores,
     }))
 }
 
@@ -182,13 +184,22 @@ pub async fn apply(
             other => other,
         })?;
     }
+    // The recovery has succeeded, whatever happens here.
+    let advice = RestoreAdvice::of(global, &plan).await.unwrap_or_else(|failure| {
+        let why = failure.message;
+        output::stderr_line(&format!(
+            "repeat this command to see how to fill the empty spans: {why}"
+        ));
+        RestoreAdvice::default()
+    });
     match global.format() {
-        Format::Json => report(file, &plan, is_due),
+        Format::Json => return report(file, &plan, is_due, &advice.commands),
         Format::Table if is_due => output::line(
             "all ranges have a quorum again; `isotherm status` names the possible loss and the missing replicas",
-        ),
-        Format::Table => output::line("nothing to do: this plan was applied"),
+        )?,
+        Format::Table => output::line("nothing to do: this plan was applied")?,
     }
+    advice.print()
 }
 
 pub async fn acknowledge(global: &Global) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use isotherm_client::ErrorKind;
 use isotherm_proto::internal::TimestampsRequest;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_testkit::{ClusterOptions, Member, faults_binary};
-use isotherm_types::Fault;
+use isotherm_types::{BEFORE_RECOVERY, Fault};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -88,6 +88,7 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     apply(&operator);
     operator.assert_serves();
     assert_eq!(client.get("0b").await.unwrap().unwrap().value, "4");
+    expect(&operator.run(&format!("get 0b --at {written}")), 8, BEFORE_RECOVERY);
 
     // The watch may have delivered a write that is lost now. A new write spares it the wait for its next round.
     let written = client.put("0b", "4").await.unwrap();
@@ -274,4 +275,94 @@ async fn span_without_a_copy_is_emptied_on_request_and_restored_alone() {
         assert_eq!(operator.ok(&format!("get {key}")).out.trim(), value);
     }
     operator.assert_serves();
+}
+
+/// Two nodes with one replica of each range. The returned one has only the keys from `bound` on.
+async fn divided_at(bound: &str) -> (Operated, Member) {
+    let options = ClusterOptions { nodes: 2, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    let operator = start(options).await;
+    operator.ok("config set scheduler.enabled false");
+    operator.ok(&format!("range split {bound}"));
+    operator.until("range list", |output| output.out.contains(&format!("\"{bound}\"")));
+    let last = ranges(&client(&operator.cluster)).await.pop().unwrap().descriptor;
+    let host = last.replicas[0].node;
+    let other = Member::Node(usize::from(operator.id(Member::Node(0)) == host.get()));
+    let to = operator.id(other);
+    operator.ok(&format!("range move {} --from {host} --to {to} --wait --timeout 30s", last.id));
+    (operator, other)
+}
+
+/// Recovers the cluster of [`divided_at`] without the rows of its lost node.
+fn apply_empty(operator: &Operated) -> Value {
+    // The first node keeps its copy for a moment after the move.
+    let line = format!("recover plan {}", operator.path("plan.json").display());
+    operator.until(&line, |output| output.out.contains("\"spans_without_copy\":1"));
+    let applied = recover(operator, "apply --yes --allow-empty");
+    expect(&applied, 0, "\"changed\":true");
+    applied.json()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn time_before_a_recovery_is_neither_read_nor_backed_up_nor_undone() {
+    let (mut operator, lost) = divided_at("h").await;
+    let (client, dir) = (client(&operator.cluster), operator.path("b").display().to_string());
+    operator.ok(&format!("backup create {dir}/monday"));
+    let at = client.timestamp().await.unwrap();
+    operator.lose_disks(&[lost]);
+    let tuesday = format!("backup create {dir}/tuesday");
+    operator.until(&format!("{tuesday} --timeout 1s"), |output| output.err.contains("stays in"));
+    apply_empty(&operator);
+
+    for line in [
+        "get k".to_owned(),
+        "scan --from h".to_owned(),
+        "aggregate --fn count".to_owned(),
+        "sql SELECT\tcount(*)\tFROM\tk".to_owned(),
+        format!("backup create {dir}/full"),
+        format!("backup create {dir}/incremental --base {dir}/monday"),
+    ] {
+        expect(&operator.run(&format!("{line} --at {at}")), 8, BEFORE_RECOVERY);
+    }
+    expect(&operator.run(&format!("undo --prefix k --to {at} --yes")), 8, "recover");
+    assert!(!operator.ok("config show").out.contains("protected.backup-"));
+    expect(&operator.run(&tuesday), 8, "--restart");
+
+    // A part of the recovered range moves to a new node, and all processes restart.
+    operator.launch(&[lost]);
+    operator.eventually_ok("range split k");
+    operator.until("range list", |output| output.out.contains("\"k\""));
+    operator.until("node list", |output| output.out.matches("\"up\"").count() == 2);
+    let last = ranges(&client).await.pop().unwrap().descriptor;
+    let (from, to) = (last.replicas[0].node, operator.id(lost));
+    operator.ok(&format!("range move {} --from {from} --to {to} --wait --timeout 30s", last.id));
+    let all = [Member::Meta(0), Member::Node(0), Member::Node(1)];
+    operator.kill(&all);
+    operator.launch(&all);
+    for key in ["i", "k"] {
+        operator.eventually_ok(&format!("put {key} later"));
+        assert_eq!(client.get_at(key, at).await.unwrap_err().kind, ErrorKind::SnapshotTooOld);
+    }
+    operator.ok(&format!("{tuesday} --restart"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn command_that_a_recovery_prints_restores_the_span_from_a_continuous_backup() {
+    for (bound, name) in [("h", "b"), ("h;$x", "it's")] {
+        let (mut operator, lost) = divided_at(bound).await;
+        let follow = format!("backup follow {} --once", operator.path(name).display());
+        operator.ok(&follow);
+        operator.ok("put k later");
+        operator.ok(&follow);
+        operator.lose_disks(&[lost]);
+        let applied = apply_empty(&operator);
+        expect(&operator.run("status"), 6, "has a gap");
+        operator.ok(&follow);
+
+        let printed = applied["restore_commands"][0].as_str().unwrap();
+        let words = Command::new("sh").args(["-c", &format!("echo {printed}")]).output().unwrap();
+        let words = String::from_utf8(words.stdout).unwrap();
+        operator.ok(words.trim().strip_prefix("isotherm ").unwrap());
+        assert_eq!(operator.ok("get k").out.trim(), "later");
+        operator.assert_serves();
+    }
 }
