@@ -284,7 +284,8 @@ test test-long jepsen jepsen-sample: disks network
 jepsen jepsen-sample: faults
 
 # Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the first SEEDS seeds are
-# run, as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
+# divided among all kinds of lives and run,
+# as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
 # protocol is broken, and a seed must fail (crates/testing/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
 # commits do not count. With MISTAKES=1 or MISTAKES=KIND an operator makes a mistake in each cluster.
 # With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.

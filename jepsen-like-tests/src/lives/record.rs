@@ -1,5 +1,6 @@
 //! The lives that have run, and with which commits, in a file: thousands of them take hours.
 
+use super::kind::Kind;
 use super::summary::{Counts, Summary};
 use crate::matrix::tested_commit;
 use anyhow::Context;
@@ -24,6 +25,9 @@ struct Totals {
     /// Those of them that have not passed.
     #[serde(default)]
     failed: BTreeSet<u64>,
+    /// Number of lives of each [`Kind`].
+    #[serde(default)]
+    kinds: Counts,
     operations: u64,
     /// Simulated time in seconds.
     simulated_seconds: f64,
@@ -63,6 +67,7 @@ impl Totals {
     }
 
     fn add(&mut self, life: Summary) {
+        *self.kinds.entry(Kind::of(life.seed).name.to_owned()).or_default() += 1;
         self.operations += life.operations;
         self.simulated_seconds += life.seconds;
         for (name, count) in life.events {
@@ -161,6 +166,8 @@ mod tests {
             seeds.push(record.totals.seeds);
         }
         assert_eq!(seeds, [0, 2, 2, 4]);
+        let kinds = ["losses", "mistakes", "shortages", "transactions"];
+        assert_eq!(record.totals.kinds, Counts::from(kinds.map(|kind| (kind.to_owned(), 1))));
         let Totals { operations, simulated_seconds, events, .. } = record.totals;
         assert_eq!((operations, simulated_seconds, events["kill"]), (1200, 6.0, 8));
     }

@@ -28,6 +28,7 @@
 //! ```text
 //! seeds --from 1 --count 2000     runs 2,000 lives; ends at the first failure with its seed
 //! seeds --count 10000 --results F runs the seeds that have not passed according to the folder F
+//! seeds --all-kinds               divides the seeds among the kinds below, as --results does
 //! seeds --seed 17                 runs one, with its log
 //! seeds --without dedup           breaks a rule: a life must fail
 //! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
@@ -123,9 +124,12 @@ struct Args {
     /// Break this rule of the protocol
     #[arg(long, conflicts_with = "seed")]
     without: Option<String>,
-    /// Run the first seeds, and record in this folder of the repository which of them have passed. Continues from there
+    /// Run the first seeds as --all-kinds does, and record in this folder of the repository which of them have passed. Continues from there
     #[arg(long, conflicts_with_all = ["seed", "from", "without"])]
     results: Option<PathBuf>,
+    /// Divide the seeds among plain lives and those with losses, mistakes, shortages, transactions and watches
+    #[arg(long, conflicts_with_all = ["seed", "without", "mistakes", "losses", "shortages", "transactions", "watches"])]
+    all_kinds: bool,
     /// With --results: begin again unless all recorded seeds ran with the current code of the cluster
     #[arg(long, requires = "results")]
     this_commit: bool,
@@ -177,6 +181,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         jobs,
         without,
         results,
+        all_kinds,
         this_commit,
         mistakes,
         losses,
@@ -211,6 +216,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         shortages,
         transactions,
         watches: watches || without.is_some_and(|rule| rule.needs_watches()),
+        has_all_kinds: all_kinds || record.is_some(),
         record,
         keeps_going: keep_going,
     }

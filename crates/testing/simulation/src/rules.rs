@@ -40,7 +40,9 @@ impl Rule {
     /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
-            EXCLUSION | RECOVERY_FLOOR | WATCH_RECOVERY => Some(Loss::TwoOfThree),
+            EXCLUSION | RECOVERY_FLOOR | RECOVERY_HISTORY | WATCH_RECOVERY => {
+                Some(Loss::TwoOfThree)
+            }
             GENERATION => Some(Loss::AllMembers),
             _ => None,
         }
@@ -62,6 +64,7 @@ const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
 const EXCLUSION: &str = "exclusion";
 const GENERATION: &str = "generation";
 const RECOVERY_FLOOR: &str = "recovery-floor";
+const RECOVERY_HISTORY: &str = "recovery-history";
 const HOME_QUORUM: &str = "home-quorum";
 const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
@@ -106,6 +109,7 @@ const RULES: &[Rule] = &[
     Rule { name: EXCLUSION, switches: &[(Fault::AdmitExcluded, 1)] },
     Rule { name: GENERATION, switches: &[(Fault::AdmitOlderGenerations, 1)] },
     Rule { name: RECOVERY_FLOOR, switches: &[(Fault::RetryAfterLoss, 1)] },
+    Rule { name: RECOVERY_HISTORY, switches: &[(Fault::ReadBeforeRecovery, 1)] },
     Rule { name: HOME_QUORUM, switches: &[(Fault::IntentsNeedHome, 1)] },
     Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
     Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1)] },

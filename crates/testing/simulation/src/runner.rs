@@ -9,8 +9,7 @@ use crate::rules::Rule;
 use crate::shortages::Shortage;
 use crate::transactions::Coverage;
 use clap::ValueEnum;
-use isotherm_jepsen::lives::Record;
-use isotherm_jepsen::lives::Summary;
+use isotherm_jepsen::lives::{Kind, Plot, Record, Summary};
 use parking_lot::Mutex;
 use std::io;
 use std::process::{Command, ExitCode, Output, Stdio};
@@ -69,6 +68,8 @@ pub struct Runner {
     pub transactions: bool,
     /// Whether watchers follow the changes.
     pub watches: bool,
+    /// Whether the seed decides the kind of each life, instead of the fields above.
+    pub has_all_kinds: bool,
     /// Where the lives are recorded.
     pub record: Option<Record>,
     /// Whether the other lives still run after one has failed.
@@ -88,8 +89,9 @@ impl Runner {
         let next = || seeds.lock().next().filter(|_| !stopped.load(Ordering::Relaxed));
         let work = |ended: mpsc::Sender<_>| {
             while let Some(seed) = next()
-                && ended.send((seed, self.live(Life::of(seed)))).is_ok()
-            {}
+                && ended.send((seed, self.for_seed(seed).live(Life::of(seed)))).is_ok()
+            {
+            }
         };
         let (mut failed, mut coverage, mut hot) = (0, Coverage::default(), HotCoverage::default());
         std::thread::scope(|scope| {
@@ -109,7 +111,7 @@ impl Runner {
                     if self.keeps_going {
                         print_result(seed, &life);
                     } else if !stopped.swap(true, Ordering::Relaxed) {
-                        self.print_failure(seed, life);
+                        self.for_seed(seed).print_failure(seed, life);
                     }
                 }
                 let summary: Option<Summary> = summary.transpose()?;
@@ -155,6 +157,23 @@ impl Runner {
             _ => {}
         }
         Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    /// A runner for the kind of life that `seed` has.
+    fn for_seed(&self, seed: u64) -> Self {
+        let same = Self { record: None, ..*self };
+        if !self.has_all_kinds {
+            return same;
+        }
+        let Kind { plot, has_watches, .. } = Kind::of(seed);
+        Self {
+            mistakes: (plot == Plot::Mistakes).then_some(None),
+            losses: (plot == Plot::Losses).then_some(None),
+            shortages: (plot == Plot::Shortages).then_some(None),
+            transactions: plot == Plot::Transactions,
+            watches: has_watches,
+            ..same
+        }
     }
 
     /// Whether each life has a mistake, a loss or a shortage.

@@ -169,7 +169,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "isotherm-simulation",
         &[
+            "backup",
             "client",
+            "copier",
             "jepsen",
             "meta",
             "net",

@@ -1,5 +1,6 @@
 //! The acknowledged writes, and which of them a recovery may lose.
 
+use super::timeline::Timeline;
 use crate::invariants::has_applied;
 use crate::network::HostId;
 use crate::operator::wait_for;
@@ -31,6 +32,7 @@ struct Written {
 #[derive(Default)]
 pub struct Ledger {
     pub payments: Payments,
+    pub timeline: Timeline,
     written: RefCell<Vec<Written>>,
     begun: Cell<u64>,
     highest: Cell<Timestamp>,

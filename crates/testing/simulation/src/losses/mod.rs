@@ -3,6 +3,7 @@
 //! A recovery is first tried on the healthy cluster, and must be refused. After the loss it is interrupted again and
 //! again. Then the lost processes return. Errors in the log are expected.
 
+mod backups;
 mod churn;
 mod cluster;
 mod growth;
@@ -13,15 +14,18 @@ mod ledger;
 mod members;
 mod nodes;
 mod returning;
+mod timeline;
 
 pub use kind::Loss;
 
 use crate::operator::RECOVERY_MAX;
 use crate::planned::Planned;
 use anyhow::Context;
+use backups::Backups;
 use cluster::Cluster;
 use fastrand::Rng;
 use futures::FutureExt;
+use futures::future::try_join;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::lives::Summary;
 use ledger::Ledger;
@@ -57,6 +61,9 @@ async fn run(mut cluster: Cluster, mut rng: Rng) -> anyhow::Result<usize> {
 
 async fn lose_and_recover(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<usize> {
     let (ledger, writer, keys) = (Ledger::default(), cluster.new_client()?, rng.fork());
+    let backups = Backups::new(cluster.new_client()?, &ledger.timeline)?;
+    ledger.timeline.insert(&writer, 2, rng).await;
+    let (nights, spans) = (rng.fork(), rng.fork());
     let steps = if matches!(cluster.loss, Loss::AllMembers | Loss::TwoMembers) {
         members::run(cluster, &ledger, rng).boxed_local()
     } else {
@@ -64,8 +71,9 @@ async fn lose_and_recover(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Resul
     };
     tokio::select! {
         biased;
-        ended = steps => ended?,
+        ended = try_join(steps.inspect(|_| backups.end()), backups.run(nights)) => ended.map(drop)?,
         ended = ledger.keep_writing(&writer, WRITE_PAUSE, keys) => ended?,
+        () = ledger.timeline.keep_writing(&writer, spans).boxed_local() => {}
     }
     cluster.wait_for_replicas(cluster.loss.replicas()).await?;
     ledger.payments.check(&cluster.operator.client).await?;

@@ -17,6 +17,8 @@ use std::collections::BTreeSet;
 
 /// Payments that commit without a survivor that is cut off. Those of the churn mostly time out in the election.
 const MISSED_PAYMENTS: usize = 6;
+/// The same for the spans that restores are compared by.
+const MISSED_SPANS: usize = 4;
 
 /// What has happened to the cluster.
 struct Failure {
@@ -55,6 +57,9 @@ pub async fn run(cluster: &mut Cluster, ledger: &Ledger, rng: &mut Rng) -> anyho
     // A survivor that got a snapshot instead of a split may not have the rows of the child yet.
     ensure!(failure.has_lag || plan.emptied() == 0, "spans have no copy: {plan:?}");
     ledger.allow_loss(&plan, failure.logged_from, &hosts);
+    let client = &cluster.operator.client;
+    let now = wait_for("a timestamp", async || anyhow::Ok(client.timestamp().await?)).await?;
+    ledger.timeline.allow_loss(now, &plan);
     apply(cluster, &plan, rng).boxed_local().await?;
     ledger.check(&cluster.operator.client).await.with_context(|| format!("after {plan:?}"))?;
     ledger.payments.repeat_all(&cluster.operator.client).await.context("after the recovery")?;
@@ -118,6 +123,7 @@ async fn fail(cluster: &Cluster, ledger: &Ledger, rng: &mut Rng) -> anyhow::Resu
     if has_lag {
         cluster.send(Event::isolate(survivors[0], cluster.nodes.iter().copied()));
         ledger.payments.pay(&cluster.operator.client, MISSED_PAYMENTS, rng).await?;
+        ledger.timeline.insert(&cluster.operator.client, MISSED_SPANS, rng).await;
         churn::for_a_while(&client, ledger, rng).await?;
     }
     cluster.fail(&hosts[1..], pauses);
