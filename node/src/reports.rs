@@ -21,6 +21,8 @@ use tokio::sync::broadcast::error::RecvError;
 /// at most `SIZED_MAX` of them.
 const SIZE_EVERY: u64 = 20;
 const SIZED_MAX: usize = 32;
+/// Garbage collection shrinks a range without a write, so one with this much history counts as written to.
+const SHRINKING_BYTES_MIN: u64 = 1 << 20;
 /// After this time without any change of a range, no leader on this node is new.
 const ESTABLISHED_AFTER: Duration = Duration::from_secs(3);
 
@@ -32,6 +34,8 @@ struct Known {
     status_version: Option<StatusVersion>,
     /// Last applied index when its size was reported.
     sized: u64,
+    /// Whether it had at least [`SHRINKING_BYTES_MIN`] of history then.
+    may_shrink: bool,
 }
 
 /// The part of a report whose change triggers a new one.
@@ -152,21 +156,25 @@ impl Reports {
 
     /// Collects the reports for heartbeat number `count`.
     pub async fn collect(&self, store: &Arc<Store>, count: u64) -> Collected {
+        let with_sizes = count.is_multiple_of(SIZE_EVERY);
+        let current =
+            |range: RangeId| self.known.get(&range).filter(|k| !(with_sizes && k.may_shrink));
         let is_known = |range: RangeId, version| {
-            self.known.get(&range).is_some_and(|k| k.status_version == Some(version))
+            current(range).is_some_and(|k| k.status_version == Some(version))
         };
         let StoreSnapshot { replicas, leaders, seen } = store.status_snapshot(is_known);
         metrics::gauge!(names::REPLICAS).set(replicas as f64);
         metrics::gauge!(names::LEADERS).set(leaders as f64);
-        let with_sizes = count.is_multiple_of(SIZE_EVERY);
         let (mut reports, mut ranges) = (Vec::new(), Vec::new());
         let (mut has_more, mut spans) = (false, Vec::new());
+        // Where each report is in `ranges`.
+        let mut positions: Vec<usize> = Vec::new();
         let mut sized = 0;
         let mut message_budget = MessageBudget::of_parts(REPORTS_MAX, REPORTS_BYTES_MAX);
         for (status_version, status) in &seen {
             let now = Reported::from(status);
             let range = status.descriptor.id;
-            let known = self.known.get(&range).filter(|k| k.reported == now);
+            let known = current(range).filter(|k| k.reported == now);
             let fell_asleep = status_version.is_some();
             if let Some(known) = known {
                 let grew = status.is_leader && known.sized != status.applied_index;
@@ -191,12 +199,16 @@ impl Reports {
                 continue;
             }
             reports.push(report);
+            positions.push(ranges.len());
             let (status_version, sized) = (*status_version, status.applied_index);
-            ranges.push((range, Known { reported: now, status_version, sized }));
+            ranges.push((range, Known { reported: now, status_version, sized, may_shrink: false }));
             spans.push(status.is_leader.then(|| status.descriptor.span.clone()));
         }
-        for (report, size) in reports.iter_mut().zip(sizes(store, spans).await) {
+        for ((report, position), size) in
+            reports.iter_mut().zip(positions).zip(sizes(store, spans).await)
+        {
             (report.size_bytes, report.history_bytes) = size;
+            ranges[position].1.may_shrink = report.history_bytes >= SHRINKING_BYTES_MIN;
         }
         let changes = ReportedChanges { ranges, gone: self.gone(store) };
         Collected { replicas, leaders, reports, has_more, changes }

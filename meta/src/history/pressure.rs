@@ -42,7 +42,11 @@ impl Pressure {
             return (history > free).then_some(Self::High);
         }
         // If other data have filled the disk, a backup or an export may be the way out, and ending it would free nothing.
-        Some(if history > free / 4 { Self::Critical } else { Self::High })
+        if history > free / 4 {
+            Some(Self::Critical)
+        } else {
+            (history > free / 16).then_some(Self::High)
+        }
     }
 
     /// Whether `protection` gives way, once it is older than the retention and [`GRACE_MS`].

@@ -68,8 +68,10 @@ impl SafePoint {
 
     /// Raises the safe point if that is due.
     pub(crate) async fn raise(&self, term: u64) -> Result<(), RequestError> {
-        // An earlier leader may have failed in the middle of a recovery, or have had older software.
-        let recovered = last_recovery(&self.meta.state());
+        // An earlier leader may have failed in the middle of a recovery, or have had older software. Only an open loss counts:
+        // for a recovery before the version of watches, the beginning is noted by the first watch, which can be years later.
+        let has_loss = self.meta.state().recoveries().loss.is_some();
+        let recovered = last_recovery(&self.meta.state()).filter(|_| has_loss);
         self.drop_before(term, recovered.unwrap_or(Timestamp::ZERO)).await?;
         {
             let protected = self.protected.lock();

@@ -72,6 +72,7 @@ async fn followers_and_then_all_old_protections_give_way_before_a_disk_is_full()
     };
     settles_at(stopped, 30, 60).await;
     settles_at(stopped, 20, 10).await;
+    settles_at(stopped, 8, 0).await;
     assert_warns(&member, "/stopped is stopped or behind", "protected.follow-1").await;
 
     settles_at(backup, 20, 30).await;

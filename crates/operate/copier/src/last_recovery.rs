@@ -4,9 +4,7 @@ use crate::Result;
 use isotherm_backup::Recovery;
 use isotherm_client::Client;
 use isotherm_types::Timestamp;
-use isotherm_types::settings::HISTORY_BEGINS;
-
-const HISTORY_ACKNOWLEDGED: &str = "history.begins_acknowledged";
+use isotherm_types::settings::{HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED};
 
 /// The last recovery of ranges, if it was not later than `at`.
 pub(crate) async fn last_recovery(client: &Client, at: Timestamp) -> Result<Option<Recovery>> {
@@ -19,7 +17,7 @@ pub(crate) async fn last_recovery(client: &Client, at: Timestamp) -> Result<Opti
     };
     let recovery = Recovery {
         at: timestamp(HISTORY_BEGINS.name),
-        acknowledged: (!is_open).then(|| timestamp(HISTORY_ACKNOWLEDGED)),
+        acknowledged: (!is_open).then(|| timestamp(HISTORY_BEGINS_ACKNOWLEDGED.name)),
     };
     Ok((recovery.at <= at.get()).then_some(recovery))
 }
