@@ -58,9 +58,9 @@ impl Command<'_> {
         let tally = undo.survey(|keys| progress.inc(keys)).await;
         progress.finish_and_clear();
         let tally = tally.map_err(|error| self.failure(error))?;
-        let is_refused = args.no_partial && tally.changed.count > 0;
+        let is_refused = args.no_partial && tally.conflicts() > 0;
         let is_dry_run = args.dry_run || is_refused;
-        self.needs_history = tally.writes() > 0;
+        self.needs_history = tally.writes() > 0 || (is_dry_run && tally.conflicts() > 0);
         for warning in notes::warnings(&tally, args) {
             output::stderr_line(&format!("warning: {warning}"));
         }
@@ -86,16 +86,20 @@ impl Command<'_> {
             failure.message += &format!(
                 "\nThe command can be repeated, with --to {to} --until {until}: it skips what is done."
             );
+            if args.no_partial && done.began.is_some() {
+                failure.message += " Leave out --no-partial then, which takes the writes of this run for later changes.";
+            }
             return Err(failure);
         }
-        let keys = output::count(done.tally.changed.count as usize, "key");
         if is_refused {
+            let keys = output::count(done.tally.conflicts() as usize, "key");
             let why = format!(
-                "nothing was written, because {keys} changed again after timestamp {until}\nGive a later --until to take those changes back too, or leave out --no-partial to undo only the other keys."
+                "this run has written nothing, because {keys} changed again after timestamp {until}\nGive a later --until to take those changes back too, or leave out --no-partial to undo only the other keys or to complete an interrupted undo."
             );
             return Err(Failure::new(CONDITION, why));
         }
         if done.tally.changed.count > 0 && !args.dry_run {
+            let keys = output::count(done.tally.changed.count as usize, "key");
             let why = format!(
                 "not undone: {keys} that changed again after timestamp {until}\nIf you repeat the command, give --until {until}, or it undoes those changes too."
             );

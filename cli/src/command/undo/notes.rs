@@ -20,6 +20,13 @@ pub fn warnings(tally: &Tally, args: &args::Undo) -> Vec<String> {
             count(&tally.changed)
         ));
     }
+    if tally.reverted.count > 0 && tally.writes() > 0 {
+        warnings.push(format!(
+            "later writes have returned {} to the old state. Unless an interrupted undo did that, undoing the others \
+             can take back half of a transaction",
+            count(&tally.reverted)
+        ));
+    }
     if tally.renewed.count > 0 && !args.keep_renewed {
         warnings.push(format!(
             "this undo deletes {} that would have expired without the changes, such as a renewed session or lock. \
@@ -34,8 +41,9 @@ pub fn warnings(tally: &Tally, args: &args::Undo) -> Vec<String> {
 pub fn question(tally: &Tally, prefix: &str) -> String {
     let (restored, deleted) = (count(&tally.restored), tally.deleted.count);
     let mut what = format!("restore {restored} and delete {deleted} under {prefix:?}");
-    if tally.changed.count > 0 {
-        what += &format!(", but leave {} that changed again", count(&tally.changed));
+    if tally.conflicts() > 0 {
+        let keys = output::count(tally.conflicts() as usize, "key");
+        what += &format!(", but leave {keys} that changed again");
     }
     what
 }

@@ -28,7 +28,8 @@ impl Report<'_> {
     }
 
     fn json(&self, encoding: Encoding) -> Value {
-        let Tally { restored, deleted, changed, renewed, equal, expired } = &self.done.tally;
+        let Tally { restored, deleted, changed, renewed, reverted, equal, expired } =
+            &self.done.tally;
         let list = |keys: &CountedKeys, most: usize| -> Value {
             let objects = keys.first.iter().take(most).map(|key| {
                 let mut object = Map::new();
@@ -47,19 +48,22 @@ impl Report<'_> {
             "deleted": deleted.count,
             "changed": changed.count,
             "renewed": renewed.count,
+            "reverted": reverted.count,
             "equal": equal,
             "expired": expired,
             "restored_keys": list(restored, EXAMPLES),
             "deleted_keys": list(deleted, EXAMPLES),
             "changed_keys": list(changed, usize::MAX),
             "renewed_keys": list(renewed, EXAMPLES),
+            "reverted_keys": list(reverted, EXAMPLES),
             "undo_to": self.done.began.map(digits),
             "undo_until": self.done.last_write.map(digits),
         })
     }
 
     fn lines(&self, encoding: Encoding) -> Vec<String> {
-        let Tally { restored, deleted, changed, renewed, equal, expired } = &self.done.tally;
+        let Tally { restored, deleted, changed, renewed, reverted, equal, expired } =
+            &self.done.tally;
         let count = |n: u64| output::count(n as usize, "key");
         let list = |what: &str, keys: &CountedKeys, most: usize| {
             let mut lines = vec![format!("{} {what}", count(keys.count))];
@@ -77,6 +81,9 @@ impl Report<'_> {
         }
         .concat();
         lines.push(format!("{} already as before", count(*equal)));
+        if reverted.count > 0 && self.is_dry_run {
+            lines.extend(list("of these only because of later writes", reverted, EXAMPLES));
+        }
         if *expired > 0 {
             lines
                 .push(format!("{} not brought back: the old deadline has passed", count(*expired)));

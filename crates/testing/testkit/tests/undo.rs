@@ -290,3 +290,20 @@ async fn user_without_the_right_to_protect_history_is_told_so_and_can_undo() {
     shop.ok(&format!("undo --prefix u/ --to {to} --yes"));
     assert_eq!(shop.run("get u/mistake").code, 4);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn receiver_that_has_spent_the_whole_transfer_makes_an_undo_partial() {
+    let test = Fixture::start().await;
+    let to = test.write(vec![Action::put("u/a", "100"), Action::put("u/b", "0")]).await;
+    let until = test.write(vec![Action::put("u/a", "40"), Action::put("u/b", "60")]).await;
+    test.write(vec![Action::put("u/b", "0"), Action::put("u/c", "60")]).await;
+    let after = test.rows().await;
+
+    let flags = format!("--to {to} --until {until} --yes");
+    let refused = test.undo(&format!("{flags} --no-partial"), 5);
+    assert_eq!(refused["reverted_keys"], json!([{"key": "u/b"}]));
+    assert_eq!(test.rows().await, after);
+    let accepted = test.run(&format!("undo --prefix u/ {flags}"));
+    assert!(accepted.code == 0 && accepted.err.contains("half of a transaction"), "{accepted:?}");
+    assert_eq!(counts(&test.undo(&format!("{flags} --no-partial"), 0)), [0, 0, 2, 0, 0]);
+}

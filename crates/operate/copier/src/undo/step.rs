@@ -23,6 +23,8 @@ pub(super) struct Step {
     pub verdict: Verdict,
     /// Whether the deadline of the old row has passed.
     pub has_expired: bool,
+    /// Whether it is as it was only because of a later write.
+    pub is_reverted: bool,
     /// The timestamp of the present row, if there is one.
     pub version: Option<Timestamp>,
 }
@@ -46,7 +48,9 @@ impl Step {
         } else {
             Verdict::Delete
         };
-        Self { change, verdict, has_expired, version }
+        let is_reverted =
+            verdict == Verdict::Done && content(old) != content(new) && version != expected;
+        Self { change, verdict, has_expired, is_reverted, version }
     }
 
     pub fn key(&self) -> &Key {

@@ -37,6 +37,9 @@ pub struct Tally {
     pub changed: CountedKeys,
     /// They are alive, but the deadlines of their old rows have passed. Unless they are kept, they count as deleted too.
     pub renewed: CountedKeys,
+    /// A later write has given them their old rows, so they count as equal too. It can be that of an earlier undo, or of an
+    /// application that has spent what the changes gave it.
+    pub reverted: CountedKeys,
     /// Number of keys that need no write.
     pub equal: u64,
     /// Number of old rows whose deadlines have passed. Those whose keys must be removed count as deleted too.
@@ -49,6 +52,12 @@ impl Tally {
         self.restored.count + self.deleted.count
     }
 
+    /// Number of keys whose later writes can depend on changes that are taken back. Without a write, reverted keys do not count:
+    /// that is how a complete undo looks when it is repeated.
+    pub fn conflicts(&self) -> u64 {
+        self.changed.count + if self.writes() > 0 { self.reverted.count } else { 0 }
+    }
+
     pub(super) fn add(&mut self, step: &Step) {
         match step.verdict {
             Verdict::Changed => self.changed.add(step.key()),
@@ -56,6 +65,9 @@ impl Tally {
             Verdict::Delete => self.deleted.add(step.key()),
             Verdict::Done => self.equal += u64::from(!step.has_expired),
             Verdict::Spared => {}
+        }
+        if step.is_reverted {
+            self.reverted.add(step.key());
         }
         if step.is_renewed() {
             self.renewed.add(step.key());
