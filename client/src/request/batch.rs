@@ -270,8 +270,7 @@ impl<O: Operation> Batch<'_, O> {
             let named = self.request.map_or(by_client, batch);
             let unknown = piece.iter().any(|at| self.results[*at].is_some());
             let attempts = self.attempts(client);
-            let read = |response| write_results(&group, response);
-            let done = client.send_group(&group, named, unknown, attempts, read).await;
+            let done = client.send_group(&group, named, unknown, attempts, write_results).await;
             let goes_on = matches!(done, Ok(Sent::Done(_)));
             sent.push((piece.to_vec(), done));
             if !goes_on {
@@ -297,6 +296,12 @@ impl<O: Operation> Batch<'_, O> {
                 for (at, result) in positions.into_iter().zip(done) {
                     self.results[at] = Some(Ok(result));
                 }
+            }
+            Ok(Sent::Part { indexes, done }) => {
+                for (index, result) in indexes.into_iter().zip(done) {
+                    self.results[positions[index]] = Some(Ok(result));
+                }
+                self.left.extend(positions.into_iter().filter(|at| self.results[*at].is_none()));
             }
             Ok(Sent::Regroup { unknown }) => {
                 if unknown {

@@ -29,19 +29,21 @@ impl Client {
             if !actions.iter().any(|action| action.op.needs_transaction())
                 && check(&actions).is_ok()
             {
-                let read = |response| {
+                let read = |actions: &[Action], response| {
                     let range_response::Body::Write(done) = &response else {
                         return Err(unexpected_response());
                     };
                     let ts = Timestamp(done.ts);
                     Ok(TransactOutcome::Committed {
                         ts,
-                        results: write_results(&actions, response)?,
+                        results: write_results(actions, response)?,
                     })
                 };
-                let sent = self.send_group(&actions, Named::ByClient, false, self.attempts(), read);
-                if let Sent::Done(outcome) = sent.await? {
-                    return Ok(outcome);
+                let sent = self.send_group(&actions, Named::Together, false, self.attempts(), read);
+                match sent.await? {
+                    Sent::Done(outcome) => return Ok(outcome),
+                    Sent::Part { .. } => return Err(unexpected_response()),
+                    Sent::Regroup { .. } => {}
                 }
             }
             self.transact(actions).await

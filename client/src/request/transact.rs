@@ -157,10 +157,10 @@ impl Client {
             self.check_since(since, &attempts).await?;
         }
         let named = Named::Transaction { request, skip_results };
-        let read = |response| outcome(&actions, skip_results, response);
+        let read = |actions: &[Action], response| outcome(actions, skip_results, response);
         match self.send_group(&actions, named, false, attempts, read).await? {
             Sent::Done(outcome) => Ok(outcome),
-            Sent::Regroup { .. } => Err(unexpected_response()),
+            Sent::Part { .. } | Sent::Regroup { .. } => Err(unexpected_response()),
         }
     }
 }

@@ -3,6 +3,9 @@
 //! An attempt that was refused is certainly not applied and can be repeated at any node. After an attempt
 //! with an unknown outcome only the same identity may be sent again; the range then returns the result of the
 //! attempt that was applied. An outcome that stays unknown is reported as `Indeterminate`, never as failed.
+//!
+//! If the range is split meanwhile, the identity stays with the first key, and is sent with the writes that still share its range.
+//! That range has inherited the results, so it applies at most one attempt. The number of its results tells which one (ADR 0016).
 
 use super::action::Action;
 use super::bulk::BulkPace;
@@ -32,6 +35,8 @@ use std::sync::Arc;
 pub(super) enum Sent<T> {
     /// Evaluated, with this result.
     Done(T),
+    /// After a split, only the writes at these ascending `indexes` were evaluated. No attempt can apply the others any more.
+    Part { indexes: Vec<usize>, done: T },
     /// Not applied by the last attempt: the keys are not (or no longer) all in one range.
     Regroup {
         /// Whether an earlier attempt may have been applied. Only for `Named::Batch`, whose writes are
@@ -45,6 +50,8 @@ pub(super) enum Sent<T> {
 pub(super) enum Named<'a> {
     /// The next sequence number in the session of this client.
     ByClient,
+    /// The same, for writes that must not be divided.
+    Together,
     /// The same, for writes that yield to other clients.
     Bulk(&'a BulkPace),
     /// One write with an id from the caller.
@@ -64,7 +71,7 @@ pub(super) enum Named<'a> {
 impl Named<'_> {
     fn request(self) -> Option<RequestId> {
         match self {
-            Self::ByClient | Self::Bulk(_) => None,
+            Self::ByClient | Self::Together | Self::Bulk(_) => None,
             Self::Write(request) | Self::Batch { request, .. } => Some(request),
             Self::Transaction { request, .. } => request,
         }
@@ -159,10 +166,9 @@ impl Client {
             self.check_since(since, &attempts).await?;
         }
         let named = request.map_or(Named::ByClient, Named::Write);
-        let read = |response| write_results(writes, response);
-        match self.send_group(writes, named, false, attempts, read).await? {
+        match self.send_group(writes, named, false, attempts, write_results).await? {
             Sent::Done(mut results) => results.pop().ok_or_else(unexpected_response),
-            Sent::Regroup { .. } => Err(unexpected_response()),
+            Sent::Part { .. } | Sent::Regroup { .. } => Err(unexpected_response()),
         }
     }
 
@@ -203,14 +209,14 @@ impl Client {
 
     /// Sends writes to one range, until an attempt succeeds, is refused for good, or the time limit expires.
     /// `unknown`: an earlier attempt of one of the writes may have been, or may still be, applied.
-    /// `read` converts the response.
+    /// `read` converts the response to the writes that were evaluated.
     pub(super) async fn send_group<O: Operation, T>(
         &self,
         writes: &[O],
         named: Named<'_>,
         unknown: bool,
         mut attempts: Attempts<'_>,
-        read: impl FnOnce(range_response::Body) -> Result<T, ClientError>,
+        read: impl FnOnce(&[O], range_response::Body) -> Result<T, ClientError>,
     ) -> Result<Sent<T>, ClientError> {
         let connection = &*self.connection;
         let identity = match named.request() {
@@ -219,13 +225,16 @@ impl Client {
         };
         let issued_at = match named {
             Named::Batch { issued_at, .. } => issued_at,
-            Named::ByClient | Named::Bulk(_) | Named::Write(_) | Named::Transaction { .. } => {
-                connection.newest_ts()
-            }
+            Named::ByClient
+            | Named::Together
+            | Named::Bulk(_)
+            | Named::Write(_)
+            | Named::Transaction { .. } => connection.newest_ts(),
         };
         let mut sending = RangeWrites {
             connection,
             writes,
+            parts: Vec::new(),
             named,
             identity,
             issued_at,
@@ -234,15 +243,21 @@ impl Client {
         };
         loop {
             let (error, next) = match sending.locate(&attempts).await {
-                Ok(route) if !sending.is_inside(&route) => return sending.regroup(),
                 Ok(route) => {
+                    if !sending.is_inside(&route) {
+                        if sending.may_regroup() {
+                            return Ok(Sent::Regroup { unknown: sending.unknown });
+                        }
+                        sending.narrow_to(&route)?;
+                    }
                     let request = sending.next_request();
                     match connection.attempt(&route, &attempts, request).await {
                         Ok(response) => {
                             sending.observe(&response);
                             // The writes were applied, even if their results are malformed.
-                            let done = read(response).map_err(|e| mark_indeterminate(e, true));
-                            return done.map(Sent::Done);
+                            return sending
+                                .finish(response, read)
+                                .map_err(|e| mark_indeterminate(e, true));
                         }
                         Err(failed) => sending.retry(failed)?,
                     }
@@ -262,6 +277,8 @@ impl Client {
 struct RangeWrites<'a, O> {
     connection: &'a Connection,
     writes: &'a [O],
+    /// The indexes of the writes that were left after each split. Each part has the first write, and is shorter than the one before.
+    parts: Vec<Vec<usize>>,
     named: Named<'a>,
     /// The same for all attempts.
     identity: Identity,
@@ -286,16 +303,46 @@ impl<O: Operation> RangeWrites<'_, O> {
     /// Whether the range has all keys that it must have.
     fn is_inside(&self, route: &Route) -> bool {
         matches!(self.named, Named::Transaction { .. })
-            || self.writes.iter().all(|write| route.descriptor.span.contains(write.key()))
+            || self.current().all(|(_, write)| route.descriptor.span.contains(write.key()))
     }
 
-    /// The outcome when the keys are not in one range.
-    fn regroup<T>(&self) -> Result<Sent<T>, ClientError> {
-        if self.unknown && !matches!(self.named, Named::Batch { .. }) {
+    /// The writes of the next attempt, with their indexes.
+    fn current(&self) -> impl Iterator<Item = (usize, &O)> {
+        let part = self.parts.last();
+        let count = part.map_or(self.writes.len(), Vec::len);
+        (0..count).map(move |n| part.map_or(n, |part| part[n])).map(|at| (at, &self.writes[at]))
+    }
+
+    /// Whether the writes can be sent in other groups without being applied twice.
+    fn may_regroup(&self) -> bool {
+        !self.unknown || matches!(self.named, Named::Batch { .. })
+    }
+
+    /// Leaves the writes outside of `route` out of all further attempts. Fails if they must stay together.
+    fn narrow_to(&mut self, route: &Route) -> Result<(), ClientError> {
+        if matches!(self.named, Named::Together) {
             let message = "the range was split while the outcome of a batch was unknown";
             return Err(ClientError::new(ErrorKind::Indeterminate, message));
         }
-        Ok(Sent::Regroup { unknown: self.unknown })
+        let inside =
+            self.current().filter(|(_, write)| route.descriptor.span.contains(write.key()));
+        let part = inside.map(|(at, _)| at).collect();
+        self.parts.push(part);
+        Ok(())
+    }
+
+    /// The outcome of the attempt that was applied, which can have had more writes than the last one.
+    fn finish<T>(
+        self,
+        response: range_response::Body,
+        read: impl FnOnce(&[O], range_response::Body) -> Result<T, ClientError>,
+    ) -> Result<Sent<T>, ClientError> {
+        let was_applied = |part: &Vec<usize>| matches!(&response, range_response::Body::Write(done) if done.results.len() == part.len());
+        let Some(indexes) = self.parts.into_iter().find(was_applied) else {
+            return read(self.writes, response).map(Sent::Done);
+        };
+        let writes: Vec<O> = indexes.iter().map(|at| self.writes[*at].clone()).collect();
+        Ok(Sent::Part { indexes, done: read(&writes, response)? })
     }
 
     /// The request of the next attempt.
@@ -311,7 +358,7 @@ impl<O: Operation> RangeWrites<'_, O> {
             seq: id.seq,
             lowest_outstanding_seq: id.lowest_outstanding_seq,
             issued_at: id.issued_at.get(),
-            ops: self.writes.iter().map(O::to_wire).collect(),
+            ops: self.current().map(|(_, write)| write.to_wire()).collect(),
             txn: 0,
             bulk: matches!(self.named, Named::Bulk(_)),
         };
@@ -325,7 +372,9 @@ impl<O: Operation> RangeWrites<'_, O> {
                 let batch = Some(WriteBatch { seq, ..batch });
                 range_request::Body::Transact(Transact { batch, skip_results })
             }
-            Named::ByClient | Named::Bulk(_) | Named::Write(_) => range_request::Body::Write(batch),
+            Named::ByClient | Named::Together | Named::Bulk(_) | Named::Write(_) => {
+                range_request::Body::Write(batch)
+            }
         }
     }
 

@@ -45,17 +45,58 @@ async fn group_is_sent_with_new_identities_after_a_split() {
     assert_eq!(seqs, [1, 2, 3]);
 }
 
-#[tokio::test]
-async fn group_with_an_unknown_outcome_is_not_sent_again_after_a_split() {
-    let cluster = Scripted::start(vec![range(1, "", "", 1)], |n, received| match n {
-        0 => Reply::HangUp,
-        1 => epoch_mismatch(vec![range(1, "", "m", 2), range(2, "m", "", 2)]),
-        _ => done(received, 2000),
+/// Two responses are lost, each before a split. The range has applied the request number `applied`. Returns the later requests.
+async fn requests_after_two_splits(applied: usize) -> Vec<String> {
+    let mut seen = Vec::new();
+    let cluster = Scripted::start(vec![range(1, "", "", 1)], move |n, received| {
+        seen.push(received.clone());
+        match n {
+            0 | 2 => Reply::HangUp,
+            1 => epoch_mismatch(vec![range(1, "", "m", 2), range(2, "m", "", 2)]),
+            3 => epoch_mismatch(vec![range(1, "", "b", 3), range(3, "b", "m", 3)]),
+            4 => done(&seen[applied], 2000),
+            _ => done(received, 3000),
+        }
     })
     .await;
-    let open = cluster.client.batch(writes()).await.unwrap_err();
-    assert_eq!(open.kind, ErrorKind::Indeterminate);
-    assert_eq!(cluster.state.received().len(), 2, "no write must be sent with another identity");
+    let writes =
+        ["b", "x", "a", "y", "c"].into_iter().zip(1..).map(|(key, by)| Write::incr(key, by));
+    let results = cluster.client.batch(writes.collect()).await.unwrap();
+    let value = |result: &WriteResult| match result {
+        WriteResult::Incremented(sum) => sum.value,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(Vec::from_iter(results.iter().map(value)), [1, 2, 3, 4, 5]);
+
+    let received = cluster.state.received();
+    assert_eq!([0, 2, 4].map(|n| keys(&received[n])), ["b,x,a,y,c", "b,a,c", "b,c"]);
+    let (attempts, later) = received.split_at(5);
+    assert!(attempts.iter().all(|attempt| attempt.write().seq == 1));
+    assert!(later.iter().all(|request| request.write().seq > 1));
+    let mut later: Vec<_> = later.iter().map(keys).collect();
+    later.sort();
+    later
+}
+
+#[tokio::test]
+async fn only_writes_that_no_lost_attempt_has_applied_get_new_identities_after_splits() {
+    assert_eq!(requests_after_two_splits(0).await, [""; 0]);
+    assert_eq!(requests_after_two_splits(2).await, ["x,y"]);
+    assert_eq!(requests_after_two_splits(4).await, ["a", "x,y"]);
+}
+
+#[tokio::test]
+async fn refusal_after_a_lost_response_and_a_split_leaves_all_writes_unknown() {
+    let cluster = Scripted::start(vec![range(1, "", "", 1)], |n, _| match n {
+        0 => Reply::HangUp,
+        1 => epoch_mismatch(vec![range(1, "", "m", 2), range(2, "m", "", 2)]),
+        _ => error(Code::Expired),
+    })
+    .await;
+    for outcome in cluster.client.batch_outcomes(writes(), None).await.unwrap() {
+        assert_eq!(outcome.unwrap_err().kind, ErrorKind::Indeterminate);
+    }
+    assert!(cluster.state.received().iter().all(|attempt| attempt.write().seq == 1));
 }
 
 #[tokio::test]
@@ -81,4 +122,18 @@ async fn partly_applied_batch_is_indeterminate() {
     let cluster = Scripted::start(ranges(), |_, _| error(Code::DiskFull)).await;
     let refused = cluster.client.batch(writes()).await.unwrap_err();
     assert_eq!(refused.kind, ErrorKind::DiskFull, "nothing of it was applied");
+}
+
+#[tokio::test]
+async fn writes_that_must_stay_together_are_not_divided_after_a_lost_response_and_a_split() {
+    let cluster = Scripted::start(vec![range(1, "", "", 1)], |n, received| match n {
+        0 => Reply::HangUp,
+        1 => epoch_mismatch(vec![range(1, "", "m", 2), range(2, "m", "", 2)]),
+        _ => done(received, 2000),
+    })
+    .await;
+    let actions = writes().into_iter().map(Into::into).collect();
+    let open = cluster.client.apply_together(actions).await.unwrap_err();
+    assert_eq!(open.kind, ErrorKind::Indeterminate);
+    assert_eq!(cluster.state.received().len(), 2);
 }

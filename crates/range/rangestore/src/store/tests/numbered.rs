@@ -229,3 +229,17 @@ async fn expired_result_hides_no_valid_one() {
     cluster.assert_replicas_agree("a").await;
     cluster.stop().await;
 }
+
+/// A client without numbers relies on this when it has lost a response before a split.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn part_of_an_applied_batch_gets_the_results_of_the_whole_from_either_half() {
+    let cluster = cluster().await;
+    let (id, incr) = (cluster.write_id(), |key: &'static str| Write::incr(key, 1));
+    let whole = cluster.write_as(id, vec![incr("a"), incr("z")]).await;
+    cluster.split("m", 100).await;
+    for key in ["a", "z"] {
+        assert_eq!(cluster.write_as(id, vec![incr(key)]).await, whole);
+        assert_eq!(cluster.get(key).await.unwrap(), "1");
+    }
+    cluster.stop().await;
+}
