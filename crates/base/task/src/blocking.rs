@@ -1,5 +1,6 @@
 //! Work that blocks its thread: disk I/O, and long computations.
 
+use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
@@ -14,6 +15,33 @@ static WORK_MAX_US: AtomicU64 = AtomicU64::new(0);
 const QUICK_PART: u64 = 64;
 /// One piece of work in so many waits for the disk.
 const SLOW_EVERY: u8 = 16;
+
+thread_local! {
+    /// How many pieces of [`blocking`] work this thread is in. In a simulation they can be nested.
+    static WORK_DEPTH: Cell<u32> = const { Cell::new(0) };
+}
+
+/// Counts in [`WORK_DEPTH`] while it exists.
+struct InWork;
+
+impl InWork {
+    fn enter() -> Self {
+        WORK_DEPTH.set(WORK_DEPTH.get() + 1);
+        Self
+    }
+}
+
+impl Drop for InWork {
+    fn drop(&mut self) {
+        WORK_DEPTH.set(WORK_DEPTH.get() - 1);
+    }
+}
+
+/// Whether the caller is [`blocking`] work, or runs outside of all tasks. A simulation gives the same answer, although its work
+/// shares the thread of the tasks.
+pub fn may_block() -> bool {
+    WORK_DEPTH.get() > 0 || tokio::task::try_id().is_none()
+}
 
 /// Declares this process a simulation, for good: it has one thread, and [`blocking`] work runs on it, so that
 /// the order of all events depends only on the seed. Each piece of work takes up to twice `work_max` of simulated
@@ -59,6 +87,10 @@ pub fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
 }
 
 fn start<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> Blocking<T> {
+    let work = move || {
+        let _in_work = InWork::enter();
+        work()
+    };
     Blocking(if !is_simulated() {
         State::Running(tokio::task::spawn_blocking(work))
     } else if WORK_MAX_US.load(Ordering::Relaxed) > 0 {

@@ -17,7 +17,7 @@
 mod blocking;
 mod pause_gate;
 
-pub use blocking::{Blocking, blocking, is_simulated, pause_thread, simulate};
+pub use blocking::{Blocking, blocking, is_simulated, may_block, pause_thread, simulate};
 pub use pause_gate::PauseGate;
 
 use futures::FutureExt;

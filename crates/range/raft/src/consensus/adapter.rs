@@ -23,7 +23,7 @@ impl<S: ReplicaStateMachine> RaftStateMachine<TypeConfig> for Adapter<S> {
     type SnapshotBuilder = Adapter<S::SnapshotBuilder>;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        Ok(self.0.applied_state())
+        Ok(self.0.applied_state().await)
     }
 
     async fn apply<E>(&mut self, entries: E) -> io::Result<()>
@@ -46,6 +46,6 @@ impl<S: ReplicaStateMachine> RaftStateMachine<TypeConfig> for Adapter<S> {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<S::SnapshotData>>> {
-        Ok(self.0.current_snapshot())
+        self.0.current_snapshot().await
     }
 }

@@ -22,7 +22,7 @@ pub trait ReplicaStateMachine: Send + Sync + 'static {
     type SnapshotBuilder: SnapshotBuilder<SnapshotData = Self::SnapshotData>;
 
     /// Id of the last applied entry, and the last applied membership.
-    fn applied_state(&self) -> (Option<LogId>, StoredMembership);
+    fn applied_state(&self) -> impl Future<Output = (Option<LogId>, StoredMembership)> + Send;
 
     /// Applies `entries` in their order. They end when no further entry is committed yet.
     fn apply(
@@ -41,7 +41,9 @@ pub trait ReplicaStateMachine: Send + Sync + 'static {
     ) -> impl Future<Output = io::Result<()>> + Send;
 
     /// The newest snapshot, for a replica that needs purged entries.
-    fn current_snapshot(&self) -> Option<Snapshot<Self::SnapshotData>>;
+    fn current_snapshot(
+        &self,
+    ) -> impl Future<Output = io::Result<Option<Snapshot<Self::SnapshotData>>>> + Send;
 }
 
 /// Builds one snapshot.

@@ -59,7 +59,7 @@ impl<M: StateMachine> ReplicaStateMachine for GroupStateMachine<M> {
     type SnapshotData = Bytes;
     type SnapshotBuilder = GroupSnapshotBuilder<M>;
 
-    fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
+    async fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
         self.applied.last_applied()
     }
 
@@ -82,7 +82,7 @@ impl<M: StateMachine> ReplicaStateMachine for GroupStateMachine<M> {
         self.applied.install(self.generation, meta.clone(), state).await
     }
 
-    fn current_snapshot(&self) -> Option<Snapshot<Bytes>> {
-        self.applied.saved().map(|(meta, snapshot)| Snapshot { meta, snapshot })
+    async fn current_snapshot(&self) -> io::Result<Option<Snapshot<Bytes>>> {
+        Ok(self.applied.saved().map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }

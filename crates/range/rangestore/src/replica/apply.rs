@@ -8,6 +8,7 @@
 
 use super::Replica;
 use super::publish::{publish_absorbed, publish_own, publish_split};
+use super::state_lock::StateGuard;
 use isotherm_rangestate::command::{RangeReply, WriteRequest};
 use isotherm_rangestate::state::{
     ApplyRules, ReplicaState, Step, Structural, TxnFaults, lacks_frozen_range,
@@ -40,11 +41,9 @@ fn rules(replica: &Replica) -> ApplyRules {
     }
 }
 
-/// Locks the state for apply. One that was just loaded or split off does not know its node yet.
-fn lock_state(replica: &Replica) -> parking_lot::MutexGuard<'_, ReplicaState> {
-    let mut state = replica.state.lock();
+/// Prepares the state for apply. One that was just loaded or split off does not know its node yet.
+fn attach(replica: &Replica, state: &mut ReplicaState) {
     state.large_results.get_or_insert_with(|| replica.ctx.large_results.clone());
-    state
 }
 
 /// Whether the instance of `generation` applies entries from `first` on. It does not if the range is a part of another
@@ -72,15 +71,16 @@ fn applies(
 }
 
 /// Applies entries that concern only the rows and members of the range. Returns no replies if the entries have no effect
-/// any more.
+/// any more. The caller locks the state, because it knows whether it may block.
 pub fn apply_plain(
     replica: &Arc<Replica>,
+    mut state: StateGuard<'_, ReplicaState>,
     generation: u64,
     work: Vec<Step>,
 ) -> io::Result<Vec<RangeReply>> {
     let first = work.first().map_or(0, |step| step.log_id.index);
     let (ops, bytes) = written(&work);
-    let mut state = lock_state(replica);
+    attach(replica, &mut state);
     if !applies(replica, &state, generation, first)? {
         return Ok(Vec::new());
     }
@@ -133,12 +133,13 @@ pub fn apply_structural(
     let ctx = &replica.ctx;
     let to_absorb = work.last().and_then(|step| step.work.absorbs());
     let right = to_absorb.and_then(|range| replica.host()?.neighbour(range));
-    let mut state = lock_state(replica);
+    let mut state = replica.state.blocking_lock();
+    attach(replica, &mut state);
     if !applies(replica, &state, generation, first)? {
         return Ok(Vec::new());
     }
     // Locked left before right everywhere, so that there is no deadlock.
-    let mut right_state = right.as_ref().map(|right| right.state.lock());
+    let mut right_state = right.as_ref().map(|right| right.state.blocking_lock());
     let mut recorder = replica.record_changes(to_absorb.is_some());
     let applied = right.as_ref().map_or(Ok(()), |right| right.rows.write_and_forget());
     let applied = applied.and_then(|()| {

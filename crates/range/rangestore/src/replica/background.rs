@@ -1,10 +1,10 @@
 //! What background work of the store reads from the applied state, or stores beside it.
 
 use super::Replica;
+use super::state_lock::StateGuard;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataBatch, Garbage};
 use isotherm_types::{RangeId, Timestamp};
-use parking_lot::MutexGuard;
 use std::time::Duration;
 
 /// How long background work waits for the lock of a replica's state.
@@ -21,8 +21,8 @@ pub struct NeededResults {
 impl Replica {
     /// Locks the state in turn. Applying entries holds the lock only briefly, however busy the range is.
     /// `None`: a split, the install of a snapshot or the like holds it for longer. Blocking.
-    fn state_in_turn(&self) -> Option<MutexGuard<'_, ReplicaState>> {
-        self.state.try_lock_for(STATE_LOCK_TIMEOUT)
+    fn state_in_turn(&self) -> Option<StateGuard<'_, ReplicaState>> {
+        self.state.blocking_lock_for(STATE_LOCK_TIMEOUT)
     }
 
     /// The garbage that was written to the engine so far, and the last applied timestamp. `None` if the

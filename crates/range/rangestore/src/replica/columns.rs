@@ -88,7 +88,7 @@ impl Replica {
     pub(crate) async fn verify_chunk(self: &Arc<Self>) -> Result<Option<bool>, RangeError> {
         let (replica, random) = (self.clone(), fastrand::usize(..));
         let take = move || {
-            let state = replica.state.lock();
+            let state = replica.state.blocking_lock();
             let (chunk, rows) = (replica.columns.any_chunk(random)?, replica.rows.snapshot().ok()?);
             // Otherwise its rows may be deleted already, or belong to another range.
             let has_rows = !replica.stop.is_cancelled() && !replica.is_retired();

@@ -54,7 +54,7 @@ impl Replica {
     /// Waits for a running apply or install, and has later ones refused. The engine has all changes then, or the rows
     /// cannot be read until the state is loaded again. Blocking.
     pub(crate) fn refuse_changes(&self) {
-        let mut state = self.state.lock();
+        let mut state = self.state.blocking_lock();
         state.generation = u64::MAX;
         if let Err(error) = self.rows.write_and_forget() {
             tracing::debug!(range_id = %self.range, %error, "applied changes are replayed from the log");

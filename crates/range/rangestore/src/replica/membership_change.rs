@@ -82,8 +82,8 @@ impl MembershipChange {
     }
 
     /// The applied members.
-    pub fn current_members(&self) -> CurrentMembers {
-        let state = self.replica.state.lock();
+    pub async fn current_members(&self) -> CurrentMembers {
+        let state = self.replica.state.lock().await;
         let stored = &state.applied.membership;
         CurrentMembers {
             descriptor: state.descriptor.clone(),
@@ -132,7 +132,7 @@ impl MembershipChange {
 
     /// Has only the new set of voters vote.
     pub async fn leave_joint(&self) -> Result<RangeDescriptor, RangeError> {
-        let current = self.current_members();
+        let current = self.current_members().await;
         let descriptor = self.propose_membership(&current, uniform(&current.membership)).await?;
         Ok((*descriptor).clone())
     }

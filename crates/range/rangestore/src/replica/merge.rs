@@ -15,12 +15,14 @@ pub struct FrozenRange {
     pub origins: usize,
 }
 
-const INSTALL_POLL: std::time::Duration = std::time::Duration::from_millis(20);
-
 impl Replica {
     /// The frozen range, if it is frozen to be absorbed by `into` at `into_epoch`.
-    pub(crate) fn frozen_for(&self, into: RangeId, into_epoch: RangeEpoch) -> Option<FrozenRange> {
-        let state = self.state.lock();
+    pub(crate) async fn frozen_for(
+        &self,
+        into: RangeId,
+        into_epoch: RangeEpoch,
+    ) -> Option<FrozenRange> {
+        let state = self.state.lock().await;
         let frozen = state.applied.frozen?;
         ((frozen.into, frozen.into_epoch) == (into, into_epoch)).then(|| FrozenRange {
             descriptor: (*state.descriptor).clone(),
@@ -33,13 +35,8 @@ impl Replica {
     pub(crate) async fn wait_until_frozen(&self, version: u64) -> Result<(), RangeError> {
         let mut applied = self.applied.subscribe();
         loop {
-            if self.is_installing_snapshot() {
-                // The lock would block this thread.
-                tokio::time::sleep(INSTALL_POLL).await;
-                continue;
-            }
             {
-                let state = self.state.lock();
+                let state = self.state.lock().await;
                 let at = state.descriptor.epoch.version;
                 if at == version && state.applied.frozen.is_some() && !self.is_retired() {
                     return Ok(());
@@ -55,21 +52,21 @@ impl Replica {
     }
 
     /// The descriptor, if the range has absorbed `right`.
-    pub(crate) fn absorbed(&self, right: RangeId) -> Option<RangeDescriptor> {
-        let state = self.state.lock();
+    pub(crate) async fn absorbed(&self, right: RangeId) -> Option<RangeDescriptor> {
+        let state = self.state.lock().await;
         state.applied.absorbed.contains(&right).then(|| (*state.descriptor).clone())
     }
 
     /// Number of other ranges whose remembered results this one consults.
-    pub(crate) fn origins(&self) -> usize {
-        self.state.lock().applied.memory.origins.len()
+    pub(crate) async fn origins(&self) -> usize {
+        self.state.lock().await.applied.memory.origins.len()
     }
 
     /// Finishes merges that were applied to the data of this range before its instance failed.
     pub(super) async fn finish_merges(&self) -> Result<(), StoreError> {
         let Some(host) = self.host() else { return Ok(()) };
         let (own, absorbed) = {
-            let state = self.state.lock();
+            let state = self.state.lock().await;
             // A replica outside of the span was left over when a snapshot replaced the state: its rows are
             // still its own, and it is destroyed when the meta service confirms its removal.
             let is_part = |range: &RangeId| {

@@ -8,6 +8,7 @@
 //! | `start.rs`, `supervise.rs`, `end.rs` | life of the consensus instance |
 //! | `leadership.rs`, `serve.rs`, `requests.rs` | who leads; requests of other replicas, and to them |
 //! | `state_machine.rs`, `apply.rs`, `publish.rs` | applies entries and publishes what they changed |
+//! | `state_lock.rs` | the lock of the applied state, on which no task blocks |
 //! | `durable.rs`, `background.rs` | what flushes, purges and garbage collection need |
 //! | `catch_up.rs` | the entries that followers need after a snapshot |
 //! | `write_cost.rs`, `disk_space.rs` | the disk space that writes take; reserving it |
@@ -62,6 +63,7 @@ mod serve;
 mod snapshot;
 mod split_gate;
 mod start;
+mod state_lock;
 mod state_machine;
 mod status;
 #[cfg(test)]
@@ -117,6 +119,7 @@ use publish::Published;
 use rows::Rows;
 use snapshot::Snapshots;
 use split_gate::SplitGate;
+use state_lock::StateLock;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -140,7 +143,7 @@ pub struct Replica {
     /// The store, for changes that concern other replicas.
     host: Weak<dyn Host>,
     /// The applied state. It changes only under this lock, after a check of its generation.
-    state: Mutex<ReplicaState>,
+    state: StateLock<ReplicaState>,
     /// The rows, which everything reads through this.
     rows: Rows,
     /// Those of `state`, readable without its lock.
@@ -216,7 +219,7 @@ impl Replica {
             snapshots: Snapshots::default(),
             damage: Damage::default(),
             value_sizes: state.value_sizes.clone(),
-            state: Mutex::new(state),
+            state: StateLock::new(state),
             applied,
             pending: Pending::default(),
             load: LoadCounters::default(),
@@ -264,9 +267,9 @@ impl Replica {
         self.pending.is_empty()
     }
 
-    /// Replaces the state by the one loaded from disk, or by an empty one.
+    /// Replaces the state by the one loaded from disk, or by an empty one. Blocking.
     fn reload(&self, loaded: Option<ReplicaState>) {
-        let mut state = self.state.lock();
+        let mut state = self.state.blocking_lock();
         let descriptor = state.descriptor.clone();
         state.replace(loaded.unwrap_or_else(|| ReplicaState::empty((*descriptor).clone())));
         self.rows.reset();

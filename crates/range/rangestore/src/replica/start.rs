@@ -52,7 +52,7 @@ impl Replica {
         let ctx = &self.ctx;
         let generation = self.generation.fetch_add(1, Ordering::AcqRel) + 1;
         let applied = {
-            let mut state = self.state.lock();
+            let mut state = self.state.lock().await;
             if self.is_retired() {
                 return Ok(());
             }

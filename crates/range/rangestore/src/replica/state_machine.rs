@@ -131,11 +131,13 @@ impl RangeStateMachine {
             let _memory = if is_slow { wide_permit(&self.replica, ops).await } else { None };
             // A stall affects all ranges at once, which must not take every blocking thread.
             let _thread = if is_slow { ctx.apply_threads.acquire().await.ok() } else { None };
-            let run = move || apply_plain(&replica, generation, work);
+            let run =
+                move || apply_plain(&replica, replica.state.blocking_lock(), generation, work);
             isotherm_task::blocking(run).await.map_err(io::Error::other)??
         } else {
             replica.wait_for_rows().await;
-            apply_plain(&replica, generation, work)?
+            let state = replica.state.lock().await;
+            apply_plain(&replica, state, generation, work)?
         };
         for (responder, reply) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
@@ -154,12 +156,8 @@ async fn wide_permit(replica: &Arc<Replica>, ops: usize) -> Option<SemaphorePerm
     if ops <= narrow {
         return None;
     }
-    if replica.state.is_locked() {
-        // This wait concerns one range, and must not take one of the few permits.
-        let _thread = replica.ctx.apply_threads.acquire().await.ok();
-        let locked = replica.clone();
-        let _ = isotherm_task::blocking(move || drop(locked.state.lock())).await;
-    }
+    // This wait concerns one range, and must not take one of the few permits.
+    drop(replica.state.lock().await);
     replica.ctx.wide_applies.acquire().await.ok()
 }
 
@@ -177,8 +175,8 @@ impl ReplicaStateMachine for RangeStateMachine {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = RangeSnapshotBuilder;
 
-    fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
-        let state = self.replica.state.lock();
+    async fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
+        let state = self.replica.state.lock().await;
         (state.applied.log_id, state.applied.membership.clone())
     }
 
@@ -227,7 +225,15 @@ impl ReplicaStateMachine for RangeStateMachine {
         isotherm_task::blocking(run).await.map_err(io::Error::other)?
     }
 
-    fn current_snapshot(&self) -> Option<Snapshot<SnapshotData>> {
-        snapshot::current(&self.replica)
+    async fn current_snapshot(&self) -> io::Result<Option<Snapshot<SnapshotData>>> {
+        let replica = self.replica.clone();
+        // It writes the rows that wait in memory.
+        if replica.ctx.write_stall.is_near() {
+            let take = move || snapshot::current(&replica, replica.state.blocking_lock());
+            return isotherm_task::blocking(take).await.map_err(io::Error::other);
+        }
+        replica.wait_for_rows().await;
+        let state = replica.state.lock().await;
+        Ok(snapshot::current(&replica, state))
     }
 }

@@ -8,6 +8,7 @@ use isotherm_rangestate::state::ReplicaState;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use tokio::task::JoinError;
 
 /// Pause before a new instance is built; it doubles with every failure …
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -79,7 +80,8 @@ impl Replica {
     /// reads the state from disk.
     async fn rebuild(self: &Arc<Self>, old: &Instance) -> Result<(), StoreError> {
         self.generation.fetch_add(1, Ordering::AcqRel);
-        self.refuse_changes();
+        let (replica, failed) = (self.clone(), |e: JoinError| StoreError::Corrupt(e.to_string()));
+        isotherm_task::blocking(move || replica.refuse_changes()).await.map_err(failed)?;
         old.shutdown().await;
         self.ctx.wait_for_log().await;
         let replica = self.clone();
@@ -94,10 +96,9 @@ impl Replica {
             }
             Err(error) => Err(error.into()),
         };
-        let loaded = isotherm_task::blocking(load)
-            .await
-            .map_err(|e| StoreError::Corrupt(e.to_string()))??;
-        self.reload(loaded);
+        let loaded = isotherm_task::blocking(load).await.map_err(failed)??;
+        let replica = self.clone();
+        isotherm_task::blocking(move || replica.reload(loaded)).await.map_err(failed)?;
         self.finish_merges().await?;
         self.build_instance(true).await
     }

@@ -99,7 +99,7 @@ impl Replica {
 
     /// The descriptor and the progress at one moment. Blocking.
     pub(crate) fn applied_now(&self) -> (Arc<RangeDescriptor>, AppliedState) {
-        let state = self.state.lock();
+        let state = self.state.blocking_lock();
         (state.descriptor.clone(), state.applied.clone())
     }
 
@@ -168,7 +168,7 @@ impl Replica {
     /// ranges. Blocking.
     pub(crate) fn apply_tail(self: &Arc<Self>, taken: &[KeyRange]) -> io::Result<()> {
         self.refuse_changes();
-        let generation = self.state.lock().generation;
+        let generation = self.state.blocking_lock().generation;
         let (descriptor, applied) = self.applied_now();
         let mut outlook = Outlook::new(&descriptor, &applied);
         self.visit_after(applied.index(), |step| outlook.add(self, step))?;
@@ -182,7 +182,7 @@ impl Replica {
             } else if step.work.ends_batch() {
                 apply_structural(self, generation, vec![step]).map(drop)
             } else {
-                apply_plain(self, generation, vec![step]).map(drop)
+                apply_plain(self, self.state.blocking_lock(), generation, vec![step]).map(drop)
             }
         })?;
         self.rows.write_and_forget().map_err(io::Error::other)

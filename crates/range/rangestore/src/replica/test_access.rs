@@ -1,19 +1,19 @@
 //! What the tests of the store do to a replica and its consensus instance.
 
 use super::apply::apply_plain;
+use super::state_lock::StateGuard;
 use super::{Instance, Replica};
 use isotherm_rangestate::command::RangeReply;
 use isotherm_rangestate::state::{ReplicaState, Step, Work};
 use isotherm_types::{Key, RowChange, ValueKind};
-use parking_lot::MutexGuard;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Replica {
     /// Locks the applied state, as applying an entry does.
-    pub fn lock_state(&self) -> MutexGuard<'_, ReplicaState> {
-        self.state.lock()
+    pub fn lock_state(&self) -> StateGuard<'_, ReplicaState> {
+        self.state.blocking_lock()
     }
 
     /// Number of the newest consensus instance, or of the attempt to build one.
@@ -29,7 +29,7 @@ impl Replica {
     /// Has the indexes count a row twice.
     pub fn miscount_index(&self, key: &'static str) {
         let (key, row) = (Key::from_static(key.as_bytes()), Some(Key::from_static(b"1")));
-        let ts = self.state.lock().applied.last_ts;
+        let ts = self.state.blocking_lock().applied.last_ts;
         let (old_kind, new_kind) = (ValueKind::String, ValueKind::String);
         self.indexes().apply(vec![RowChange {
             expires_at: None,
@@ -45,11 +45,16 @@ impl Replica {
     /// Applies another entry without content, as the newest consensus instance would.
     pub fn apply_blank(self: &Arc<Self>) -> io::Result<Vec<RangeReply>> {
         let (generation, mut log_id) = {
-            let state = self.state.lock();
+            let state = self.state.blocking_lock();
             (state.generation, state.applied.log_id.expect("entries were applied"))
         };
         log_id.index += 1;
-        apply_plain(self, generation, vec![Step { log_id, work: Work::Blank, is_awaited: true }])
+        apply_plain(
+            self,
+            self.lock_state(),
+            generation,
+            vec![Step { log_id, work: Work::Blank, is_awaited: true }],
+        )
     }
 }
 

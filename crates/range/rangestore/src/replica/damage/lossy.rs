@@ -70,9 +70,9 @@ impl Replica {
     }
 
     /// Whether the intact voters other than `lossy` are a quorum of every set that votes.
-    pub(crate) fn has_quorum_without(&self, lossy: ReplicaId) -> bool {
+    pub(crate) async fn has_quorum_without(&self, lossy: ReplicaId) -> bool {
         let sets = {
-            let state = self.state.lock();
+            let state = self.state.lock().await;
             state.applied.membership.membership().get_joint_config().clone()
         };
         let others = self.damage.lossy.lock();

@@ -19,7 +19,7 @@ impl Replica {
     /// Begins a refill, and returns the span to read.
     pub(crate) async fn begin_refill(self: &Arc<Self>) -> Result<KeyRange, RangeError> {
         self.refill_step(|replica| {
-            let state = replica.state.lock();
+            let state = replica.state.blocking_lock();
             replica.deadlines().begin_refill();
             Ok(state.descriptor.span.clone())
         })
@@ -35,7 +35,7 @@ impl Replica {
             return Err(RangeError::RangeNotFound(self.range));
         }
         let begun = self.refill_step(|replica| {
-            let _state = replica.state.lock();
+            let _state = replica.state.blocking_lock();
             Ok((replica.deadlines().begin_slice(), replica.rows.snapshot()?))
         });
         let (Some(horizon), snapshot) = begun.await? else { return Ok(None) };
@@ -66,7 +66,7 @@ impl Replica {
     /// Ends a refill, and stores the bound that it has found. Returns whether it has succeeded.
     pub(crate) async fn finish_refill(self: &Arc<Self>) -> Result<bool, RangeError> {
         self.refill_step(|replica| {
-            let (ctx, state) = (&replica.ctx, replica.state.lock());
+            let (ctx, state) = (&replica.ctx, replica.state.blocking_lock());
             if replica.stop.is_cancelled() || replica.is_retired() {
                 return Ok(false);
             }

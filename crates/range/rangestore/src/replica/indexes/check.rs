@@ -19,7 +19,7 @@ impl Replica {
     ) -> Result<Option<bool>, RangeError> {
         let replica = self.clone();
         let take = move || {
-            let state = replica.state.lock();
+            let state = replica.state.blocking_lock();
             let sample = replica.indexes().sample(state.applied.last_ts, &mut rng)?;
             let (rows, is_newest) =
                 (replica.rows.snapshot().ok()?.with_expired(), sample.at == state.applied.last_ts);
@@ -108,7 +108,7 @@ impl Replica {
             "the number of rows of a range was wrong, and so may be earlier totals; report this"
         );
         // Flushed, because a restart would believe the stored number. On an error the state is loaded again.
-        let forgotten = self.rows.update_count(&self.state.lock(), RowCount::forget);
+        let forgotten = self.rows.update_count(&self.state.blocking_lock(), RowCount::forget);
         let _ = forgotten.and_then(|()| self.ctx.data_flushes.flush());
     }
 }

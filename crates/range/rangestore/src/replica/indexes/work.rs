@@ -73,7 +73,7 @@ impl Replica {
 
     /// Begins to count the rows, unless their number was stored. Blocking: it waits for a running apply.
     pub(crate) fn next_count(&self) -> Option<IndexWork> {
-        let state = self.state.lock();
+        let state = self.state.blocking_lock();
         if self.descriptor().epoch != state.descriptor.epoch {
             // A merge could not be published: the state is about to be loaded again.
             return None;
@@ -87,12 +87,12 @@ impl Replica {
     /// Takes over the `definitions`. Blocking: it waits for a running apply, which records changes only if there were
     /// indexes at its beginning.
     pub(crate) fn set_index_definitions(&self, definitions: &[Arc<IndexDefinition>]) {
-        self.state.lock().indexes.lock().set_definitions(definitions);
+        self.state.blocking_lock().indexes.lock().set_definitions(definitions);
     }
 
     /// Begins the next builds, or a repair. Blocking: it waits for a running apply.
     pub(crate) fn next_index_work(&self) -> Option<IndexWork> {
-        let state = self.state.lock();
+        let state = self.state.blocking_lock();
         // On an error the state is loaded again, and the work begins anew.
         self.rows.write().ok()?;
         let at = state.applied.last_ts;
@@ -166,7 +166,7 @@ impl Replica {
                 if is_repaired && !repair.is_large() { WorkEnd::Done } else { WorkEnd::Costly }
             }
             WorkRows::Count(rows) => {
-                let state = self.state.lock();
+                let state = self.state.blocking_lock();
                 // On an error the state is loaded again, and the rows are counted then.
                 let _ = self.rows.update_count(&state, |count| count.finish(rows));
                 // Without a number, the range was split or merged meanwhile.

@@ -18,7 +18,7 @@ impl Proposer {
             return Err(self.replica.epoch_mismatch());
         }
         // A child consults this range's results too.
-        check_origins(self.replica.origins() + 1)?;
+        check_origins(self.replica.origins().await + 1)?;
         let leaving = KeyRange::new(split.keys[0].clone(), descriptor.span.end().clone());
         let leaving = leaving.map_err(|e| RangeError::Invalid(e.to_string()))?;
         let ctx = self.replica.ctx.clone();

@@ -47,7 +47,7 @@ pub fn install(
     };
     let ctx = &replica.ctx;
     let _installing = replica.snapshots.installing.lock();
-    let mut state = replica.state.lock();
+    let mut state = replica.state.blocking_lock();
     if replica.is_retired() {
         // The range is a part of another one after a merge, and this instance is about to end.
         return Ok(());
@@ -64,7 +64,7 @@ pub fn install(
     let replicas = replicas.unwrap_or_default();
     for absorbed in &replicas {
         // Locked left before right, as everywhere.
-        let _state = absorbed.state.lock();
+        let _state = absorbed.state.blocking_lock();
         absorbed.retired.store(true, Ordering::Release);
     }
     let absorbed = replicas.iter().map(|r| (r.key(), r.descriptor().span.clone())).collect();

@@ -27,10 +27,11 @@ pub use send::SnapshotSource;
 use super::Replica;
 use super::catch_up::CatchUps;
 use super::durable::durable_state;
+use super::state_lock::StateGuard;
 use crate::context::StoreContext;
 use isotherm_raft::consensus::SnapshotBuilder;
 use isotherm_raft::types::{Snapshot, SnapshotMeta};
-use isotherm_rangestate::state::AppliedState;
+use isotherm_rangestate::state::{AppliedState, ReplicaState};
 use isotherm_storage::{DataSnapshot, ReplicaKey, SnapshotFile};
 use isotherm_types::{Fault, KeyRange, RangeDescriptor, RangeId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::RwLock;
+use tokio_util::task::TaskTracker;
 
 static NEXT_DIR: AtomicU64 = AtomicU64::new(0);
 
@@ -49,6 +51,8 @@ pub struct Snapshots {
     /// Locked for reading while a snapshot is received. The end of the replica waits for it, so that a
     /// snapshot reserves nothing after the replica has released everything.
     receiving: RwLock<()>,
+    /// Releases of reserved spans that wait for the lock of the state.
+    releases: TaskTracker,
     /// Locked during an install, which goes on even if its sender has left.
     installing: parking_lot::Mutex<()>,
     /// Whether the leader has granted a snapshot that frees disk space here.
@@ -65,11 +69,19 @@ impl Replica {
     /// Waits until no snapshot is being received.
     pub(super) async fn wait_for_snapshots(&self) {
         drop(self.snapshots.receiving.write().await);
+        self.wait_for_releases().await;
+    }
+
+    /// Waits until the snapshots that have ended have released their spans.
+    async fn wait_for_releases(&self) {
+        // Only a closed tracker reports that it is empty. It still takes tasks.
+        self.snapshots.releases.close();
+        self.snapshots.releases.wait().await;
     }
 
     /// Whether a snapshot is being staged or installed.
     pub(crate) fn is_receiving_snapshot(&self) -> bool {
-        self.snapshots.receiving.try_write().is_err()
+        self.snapshots.receiving.try_write().is_err() || !self.snapshots.releases.is_empty()
     }
 
     /// Whether an install holds the lock of the state, which takes seconds for a large range.
@@ -198,8 +210,10 @@ impl SnapshotBuilder for RangeSnapshotBuilder {
 }
 
 /// The current snapshot: the applied state, and a RocksDB snapshot of the data that belongs to it.
-pub fn current(replica: &Replica) -> Option<Snapshot<SnapshotData>> {
-    let state = replica.state.lock();
+pub fn current(
+    replica: &Replica,
+    state: StateGuard<'_, ReplicaState>,
+) -> Option<Snapshot<SnapshotData>> {
     state.applied.log_id.filter(|_| !replica.is_retired())?;
     let header =
         SnapshotHeader { descriptor: (*state.descriptor).clone(), applied: state.applied.clone() };

@@ -59,6 +59,8 @@ async fn receive(
         // The leader has not applied the addition of this replica yet. Its next snapshot will contain it.
         return Err("the snapshot is from before this replica was added".into());
     }
+    // A late release would take back the reservation of this snapshot.
+    replica.wait_for_releases().await;
     // Done before anything is staged. A span that overlaps another range here is refused, and openraft sees a
     // transport error instead of a success.
     let spans = &replica.ctx.spans;
@@ -69,7 +71,8 @@ async fn receive(
         return Ok(codec::encode(&response).into());
     }
     reserved.map_err(|e| e.to_string())?;
-    let mut staging = Staging { replica: replica.clone(), dir: None, is_installing: false };
+    let mut staging =
+        Staging { replica: replica.clone(), absorbed, dir: None, is_installing: false };
     let dir = new_dir(&replica.ctx, "in").map_err(|e| e.to_string())?;
     staging.dir = Some(dir.clone());
     let mut chunks = within_disk_space(replica, chunks);
@@ -83,7 +86,6 @@ async fn receive(
     // files.
     staging.is_installing = false;
     let _ = isotherm_task::blocking(move || drop(staging)).await;
-    drop(absorbed);
     Ok(codec::encode(&response).into())
 }
 
@@ -118,6 +120,7 @@ async fn admit_chunk(
 /// continues even if its caller is gone, and needs the files after an interruption.
 struct Staging {
     replica: Arc<Replica>,
+    absorbed: AbsorbedReplicas,
     dir: Option<PathBuf>,
     is_installing: bool,
 }
@@ -132,14 +135,23 @@ impl Drop for Staging {
             let _ = std::fs::remove_dir_all(dir);
         }
         // Under the lock of the state, because a split changes spans and descriptor together.
-        let state = self.replica.state.lock();
-        self.replica.ctx.spans.restore(self.replica.range, &state.descriptor.span);
+        if let Some(state) = self.replica.state.try_lock() {
+            return self.replica.ctx.spans.restore(self.replica.range, &state.descriptor.span);
+        }
+        let (replica, absorbed) = (self.replica.clone(), std::mem::take(&mut self.absorbed));
+        let release = async move {
+            let _claimed = absorbed;
+            let state = replica.state.lock().await;
+            replica.ctx.spans.restore(replica.range, &state.descriptor.span);
+        };
+        self.replica.ctx.tasks.spawn(self.replica.snapshots.releases.track_future(release));
     }
 }
 
 /// Local replicas whose range the sender's range has absorbed. The snapshot contains the current state of
 /// their rows. They are ended, and claimed until the snapshot is installed or discarded. Their own rows stay
 /// until then: without the snapshot, this replica applies the merge from its log and needs them.
+#[derive(Default)]
 struct AbsorbedReplicas {
     replicas: Vec<(Arc<Replica>, Claim)>,
 }
@@ -274,7 +286,28 @@ pub(super) async fn stage(
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::Cluster;
+    use isotherm_types::KeyRange;
+
+    #[tokio::test]
+    async fn failed_snapshot_releases_its_span_when_the_state_is_unlocked() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "m")]).await[0].id;
+        let replica = cluster.store(1).replica(range).unwrap();
+        let owners = || replica.ctx.spans.owners(&KeyRange::point(b"z"));
+        replica.ctx.spans.reserve(range, &KeyRange::all()).unwrap();
+        {
+            let (_state, absorbed) = (replica.state.lock().await, AbsorbedReplicas::default());
+            drop(Staging { replica: replica.clone(), absorbed, dir: None, is_installing: false });
+            assert_eq!(owners(), [range]);
+        }
+        replica.wait_for_snapshots().await;
+        assert_eq!(owners(), []);
+        cluster.stop().await;
+    }
 
     #[test]
     fn one_file_too_many_is_refused() {

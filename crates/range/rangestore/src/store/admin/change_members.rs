@@ -56,7 +56,7 @@ impl RangeAdmin {
         epoch: RangeEpoch,
     ) -> Result<(MembershipChange, CurrentMembers), RangeError> {
         let change = MembershipChange::begin(self.replicas.find(range)?).await?;
-        let current = change.current_members();
+        let current = change.current_members().await;
         if current.descriptor.epoch != epoch {
             return Err(change.replica.epoch_mismatch());
         }
@@ -254,7 +254,7 @@ impl RangeAdmin {
         }
         // This replica does not lead, or is changing the members itself.
         let Ok(change) = MembershipChange::begin(replica.clone()).await else { return };
-        let current = change.current_members();
+        let current = change.current_members().await;
         if !current.is_joint() {
             return;
         }

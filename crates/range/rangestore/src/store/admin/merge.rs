@@ -31,8 +31,8 @@ impl RangeAdmin {
         into_epoch: RangeEpoch,
     ) -> Result<RangeDescriptor, RangeError> {
         let replica = self.leading_replica(range).await?;
-        let frozen = || replica.frozen_for(into, into_epoch).map(|range| range.descriptor);
-        if let Some(descriptor) = frozen() {
+        let frozen = || async { Some(replica.frozen_for(into, into_epoch).await?.descriptor) };
+        if let Some(descriptor) = frozen().await {
             return Ok(descriptor);
         }
         // Held until the freeze is decided, even if the caller stops waiting: after a change of the members,
@@ -57,7 +57,7 @@ impl RangeAdmin {
         match done {
             Ok((descriptor, _)) => Ok(descriptor),
             // An earlier attempt may have succeeded although its response was lost.
-            Err(error) => frozen().ok_or(error),
+            Err(error) => frozen().await.ok_or(error),
         }
     }
 
@@ -86,7 +86,7 @@ impl RangeAdmin {
         right: RangeId,
     ) -> Result<RangeDescriptor, RangeError> {
         let replica = self.leading_replica(range).await?;
-        if let Some(descriptor) = replica.absorbed(right) {
+        if let Some(descriptor) = replica.absorbed(right).await {
             return Ok(descriptor);
         }
         let descriptor = replica.descriptor();
@@ -94,20 +94,20 @@ impl RangeAdmin {
             return Err(replica.epoch_mismatch());
         }
         let FrozenRange { descriptor: named, frozen, origins } =
-            self.frozen_neighbour(&descriptor, right)?;
+            self.frozen_neighbour(&descriptor, right).await?;
         // The results that the right range consults, and its own ones.
-        check_origins(replica.origins() + origins + 1)?;
+        check_origins(replica.origins().await + origins + 1)?;
         // Flushes now, so that applying the entry has little left to flush.
         self.flush_data().await?;
         let absorb = Absorb { epoch, right: named, frozen_ts: frozen.ts };
         match replica.merge(Body::Absorb(absorb)).await {
             Ok((descriptor, _)) => Ok(descriptor),
-            Err(error) => replica.absorbed(right).ok_or(error),
+            Err(error) => replica.absorbed(right).await.ok_or(error),
         }
     }
 
     /// The right neighbour on this node, frozen to be absorbed by `left`.
-    fn frozen_neighbour(
+    async fn frozen_neighbour(
         &self,
         left: &RangeDescriptor,
         right: RangeId,
@@ -116,7 +116,7 @@ impl RangeAdmin {
             let why = format!("{right} has no replica on the same node as {}", left.id);
             RangeError::Condition(why)
         })?;
-        let frozen = replica.frozen_for(left.id, left.epoch).ok_or_else(|| {
+        let frozen = replica.frozen_for(left.id, left.epoch).await.ok_or_else(|| {
             RangeError::Condition(format!("{right} is not frozen for {}", left.id))
         })?;
         let nodes = |d: &RangeDescriptor| -> BTreeSet<NodeId> {

@@ -110,9 +110,9 @@ pub async fn enable_voting(
     if !replica.is_voting_disabled() {
         return Ok(());
     }
-    let is_from_leader = replica.status().leader_replica == Some(from);
     // This replica must agree that there is no quorum without it: a delayed order may be outdated.
-    if !is_from_leader || replica.has_quorum_without(replica.id) {
+    if replica.has_quorum_without(replica.id).await || replica.status().leader_replica != Some(from)
+    {
         return Err(
             "the range has a quorum without this replica, or the sender is not its leader".into()
         );
@@ -130,7 +130,7 @@ async fn remove_lossy_replicas(replica: &Arc<Replica>) {
     lossy.sort_by_key(|r| r.role != ReplicaRole::Learner);
     for r in &lossy {
         let is_voter = r.role.votes();
-        if is_voter && !replica.has_quorum_without(r.id) {
+        if is_voter && !replica.has_quorum_without(r.id).await {
             keep_voting(replica, r).await;
             continue;
         }
@@ -177,7 +177,7 @@ async fn remove_lossy_replica(replica: &Arc<Replica>, lossy: ReplicaId) -> Resul
         return Err(RangeError::condition("the range has only two voters and needs both"));
     }
     let change = MembershipChange::begin(replica.clone()).await?;
-    let current = change.current_members();
+    let current = change.current_members().await;
     match current.descriptor.replica(lossy).map(|r| r.role) {
         None => return Ok(()),
         Some(ReplicaRole::Learner) => {

@@ -400,7 +400,7 @@ async fn old_results_are_deleted_while_the_range_is_busy() {
                 while !stop.load(Ordering::Relaxed) {
                     let state = replica.lock_state();
                     std::thread::sleep(Duration::from_millis(3));
-                    parking_lot::MutexGuard::unlock_fair(state);
+                    state.unlock_fair();
                 }
             })
         })

@@ -25,5 +25,6 @@ mod rule;
 mod snapshot;
 mod space;
 mod stall;
+mod state_lock;
 mod transaction;
 mod version;
