@@ -1,12 +1,12 @@
 //! What a survey of the rows would find, on disk, so that a restart need not read them.
 //!
-//! It is not a part of the replicated state. The garbage is an estimate, which lacks the last seconds before a crash. That values are
-//! small is exact: the batch with the first large one deletes the record. Older software would not do that, so a range stores it only
-//! from [`ClusterVersion::LARGE_RANGES`] on. Code that replaces the rows has to delete it.
+//! It is not a part of the replicated state. The garbage is an estimate, to which each batch adds its own, so that a crash cannot
+//! separate the two. That values are small is exact: the batch with the first large one deletes the record. Older software would not do
+//! that, so a range stores it only from [`ClusterVersion::LARGE_RANGES`] on. Code that replaces the rows has to delete it.
 
 use super::ReplicaState;
 use isotherm_codec as codec;
-use isotherm_storage::{DataBatch, DataEngine, Garbage, LocalKey, StorageError};
+use isotherm_storage::{DataBatch, DataEngine, Garbage, LocalKey, RowBuffer, StorageError};
 use isotherm_types::{ClusterVersion, RangeDescriptor};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +29,13 @@ impl StoredSurvey {
         let stored = data.local(&LocalKey::Survey(range.id))?;
         let stored = stored.map(|bytes| codec::decode::<Self, _>(&bytes)).transpose()?;
         Ok(stored.filter(|stored| stored.version == range.epoch.version))
+    }
+
+    fn add_garbage(encoded: &[u8], garbage: Garbage) -> Result<Vec<u8>, StorageError> {
+        let mut stored: Self = codec::decode(encoded)?;
+        stored.tombstone_bytes = stored.tombstone_bytes.saturating_add(garbage.tombstone_bytes);
+        stored.hidden_bytes = stored.hidden_bytes.saturating_add(garbage.hidden_bytes);
+        Ok(codec::encode(&stored))
     }
 }
 
@@ -55,10 +62,13 @@ impl ReplicaState {
         true
     }
 
-    /// Deletes a record that says that values are small, if that is no longer true.
-    pub(super) fn outdate_survey_in(&self, batch: &mut DataBatch) {
+    /// Has the record follow the changes in `rows`. It is deleted if it says that values are small, and that is no longer true.
+    pub(super) fn update_survey_in(&self, rows: &mut RowBuffer) {
+        let key = LocalKey::Survey(self.descriptor.id);
         if self.value_sizes.take_outdated() {
-            batch.delete_local(&LocalKey::Survey(self.descriptor.id));
+            rows.delete_survey(key);
+        } else {
+            rows.update_survey(key, StoredSurvey::add_garbage);
         }
     }
 }

@@ -38,9 +38,9 @@ impl Replica {
         state.value_sizes.begin_survey().filter(|_| state.descriptor.epoch.version == version)
     }
 
-    /// Stores `garbage` and the sizes of the values for the next start, if the range is still at `version`. Returns whether it did.
-    /// Blocking.
-    pub(crate) fn store_survey(&self, version: u64, garbage: Garbage) -> bool {
+    /// Stores the survey for the next start, if the range is still at `version`. It had `garbage` when [`Self::written_garbage`] was
+    /// `counter`. Returns whether it did. Blocking.
+    pub(crate) fn store_survey(&self, version: u64, garbage: Garbage, counter: Garbage) -> bool {
         let Some(state) = self.state_in_turn() else { return false };
         // An ended replica must leave no record behind.
         let is_current =
@@ -48,7 +48,7 @@ impl Replica {
         let mut batch = DataBatch::new();
         is_current
             && self.rows.write().is_ok()
-            && state.persist_survey_into(garbage, &mut batch)
+            && state.persist_survey_into(garbage + self.rows.garbage().since(counter), &mut batch)
             && self.ctx.data.write(batch).is_ok()
     }
 

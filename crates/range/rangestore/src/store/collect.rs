@@ -58,15 +58,30 @@ struct RangeGarbage {
     counter: Garbage,
     /// Version of the span that was surveyed.
     version: u64,
-    /// Whether it goes back to a stored survey, which can lack some garbage.
+    /// Whether it goes back to a stored survey, which can lack some garbage if older software wrote it.
     is_loaded: bool,
-    /// What is stored: the garbage, and whether values are small.
-    stored: Option<(Garbage, bool)>,
+    stored: Option<Stored>,
+}
+
+/// What the stored survey was made from. Batches have added their garbage to it since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Stored {
+    garbage: Garbage,
+    counter: Garbage,
+    has_small_values: bool,
 }
 
 impl RangeGarbage {
     fn new(garbage: Garbage, counter: Garbage, until: Timestamp, version: u64) -> Self {
         Self { garbage, until, counter, version, is_loaded: false, stored: None }
+    }
+
+    fn to_stored(self, has_small_values: bool) -> Stored {
+        Stored {
+            garbage: self.garbage.in_live(),
+            counter: self.counter.in_live(),
+            has_small_values,
+        }
     }
 
     /// Whether the counter was reset, because a snapshot replaced the state of the range.
@@ -272,12 +287,13 @@ impl Collector {
                 (replica.descriptor(), replica.written_garbage()?);
             let StoredSurvey { version, tombstone_bytes, hidden_bytes, has_small_values } =
                 StoredSurvey::load(&data, &descriptor).ok()??;
-            let stored = Garbage { history_bytes: 0, tombstone_bytes, hidden_bytes };
-            let older = Garbage { history_bytes: data.history_size(&descriptor.span), ..stored };
-            let known = RangeGarbage::new(older + counter, counter, last_ts, version);
+            // The files lack what was written since the last flush.
+            let history_bytes = data.history_size(&descriptor.span) + counter.history_bytes;
+            let garbage = Garbage { history_bytes, tombstone_bytes, hidden_bytes };
+            let known = RangeGarbage::new(garbage, counter, last_ts, version);
             Some(RangeGarbage {
                 is_loaded: true,
-                stored: Some((stored, has_small_values)),
+                stored: Some(known.to_stored(has_small_values)),
                 ..known
             })
         };
@@ -395,9 +411,10 @@ async fn store(replica: &Arc<Replica>, known: &mut RangeGarbage) -> bool {
     }
     let (replica, before) = (replica.clone(), *known);
     let store = move || {
-        let all = before.garbage + replica.rows().garbage().since(before.counter);
-        let now = (Garbage { history_bytes: 0, ..all }, replica.value_sizes().are_small());
-        (before.stored != Some(now) && replica.store_survey(before.version, now.0)).then_some(now)
+        let now = before.to_stored(replica.value_sizes().are_small());
+        (before.stored != Some(now)
+            && replica.store_survey(before.version, now.garbage, now.counter))
+        .then_some(now)
     };
     let stored = isotherm_task::blocking(store).await.ok().flatten();
     known.stored = stored.or(known.stored);

@@ -18,6 +18,11 @@ pub struct Garbage {
 }
 
 impl Garbage {
+    /// The part that is in `live`.
+    pub fn in_live(self) -> Self {
+        Self { history_bytes: 0, ..self }
+    }
+
     /// The increase since `before`, at least zero.
     pub fn since(self, before: Self) -> Self {
         Self {

@@ -314,7 +314,9 @@ async fn stored_survey_never_calls_values_small_beside_a_large_one() {
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
     assert!(cluster.store(1).replica(RangeId(1)).unwrap().value_sizes().are_small());
-    cluster.write(vec![Write::Put { key: Key::from_static(b"k"), value: value(200 << 10) }]).await;
+    cluster.write(vec![put("gone", "1")]).await;
+    // The garbage of the same batch must not bring the record back.
+    cluster.write(vec![Write::put("k", value(200 << 10)), delete("gone")]).await;
     cluster.store(1).write_rows();
     assert!(!is_small(&cluster));
     cluster.stop().await;

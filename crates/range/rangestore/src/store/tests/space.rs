@@ -2,6 +2,7 @@
 
 use crate::context::StoreTuning;
 use crate::testing::Cluster;
+use isotherm_storage::Garbage;
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, KeyRange, RangeId};
 use std::sync::atomic::Ordering;
@@ -10,15 +11,18 @@ use std::time::Duration;
 const R: RangeId = RangeId(1);
 const ROWS: usize = 20;
 
-async fn start(nodes: u64) -> Cluster {
-    let tuning = StoreTuning {
+fn tuning() -> StoreTuning {
+    StoreTuning {
         flush_interval: Duration::from_millis(100),
         collect_interval: Duration::from_millis(50),
         collect_bytes: 16 << 10,
         hibernate_after: Duration::from_millis(100),
         ..StoreTuning::default()
-    };
-    let cluster = Cluster::start(nodes, tuning).await;
+    }
+}
+
+async fn start(nodes: u64) -> Cluster {
+    let cluster = Cluster::start(nodes, tuning()).await;
     cluster.seed(&[("", "")]).await;
     cluster
 }
@@ -85,4 +89,29 @@ async fn deleted_values_free_their_space_also_after_a_restart() {
         cluster.wait_for("the space is free", || size(&cluster) < 10_000).await;
         cluster.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_that_were_deleted_after_the_last_survey_free_their_space_after_a_crash() {
+    // The collector has no round before the crash.
+    let collect_interval = Duration::from_secs(3600);
+    let mut cluster = Cluster::start(1, StoreTuning { collect_interval, ..tuning() }).await;
+    let version = cluster.seed(&[("", "")]).await[0].epoch.version;
+    cluster.raise_version(ClusterVersion::LARGE_RANGES).await;
+    let size = |cluster: &Cluster| cluster.store(1).ctx.data.live_size(&KeyRange::all());
+    fill(&cluster).await;
+    cluster.wait_for("the rows are flushed", || size(&cluster) > 150_000).await;
+    let none = Garbage::default();
+    assert!(cluster.store(1).replica(R).unwrap().store_survey(version, none, none));
+
+    let deletes = (0..ROWS).map(|n| Write::delete(format!("k{n}"))).collect();
+    let deleted = cluster.write(deletes).await.ts;
+    let is_flushed = || cluster.store(1).replicas()[0].durable_index >= last_index(&cluster);
+    cluster.wait_for("no replay will count the deletes", is_flushed).await;
+    cluster.crash_node(1).await;
+    cluster.tuning = tuning();
+    cluster.start_node(1).await;
+    cluster.raise_safe_point(deleted).await;
+    cluster.wait_for("the space is free", || size(&cluster) < 10_000).await;
+    cluster.stop().await;
 }
