@@ -109,6 +109,9 @@ impl Client {
         loop {
             match attempts.within(self.connection.fetch_timestamp()).await {
                 Ok(ts) => return Ok(ts),
+                Err(error) if error.kind == ErrorKind::Condition || error.is_other_cluster() => {
+                    return Err(error);
+                }
                 Err(error) if !attempts.again(Next::PAUSE).await => {
                     return Err(self.connection.with_advice(error));
                 }

@@ -4,12 +4,13 @@
 //! Operations are boxed as well: without it every crate that awaits one compiles all of it again.
 
 use crate::call_error::{CallError, NoResponse};
+use crate::if_dropped::IfDropped;
 use crate::local_node::LocalNode;
 use crate::node_link::{NodeLink, Reply, Via};
 use crate::recent_rows::RecentRows;
 use crate::relays::Relays;
 use crate::retry::{Attempts, Budget, Next};
-use crate::route::Route;
+use crate::route::{Begun, Route};
 use crate::router::Router;
 use crate::session::Session;
 use crate::shared_lookup::SharedLookup;
@@ -20,13 +21,13 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use isotherm_net::Credentials;
-use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
     OpenSessionRequest, RangeTimestampRequest, range_request, range_response,
 };
 use isotherm_proto::v1::kv_client::KvClient;
+use isotherm_proto::{Retry, WireError};
 use isotherm_transport::{Channel, DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::{NodeId, SessionId, Timestamp, limits};
 use parking_lot::Mutex;
@@ -53,7 +54,7 @@ const WITHOUT_META: &str = "Only reads of single keys work without the meta serv
 pub(crate) struct Connection {
     pub options: ClientOptions,
     pub meta: Arc<MetaLink>,
-    pub router: Router,
+    pub router: Arc<Router>,
     pub budget: Budget,
     /// The node in whose process this client runs, if any.
     pub local: OnceLock<Arc<dyn LocalNode>>,
@@ -100,7 +101,7 @@ impl Connection {
         let meta = Arc::new(MetaLink::with_credentials(options.meta.clone(), credentials));
         Self {
             options,
-            router: Router::new(meta.clone()),
+            router: Arc::new(Router::new(meta.clone())),
             meta,
             budget: Budget::new(),
             local: OnceLock::new(),
@@ -285,10 +286,13 @@ impl Connection {
         let timeout = attempts.left().min(self.options.attempt_timeout);
         let d = &route.descriptor;
         let timed = attempts.tracer.is_some();
+        let begun = route.begin(started);
+        let waiting = IfDropped::new(move || self.note_abandoned(node, [(route, begun)]));
         let sent = match self.link(node, &body) {
             Ok(link) => link.send(d.id.get(), d.epoch.version, timeout, timed, body).await,
             Err(why) => Err(NoResponse::new(why)),
         };
+        waiting.disarm();
         self.note_trouble(node, sent.as_ref().err().map(|error| error.why.clone()));
         let (sent, times) = match sent {
             Ok(Reply { body, times }) => (Ok(body), times),
@@ -346,6 +350,36 @@ impl Connection {
                 let next = if has_moved { Next::AtOnce } else { Next::PAUSE };
                 Err(Failed::Definite { error: not_sent.into(), next })
             }
+        }
+    }
+
+    /// Guards a request to `node` for many `routes`, which begins now.
+    pub fn waiting_for(
+        self: &Arc<Self>,
+        node: NodeId,
+        routes: Vec<Arc<Route>>,
+    ) -> IfDropped<impl FnOnce() + use<>> {
+        let (connection, now) = (self.clone(), Instant::now());
+        let begun: Vec<_> = routes.iter().map(|route| route.begin(now)).collect();
+        IfDropped::new(move || {
+            connection.note_abandoned(node, routes.iter().map(Arc::as_ref).zip(begun))
+        })
+    }
+
+    /// Records that a request to `node` for `routes` was dropped before its response.
+    fn note_abandoned<'a>(
+        &self,
+        node: NodeId,
+        routes: impl IntoIterator<Item = (&'a Route, Begun)>,
+    ) {
+        let (now, mut is_given_up) = (Instant::now(), false);
+        for (route, begun) in routes {
+            is_given_up |= route.abandoned(node, begun, now);
+        }
+        if is_given_up && let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            // The node may have a new address, and no caller stays long enough to ask for it.
+            let router = self.router.clone();
+            runtime.spawn(async move { router.refresh_addresses().await });
         }
     }
 
@@ -480,7 +514,9 @@ impl Connection {
             let call = &call;
             async move {
                 let rpc = self.rpc(node).await.map_err(NoResponse::from_source)?;
+                let waiting = IfDropped::new(|| self.note_silence(node, true));
                 let response = tokio::time::timeout(SESSION_TIMEOUT, call(rpc)).await;
+                waiting.disarm();
                 let response = match response {
                     Ok(response) => response.map(Response::into_inner).map_err(CallError::from),
                     Err(_) => Err(NoResponse::timed_out(node).into()),
@@ -492,14 +528,25 @@ impl Connection {
             }
         };
         let mut last = CallError::from(NoResponse::new("no node is known"));
+        // Whether a node of this cluster has accepted the client, and failed for another reason.
+        let mut is_accepted = false;
         let mut latest = nodes.next();
         calls.extend(latest.map(&call_node));
         loop {
             let next = tokio::time::timeout(NEXT_AFTER, calls.next()).await;
             match next {
                 Ok(Some(Ok(response))) => return Ok(response),
-                Ok(Some(Err(error))) => last = error,
+                Ok(Some(Err(error))) => {
+                    is_accepted |=
+                        matches!(error, CallError::Returned(_)) && error.retry() != Retry::Never;
+                    last = error;
+                }
                 Ok(None) => {
+                    if !is_accepted {
+                        // Only a refusal by the meta service is final: nodes learn of new users late, and change their addresses.
+                        let refreshed = Box::pin(self.router.refresh_addresses());
+                        tokio::time::timeout(REFRESH_TIMEOUT, refreshed).await.unwrap_or(Ok(()))?;
+                    }
                     let message = format!("{context}: {}", last.message());
                     let kind = ErrorKind::Unavailable;
                     return Err(ClientError { kind, message, ..last.into() });

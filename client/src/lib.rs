@@ -50,6 +50,7 @@ mod error;
 #[cfg(test)]
 mod fuzz_tests;
 mod identity;
+mod if_dropped;
 mod limits;
 mod local_node;
 mod node_link;

@@ -35,6 +35,8 @@ struct Mark {
     choose_at: Instant,
     /// That of the last read.
     latency: Duration,
+    /// How long the reads since then have waited for the relay before they were dropped.
+    waited: Duration,
 }
 
 /// A response that says that its key is hot.
@@ -52,7 +54,10 @@ impl Relays {
         let marks = self.0.lock();
         let mark = marks.get(key).filter(|mark| now < mark.until)?;
         // While all nodes are slow, returning to the leader would make it worse.
-        Some((mark.relay?, (4 * mark.latency).clamp(PATIENCE.0, PATIENCE.1)))
+        Some((
+            mark.relay?,
+            (4 * mark.latency).clamp(PATIENCE.0, PATIENCE.1).saturating_sub(mark.waited),
+        ))
     }
 
     /// Renews the mark of `key`. `choose` returns a random node.
@@ -75,12 +80,13 @@ impl Relays {
                     relay: None,
                     choose_at: now,
                     latency,
+                    waited: Duration::ZERO,
                 };
                 marks.insert(Key::copy_from_slice(key), mark);
             }
             return;
         };
-        (mark.until, mark.latency) = (until, latency);
+        (mark.until, mark.latency, mark.waited) = (until, latency, Duration::ZERO);
         mark.readers += u64::from(read.readers);
         let elapsed = now.saturating_duration_since(mark.counted_since);
         if elapsed < COUNTED_FOR {
@@ -94,6 +100,13 @@ impl Relays {
             }
         } else if now >= mark.choose_at {
             (mark.relay, mark.choose_at) = (choose(), until);
+        }
+    }
+
+    /// Records that a read was dropped after it had `waited` for the relay. The next one has only the rest of the patience.
+    pub fn note_abandoned(&self, key: &Key, waited: Duration) {
+        if let Some(mark) = self.0.lock().get_mut(key) {
+            mark.waited += waited;
         }
     }
 

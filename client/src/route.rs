@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// After this time with refusals and without a success, another replica is asked for the leader.
+/// After this time with refusals or abandoned requests, and without a success, another replica is asked for the leader.
 const REFUSALS_MAX: Duration = Duration::from_millis(500);
 
 /// The cached descriptor and leader of one range.
@@ -21,6 +21,15 @@ pub(crate) struct Route {
     silent: AtomicU64,
     /// The node that refused last, and the time of its first refusal since the last success.
     refused_since: Mutex<Option<(NodeId, Instant)>>,
+    /// The number of successes.
+    served: AtomicU64,
+}
+
+/// The moment at which a request for a range began.
+#[derive(Clone, Copy)]
+pub(crate) struct Begun {
+    at: Instant,
+    served: u64,
 }
 
 impl Route {
@@ -33,6 +42,7 @@ impl Route {
             turn,
             silent: AtomicU64::new(0),
             refused_since: Mutex::default(),
+            served: AtomicU64::new(0),
         }
     }
 
@@ -95,19 +105,41 @@ impl Route {
     /// so for as long as the partition lasts, because it does not learn of its successor.
     pub fn refused_by(&self, node: NodeId, now: Instant) {
         self.silent.store(0, Ordering::Relaxed);
-        let mut since = self.refused_since.lock();
-        let first = since.filter(|(last, _)| *last == node).map_or(now, |(_, first)| first);
-        *since = Some((node, first));
-        let is_too_long = now.saturating_duration_since(first) >= REFUSALS_MAX;
-        if is_too_long && !fault!(KeepRefusingLeaders) {
-            *since = None;
+        if self.has_failed_for_long(node, now, now) && !fault!(KeepRefusingLeaders) {
             self.forget_leader(node);
         }
+    }
+
+    /// Notes the beginning of a request, for [`Self::abandoned`].
+    pub fn begin(&self, at: Instant) -> Begun {
+        Begun { at, served: self.served.load(Ordering::Relaxed) }
+    }
+
+    /// Records that a caller stopped waiting for `node`. That counts like a refusal, unless other requests were served meanwhile.
+    /// Returns whether the node is given up.
+    pub fn abandoned(&self, node: NodeId, begun: Begun, now: Instant) -> bool {
+        let is_silent = self.served.load(Ordering::Relaxed) == begun.served
+            && self.has_failed_for_long(node, begun.at, now);
+        if is_silent {
+            self.no_response_from(node);
+        }
+        is_silent
+    }
+
+    /// Records a failure that `began` then. Returns whether `node` has used up its time, which then begins anew.
+    fn has_failed_for_long(&self, node: NodeId, began: Instant, now: Instant) -> bool {
+        let mut since = self.refused_since.lock();
+        let first =
+            since.filter(|(last, _)| *last == node).map_or(began, |(_, first)| first.min(began));
+        let is_too_long = now.saturating_duration_since(first) >= REFUSALS_MAX;
+        *since = (!is_too_long).then_some((node, first));
+        is_too_long
     }
 
     /// Records that `node` served a request.
     pub fn served_by(&self, node: NodeId) {
         *self.refused_since.lock() = None;
+        self.served.fetch_add(1, Ordering::Relaxed);
         self.led_by(node);
     }
 

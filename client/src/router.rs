@@ -163,8 +163,8 @@ impl Router {
         found.ok_or_else(unknown)
     }
 
-    /// Refreshes the addresses of the nodes, unless that was done just before. The only error that it returns
-    /// is that another cluster has taken over the address of the meta service.
+    /// Refreshes the addresses of the nodes, unless that was done just before. It returns only final errors: the
+    /// meta service refuses this client, or another cluster has taken over its address.
     pub async fn refresh_addresses(&self) -> Result<(), WireError> {
         let now = Instant::now();
         let is_due = |last: Instant| now.duration_since(last) >= ADDRESSES_EVERY;
@@ -176,7 +176,11 @@ impl Router {
             *refreshed = Some(now);
         }
         match self.query_meta(None, 0, 1).await {
-            Err(MetaError::Refused(error)) if error.code() == Code::Incompatible => Err(error),
+            Err(MetaError::Refused(error))
+                if matches!(error.code(), Code::Condition | Code::Incompatible) =>
+            {
+                Err(error)
+            }
             _ => Ok(()),
         }
     }

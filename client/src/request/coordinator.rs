@@ -314,8 +314,11 @@ impl Coordinator {
         self.requests.insert(id, request_state);
         let (connection, events) = (self.connection.clone(), self.events.clone());
         let query = self.query.clone();
+        let waiting =
+            connection.waiting_for(node, parts.iter().map(|(route, _)| route.clone()).collect());
         self.streams.spawn(async move {
             let error = stream(&connection, node, request, &query, id, &events).await.err();
+            waiting.disarm();
             let _ = events.send((id, Event::End(error))).await;
         });
     }

@@ -3,6 +3,7 @@
 use super::types::{Entry, Row};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};
+use crate::if_dropped::IfDropped;
 use crate::limits::check_key;
 use crate::relays::HotRead;
 use crate::retry::{Attempts, Next};
@@ -154,7 +155,9 @@ async fn read_newest(
     let (began, mut relayed) = (Instant::now(), None);
     if let Some((node, patience)) = connection.relays.relay_of(key, began) {
         let patience = patience.min(readers.deadline.saturating_duration_since(began) / 2);
+        let waiting = IfDropped::new(|| connection.relays.note_abandoned(key, began.elapsed()));
         relayed = Box::pin(ask_relay(connection, node, &read, patience)).await;
+        waiting.disarm();
     }
     let mut found = match relayed {
         Some(found) => found,

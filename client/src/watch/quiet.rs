@@ -5,6 +5,7 @@
 //! issued, so they list every range that has a write up to it.
 
 use crate::connection::Connection;
+use crate::if_dropped::IfDropped;
 use futures::future::join_all;
 use isotherm_proto::internal::{ListWakes, WakeList, WakePosition, range_request, range_response};
 use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
@@ -34,6 +35,8 @@ pub(super) struct Quiet {
     nodes: BTreeMap<NodeId, Option<WakePosition>>,
     /// The nodes that have not responded, and when.
     silent: BTreeMap<NodeId, Instant>,
+    /// How long the checks since the last complete one have waited before they were dropped. They share one time limit.
+    waited: Duration,
 }
 
 impl Quiet {
@@ -49,11 +52,15 @@ impl Quiet {
         span: &KeyRange,
         until: Timestamp,
     ) -> Vec<RangeId> {
+        let (began, limit) = (Instant::now(), LIST_TIMEOUT.saturating_sub(self.waited));
         let ask = |(node, after): (&NodeId, &Option<WakePosition>)| {
             let list = ListWakes { span: Some(span.into()), after: *after, issued: until.get() };
-            connection.call(*node, LIST_TIMEOUT, range_request::Body::ListWakes(list))
+            connection.call(*node, limit, range_request::Body::ListWakes(list))
         };
+        let waiting = IfDropped::new(|| self.waited += began.elapsed());
         let responses = join_all(self.nodes.iter().map(ask)).await;
+        waiting.disarm();
+        self.waited = Duration::ZERO;
         let (mut woken, mut unsure) = (BTreeSet::new(), BTreeSet::new());
         for ((node, position), response) in self.nodes.iter_mut().zip(responses) {
             let list = match response {

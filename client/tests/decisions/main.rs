@@ -9,6 +9,7 @@ mod batches;
 mod bulk;
 mod clusters;
 mod deadlines;
+mod dropped_calls;
 mod errors;
 mod holds;
 mod many_keys;

@@ -115,6 +115,10 @@ impl RangeService for Node {
         &self,
         _: Request<pb::RangeTimestampRequest>,
     ) -> Result<Response<pb::RangeTimestampResponse>, Status> {
+        if self.state.node_without_timestamps.load(Ordering::SeqCst) == self.id {
+            self.state.unanswered_timestamps.fetch_add(1, Ordering::SeqCst);
+            std::future::pending::<()>().await;
+        }
         Ok(Response::new(pb::RangeTimestampResponse { ts: self.state.tick() }))
     }
 

@@ -27,6 +27,9 @@ pub struct State {
     pub merges: AtomicU64,
     pub lookups: AtomicU64,
     pub is_meta_silent: AtomicBool,
+    /// The node that answers no request for a timestamp (0: none), and how many it has got.
+    pub node_without_timestamps: AtomicU64,
+    pub unanswered_timestamps: AtomicU64,
     /// The cluster ids of the meta service and of each node.
     pub meta_cluster: AtomicU64,
     pub node_clusters: [AtomicU64; 2],
@@ -68,6 +71,8 @@ impl State {
             merges: AtomicU64::new(0),
             lookups: AtomicU64::new(0),
             is_meta_silent: AtomicBool::new(false),
+            node_without_timestamps: AtomicU64::new(0),
+            unanswered_timestamps: AtomicU64::new(0),
             meta_cluster: AtomicU64::new(1),
             node_clusters: [AtomicU64::new(1), AtomicU64::new(1)],
             routes: Mutex::default(),

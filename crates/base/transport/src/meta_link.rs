@@ -218,13 +218,20 @@ impl MetaLink {
             addresses.iter().map(|address| self.ask_member(address)).collect();
         let mut search = Search::new(self.cluster(), addresses.len());
         search.generation = self.members.borrow().generation;
+        let mut guard = SearchGuard { link: self, search, has_ended: false };
         let mut deadline = Instant::now() + MEMBERS_TIMEOUT;
         while let Ok(Some(response)) = tokio::time::timeout_at(deadline, asked.next()).await {
-            search.note(response);
-            if search.is_conclusive() {
+            guard.search.note(response);
+            if guard.search.is_conclusive() {
                 deadline = deadline.min(Instant::now() + OTHERS_TIMEOUT);
             }
         }
+        guard.has_ended = true;
+        self.adopt(&guard.search)
+    }
+
+    /// Remembers the members and the leader that `search` has found.
+    fn adopt(&self, search: &Search<'_>) -> Result<MetaClient, WireError> {
         self.state.lock().waits_for_clock = search.waits_for_clock();
         let Found { cluster, table, leader } =
             search.result().map_err(|error| self.with_advice(error))?;
@@ -328,6 +335,22 @@ fn failure(whom: &str, status: &Status) -> WireError {
             WireError::new(Code::Condition, status.message())
         }
         _ => WireError::new(Code::Unavailable, format!("{whom}: {}", status_text(status))),
+    }
+}
+
+/// Keeps the leader that a dropped search has found. Otherwise callers that never outwait a frozen member would find none.
+struct SearchGuard<'a> {
+    link: &'a MetaLink,
+    search: Search<'a>,
+    has_ended: bool,
+}
+
+impl Drop for SearchGuard<'_> {
+    fn drop(&mut self) {
+        if !self.has_ended && self.search.has_majority() {
+            // After an error the next request searches again.
+            let _ = self.link.adopt(&self.search);
+        }
     }
 }
 

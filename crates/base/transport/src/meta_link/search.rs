@@ -84,6 +84,14 @@ impl<'a> Search<'a> {
         self.best().is_some_and(|best| leader_of(best).is_some() && is_certain(best))
     }
 
+    /// Whether the search is conclusive, and most members name its leader.
+    pub fn has_majority(&self) -> bool {
+        let Some(best) = self.best().filter(|_| self.is_conclusive()) else { return false };
+        let named = |r: &MembersResponse| (r.cluster_id, r.term, r.leader);
+        let agreeing = self.responses.iter().filter(|(_, r)| named(r) == named(best));
+        agreeing.count() > best.members.len() / 2
+    }
+
     /// Whether the leader has responded that it waits for its clock.
     pub fn waits_for_clock(&self) -> bool {
         let Some(best) = self.best() else { return false };

@@ -208,3 +208,16 @@ async fn link_in_use_learns_a_new_member_while_its_leader_stays() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
+
+#[tokio::test]
+async fn leader_is_found_beside_a_hung_member_although_every_search_is_dropped() {
+    let service = Service::start(1, &[(2, 1), (2, 1)]);
+    for _ in 0..100 {
+        tokio::select! {
+            biased;
+            () = tokio::time::sleep(OTHERS_TIMEOUT / 2) => {}
+            leader = service.leader() => return assert_eq!(leader.unwrap(), 2),
+        }
+    }
+    panic!("every call has waited for the hung member");
+}

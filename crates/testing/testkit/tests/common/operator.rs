@@ -78,12 +78,18 @@ impl Operator {
     }
 
     pub fn run_args(&self, args: &[&str]) -> CommandOutput {
+        self.command(args).output().unwrap().into()
+    }
+
+    /// A command that is not started yet.
+    pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.args(args).current_dir(&self.dir).env_clear().stdin(Stdio::null());
         if let Some(certs) = &self.certs {
             command.env("ISOTHERM_CERTS", certs).env("ISOTHERM_META", &self.meta);
         }
-        command.env("ISOTHERM_TIMEOUT", "30s").output().unwrap().into()
+        command.env("ISOTHERM_TIMEOUT", "30s");
+        command
     }
 
     /// A Rust client with this certificate or token.
