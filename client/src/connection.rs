@@ -372,11 +372,18 @@ impl Connection {
         node: NodeId,
         routes: impl IntoIterator<Item = (&'a Route, Begun)>,
     ) {
-        let (now, mut is_given_up) = (Instant::now(), false);
+        let (now, mut given_up) = (Instant::now(), Vec::new());
         for (route, begun) in routes {
-            is_given_up |= route.abandoned(node, begun, now);
+            if route.abandoned(node, begun, now) {
+                given_up.push(route);
+            }
         }
-        if is_given_up && let Ok(runtime) = tokio::runtime::Handle::try_current() {
+        if given_up.is_empty() {
+            return;
+        }
+        self.note_trouble(node, Some(NoResponse::timed_out(node).why));
+        self.forget_unreachable(given_up);
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             // The node may have a new address, and no caller stays long enough to ask for it.
             let router = self.router.clone();
             runtime.spawn(async move { router.refresh_addresses().await });
