@@ -228,7 +228,7 @@ impl ReplicaStateMachine for RangeStateMachine {
     async fn current_snapshot(&self) -> io::Result<Option<Snapshot<SnapshotData>>> {
         let replica = self.replica.clone();
         // It writes the rows that wait in memory.
-        if replica.ctx.write_stall.is_near() {
+        if replica.ctx.write_stall.is_near() || replica.state.is_locked() {
             let take = move || snapshot::current(&replica, replica.state.blocking_lock());
             return isotherm_task::blocking(take).await.map_err(io::Error::other);
         }

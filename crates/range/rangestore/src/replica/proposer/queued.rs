@@ -32,6 +32,15 @@ pub fn complete(
         }
         return Progress::Done(Ok(outcome));
     }
+    if outcome.results.len() > request.ops.len() {
+        // A part of a batch was repeated after a split. It lacks the keys of some results, so no repetition would find them.
+        for result in &mut outcome.results {
+            if *result == OpResult::Queued {
+                *result = OpResult::Forgotten;
+            }
+        }
+        return Progress::Done(Ok(outcome));
+    }
     if collected != Collected::Waiting {
         return Progress::Done(result_of(collected, outcome));
     }
