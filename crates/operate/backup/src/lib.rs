@@ -52,6 +52,5 @@ pub use prune::{Prune, PruneError};
 pub use recovery::Recovery;
 pub use replay::Replay;
 pub use rows::{Rows, StoredRow};
-pub use saved_settings::SavedSettings;
-pub use segment::Segment;
+pub use segment::{SavedSettings, Segment};
 pub use survey::Survey;

@@ -1,21 +1,9 @@
 //! The settings of the cluster, which a follower stores whenever they have changed.
 
-use crate::{ObjectEntry, ObjectReader, ObjectWriter, Place, Result, Segment};
+use crate::segment::SETTINGS_PREFIX;
+use crate::{ObjectReader, ObjectWriter, Place, Result, SavedSettings, Segment};
 use isotherm_types::{Timestamp, ValueKind};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The name does not begin with the number of a segment, because older software would delete the file with that segment.
-pub(crate) const FILE_PREFIX: &str = "settings-";
-
-/// An object with a row for each setting.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SavedSettings {
-    /// They apply to the instants after this timestamp. Settings have no history, so the change can have been later.
-    pub after: u64,
-    /// Their file, in the folder of the segments.
-    pub object: ObjectEntry,
-}
 
 impl SavedSettings {
     /// Writes `settings` for the time after the present end of `segment`; `None` if it has the same. With `rewrites`, their
@@ -45,7 +33,7 @@ impl SavedSettings {
             }
             return Ok(None);
         }
-        object.name = format!("{FILE_PREFIX}{:020}-{:.16}", segment.follows, object.sha256);
+        object.name = format!("{SETTINGS_PREFIX}{:020}-{:.16}", segment.follows, object.sha256);
         folder.create()?;
         folder.write_object(&object.name, file)?;
         Ok(Some(Self { after: segment.until, object }))

@@ -1,10 +1,25 @@
 //! The manifest of a segment: all changes of a span between two timestamps.
 
 use crate::manifest::{CHECKSUM, checksum, is_name};
-use crate::{BackupError, Manifest, ObjectEntry, Recovery, Result, SavedSettings};
+use crate::{BackupError, Manifest, ObjectEntry, Recovery, Result};
 use isotherm_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+/// The name of saved settings does not begin with the number of a segment, because older software would delete the file with that segment.
+pub(crate) const SETTINGS_PREFIX: &str = "settings-";
+
+/// An object with a row for each setting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedSettings {
+    /// They were changed between this timestamp and the end of the segment that has stored them.
+    pub after: u64,
+    /// Their file, in the folder of the segments.
+    pub object: ObjectEntry,
+}
+
+/// Settings that were read more than this after an instant can have the very mistake that a restore is meant to avoid.
+const SETTINGS_LATER_MS_MAX: u64 = 60_000;
 
 /// All changes above the timestamp `after` and up to `until`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,9 +82,16 @@ impl Segment {
         }
     }
 
-    /// The settings for the instant `at`, which lies in it.
-    pub fn settings_at(&self, at: Timestamp) -> Option<&SavedSettings> {
-        self.settings.iter().rfind(|saved| saved.after < at.get())
+    /// The settings for the instant `at`, which lies in it. If they may have changed before `at`, also the timestamp until which
+    /// they are known to have applied.
+    pub fn settings_at(&self, at: Timestamp) -> Option<(&SavedSettings, Option<Timestamp>)> {
+        let mut earlier = self.settings.iter().rev().filter(|saved| saved.after < at.get());
+        let newest = earlier.next()?;
+        if newest.after >= self.after && at < Timestamp(self.until).minus_ms(SETTINGS_LATER_MS_MAX)
+        {
+            return Some((earlier.next()?, Some(Timestamp(newest.after))));
+        }
+        Some((newest, None))
     }
 
     /// The common prefix of the keys.
@@ -139,6 +161,20 @@ mod tests {
             file[bit / 8] ^= 1 << (bit % 8);
             assert!(read(&file).is_none_or(|read| read == sample()), "{}", file.escape_ascii());
         }
+    }
+
+    #[test]
+    fn instant_gets_no_settings_from_long_after_it() {
+        let second = |number: u64| Timestamp::from_physical_ms(1000 * number);
+        let object = crate::ObjectWriter::default().finish(String::new(), b"", b"").1;
+        let [old, new] =
+            [1, 200].map(|at| SavedSettings { after: second(at).get(), object: object.clone() });
+        let (after, until) = (second(100).get(), second(900).get());
+        let segment =
+            Segment { after, until, settings: vec![old.clone(), new.clone()], ..sample() };
+        assert_eq!(segment.settings_at(second(150)), Some((&old, None)));
+        assert_eq!(segment.settings_at(second(500)), Some((&old, Some(second(200)))));
+        assert_eq!(segment.settings_at(second(890)), Some((&new, None)));
     }
 
     #[test]

@@ -143,3 +143,27 @@ fn backup_is_unfinished_until_it_has_a_manifest() {
     std::fs::write(path.join("manifest.json"), "{}").unwrap();
     assert!(place.unfinished_timestamps().unwrap().is_empty());
 }
+
+#[test]
+fn append_removes_the_objects_of_earlier_attempts_at_the_same_segment() {
+    let (_directory, place) = directory();
+    assert!(append(&place, [0, 10, 20], &[]));
+    let names =
+        [0, 20, 30].map(|number| Segment::after_backup(&backup(30), number).next_object_name(7));
+    for name in &names {
+        place.segments().unwrap().folder().write_object(name, Vec::new()).unwrap();
+    }
+    assert!(append(&place, [20, 20, 30], &[]));
+    assert_eq!(names.map(|name| place.segments().unwrap().has_file(&name)), [true, false, true]);
+}
+
+#[test]
+fn backup_in_the_idle_time_needs_no_earlier_segment() {
+    let (directory, place) = directory();
+    assert!(append(&place, [0, 10, 20], &[]));
+    let idle = Segment { until: 40, ..Segment::after_backup(&backup(20), 20) };
+    place.segments().unwrap().set_idle(&idle).unwrap();
+    std::fs::write(directory.path().join(format!("segments/{:020}.json", 0)), "damaged").unwrap();
+    let from = |at| place.segments().unwrap().between(&backup(at), Timestamp(40));
+    assert!(from(10).is_err() && from(30).unwrap().is_some());
+}

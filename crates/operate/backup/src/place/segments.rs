@@ -3,9 +3,10 @@
 //! Their folder has neither `manifest.json` nor `plan.json`, so software that knows no segments ignores it.
 
 use super::{JSON_BYTES_MAX, Place, READS_AT_ONCE};
-use crate::saved_settings::FILE_PREFIX;
+use crate::segment::SETTINGS_PREFIX;
 use crate::{BackupError, Manifest, ObjectEntry, Result, Segment};
 use isotherm_types::Timestamp;
+use std::collections::HashSet;
 use std::io::{self, ErrorKind};
 
 const FOLDER: &str = "segments";
@@ -158,7 +159,9 @@ impl Segments {
             let reads = numbers.iter().zip(self.folder.storage.read_all(&files));
             reads.map(|(number, read)| self.numbered(*number, read)).collect::<Vec<_>>()
         };
-        let batches = self.numbers[self.count_before(after)..].chunks(READS_AT_ONCE);
+        let is_idle = self.idle.as_ref().is_some_and(|idle| idle.follows <= after);
+        let first = if is_idle { self.numbers.len() } else { self.count_before(after) };
+        let batches = self.numbers[first..].chunks(READS_AT_ONCE);
         batches.map(read).chain(self.idle.clone().map(|idle| vec![Ok(idle)]))
     }
 
@@ -214,7 +217,7 @@ impl Segments {
         let remove = |names| self.folder.storage.remove(names).map_err(self.folder.at(""));
         // Oldest first and before the objects, so that an interruption leaves no hole.
         old.iter().try_for_each(|number| remove(vec![name_of(*number)]))?;
-        let settings_number = |name: &str| number_of(name.strip_prefix(FILE_PREFIX)?);
+        let settings_number = |name: &str| number_of(name.strip_prefix(SETTINGS_PREFIX)?);
         // Segments refer to the settings that an earlier one has stored. If it is unknown to which, all stay.
         let first_settings = self.read(*first_kept).map_or(0, |kept| match kept.settings.first() {
             Some(saved) => settings_number(&saved.object.name).unwrap_or(0),
@@ -248,7 +251,25 @@ impl Segments {
                 self.remove_objects(segment)?;
                 Ok(false)
             }
-            written => written.map(|()| true),
+            written => {
+                written?;
+                self.remove_other_attempts(segment);
+                Ok(true)
+            }
+        }
+    }
+
+    /// A follower that ended in a backlog can have left many objects. No manifest can name them once `segment` has its own.
+    fn remove_other_attempts(&self, segment: &Segment) {
+        let number = format!("{:020}-", segment.follows);
+        let own: HashSet<_> = segment.objects.iter().map(|object| &object.name).collect();
+        let later = self.files[self.files.partition_point(|name| *name < number)..].iter();
+        let left =
+            later.take_while(|name| name.starts_with(&number)).filter(|name| !own.contains(name));
+        let left: Vec<_> = left.cloned().collect();
+        if !left.is_empty() {
+            // Without the right to delete, they stay until a prune deletes this segment.
+            let _ = self.folder.storage.remove(left);
         }
     }
 

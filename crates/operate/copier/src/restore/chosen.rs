@@ -19,6 +19,8 @@ pub struct ChosenBackup {
     backup: usize,
     /// The settings of an instant, and their folder.
     settings: Option<(SavedSettings, Place)>,
+    /// The time of the settings, if they are older than the rows.
+    pub(super) older_settings: Option<Timestamp>,
     notices: Vec<Notice>,
 }
 
@@ -95,13 +97,14 @@ impl ChosenBackup {
         }
     }
 
-    /// The time of the settings, if they are older than the rows.
-    pub(super) fn older_settings(&self) -> Option<&String> {
-        (self.is_instant() && self.settings.is_none()).then(|| &self.chain[self.backup].1.time)
-    }
-
     fn of(backup: &Place) -> Result<Self, BackupError> {
-        Ok(Self { chain: backup.chain()?.into(), backup: 0, settings: None, notices: Vec::new() })
+        Ok(Self {
+            chain: backup.chain()?.into(),
+            backup: 0,
+            settings: None,
+            older_settings: None,
+            notices: Vec::new(),
+        })
     }
 
     /// Refuses to choose across an unacknowledged loss: the state before it lacks the later writes, and the state after it may
@@ -114,10 +117,17 @@ impl ChosenBackup {
             }
             failed => return Err(contents.gap(limit, failed.err())),
         };
+        if contents.rivals.iter().any(|rival| (at..=limit).contains(rival)) {
+            return Err(RestoreError::SeveralSources(contents.place.to_string()));
+        }
         if let Some(recovery) = recovery.filter(|recovery| recovery.is_open_at(at))
             && let Some(before) = contents.last_before(recovery)?
         {
             return Err(RestoreError::FollowsLoss { before, latest: at });
+        }
+        // The time of a backup with a damaged manifest is unknown, so it may be the last one.
+        if let damage @ Some(_) = contents.damage() {
+            return Err(RestoreError::Gap { before: Some(at), after: None, damage });
         }
         Self::exactly(contents, at)
     }
@@ -167,13 +177,15 @@ impl ChosenBackup {
         replay: &Replay,
         at: Timestamp,
     ) -> Result<Self, BackupError> {
+        let (chain, settings) = (backup.chain()?, replay.last.settings_at(at));
+        let start = chain[0].1.timestamp();
+        // Of outdated settings, those of the backup can be the newer ones.
+        let settings = settings.filter(|(_, until)| until.is_none_or(|until| until > start));
         Ok(Self {
-            chain: chain_at(backup.chain()?, replay, at)?.into(),
+            chain: chain_at(chain, replay, at)?.into(),
             backup: 1 + replay.layers.len(),
-            settings: replay
-                .last
-                .settings_at(at)
-                .map(|saved| (saved.clone(), segments.folder().clone())),
+            settings: settings.map(|(saved, _)| (saved.clone(), segments.folder().clone())),
+            older_settings: settings.map_or(Some(start), |(_, until)| until),
             notices: Vec::new(),
         })
     }

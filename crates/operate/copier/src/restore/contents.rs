@@ -16,6 +16,8 @@ pub(super) struct Contents {
     pub backups: Vec<Backup>,
     pub segments: Option<Segments>,
     pub notices: Vec<Notice>,
+    /// The timestamps of ignored backups that may have succeeded the segments: those of another cluster, or of more keys.
+    pub rivals: Vec<Timestamp>,
 }
 
 /// An instant that a backup or a segment has.
@@ -27,8 +29,13 @@ pub(super) struct Covered {
 
 impl Contents {
     pub fn read(place: &Place) -> Result<Self, RestoreError> {
-        let mut found =
-            Self { place: place.clone(), backups: Vec::new(), segments: None, notices: Vec::new() };
+        let mut found = Self {
+            place: place.clone(),
+            backups: Vec::new(),
+            segments: None,
+            notices: Vec::new(),
+            rivals: Vec::new(),
+        };
         match place.manifest() {
             Ok(manifest) => {
                 found.backups = place.chain()?;
@@ -49,14 +56,18 @@ impl Contents {
         let (all, segments) = (self.place.backups()?, self.place.segments()?);
         let source = segments.source()?;
         for backup in all {
-            match backup {
-                Ok((_, own)) if source.as_ref().is_some_and(|source| !source.belongs_to(&own)) => {}
-                Err(BackupError::Incomplete(_)) => {}
+            match (backup, &source) {
+                (Ok((_, own)), Some(source)) if !source.belongs_to(&own) => {
+                    if own.cluster != source.cluster || source.prefix.starts_with(&own.prefix) {
+                        self.rivals.push(own.timestamp());
+                    }
+                }
+                (Err(BackupError::Incomplete(_)), _) => {}
                 // It may be the wanted one, and only segments let an older backup take its place.
-                Err(error) if error.is_damage() && source.is_some() => {
+                (Err(error), Some(_)) if error.is_damage() => {
                     self.notices.push(Notice::Damaged(error.to_string()));
                 }
-                backup => self.backups.push(backup?),
+                (backup, _) => self.backups.push(backup?),
             }
         }
         self.segments = Some(segments).filter(|segments| !segments.numbers().is_empty());

@@ -31,9 +31,9 @@ pub enum Warning {
         .0.replace('\'', "%27")
     )]
     RedisPrefixes(String),
-    /// The segment of the instant has no settings, so they are those of the backup as of this time.
+    /// No settings were stored near the instant, so they are as of this earlier time.
     #[error(
-        "warning: the settings are those of the backup as of {0}: repeat later revocations and changes of users"
+        "warning: the settings are as of {0}, and older than the rows: repeat later revocations and changes of users"
     )]
     OlderSettings(String),
     /// The ranges were not prepared completely.

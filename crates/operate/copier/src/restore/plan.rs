@@ -6,6 +6,7 @@ use super::error::RestoreError;
 use super::event::Warning;
 use super::options::{ExistingRows, RestoreOptions};
 use super::settings::{self, Settings};
+use crate::completion::time_of;
 use crate::digest::digest;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -175,7 +176,7 @@ impl RestorePlan {
     /// What the restore will leave out, as far as that is known before it runs.
     pub fn warnings(&self) -> impl Iterator<Item = Warning> {
         let ranges = (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin);
-        let older = self.backup.older_settings().filter(|_| self.options.settings).cloned();
+        let older = self.backup.older_settings.filter(|_| self.options.settings).map(time_of);
         ranges
             .into_iter()
             .chain(older.map(Warning::OlderSettings))
