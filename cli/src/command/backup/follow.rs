@@ -14,7 +14,7 @@ use isotherm_copier::follow::{Follower, Inspector, Step};
 use isotherm_types::Timestamp;
 use serde_json::json;
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep, timeout};
@@ -53,7 +53,7 @@ pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
         place,
         must_restart: Mutex::new(false),
         has_position: Notify::new(),
-        is_damaged: AtomicBool::new(false),
+        damaged_since: AtomicU64::new(0),
     };
     let work = async {
         tokio::select! {
@@ -78,8 +78,8 @@ struct Job<'a> {
     must_restart: Mutex<bool>,
     /// Notified when the follower has found that the directory is its own.
     has_position: Notify,
-    /// Whether new segments are useless until there is a new backup.
-    is_damaged: AtomicBool,
+    /// The timestamp at which a bad file was found that no backup has replaced yet, or 0.
+    damaged_since: AtomicU64,
 }
 
 impl Job<'_> {
@@ -89,7 +89,7 @@ impl Job<'_> {
         let (mut pause, mut is_reported, mut lag_due) = (RETRY_PAUSE_MIN, false, Instant::now());
         loop {
             let step = follower.step(interval).await.map_err(step_failure);
-            follower.set_damaged(self.is_damaged.load(Ordering::Relaxed));
+            follower.set_damaged(self.is_damaged());
             if step.is_ok()
                 && let Err(error) = follower.announce().await
             {
@@ -177,8 +177,9 @@ impl Job<'_> {
     async fn stop(&self, follower: &mut Follower) -> Result<(), Failure> {
         let last_segment = async {
             let now = self.client.timestamp().await?;
-            while !self.is_damaged.load(Ordering::Relaxed) {
+            loop {
                 match follower.step(Duration::ZERO).await.map_err(step_failure)? {
+                    Step::Reached(at) if at >= now && self.is_damaged() => break,
                     Step::Reached(at) if at >= now => return Ok(at),
                     Step::Reached(_) | Step::Behind => {}
                     Step::Overtaken => sleep(RETRY_PAUSE_MIN).await,
@@ -200,8 +201,12 @@ impl Job<'_> {
         }
     }
 
+    fn is_damaged(&self) -> bool {
+        self.damaged_since.load(Ordering::Relaxed) != 0
+    }
+
     fn interrupted(&self, follower: &Follower, detail: &str) -> Failure {
-        let why = format!("interrupted before all changes were copied: {detail}");
+        let why = format!("interrupted before the copy was complete: {detail}");
         self.with_end(Failure::new(INTERRUPTED, why), follower)
     }
 
@@ -232,10 +237,7 @@ impl Job<'_> {
             if inspection_due <= Instant::now() {
                 match self.mend(read_bytes).await {
                     Ok(pause) => (inspection_due, read_bytes) = (Instant::now() + pause, 0),
-                    Err(failure) => warn(&format!(
-                        "the files were not checked or replaced: {}",
-                        failure.message
-                    )),
+                    Err(failure) => warn(&format!("no new backup was made: {}", failure.message)),
                 }
             }
             sleep(CHECK_PAUSE).await;
@@ -247,16 +249,25 @@ impl Job<'_> {
 
     /// Makes a backup if a file that new segments build on is missing or damaged. Returns the pause until the next call.
     async fn mend(&self, read_bytes: u64) -> Result<Duration, Failure> {
-        let found = self.inspector.inspect(read_bytes).await?;
+        let found = match self.inspector.inspect(read_bytes).await {
+            // Files in archive storage can only be listed.
+            Err(_) if read_bytes > 0 => self.inspector.inspect(0).await,
+            found => found,
+        };
+        let found =
+            found.inspect_err(|error| warn(&format!("the files were not checked: {error}")));
+        let Ok(found) = found else { return Ok(Duration::ZERO) };
         if let Some((newest, why)) = found.damage {
-            self.is_damaged.store(true, Ordering::Relaxed);
+            if !self.is_damaged() {
+                self.damaged_since.store(self.client.timestamp().await?.get(), Ordering::Relaxed);
+            }
             warn(&format!(
                 "a new backup is made, because the latest changes build on a bad file: {why}"
             ));
-            // An unfinished backup can be older than the bad segment.
-            self.make_backup(newest, self.client.timestamp().await?).await?;
+            // An unfinished backup from before that can be older than the bad segment.
+            self.make_backup(newest, Timestamp(self.damaged_since.load(Ordering::Relaxed))).await?;
         }
-        self.is_damaged.store(false, Ordering::Relaxed);
+        self.damaged_since.store(0, Ordering::Relaxed);
         Ok(INSPECTION_PAUSE_MAX.min(INSPECTION_PAUSE_PER_SEGMENT * found.segments as u32))
     }
 

@@ -2,12 +2,28 @@
 
 use crate::Result;
 use isotherm_backup::Recovery;
-use isotherm_client::Client;
+use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_types::Timestamp;
 use isotherm_types::settings::{HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED};
 
-/// The last recovery of ranges, if it was not later than `at`.
+/// The last recovery of ranges, for a backup as of `at`. Fails if it was later.
 pub(crate) async fn last_recovery(client: &Client, at: Timestamp) -> Result<Option<Recovery>> {
+    let recovery = read_recovery(client).await?;
+    // Older nodes answer for a time before a recovery, although they may lack its rows.
+    if let Some(later) = recovery.filter(|recovery| recovery.at > at.get()) {
+        let why = format!(
+            "a recovery at timestamp {} may have lost rows of this backup: make a new one",
+            later.at
+        );
+        let mut error = ClientError::new(ErrorKind::SnapshotTooOld, why);
+        error.safe_point = Some(Timestamp(later.at));
+        return Err(error.into());
+    }
+    Ok(recovery)
+}
+
+/// The last recovery of ranges, whenever it was.
+pub(crate) async fn read_recovery(client: &Client) -> Result<Option<Recovery>> {
     // In this order, because the cluster stores the time of an acknowledgement before it forgets the loss.
     let Some(is_open) = client.admin().has_open_loss().await? else { return Ok(None) };
     let settings = client.admin().settings_without_users().await?;
@@ -19,5 +35,5 @@ pub(crate) async fn last_recovery(client: &Client, at: Timestamp) -> Result<Opti
         at: timestamp(HISTORY_BEGINS.name),
         acknowledged: (!is_open).then(|| timestamp(HISTORY_BEGINS_ACKNOWLEDGED.name)),
     };
-    Ok((recovery.at <= at.get()).then_some(recovery))
+    Ok(Some(recovery))
 }

@@ -1,6 +1,6 @@
 //! Finds the end of the segments, and appends to it.
 
-use super::position::{Position, append, later_by};
+use super::position::{Advance, Position, append, later_by};
 use crate::completion::{note_last_backup, time_of};
 use crate::{CopyError, Result};
 use isotherm_backup::{Manifest, Place, Segment};
@@ -81,7 +81,7 @@ impl Follower {
     /// Writes at most one segment of the changes up to `interval` from now. It can be called again after any result, and
     /// after it was dropped.
     pub async fn step(&mut self, interval: Duration) -> Result<Step> {
-        let Some(mut position) = self.position.take() else {
+        let Some(position) = self.position.as_mut().filter(|position| position.is_usable()) else {
             let position = match self.find_position().await? {
                 Ok(position) => position,
                 Err(step) => return Ok(step),
@@ -98,10 +98,9 @@ impl Follower {
         };
         let before = position.reached();
         match position.advance(interval).await {
-            Ok(true) => {
+            Ok(Advance::Written) => {
                 let (reached, is_behind) = (position.reached(), position.is_behind);
-                (self.position, self.needed, self.reached) =
-                    (Some(position), reached, Some(reached));
+                (self.needed, self.reached) = (reached, Some(reached));
                 if is_behind {
                     return Ok(Step::Behind);
                 }
@@ -111,19 +110,20 @@ impl Follower {
                 }
                 Ok(Step::Reached(reached))
             }
-            Ok(false) => Ok(Step::Overtaken),
+            Ok(Advance::Partly) => {
+                // This is progress too, so the next announcement renews the protection.
+                self.protected = Timestamp::ZERO;
+                Ok(Step::Behind)
+            }
+            Ok(Advance::Overtaken) => Ok(Step::Overtaken),
             Err(CopyError::Client(error)) if error.kind == ErrorKind::SnapshotTooOld => {
                 // Backups before the oldest readable timestamp cannot be continued either.
                 let oldest = error.safe_point.unwrap_or_default();
                 self.lost = before.max(Timestamp(oldest.get().saturating_sub(1)));
+                self.position = None;
                 Ok(Step::Lost(before))
             }
-            Err(error) => {
-                if matches!(error, CopyError::Client(_)) && position.has_begun() {
-                    self.position = Some(position);
-                }
-                Err(error)
-            }
+            Err(error) => Err(error),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Writes the changes of a span as segments, beside its backups (ADR 0044).
 //!
-//! The files are the only state. After a crash, or a failure of the files, a [`Follower`] reads the newest segment, and continues there.
+//! The files are the only state. After a crash a [`Follower`] reads the newest segment, and continues there.
 
 mod follower;
 mod inspector;

@@ -7,12 +7,14 @@ use isotherm_client::Entry;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
 use isotherm_types::{Key, Timestamp, ValueKind};
+use std::collections::VecDeque;
 use std::mem;
+use std::sync::Arc;
 
 /// Changes that are sorted in memory, and become one object.
 const OBJECT_BYTES: usize = 16 << 20;
 
-/// Gathers changes, and keeps the number of rows and the digest up to date.
+/// Gathers changes, and keeps the number of rows and the digest up to date. A call that fails or is dropped can be repeated.
 pub(super) struct OpenSegment {
     folder: Place,
     segment: Segment,
@@ -22,6 +24,8 @@ pub(super) struct OpenSegment {
     writer: u32,
     changes: Vec<Change>,
     bytes: usize,
+    /// The changes of the objects that are not written yet.
+    sealed: VecDeque<Arc<Vec<Change>>>,
     buffer: Vec<u8>,
 }
 
@@ -36,13 +40,13 @@ impl OpenSegment {
             writer: rand::random(),
             changes: Vec::new(),
             bytes: 0,
+            sealed: VecDeque::new(),
             buffer: Vec::new(),
         }
     }
 
-    /// Adds the next changes with their previous rows, those of each key in order. Writes an object whenever the memory is
-    /// full, so one timestamp can have any number of changes.
-    pub async fn add(&mut self, changes: Vec<isotherm_client::Change>) -> Result<()> {
+    /// Adds the next changes with their previous rows, those of each key in order. Call [`Self::flush`] before adding more.
+    pub fn add(&mut self, changes: Vec<isotherm_client::Change>) {
         for change in changes {
             if let Some(old) = &change.previous {
                 let hash = self.hash(&change.key, old);
@@ -66,10 +70,9 @@ impl OpenSegment {
                 expires_at: new.and_then(|row| row.expires_at),
             });
             if self.bytes >= OBJECT_BYTES {
-                self.write_object().await?;
+                self.seal();
             }
         }
-        Ok(())
     }
 
     /// Whether it should end at the next resolved timestamp.
@@ -78,11 +81,12 @@ impl OpenSegment {
     }
 
     /// Writes the remaining changes, and returns the manifest. All changes up to `until` were added.
-    pub async fn finish(mut self, until: Timestamp) -> Result<Segment> {
+    pub async fn finish(&mut self, until: Timestamp) -> Result<Segment> {
         if !self.changes.is_empty() {
-            self.write_object().await?;
+            self.seal();
         }
-        Ok(Segment { until: until.get(), digest: self.digest.to_string(), ..self.segment })
+        self.flush().await?;
+        Ok(Segment { until: until.get(), digest: self.digest.to_string(), ..self.segment.clone() })
     }
 
     fn hash(&mut self, key: &[u8], row: &Entry) -> Digest {
@@ -91,11 +95,24 @@ impl OpenSegment {
         hash
     }
 
-    async fn write_object(&mut self) -> Result<()> {
-        let (folder, name) = (self.folder.clone(), self.segment.next_object_name(self.writer));
-        let mut changes = mem::take(&mut self.changes);
+    fn seal(&mut self) {
+        self.sealed.push_back(Arc::new(mem::take(&mut self.changes)));
         self.bytes = 0;
+    }
+
+    /// Writes the objects that are full.
+    pub async fn flush(&mut self) -> Result<()> {
+        while let Some(changes) = self.sealed.front().cloned() {
+            self.write_object(changes).await?;
+            self.sealed.pop_front();
+        }
+        Ok(())
+    }
+
+    async fn write_object(&mut self, changes: Arc<Vec<Change>>) -> Result<()> {
+        let (folder, name) = (self.folder.clone(), self.segment.next_object_name(self.writer));
         let write = move || {
+            let mut changes = Vec::from_iter(changes.iter());
             // A stable sort keeps the changes of each key in the order of their timestamps.
             changes.sort_by(|a, b| a.key.cmp(&b.key));
             let mut writer = ObjectWriter::default();

@@ -1,7 +1,7 @@
 //! The end of the segments, and the copy of the next one.
 
 use super::open_segment::OpenSegment;
-use crate::last_recovery::last_recovery;
+use crate::last_recovery::read_recovery;
 use crate::{Result, settings_to_copy};
 use isotherm_backup::{SavedSettings, Segment, Segments};
 use isotherm_client::{Backlog, Client, WatchOptions};
@@ -16,6 +16,19 @@ const SETTINGS_BYTES_PER_SECOND: usize = 100_000;
 /// All later segments can need one file of settings, and no backup replaces it. Writing it again mends any damage.
 const SETTINGS_REWRITE_PAUSE: Duration = Duration::from_secs(3600);
 
+/// After this time a pass returns to its caller, which renews the protection of the history.
+const PASS_SLICE: Duration = Duration::from_secs(30);
+
+/// The result of [`Position::advance`].
+pub(super) enum Advance {
+    /// It has written a segment.
+    Written,
+    /// It has copied a part of a backlog.
+    Partly,
+    /// Another follower was faster.
+    Overtaken,
+}
+
 /// A backlog that is being copied into one segment.
 struct Pass {
     backlog: Backlog,
@@ -23,7 +36,7 @@ struct Pass {
     until: Timestamp,
 }
 
-/// It stays valid after an error of the cluster, but not after one of the files, or after a dropped call.
+/// It keeps a backlog that it has begun when a call fails or is dropped, because that can be hours of work.
 pub(super) struct Position {
     client: Client,
     segments: Arc<Segments>,
@@ -36,6 +49,8 @@ pub(super) struct Position {
     copied: Option<Segment>,
     /// Whether the last segment has ended early, because it was full.
     pub is_behind: bool,
+    /// Whether the last call has succeeded.
+    is_settled: bool,
     settings_due: Instant,
     rewrite_due: Instant,
 }
@@ -56,6 +71,7 @@ impl Position {
             pass: None,
             copied: None,
             is_behind: false,
+            is_settled: true,
             settings_due,
             rewrite_due,
         }
@@ -66,20 +82,21 @@ impl Position {
         Timestamp(self.next.until)
     }
 
-    /// Whether a new position would have to read and write changes again.
-    pub fn has_begun(&self) -> bool {
-        self.pass.is_some() || self.copied.is_some()
+    /// Whether it can advance. Otherwise the end of the segments has to be read again.
+    pub fn is_usable(&self) -> bool {
+        self.is_settled || self.pass.is_some() || self.copied.is_some()
     }
 
-    /// Advances by one segment. Returns `false` if another follower was faster.
-    pub async fn advance(&mut self, interval: Duration) -> Result<bool> {
-        let segment = match self.copied.take() {
-            Some(segment) => segment,
-            None => self.copy(interval).await?,
-        };
-        let mut segment = self.copied.insert(segment).clone();
+    /// Advances by at most one segment.
+    pub async fn advance(&mut self, interval: Duration) -> Result<Advance> {
+        self.is_settled = false;
+        if self.copied.is_none() {
+            self.copied = self.copy(interval).await?;
+        }
+        let Some(mut segment) = self.copied.clone() else { return Ok(Advance::Partly) };
         if let Some(recovery) = segment.recovery.as_mut().filter(|own| own.acknowledged.is_none())
-            && let Some(now) = last_recovery(&self.client, Timestamp(segment.until)).await?
+            && let Some(now) = read_recovery(&self.client).await?
+            && now.at == recovery.at
         {
             *recovery = now;
         }
@@ -87,72 +104,80 @@ impl Position {
         if interval.is_zero() || self.settings_due <= Instant::now() {
             segment.settings.extend(self.save_settings().await?);
         }
+        // If the write of the manifest fails, only the files say whether it has taken effect.
         self.copied = None;
         let is_idle = segment.objects.is_empty() && segment.settings == self.next.settings;
         if is_idle && segment.follows == segment.after {
             let (segments, idle) = (self.segments.clone(), segment.clone());
             blocking(move || segments.set_idle(&idle)).await??;
-            self.next = segment;
-            return Ok(true);
+            (self.next, self.is_settled) = (segment, true);
+            return Ok(Advance::Written);
         }
         let (follows, next) = (segment.follows, segment.successor());
-        let is_appended = append(&self.segments, segment, self.previous).await?;
-        (self.previous, self.next) = (Some(follows), next);
-        Ok(is_appended)
+        if !append(&self.segments, segment, self.previous).await? {
+            return Ok(Advance::Overtaken);
+        }
+        (self.previous, self.next, self.is_settled) = (Some(follows), next, true);
+        Ok(Advance::Written)
     }
 
     /// Writes the objects of the next segment: a backlog up to now if there is one, or else the changes of `interval`.
-    async fn copy(&mut self, interval: Duration) -> Result<Segment> {
-        if let Some(pass) = self.pass.take() {
-            return self.complete(pass).await;
+    async fn copy(&mut self, interval: Duration) -> Result<Option<Segment>> {
+        if self.pass.is_some() {
+            return self.continue_pass().await;
         }
         let (after, span) = (self.reached(), KeyRange::prefix(&self.next.prefix()));
         let now = self.client.timestamp().await?.max(after.next());
         let mut open = OpenSegment::new(self.segments.folder().clone(), self.next.clone());
         if std::mem::take(&mut self.is_behind) || later_by(after, interval) < now {
             let backlog = Backlog::new(self.client.clone(), span, after, now);
-            return self.complete(Pass { backlog, open, until: now }).await;
+            self.pass = Some(Pass { backlog, open, until: now });
+            return self.continue_pass().await;
         }
         // A watch resolves its end in time even if nothing changes.
         let until = later_by(now, interval);
         let mut watch =
             self.client.watch(WatchOptions::new(span).after(after).until(until).with_previous());
         while let Some(message) = watch.next().await? {
-            open.add(message.changes).await?;
+            open.add(message.changes);
+            open.flush().await?;
             if let Some(end) = message.resolved.filter(|end| *end < until && open.is_full()) {
                 self.is_behind = true;
-                return open.finish(end).await;
+                return open.finish(end).await.map(Some);
             }
         }
-        open.finish(until).await
+        open.finish(until).await.map(Some)
     }
 
-    async fn complete(&mut self, mut pass: Pass) -> Result<Segment> {
-        loop {
-            match pass.backlog.next_changes().await {
-                Ok(Some(changes)) => pass.open.add(changes).await?,
-                Ok(None) => return pass.open.finish(pass.until).await,
-                Err(error) => {
-                    // Otherwise every attempt would write the changes of the other ranges again while one is unavailable.
-                    self.pass = Some(pass);
-                    return Err(error.into());
-                }
-            }
+    /// Returns the segment if the pass ends within [`PASS_SLICE`].
+    async fn continue_pass(&mut self) -> Result<Option<Segment>> {
+        let end = Instant::now() + PASS_SLICE;
+        while let Some(pass) = self.pass.as_mut().filter(|_| Instant::now() < end) {
+            pass.open.flush().await?;
+            let Some(changes) = pass.backlog.next_changes().await? else {
+                let segment = pass.open.finish(pass.until).await?;
+                self.pass = None;
+                return Ok(Some(segment));
+            };
+            pass.open.add(changes);
         }
+        Ok(None)
     }
 
     /// Stores the settings if they have changed.
     async fn save_settings(&mut self) -> Result<Option<SavedSettings>> {
         let settings = settings_to_copy(&self.client).await?;
         let bytes: usize = settings.iter().map(|(name, value)| name.len() + value.len()).sum();
-        self.settings_due =
-            Instant::now() + Duration::from_secs((bytes / SETTINGS_BYTES_PER_SECOND) as u64);
-        let rewrites = self.rewrite_due <= Instant::now();
+        let (now, folder, next) =
+            (Instant::now(), self.segments.folder().clone(), self.next.clone());
+        let rewrites = self.rewrite_due <= now;
+        let saved =
+            blocking(move || SavedSettings::write(&folder, &next, &settings, rewrites)).await??;
+        self.settings_due = now + Duration::from_secs((bytes / SETTINGS_BYTES_PER_SECOND) as u64);
         if rewrites {
-            self.rewrite_due = Instant::now() + SETTINGS_REWRITE_PAUSE;
+            self.rewrite_due = now + SETTINGS_REWRITE_PAUSE;
         }
-        let (folder, next) = (self.segments.folder().clone(), self.next.clone());
-        Ok(blocking(move || SavedSettings::write(&folder, &next, &settings, rewrites)).await??)
+        Ok(saved)
     }
 }
 

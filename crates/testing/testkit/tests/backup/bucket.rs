@@ -1,10 +1,12 @@
 //! Backups in a bucket: names, retries, conditional puts and errors.
 
 use super::fixture::Fixture;
+use super::follow_faults::{ended, spawn, until};
 use super::mock_s3::{Fault, MockS3};
-use super::protections;
+use super::{protections, signal};
 use crate::common::script::{CommandOutput, Script};
 use isotherm_testkit::ClusterOptions;
+use rustix::process::Signal;
 use tokio::net::TcpSocket;
 
 async fn start() -> (MockS3, Fixture) {
@@ -199,4 +201,35 @@ async fn follower_warns_of_a_store_that_ignores_conditions() {
     assert_eq!([f.ok(follow).err, f.ok(follow).err], ["", ""]);
     s3.state().ignores_conditions = true;
     f.ends(follow, 0, "ignores If-None-Match");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backlog_is_continued_after_a_failure_of_the_bucket() {
+    let (s3, f) = start().await;
+    f.ok("backup follow s3://bucket/b --once");
+    let written = f.client.put("b", "2").await.unwrap();
+    while f.client.timestamp().await.unwrap().minus_ms(200) < written {
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    }
+    s3.state().faults = vec![("PUT /bucket/b/segments/0", Fault::Status(403)); 2];
+    let follower = spawn(&f, "backup follow s3://bucket/b --interval 100ms");
+    until("the object is written", || {
+        s3.state().objects.keys().any(|key| key.contains("segments/") && key.ends_with(".rows"))
+    })
+    .await;
+    signal(&follower, Signal::TERM);
+    let output = ended(follower).await;
+    // An attempt that began anew would give its object another name.
+    let failed = output.err.split("cannot access s3://bucket/").skip(1);
+    let is_stored = |rest: &str| s3.state().objects.contains_key(rest.split(':').next().unwrap());
+    assert_eq!(Vec::from_iter(failed.map(is_stored)), [true, true], "{output:?}");
+    assert_eq!(f.ok("restore s3://bucket/b --latest --into copy/").json()["rows"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_continues_a_backup_whose_rows_are_in_an_archive() {
+    let (s3, f) = start().await;
+    f.ok("backup follow s3://bucket/b --once");
+    s3.state().faults = vec![(".rows ", Fault::Status(403)); 10];
+    assert_eq!(f.ok("backup follow s3://bucket/b --once").err, "");
 }

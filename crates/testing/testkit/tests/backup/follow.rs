@@ -113,6 +113,8 @@ async fn restore_to_an_instant_equals_the_scan_at_it_although_the_follower_was_k
     new.ok(&format!("restore {place} --latest --into latest/"));
     assert_eq!(rows(&new, "latest/", None).await, rows(&f, "", None).await);
     new.ends(&format!("backup follow {place}"), 5, "another cluster");
+    new.ok(&format!("backup create {place}/nightly"));
+    new.ends(&format!("restore {place} --latest --into stale/"), 5, "several clusters");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,18 +13,18 @@ use std::path::Path;
 use std::process::Stdio;
 use tokio::process::{Child, Command};
 
-fn spawn(f: &Fixture, line: &str) -> Child {
+pub fn spawn(f: &Fixture, line: &str) -> Child {
     let mut command = Command::from(f.command(line));
     command.env("TMPDIR", f.path("tmp")).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.kill_on_drop(true).spawn().unwrap()
 }
 
-async fn ended(command: Child) -> CommandOutput {
+pub async fn ended(command: Child) -> CommandOutput {
     let output = tokio::time::timeout(2 * PATIENCE, command.wait_with_output()).await;
     output.expect("the command has not ended").unwrap().into()
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
+pub async fn until(what: &str, holds: impl Fn() -> bool) {
     eventually(PATIENCE, async || holds().then_some(()).ok_or_else(|| what.to_owned())).await;
 }
 
@@ -111,13 +111,18 @@ async fn instant_is_restored_from_an_older_backup_if_the_newer_one_is_damaged() 
     let newer = f.ok("backup create b/newer").json();
     f.ok("put b 1");
     f.ok("backup follow b --once");
-    for file in [f.object("b/newer"), f.path("b/newer/manifest.json")] {
-        fs::write(file, "damaged").unwrap();
-        for (choice, rows) in [("--latest", 2), (&format!("--at {}", text(&newer["at"])), 1)] {
-            let restore = format!("restore b {choice} --into copy/ --dry-run");
-            assert_eq!(f.ends(&restore, 0, "b/newer").json()["rows"], rows);
-        }
-    }
+    let restore = |choice: &str, code| {
+        f.ends(&format!("restore b {choice} --into copy/ --dry-run"), code, "b/newer")
+    };
+    let exact = format!("--at {}", text(&newer["at"]));
+    flip(&f.object("b/newer"));
+    assert_eq!(restore("--latest", 0).json()["rows"], 2);
+    assert_eq!(restore(&exact, 0).json()["rows"], 1);
+    // Now it could be newer than the segments.
+    flip(&f.path("b/newer/manifest.json"));
+    assert!(restore("--latest", 6).err.contains("nearest earlier time"));
+    assert_eq!(restore(&exact, 0).json()["rows"], 1);
+    fs::remove_dir_all(f.path("b/newer")).unwrap();
     // No segment reaches this one, so an older instant would take its place.
     f.ok("backup create b/newest");
     flip(&f.object("b/newest"));
