@@ -109,7 +109,7 @@ pub use request::{
     TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
 #[doc(hidden)]
-pub use request::{DeleteKind, DeleteProgress, PlanReader, PlanResult, RowReader};
+pub use request::{DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
 #[doc(hidden)]
@@ -118,7 +118,7 @@ pub use watch::{
     Change, ChangeKind, Changes, LiveAggregate, LiveQuery, Watch, WatchOptions, WatchStart,
 };
 #[doc(hidden)]
-pub use watch::{Refresh, WatchMemory};
+pub use watch::{Refresh, WatchPool};
 
 /// The former name of [`ProtectedTimestamp`].
 #[deprecated(note = "use `ProtectedTimestamp`")]

@@ -9,13 +9,14 @@ use crate::call_error::NoResponse;
 use crate::local_node::LocalNode;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
+use isotherm_memory::ByteBudget;
 use isotherm_net::Credentials;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponses, RequestTimes, range_request, range_response,
 };
 use isotherm_transport::{
-    ByteBudget, QueueError, QueueReceiver, QueueSender, connect_as, gather_with_pauses, queue,
+    QueueError, QueueReceiver, QueueSender, connect_as, gather_with_pauses, queue,
 };
 use isotherm_types::limits;
 use parking_lot::Mutex;

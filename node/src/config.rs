@@ -1,6 +1,7 @@
 //! Configuration of a node.
 
 use crate::NodeError;
+use isotherm_memory::{MemoryPlan, Pool};
 use isotherm_rangestore::StoreTuning;
 use isotherm_storage::DataOptions;
 use isotherm_transport::check_reachable;
@@ -11,15 +12,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The memory for which the defaults are meant, in MiB. Together they take up to seven eighths of it.
-const MEMORY_MIB: u64 = 2048;
-/// The defaults do not shrink further below this memory, in MiB.
-const MEMORY_MIB_MIN: u64 = 128;
-/// The block cache gets one part in this many of the memory above [`MEMORY_MIB`]. The rest is left to the page cache,
-/// which holds the same blocks compressed.
-const CACHE_PART: u64 = 4;
-/// Cached columns get one part in this many of all memory.
-const COLUMNS_PART: u64 = 8;
+/// The memory that a node assumes if it cannot find it out.
+const UNKNOWN_MEMORY_BYTES: u64 = 4 << 30;
+/// The log has four buffers, and a cache of the size of one.
+const LOG_BUFFERS: usize = 5;
 /// Smaller memtables would make very many files.
 const WRITE_BUFFER_BYTES_MIN: usize = 1 << 20;
 
@@ -57,6 +53,8 @@ pub struct NodeConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct NodeTuning {
+    /// The memory of the node. It sizes the pools that have no field here.
+    pub memory_bytes: u64,
     /// Size of the cache for blocks read from disk.
     pub block_cache_bytes: usize,
     /// Memory of all memtables of the data together.
@@ -106,6 +104,7 @@ impl Default for NodeTuning {
         let store = StoreTuning::default();
         let data = DataOptions::default();
         Self {
+            memory_bytes: UNKNOWN_MEMORY_BYTES,
             block_cache_bytes: 128 << 20,
             memtable_bytes: data.write_buffer_bytes * DataOptions::MEMTABLES,
             row_memory_bytes: data.row_memory_bytes,
@@ -133,20 +132,31 @@ impl Default for NodeTuning {
 impl NodeTuning {
     /// The defaults for a node that has so many `bytes` of memory.
     pub fn for_memory(bytes: u64) -> Self {
-        let mib = (bytes >> 20).clamp(MEMORY_MIB_MIN, MEMORY_MIB);
-        let share = |usual: usize| (usual as u64 * mib / MEMORY_MIB) as usize;
-        let usual = Self::default();
-        let more_cache = (bytes.saturating_sub(MEMORY_MIB << 20) / CACHE_PART) as usize;
+        let plan = MemoryPlan::of(bytes);
         Self {
-            block_cache_bytes: share(usual.block_cache_bytes) + more_cache,
-            memtable_bytes: share(usual.memtable_bytes),
-            row_memory_bytes: share(usual.row_memory_bytes),
-            flush_bytes: usual.flush_bytes * mib / MEMORY_MIB,
-            request_memory_bytes: share(usual.request_memory_bytes),
-            index_memory_bytes: share(usual.index_memory_bytes),
-            column_memory_bytes: (bytes.max(MEMORY_MIB_MIN << 20) / COLUMNS_PART) as usize,
-            ..usual
+            memory_bytes: bytes,
+            block_cache_bytes: plan.bytes(Pool::BlockCache),
+            memtable_bytes: plan.bytes(Pool::Memtables),
+            row_memory_bytes: plan.bytes(Pool::Rows),
+            flush_bytes: (plan.bytes(Pool::Memtables) / DataOptions::MEMTABLES) as u64,
+            log_file_bytes: (plan.bytes(Pool::LogFiles) / LOG_BUFFERS).max(WRITE_BUFFER_BYTES_MIN),
+            request_memory_bytes: plan.bytes(Pool::Requests),
+            index_memory_bytes: plan.bytes(Pool::Indexes),
+            column_memory_bytes: plan.bytes(Pool::Columns),
+            ..Self::default()
         }
+    }
+
+    /// The sizes of all pools.
+    pub(crate) fn memory(&self) -> MemoryPlan {
+        MemoryPlan::of(self.memory_bytes)
+            .with(Pool::BlockCache, self.block_cache_bytes)
+            .with(Pool::Memtables, self.memtable_bytes)
+            .with(Pool::Rows, self.row_memory_bytes)
+            .with(Pool::LogFiles, self.log_file_bytes * LOG_BUFFERS)
+            .with(Pool::Requests, self.request_memory_bytes)
+            .with(Pool::Indexes, self.index_memory_bytes)
+            .with(Pool::Columns, self.column_memory_bytes)
     }
 
     /// The options of the data engine.
@@ -162,6 +172,7 @@ impl NodeTuning {
 
     /// The options of the range store.
     pub(crate) fn store(&self) -> StoreTuning {
+        let memory = self.memory();
         StoreTuning {
             flush_bytes: self.flush_bytes,
             flush_interval: Duration::from_millis(self.flush_interval_ms),
@@ -170,8 +181,9 @@ impl NodeTuning {
             snapshot_bytes_per_second: self.snapshot_bytes_per_second,
             stall_limit: Duration::from_millis(self.disk_stall_limit_ms),
             read_quorum: self.read_quorum,
-            large_result_bytes: self.request_memory_bytes / 4,
-            intent_memory_bytes: self.request_memory_bytes / 2,
+            large_result_bytes: memory.bytes(Pool::Results),
+            intent_memory_bytes: memory.bytes(Pool::Intents),
+            changed_keys_bytes: memory.bytes(Pool::ChangedKeys),
             index_memory_bytes: self.index_memory_bytes,
             column_memory_bytes: self.column_memory_bytes,
             column_chunk_rows: self.column_chunk_rows,
@@ -264,33 +276,15 @@ mod tests {
     }
 
     #[test]
-    fn default_sizes_leave_an_eighth_of_the_memory() {
-        for mib in [128_usize, 500, 2048] {
-            let tuning = NodeTuning::for_memory((mib as u64) << 20);
-            let data = tuning.data();
-            let engine = data.block_cache_bytes
-                + data.row_memory_bytes
-                + data.write_buffer_bytes * DataOptions::MEMTABLES;
-            assert_eq!(
-                engine
-                    + tuning.request_memory_bytes
-                    + tuning.index_memory_bytes
-                    + tuning.column_memory_bytes,
-                (mib << 20) / 8 * 7
-            );
+    fn flag_changes_its_pool_and_those_that_follow_from_it() {
+        for bytes in [512 << 20, 2 << 30, 64 << 30] {
+            assert_eq!(NodeTuning::for_memory(bytes).memory(), MemoryPlan::of(bytes));
         }
-        assert_eq!(NodeTuning::for_memory(2 << 30), NodeTuning::default());
-        assert_eq!(NodeTuning::for_memory(0), NodeTuning::for_memory(128 << 20));
-    }
-
-    #[test]
-    fn only_the_caches_grow_with_more_memory() {
-        let expected = NodeTuning {
-            block_cache_bytes: (128 + 1024) << 20,
-            column_memory_bytes: 768 << 20,
-            ..NodeTuning::default()
-        };
-        assert_eq!(NodeTuning::for_memory(6 << 30), expected);
+        let tuning = NodeTuning { request_memory_bytes: 4000, ..NodeTuning::for_memory(512 << 20) };
+        assert_eq!(
+            (tuning.memory().bytes(Pool::Requests), tuning.store().intent_memory_bytes),
+            (4000, 2000)
+        );
     }
 
     #[test]

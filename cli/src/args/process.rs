@@ -135,17 +135,17 @@ pub struct Node {
     /// Location of the node, for the placement of replicas: NAME=VALUE,…, such as zone=a
     #[arg(long = "label", env = "ISOTHERM_LABEL", value_delimiter = ',')]
     pub label: Vec<String>,
-    /// Memory that this node has, in bytes; below 2 GiB the defaults of its caches and buffers shrink in proportion
+    /// Memory that this node has, in bytes; each of its caches and buffers gets a share of it
     /// [default: that of the machine, or the limit of its control group]
     #[arg(long, env = "ISOTHERM_MEMORY_BYTES", help_heading = "Tuning")]
     pub memory_bytes: Option<u64>,
-    /// Memory for data that wait for a flush, in bytes; less than 12 MiB counts as 12 MiB [default: 768 MiB]
+    /// Memory for data that wait for a flush, in bytes; less than 12 MiB counts as 12 MiB [default: a share of the memory, up to 768 MiB]
     #[arg(long, env = "ISOTHERM_MEMTABLE_BYTES", help_heading = "Tuning")]
     pub memtable_bytes: Option<usize>,
-    /// Memory for the newest versions of rows that are written often, in bytes [default: 128 MiB]
+    /// Memory for the newest versions of rows that are written often, in bytes [default: a share of the memory, up to 128 MiB]
     #[arg(long, env = "ISOTHERM_ROW_MEMORY_BYTES", help_heading = "Tuning")]
     pub row_memory_bytes: Option<usize>,
-    /// Size of the cache for blocks read from disk, in bytes [default: 128 MiB and a quarter of the memory above 2 GiB]
+    /// Size of the cache for blocks read from disk, in bytes [default: a sixteenth of the memory, rising to a quarter on large nodes]
     #[arg(long, env = "ISOTHERM_BLOCK_CACHE_BYTES", help_heading = "Tuning")]
     pub block_cache_bytes: Option<usize>,
     /// Flush the data when this many bytes are in memory only
@@ -185,10 +185,10 @@ pub struct Node {
     /// 60s]
     #[arg(long, env = "ISOTHERM_STREAM_IDLE", value_parser = duration(MS..=DAY), help_heading = "Tuning")]
     pub stream_idle: Option<Duration>,
-    /// Memory for requests and responses, in bytes; requests beyond it are refused as busy [default: 256 MiB]
+    /// Memory for requests and responses, in bytes; requests beyond it are refused as busy [default: a sixteenth of the memory, up to 256 MiB]
     #[arg(long, env = "ISOTHERM_REQUEST_MEMORY_BYTES", help_heading = "Tuning")]
     pub request_memory_bytes: Option<usize>,
-    /// Memory for indexes, in bytes; beyond it those that were not read for the longest time are evicted [default: 256 MiB]
+    /// Memory for indexes, in bytes; beyond it those that were not read for the longest time are evicted [default: a sixteenth of the memory, up to 256 MiB]
     #[arg(long, env = "ISOTHERM_INDEX_MEMORY_BYTES", help_heading = "Tuning")]
     pub index_memory_bytes: Option<usize>,
     /// Memory for the columns that totals leave behind for the next ones, in bytes; 0 turns that off [default: an eighth of the memory]

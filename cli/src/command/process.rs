@@ -154,6 +154,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     let limit = args.memory_bytes.or_else(available_memory);
     let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
     let tuning = NodeTuning {
+        memory_bytes: defaults.memory_bytes,
         block_cache_bytes: args.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
         memtable_bytes: args.memtable_bytes.unwrap_or(defaults.memtable_bytes),
         row_memory_bytes: args.row_memory_bytes.unwrap_or(defaults.row_memory_bytes),

@@ -3,6 +3,7 @@
 use super::coordinator::{Coordinator, Outcome, Sum};
 use super::partials::off_thread;
 use super::protected_timestamp::Keeper;
+use super::query_memory::{Memory, QueryPool};
 use super::read::{check_at, unexpected_response};
 use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::client::Client;
@@ -13,7 +14,7 @@ use isotherm_aggregate::{AggregateResult, Finishing, GroupResult, Job, Query, Qu
 use isotherm_proto::internal::{AggregateQuery, AggregateRequest};
 use isotherm_types::{KeyRange, Timestamp};
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
 /// Options of an aggregate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -69,7 +70,15 @@ pub struct AggregatedGroups {
     pub rows_read: u64,
     groups: Finishing,
     /// The memory of the groups, released with the iterator.
-    _memory: Option<OwnedSemaphorePermit>,
+    memory: Memory,
+}
+
+impl AggregatedGroups {
+    /// Whether other queries can wait for its memory. For the client inside of a node; not a stable API.
+    #[doc(hidden)]
+    pub fn is_large(&self) -> bool {
+        self.memory.is_large()
+    }
 }
 
 impl Iterator for AggregatedGroups {
@@ -102,7 +111,7 @@ impl Client {
         options: AggregateOptions,
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<(Aggregated, Vec<ColumnWork>), ClientError> {
-        let (sum, query) = self.coordinate(options, None, &mut progress).await?;
+        let (sum, query) = self.coordinate(options, &mut Memory::Unlimited, &mut progress).await?;
         let partial = sum.partial.into_totals();
         let response = match partial.is_small() {
             true => partial.finish(&query),
@@ -124,20 +133,32 @@ impl Client {
         memory: Arc<Semaphore>,
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<AggregatedGroups, ClientError> {
-        let (sum, query) = self.coordinate(options, Some(memory), &mut progress).await?;
+        self.groups_within(options, Memory::Permits(memory, None), &mut progress).await
+    }
+
+    /// The same within the pool of a node. For the client inside of a node; not a stable API.
+    #[doc(hidden)]
+    pub async fn aggregate_in_pool(
+        &self,
+        options: AggregateOptions,
+        pool: &QueryPool,
+        mut progress: impl FnMut(AggregateProgress) + Send,
+    ) -> Result<AggregatedGroups, ClientError> {
+        self.groups_within(options, Memory::of(pool, 1), &mut progress).await
+    }
+
+    async fn groups_within(
+        &self,
+        options: AggregateOptions,
+        mut memory: Memory,
+        progress: &mut (dyn FnMut(AggregateProgress) + Send),
+    ) -> Result<AggregatedGroups, ClientError> {
+        let (sum, query) = self.coordinate(options, &mut memory, progress).await?;
         let (ranges, rows_read) = (ranges(&sum.work), sum.work.iter().map(|work| work.rows).sum());
         let partial = sum.partial.into_totals();
         let groups = off_thread(move || partial.finish_by_group(&query)).await?;
         let (rows, skipped) = (groups.rows, groups.skipped);
-        Ok(AggregatedGroups {
-            at: sum.at,
-            ranges,
-            rows,
-            skipped,
-            rows_read,
-            groups,
-            _memory: sum.memory,
-        })
+        Ok(AggregatedGroups { at: sum.at, ranges, rows, skipped, rows_read, groups, memory })
     }
 
     /// A timestamp for a read of `span`. A new client looks up the routes while it waits.
@@ -161,7 +182,7 @@ impl Client {
     fn coordinate<'a>(
         &'a self,
         options: AggregateOptions,
-        memory: Option<Arc<Semaphore>>,
+        memory: &'a mut Memory,
         progress: &'a mut (dyn FnMut(AggregateProgress) + Send),
     ) -> BoxFuture<'a, Result<(Sum, Query), ClientError>> {
         Box::pin(self.sum_up(options, memory, progress))
@@ -170,7 +191,7 @@ impl Client {
     async fn sum_up(
         &self,
         options: AggregateOptions,
-        memory: Option<Arc<Semaphore>>,
+        memory: &mut Memory,
         progress: &mut (dyn FnMut(AggregateProgress) + Send),
     ) -> Result<(Sum, Query), ClientError> {
         let query = Query::parse(&options.query)
@@ -200,7 +221,7 @@ impl Client {
                 job,
                 options.span.clone(),
                 self.timeout(),
-                memory.clone(),
+                memory,
                 &mut keeper,
                 progress,
             );

@@ -5,8 +5,9 @@
 //! leader, at the same timestamp. Every key of the span counts exactly once: a response is accepted only for
 //! spans that are still open in its request.
 
-use super::partials::{Memory, Read, merge, read_partial};
+use super::partials::{Merged, Read, merge, read_partial};
 use super::protected_timestamp::Keeper;
+use super::query_memory::Memory;
 use super::read::{retry_routing, unexpected_response};
 use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::call_error::{CallError, NoResponse};
@@ -24,13 +25,13 @@ use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// Timeout for the next message of a node. Nodes send keep-alive messages more often than that.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Most messages that wait to be merged: each may have some megabytes.
-const MESSAGES_MAX: usize = 4;
+const MESSAGES_MAX: usize = 1;
 /// Most parts of one request.
 const PARTS_MAX: usize = 50_000;
 
@@ -50,7 +51,6 @@ pub(super) struct Sum {
     /// One for each entry of `work`.
     pub columns: Vec<ColumnWork>,
     pub repeated: u64,
-    pub memory: Option<OwnedSemaphorePermit>,
 }
 
 /// An event of the response stream of one request.
@@ -91,8 +91,7 @@ pub(super) struct Coordinator {
     streams: JoinSet<()>,
     next_request: u64,
     events: mpsc::Sender<(u64, Event)>,
-    merged: JobPartial,
-    memory: Memory,
+    merged: Merged,
     work: BTreeMap<(RangeId, NodeId), AggregateWork>,
     repeated: u64,
     ranges_all: u64,
@@ -107,43 +106,55 @@ impl Coordinator {
         (query, template): (Job, AggregateRequest),
         span: KeyRange,
         timeout: Duration,
-        memory: Option<Arc<Semaphore>>,
+        memory: &mut Memory,
         keeper: &mut Keeper,
         progress: &mut (dyn FnMut(AggregateProgress) + Send),
     ) -> Result<Outcome, ClientError> {
-        let (events, incoming) = mpsc::channel(MESSAGES_MAX);
-        let coordinator = Self {
-            connection: client.connection.clone(),
-            at: Timestamp(template.at),
-            template,
-            query: Arc::new(query),
-            open: vec![span],
-            requests: HashMap::new(),
-            streams: JoinSet::new(),
-            next_request: 0,
-            events,
-            merged: JobPartial::Empty,
-            memory: Memory { shared: memory, taken: None },
-            work: BTreeMap::new(),
-            repeated: 0,
-            ranges_all: 0,
-            tracer: client.tracer.clone(),
-        };
-        coordinator.run(keeper, timeout, incoming, progress).await
+        let (query, mut queued_until) = (Arc::new(query), None);
+        loop {
+            let (events, incoming) = mpsc::channel(MESSAGES_MAX);
+            let coordinator = Self {
+                connection: client.connection.clone(),
+                at: Timestamp(template.at),
+                template: template.clone(),
+                query: query.clone(),
+                open: vec![span.clone()],
+                requests: HashMap::new(),
+                streams: JoinSet::new(),
+                next_request: 0,
+                events,
+                merged: Merged::default(),
+                work: BTreeMap::new(),
+                repeated: 0,
+                ranges_all: 0,
+                tracer: client.tracer.clone(),
+            };
+            let outcome =
+                coordinator.run(keeper, timeout, memory, incoming, &mut *progress).await?;
+            if let Some(outcome) = outcome {
+                memory.end_turn();
+                return Ok(outcome);
+            }
+            let until = *queued_until.get_or_insert_with(|| Instant::now() + timeout);
+            keeper.keep_now(Timestamp(template.at)).await?;
+            memory.queue(until.into()).await?;
+        }
     }
 
+    /// `None`: it has given way to another query.
     async fn run(
         mut self,
         keeper: &mut Keeper,
         timeout: Duration,
+        memory: &mut Memory,
         mut incoming: mpsc::Receiver<(u64, Event)>,
         mut progress: impl FnMut(AggregateProgress),
-    ) -> Result<Outcome, ClientError> {
+    ) -> Result<Option<Outcome>, ClientError> {
         let connection = self.connection.clone();
         connection.meta.refresh_members_soon();
         let mut attempts = connection.attempts_until(Instant::now() + timeout);
         let mut send_at = Some(Instant::now());
-        let mut last_error = None;
+        let (mut last_error, mut failing_since) = (None, None);
         while !self.is_complete() {
             keeper.keep(self.at).await?;
             let wait_until = send_at.unwrap_or(attempts.deadline).min(attempts.deadline);
@@ -154,47 +165,68 @@ impl Coordinator {
                 }
             };
             tokio::select! {
-                event = incoming.recv() => {
-                    let Some((id, event)) = event else { return Err(unexpected_response()) };
-                    match event {
-                        Event::OlderRules => return Ok(Outcome::OlderRules),
-                        Event::Message(message, partial) => {
-                            if self.accept(id, message, partial).await? {
-                                attempts = connection.attempts_until(Instant::now() + timeout);
-                                progress(self.progress());
+                            () = memory.wanted(failing_since) => return Ok(None),
+                            event = incoming.recv() => {
+                                let Some((id, event)) = event else { return Err(unexpected_response()) };
+                                match event {
+                                    Event::OlderRules => return Ok(Some(Outcome::OlderRules)),
+                                    Event::Message(message, mut partial) => {
+                                        if let Some(JobPartial::Select(partial)) = &mut partial {
+                                            partial.allow(memory.allowed_bytes());
+                                        }
+                                        if let Some(partial) = &partial {
+            let (began, bytes) = (Instant::now(), self.size_bytes() + partial.size_bytes());
+                                            if !memory.grow_to(bytes, timeout).await? {
+                                                return Ok(None);
+                                            }
+                                            // The wait for memory is not the fault of a range.
+                                                        attempts.deadline += began.elapsed();
+                                        }
+                                        if self.accept(id, message, partial).await? {
+                                            failing_since = None;
+                                            attempts = connection.attempts_until(Instant::now() + timeout);
+                                            progress(self.progress());
+                                        }
+                                    }
+                                    Event::End(error) => {
+                                        // A follower that is asked in between must not hide why the leader refuses.
+                                        let is_redirect = error.is_none() && self.is_redirected(id);
+                                        let Some((error, next)) = self.ended(id, error)? else { continue };
+                                        failing_since.get_or_insert_with(tokio::time::Instant::now);
+                            last_error = last_error.filter(|_| is_redirect).or(Some(error));
+                                        let Some(delay) = attempts.delay(next) else { break };
+                                        let at = Instant::now() + delay;
+                                        send_at = Some(send_at.map_or(at, |before| before.min(at)));
+                                    }
+                                }
+                            }
+                            () = is_due => {
+                                if send_at.take().is_none() || attempts.left().is_zero() {
+                                    break;
+                                }
+                                self.mark(TracePart::Read);
+                                let sent = self.send_open(&attempts).await;
+                                self.mark(TracePart::Routing);
+                                if let Err((error, next)) = sent {
+                                    retry_routing(error.clone())?;
+                                    failing_since.get_or_insert_with(tokio::time::Instant::now);
+                        last_error = Some(error);
+                                    let Some(delay) = attempts.delay(next) else { break };
+                                    send_at = Some(Instant::now() + delay);
+                                }
                             }
                         }
-                        Event::End(error) => {
-                            // A follower that is asked in between must not hide why the leader refuses.
-                            let is_redirect = error.is_none() && self.is_redirected(id);
-                            let Some((error, next)) = self.ended(id, error)? else { continue };
-                            last_error = last_error.filter(|_| is_redirect).or(Some(error));
-                            let Some(delay) = attempts.delay(next) else { break };
-                            let at = Instant::now() + delay;
-                            send_at = Some(send_at.map_or(at, |before| before.min(at)));
-                        }
-                    }
-                }
-                () = is_due => {
-                    if send_at.take().is_none() || attempts.left().is_zero() {
-                        break;
-                    }
-                    self.mark(TracePart::Read);
-                    let sent = self.send_open(&attempts).await;
-                    self.mark(TracePart::Routing);
-                    if let Err((error, next)) = sent {
-                        retry_routing(error.clone())?;
-                        last_error = Some(error);
-                        let Some(delay) = attempts.delay(next) else { break };
-                        send_at = Some(Instant::now() + delay);
-                    }
-                }
-            }
         }
         if !self.is_complete() {
             return Err(self.timeout_error(last_error));
         }
-        Ok(Outcome::Done(self.into_sum()))
+        Ok(Some(Outcome::Done(self.into_sum())))
+    }
+
+    /// The memory of its partials.
+    fn size_bytes(&self) -> usize {
+        let begun: usize = self.requests.values().map(|request| request.begun.size_bytes()).sum();
+        self.merged.0.size_bytes() + begun
     }
 
     fn is_redirected(&self, request: u64) -> bool {
@@ -220,7 +252,7 @@ impl Coordinator {
         last_error.unwrap_or_else(|| ClientError::new(ErrorKind::Unavailable, message))
     }
 
-    fn into_sum(self) -> Sum {
+    fn into_sum(mut self) -> Sum {
         let columns = self
             .work
             .values()
@@ -237,11 +269,10 @@ impl Coordinator {
         });
         Sum {
             at: self.at,
-            partial: self.merged,
+            partial: std::mem::take(&mut self.merged.0),
             work: work.collect(),
             columns,
             repeated: self.repeated,
-            memory: self.memory.taken,
         }
     }
 
@@ -338,12 +369,9 @@ impl Coordinator {
             return Ok(false);
         }
         merge(&mut request.begun, partial.unwrap_or_default(), &self.query).await?;
-        let begun: usize = self.requests.values().map(|request| request.begun.size_bytes()).sum();
-        self.memory.grow_to(self.merged.size_bytes() + begun)?;
         if message.has_more {
             return Ok(false);
         }
-        let Some(request) = self.requests.get_mut(&id) else { return Ok(false) };
         for covered in message.covered.iter() {
             let covered: KeyRange =
                 covered.clone().try_into().map_err(|_| unexpected_response())?;
@@ -353,7 +381,7 @@ impl Coordinator {
         if message.covered.is_empty() && !partial.is_empty() {
             return Err(unexpected_response());
         }
-        merge(&mut self.merged, partial, &self.query).await?;
+        merge(&mut self.merged.0, partial, &self.query).await?;
         for work in message.work {
             if let Some(route) = request.routes.get(&RangeId(work.range_id)) {
                 route.served_by(request.node);

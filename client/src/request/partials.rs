@@ -1,5 +1,4 @@
-//! Decoding and merging partial aggregates. Long work does not run on the async threads, and the memory of
-//! the merged groups counts toward a budget that several aggregates share.
+//! Decoding and merging partial aggregates. Long work does not run on the async threads.
 
 use super::read::unexpected_response;
 use crate::{ClientError, ErrorKind};
@@ -8,36 +7,20 @@ use isotherm_aggregate::{AggregateError, Job, JobPartial};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Larger messages are not decoded on the async threads.
 const BYTES_INLINE_MAX: usize = 64 << 10;
 
-/// The memory that an aggregate has taken from the shared budget.
-pub(super) struct Memory {
-    pub shared: Option<Arc<Semaphore>>,
-    pub taken: Option<OwnedSemaphorePermit>,
-}
+/// The sum of the partials so far. Freeing millions of groups takes long, so another thread does that if a query ends early.
+#[derive(Default)]
+pub(super) struct Merged(pub JobPartial);
 
-impl Memory {
-    /// Takes more memory, up to `bytes` in total.
-    pub fn grow_to(&mut self, bytes: usize) -> Result<(), ClientError> {
-        let Some(shared) = &self.shared else { return Ok(()) };
-        let taken = self.taken.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let missing = u32::try_from(bytes.saturating_sub(taken)).unwrap_or(u32::MAX);
-        if missing == 0 {
-            return Ok(());
+impl Drop for Merged {
+    fn drop(&mut self) {
+        if self.0.is_slow_to_merge() && tokio::runtime::Handle::try_current().is_ok() {
+            let partial = std::mem::take(&mut self.0);
+            drop(isotherm_task::blocking(move || drop(partial)));
         }
-        let more = shared.clone().try_acquire_many_owned(missing).map_err(|_| {
-            let message = "the groups of the aggregates of this node take too much memory together: \
-                           try again later, or group by less";
-            ClientError::new(ErrorKind::Busy, message)
-        })?;
-        match &mut self.taken {
-            Some(taken) => taken.merge(more),
-            None => self.taken = Some(more),
-        }
-        Ok(())
     }
 }
 

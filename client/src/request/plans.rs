@@ -2,18 +2,18 @@
 
 use super::coordinator::{Coordinator, Outcome};
 use super::protected_timestamp::Keeper;
+use super::query_memory::{Memory, QueryPool};
 use super::read::{check_at, retry_routing, unexpected_response};
 use super::types::{ColumnWork, RangeWork};
 use crate::client::Client;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_aggregate::Job;
+use isotherm_memory::Charge;
 use isotherm_plan::{Partial, Plan, PlanError};
 use isotherm_proto::internal::AggregateRequest;
 use isotherm_types::{KeyRange, Timestamp};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// How nodes from before plans refuse one.
 const OLDER_NODE: &str = "an aggregate without a query";
@@ -26,7 +26,7 @@ pub struct PlanReader {
     at: Timestamp,
     no_index: bool,
     timeout: Duration,
-    memory: Arc<Semaphore>,
+    memory: QueryPool,
 }
 
 /// The result of a plan over `span`.
@@ -37,18 +37,17 @@ pub struct PlanResult {
     pub partial: Partial,
     pub work: Vec<(RangeWork, ColumnWork)>,
     /// That of `partial`.
-    pub memory: Option<OwnedSemaphorePermit>,
+    pub memory: Option<Charge>,
 }
 
 #[doc(hidden)]
 impl PlanReader {
-    /// `memory` has one permit per byte.
     pub async fn new(
         client: Client,
         at: Option<Timestamp>,
         no_index: bool,
         timeout: Option<Duration>,
-        memory: Arc<Semaphore>,
+        memory: QueryPool,
     ) -> Result<Self, ClientError> {
         check_at(at)?;
         let keeper = Keeper::new(client.clone(), at.is_some());
@@ -64,11 +63,12 @@ impl PlanReader {
         self.at
     }
 
-    /// Runs a plan over `span`. A page is read only from its first range.
+    /// Runs a plan over `span`. A page is read only from its first range. The caller will hold so many `copies` of the result.
     pub fn read<'a>(
         &'a mut self,
         plan: &'a Plan,
         span: &'a KeyRange,
+        copies: usize,
     ) -> BoxFuture<'a, Result<PlanResult, ClientError>> {
         Box::pin(async move {
             let encoded = plan
@@ -83,12 +83,13 @@ impl PlanReader {
             let job = Job::Select(plan.clone(), Vec::new());
             let span =
                 if job.is_paged() { self.within_first_range(span).await? } else { span.clone() };
+            let mut memory = Memory::of(&self.memory, copies);
             match Coordinator::compute(
                 &self.client,
                 (job, request),
                 span.clone(),
                 self.timeout,
-                Some(self.memory.clone()),
+                &mut memory,
                 &mut self.keeper,
                 &mut |_| (),
             )
@@ -98,7 +99,7 @@ impl PlanReader {
                     span,
                     partial: sum.partial.into_select(),
                     work: sum.work.into_iter().zip(sum.columns).collect(),
-                    memory: sum.memory,
+                    memory: memory.into_charge(),
                 }),
                 Ok(Outcome::OlderRules) => Err(unexpected_response()),
                 Err(error) if error.message.contains(OLDER_NODE) => {

@@ -186,6 +186,12 @@ impl Keeper {
         Ok(())
     }
 
+    /// The same before a long wait, in which it would become due.
+    pub async fn keep_now(&mut self, at: Timestamp) -> Result<(), ClientError> {
+        self.register_at = Instant::now();
+        self.keep(at).await
+    }
+
     /// Ends the registration after the read.
     pub async fn release(&mut self) {
         if let Some(hold) = self.hold.take() {

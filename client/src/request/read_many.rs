@@ -11,6 +11,7 @@ use crate::route::Route;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{PointResult, ReadPoint, ReadPoints, range_request, range_response};
 use isotherm_types::limits::{READ_KEYS_MAX, VALUE_BYTES_MAX};
@@ -18,7 +19,6 @@ use isotherm_types::{Key, Timestamp};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 /// Most requests of a reader at a time. Each returns at most as many bytes as the largest value has.
@@ -26,6 +26,8 @@ const REQUESTS_MAX: usize = 16;
 /// The next row waits for the requests of later ones at least this long, and then they are given up. Their range may be
 /// unavailable.
 const AHEAD_PATIENCE: Duration = Duration::from_millis(50);
+/// So many bytes are read ahead without asking for memory.
+const FREE_BYTES: usize = 16 << 10;
 
 impl Client {
     /// The values of `keys` at one timestamp, in their order: as of `at`, or else as of now.
@@ -45,14 +47,14 @@ impl Client {
         })
     }
 
-    /// As [`Client::get_many`], row by row. Each request beyond the first needs a permit of `ahead`. For the client inside of a
+    /// As [`Client::get_many`], row by row. Many rows of later ranges are kept only if `ahead` has bytes to spare. For the client inside of a
     /// node; not a stable API.
     #[doc(hidden)]
     pub fn read_rows(
         &self,
         keys: Vec<Key>,
         at: Option<Timestamp>,
-        ahead: Option<Arc<Semaphore>>,
+        ahead: Option<&ByteBudget>,
     ) -> RowReader {
         RowReader {
             client: self.clone(),
@@ -60,8 +62,8 @@ impl Client {
             at,
             found: VecDeque::new(),
             found_bytes: 0,
-            ahead,
-            permits: Vec::new(),
+            memory: ahead.map(ByteBudget::none),
+            requests_max: REQUESTS_MAX,
             keys_per_request: READ_KEYS_MAX,
         }
     }
@@ -77,8 +79,10 @@ pub struct RowReader {
     /// The rows of the first keys, as far as they have arrived.
     found: VecDeque<Option<PointResult>>,
     found_bytes: usize,
-    ahead: Option<Arc<Semaphore>>,
-    permits: Vec<OwnedSemaphorePermit>,
+    /// That of the rows of later ranges.
+    memory: Option<BytesHeld>,
+    /// 1 once such rows were dropped for lack of memory.
+    requests_max: usize,
     /// 1 once a node has not understood a request for several.
     keys_per_request: usize,
 }
@@ -105,6 +109,9 @@ impl RowReader {
         self.keys.pop_front();
         let found = self.found.pop_front().flatten().ok_or_else(unexpected_response)?;
         self.found_bytes -= found.value.len();
+        if let Some(memory) = &mut self.memory {
+            memory.shrink_to(self.found_bytes);
+        }
         row(&self.client.connection, found).map(Some)
     }
 
@@ -181,19 +188,29 @@ impl RowReader {
                 }
                 Ok(_) | Err(_) => continue,
             };
+            if !is_first && !self.keeps(&rows) {
+                self.requests_max = 1;
+                continue;
+            }
             for (position, row) in part.positions.iter().zip(rows) {
                 self.found_bytes += row.value.len();
                 self.found[*position] = Some(row);
             }
         }
-        self.permits.truncate(self.found_bytes / VALUE_BYTES_MAX);
         failure
+    }
+
+    /// Takes the memory for `rows` that are not needed yet, if there is any to spare.
+    fn keeps(&mut self, rows: &[PointResult]) -> bool {
+        let bytes: usize = rows.iter().map(|row| row.value.len()).sum();
+        let takes =
+            |memory: &mut BytesHeld| memory.budget().spare() >= bytes && memory.try_grow(bytes);
+        self.found_bytes + bytes <= FREE_BYTES || self.memory.as_mut().is_none_or(takes)
     }
 
     /// Divides the missing keys by range. The first part has the next key, whose range is `first`.
     fn parts(&mut self, first: Arc<Route>) -> Vec<Part> {
         let mut parts = vec![Part { route: first, positions: vec![0] }];
-        let mut may_add = true;
         let ahead = if self.found_bytes < VALUE_BYTES_MAX { self.found.len() } else { 0 };
         for position in 1..ahead {
             let key = &self.keys[position];
@@ -206,15 +223,10 @@ impl RowReader {
             };
             if let Some(part) = parts.iter_mut().find(takes) {
                 part.positions.push(position);
-            } else if may_add && let Some(route) = self.client.connection.router.cached(key) {
-                match self.ahead.clone().map(Semaphore::try_acquire_owned).transpose() {
-                    Ok(permit) => {
-                        self.permits.extend(permit);
-                        parts.push(Part { route, positions: vec![position] });
-                        may_add = parts.len() < REQUESTS_MAX;
-                    }
-                    Err(_) => may_add = false,
-                }
+            } else if parts.len() < self.requests_max
+                && let Some(route) = self.client.connection.router.cached(key)
+            {
+                parts.push(Part { route, positions: vec![position] });
             }
         }
         parts

@@ -1,20 +1,21 @@
 //! The loop of a watch.
 //!
-//! Its state changes only after an await has ended, and nothing that was read is dropped afterwards. So a call that fails or is
-//! dropped loses nothing, and the next one repeats its reads.
+//! Its state changes only after an await has ended, and it goes back whenever it drops changes that it has read. So a call that
+//! fails or is dropped loses nothing, and the next one repeats its reads.
 
 use super::hints::Hints;
 use super::history::check_history;
-use super::memory::{Taken, WatchMemory};
+use super::memory::{RoundMemory, WatchPool};
 use super::quiet::Quiet;
-use super::ready::Ready;
+use super::ready::{Ready, Source};
 use super::round::{Gathered, Round, SORTED_BYTES_MAX, Sorted};
 use super::types::{Change, ChangeKind, Changes, WatchOptions, WatchStart};
 use crate::client::Client;
 use crate::{ClientError, Entry, ErrorKind, ProtectedTimestamp, Scan, ScanOptions};
 use futures::future::BoxFuture;
+use isotherm_types::limits::CHANGE_PAGE_BYTES;
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp, fault};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -55,11 +56,13 @@ enum Phase {
 pub struct Watch {
     client: Client,
     options: WatchOptions,
-    memory: Option<WatchMemory>,
+    memory: RoundMemory,
+    message_bytes: usize,
     phase: Phase,
     /// The changes up to this timestamp are returned or `ready`.
     after: Timestamp,
-    ready: Option<(Ready, Taken)>,
+    /// With the time at which the last message was taken.
+    ready: Option<(Ready, Instant)>,
     hints: Hints,
     quiet: Quiet,
     /// Ranges that no recovery after `after` has created.
@@ -88,7 +91,8 @@ impl Client {
             client: self.clone(),
             hints: Hints::new(self.connection.clone(), options.span.clone()),
             options,
-            memory: None,
+            memory: RoundMemory::default(),
+            message_bytes: CHANGE_PAGE_BYTES,
             phase: Phase::Begin,
             after: Timestamp::ZERO,
             ready: None,
@@ -100,10 +104,50 @@ impl Client {
 }
 
 impl Watch {
-    /// Takes the memory of its rounds from `memory`. For the client inside of a node; not a stable API.
+    /// Takes the memory of its rounds from `pool`, and ends its messages at `message_bytes`. For the client inside of a node; not a
+    /// stable API.
     #[doc(hidden)]
-    pub fn within(self, memory: WatchMemory) -> Self {
-        Self { memory: Some(memory), ..self }
+    pub fn within(self, pool: &WatchPool, message_bytes: usize) -> Self {
+        Self { memory: RoundMemory::of(pool), message_bytes, ..self }
+    }
+
+    /// To be awaited while the consumer takes no message. Drops the changes that were read ahead when another watch needs their
+    /// memory. For the client inside of a node; not a stable API.
+    #[doc(hidden)]
+    pub async fn give_way(&mut self) {
+        if let Some((_, since)) = &self.ready {
+            self.memory.wanted(*since).await;
+            self.unread();
+        }
+    }
+
+    /// Drops the changes that are ready, and goes back to the first of them.
+    fn unread(&mut self) {
+        let Some((ready, _)) = self.ready.take_if(|(ready, _)| !ready.changes.is_empty()) else {
+            return;
+        };
+        let Change { key, ts, .. } = &ready.changes[0];
+        // A copy, because the key shares memory with its whole page.
+        let left = KeyRange::new(Key::copy_from_slice(key), self.options.span.end().clone())
+            .expect("the key is in the span");
+        let before = Timestamp(ts.get().saturating_sub(1));
+        (self.after, self.phase) = match ready.source {
+            Source::Snapshot => (self.after, self.snapshot(left, self.after)),
+            Source::ByKey { after, until } => (after, Phase::Streaming { left, until }),
+            Source::ByTime if ready.is_within_timestamp => {
+                (before, Phase::Streaming { left, until: *ts })
+            }
+            Source::ByTime => (before, Phase::Behind(self.after.get() - before.get())),
+        };
+        // A range that sleeps now may have had some of these changes.
+        self.quiet = Quiet::default();
+        self.memory.release();
+    }
+
+    fn snapshot(&self, span: KeyRange, at: Timestamp) -> Phase {
+        let (keys_only, at) = (self.options.keys_only, Some(at));
+        let options = ScanOptions { span, keys_only, at, ..ScanOptions::default() };
+        Phase::Snapshot(Box::new(self.client.scan(options)))
     }
 
     /// The next message; `None` after [`WatchOptions::until`]. Without changes, one comes about every ten seconds.
@@ -114,40 +158,48 @@ impl Watch {
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Changes>, ClientError>> {
         Box::pin(async move {
-            loop {
-                if let Some((ready, _)) = &mut self.ready {
-                    let message = ready.take();
-                    self.ready.take_if(|(ready, _)| ready.changes.is_empty());
-                    return Ok(Some(message));
-                }
-                self.hold.take_if(|(_, end)| end.is_some_and(|end| end < Instant::now()));
-                let is_complete = self.options.until.is_some_and(|until| until <= self.after);
-                match self.phase {
-                    Phase::Begin => self.begin().await?,
-                    Phase::Snapshot(_) => self.read_snapshot().await?,
-                    _ if is_complete => {
-                        self.hold = None;
-                        return Ok(None);
-                    }
-                    Phase::Behind(width) => self.read_round(None, width).await?,
-                    Phase::Live(not_before) => {
-                        if not_before > Instant::now() {
-                            sleep_until(not_before).await;
-                        }
-                        let hint =
-                            self.hints.wait(&self.quiet, self.after, self.options.until).await;
-                        self.read_round(hint, u64::MAX).await?;
-                    }
-                    Phase::Heavy(not_before) => {
-                        sleep_until(not_before).await;
-                        self.read_round(None, u64::MAX).await?;
-                    }
-                    Phase::Streaming { ref left, until } => {
-                        self.stream(left.clone(), until).await?
-                    }
-                }
+            let next = self.advance().await;
+            if self.ready.is_none() {
+                self.memory.release();
+                self.hold.take_if(|_| matches!(self.phase, Phase::Live(_) | Phase::Heavy(_)));
             }
+            next
         })
+    }
+
+    async fn advance(&mut self) -> Result<Option<Changes>, ClientError> {
+        loop {
+            if let Some((ready, since)) = &mut self.ready {
+                *since = Instant::now();
+                let message = ready.take(self.message_bytes);
+                self.ready.take_if(|(ready, _)| ready.changes.is_empty());
+                return Ok(Some(message));
+            }
+            self.memory.release();
+            self.hold.take_if(|(_, end)| end.is_some_and(|end| end < Instant::now()));
+            let is_complete = self.options.until.is_some_and(|until| until <= self.after);
+            match self.phase {
+                Phase::Begin => self.begin().await?,
+                Phase::Snapshot(_) => self.read_snapshot().await?,
+                _ if is_complete => {
+                    self.hold = None;
+                    return Ok(None);
+                }
+                Phase::Behind(width) => self.read_round(None, width).await?,
+                Phase::Live(not_before) => {
+                    if not_before > Instant::now() {
+                        sleep_until(not_before).await;
+                    }
+                    let hint = self.hints.wait(&self.quiet, self.after, self.options.until).await;
+                    self.read_round(hint, u64::MAX).await?;
+                }
+                Phase::Heavy(not_before) => {
+                    sleep_until(not_before).await;
+                    self.read_round(None, u64::MAX).await?;
+                }
+                Phase::Streaming { ref left, until } => self.stream(left.clone(), until).await?,
+            }
+        }
     }
 
     async fn begin(&mut self) -> Result<(), ClientError> {
@@ -172,25 +224,16 @@ impl Watch {
         // An empty round makes the leaders record their changes, so that the first real one scans nothing.
         let round =
             Round { connection: &connection, options: &self.options, after: now, until: now };
-        let (all, mut taken) =
-            (vec![self.options.span.clone()], Taken::first_page(self.memory.clone()).await);
-        if let Gathered::Sorted(sorted) = round.gather(all, &mut taken).await? {
+        let all = vec![self.options.span.clone()];
+        if let Gathered::Sorted(sorted) = round.gather(all, &mut self.memory).await? {
             self.quiet.add(sorted.promises);
         }
-        drop(taken);
         let at = self.now().await?.min(self.options.until.unwrap_or(Timestamp::MAX));
         if self.options.start == WatchStart::Snapshot {
-            let (span, keys_only) = (self.options.span.clone(), self.options.keys_only);
-            let scan = self.client.scan(ScanOptions {
-                span,
-                keys_only,
-                at: Some(at),
-                ..ScanOptions::default()
-            });
             self.hold = Some((self.client.hold(at).await?, None));
-            (self.after, self.phase) = (at, Phase::Snapshot(Box::new(scan)));
+            (self.after, self.phase) = (at, self.snapshot(self.options.span.clone(), at));
         } else {
-            self.set_ready(Vec::new(), Some(at), Taken::default());
+            self.set_ready(Vec::new(), Some(at), Source::ByTime);
             (self.after, self.phase) = (at, Phase::Live(Instant::now()));
         }
         Ok(())
@@ -213,7 +256,7 @@ impl Watch {
 
     async fn read_snapshot(&mut self) -> Result<(), ClientError> {
         let Phase::Snapshot(scan) = &mut self.phase else { return Ok(()) };
-        let taken = Taken::first_page(self.memory.clone()).await;
+        self.memory.prepare().await;
         let put = |(key, entry): (Key, Entry)| Change {
             key,
             ts: entry.ts,
@@ -221,21 +264,21 @@ impl Watch {
             entry: Some(entry),
             previous: None,
         };
-        let (changes, resolves) = match scan.next_entries().await? {
+        let (changes, resolves) = match self.memory.during(scan.next_entries(), || ()).await? {
             Some(page) if page.entries.is_empty() => return Ok(()),
             Some(page) => (page.entries.into_iter().map(put).collect(), None),
             None => {
+                self.memory.release();
                 // A recovery between two pages would have mixed two histories.
                 check_history(&self.client.connection, self.after).await?;
                 self.phase = Phase::Behind(u64::MAX);
                 if let Some((_, end)) = &mut self.hold {
                     *end = Some(Instant::now() + CATCH_UP_MAX);
                 }
-                (VecDeque::new(), Some(self.after))
+                (Vec::new(), Some(self.after))
             }
         };
-        self.ready =
-            Some((Ready { changes, resolves, is_by_time: false, is_snapshot: true }, taken));
+        self.set_ready(changes, resolves, Source::Snapshot);
         Ok(())
     }
 
@@ -253,16 +296,17 @@ impl Watch {
         }
         // If this fails, the next call does not wait for a further hint.
         self.phase = Phase::Behind(width);
-        let (connection, mut taken) =
-            (self.client.connection.clone(), Taken::first_page(self.memory.clone()).await);
+        let connection = self.client.connection.clone();
         if !fault!(WatchAsksEarly) {
             let woken = self.quiet.check(&connection, &self.options.span, until).await;
             self.known.extend(woken);
         }
         let (spans, skipped) = (self.quiet.unread(&self.options.span), self.quiet.count());
         let round = Round { connection: &connection, options: &self.options, after, until };
-        let mut sorted = match round.gather(spans, &mut taken).await? {
+        self.memory.prepare().await;
+        let mut sorted = match round.gather(spans, &mut self.memory).await? {
             Gathered::Sorted(sorted) => sorted,
+            Gathered::Dropped => return Ok(()),
             Gathered::TooMany(until) => {
                 self.phase = Phase::Streaming { left: self.options.span.clone(), until };
                 return Ok(());
@@ -282,20 +326,23 @@ impl Watch {
         } else {
             let phase =
                 if sorted.changes.len() >= HEAVY_CHANGES { Phase::Heavy } else { Phase::Live };
-            (self.phase, self.hold) = (phase(Instant::now() + pause), None);
+            self.phase = phase(Instant::now() + pause);
         }
         (self.after, self.known) = (sorted.until, sorted.ranges);
-        self.set_ready(sorted.changes, Some(sorted.until), taken);
+        let by_key = Source::ByKey { after, until: sorted.until };
+        let source = if self.options.coalesce { by_key } else { Source::ByTime };
+        self.set_ready(sorted.changes, Some(sorted.until), source);
         Ok(())
     }
 
     /// Reads the next page of a round that needs no sorting.
     async fn stream(&mut self, left: KeyRange, until: Timestamp) -> Result<(), ClientError> {
-        let (connection, taken) =
-            (self.client.connection.clone(), Taken::first_page(self.memory.clone()).await);
+        let (connection, source) =
+            (self.client.connection.clone(), Source::ByKey { after: self.after, until });
+        self.memory.prepare().await;
         let round =
             Round { connection: &connection, options: &self.options, after: self.after, until };
-        let page = round.read_page(left).await?;
+        let page = self.memory.during(round.read_page(left), || ()).await?;
         if !self.known.contains(&page.range) {
             check_history(&connection, self.after).await?;
             self.known.insert(page.range);
@@ -306,23 +353,16 @@ impl Watch {
             None => (self.after, self.phase) = (until, Phase::Behind(u64::MAX)),
         }
         if resolves.is_some() || !page.changes.is_empty() {
-            let ready = Ready {
-                changes: page.changes.into(),
-                resolves,
-                is_by_time: false,
-                is_snapshot: false,
-            };
-            self.ready = Some((ready, taken));
+            self.set_ready(page.changes, resolves, source);
         }
         Ok(())
     }
 
-    fn set_ready(&mut self, changes: Vec<Change>, resolves: Option<Timestamp>, taken: Taken) {
-        let is_by_time = !self.options.coalesce;
-        self.ready = Some((
-            Ready { changes: changes.into(), resolves, is_by_time, is_snapshot: false },
-            taken,
-        ));
+    fn set_ready(&mut self, changes: Vec<Change>, resolves: Option<Timestamp>, source: Source) {
+        let bytes = changes.iter().map(Change::size_bytes).sum();
+        let ready = Ready { changes: changes.into(), resolves, source, is_within_timestamp: false };
+        self.ready = Some((ready, Instant::now()));
+        if self.memory.admit(bytes) { self.memory.keep(bytes) } else { self.unread() }
     }
 }
 

@@ -1,56 +1,149 @@
-//! The memory that the watches of a node share.
+//! What a watch holds of the memory that the watches of a node share.
+//!
+//! Changes can be read again. So a watch asks for memory only when they have arrived, and drops them if there is none, or if another
+//! watch needs it while this one waits.
+//!
+//! A backlog is scanned once for each part that fits into memory. So watches with a long one take turns: all at once they would each get
+//! little memory, and keep it from the others for a whole scan.
 
+use isotherm_memory::{ByteBudget, BytesHeld, Charge, Pool, Tiers};
 use isotherm_types::limits::CHANGE_PAGE_BYTES;
-use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use std::future::pending;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until, timeout};
 
-/// Memory for the changes that watches have read and not returned yet. For the client inside of a node; not a stable API.
+/// How long a watch may wait for a range or its consumer before it gives way.
+const PATIENCE: Duration = Duration::from_millis(200);
+/// A turn ends if a range takes this long for a page.
+const TURN_PATIENCE: Duration = Duration::from_secs(2);
+/// The pool has one turn for so many of its bytes.
+const TURN_BYTES: usize = 32 << 20;
+
+/// The pool that the watches of a node share. For the client inside of a node; not a stable API.
 #[doc(hidden)]
 #[derive(Clone)]
-pub struct WatchMemory {
-    free: Arc<Semaphore>,
-    /// No round grows beyond its first page into this part, so that slow consumers leave room for the others.
-    kept_bytes: usize,
+pub struct WatchPool {
+    tiers: Tiers,
+    turns: ByteBudget,
 }
 
-impl WatchMemory {
-    /// `bytes` must be enough for several pages.
-    pub fn new(bytes: usize) -> Self {
-        Self { free: Arc::new(Semaphore::new(bytes)), kept_bytes: bytes / 2 }
+#[doc(hidden)]
+impl WatchPool {
+    /// Rounds of up to `small_max` do not wait for larger ones.
+    pub fn new(bytes: usize, small_max: usize) -> Self {
+        let turns = ByteBudget::new(bytes.div_ceil(TURN_BYTES));
+        Self { tiers: Tiers::new(Pool::Watches, bytes, small_max), turns }
+    }
+
+    /// What large rounds wait for.
+    pub fn budget(&self) -> &ByteBudget {
+        self.tiers.large()
     }
 }
 
-/// What one round has taken. Without a shared memory it gets all that it asks for.
+/// The memory of the current round. Without a pool it gets all that it asks for.
 #[derive(Default)]
-pub(super) struct Taken(Option<(WatchMemory, OwnedSemaphorePermit)>);
+pub(super) struct RoundMemory {
+    pool: Option<(WatchPool, Charge)>,
+    /// Empty after it has ended early: the round goes on without it.
+    turn: Option<BytesHeld>,
+    needs_turn: bool,
+    /// Changes were dropped, so the next read first waits for the memory of a page.
+    has_lacked: bool,
+    /// The longest read after which the round had to begin again. It may take that long the next time.
+    slowest: Duration,
+}
 
-impl Taken {
-    /// Waits for the memory of one page.
-    pub async fn first_page(memory: Option<WatchMemory>) -> Self {
-        let Some(memory) = memory else { return Self(None) };
-        let permit = memory.free.clone().acquire_many_owned(CHANGE_PAGE_BYTES as u32).await;
-        Self(permit.ok().map(|permit| (memory, permit)))
+impl RoundMemory {
+    pub fn of(pool: &WatchPool) -> Self {
+        Self { pool: Some((pool.clone(), pool.tiers.charge())), ..Self::default() }
     }
 
-    /// Returns whether it has `bytes` now.
+    /// To be called before a read.
+    pub async fn prepare(&mut self) {
+        if let Some((pool, _)) = self.pool.as_ref().filter(|_| self.needs_turn) {
+            self.turn = Some(pool.turns.acquire(1).await);
+            (self.needs_turn, self.has_lacked) = (false, true);
+        }
+        if let Some((_, charge)) = self.pool.as_mut().filter(|_| self.has_lacked) {
+            charge.grow_to(CHANGE_PAGE_BYTES).await;
+            self.has_lacked = false;
+        }
+    }
+
+    /// Whether it has the memory for `bytes`, or at least for one page. Otherwise the changes have to be read again.
+    pub fn admit(&mut self, bytes: usize) -> bool {
+        let Some((_, charge)) = &mut self.pool else { return true };
+        self.has_lacked = !charge.try_grow_to(bytes.min(CHANGE_PAGE_BYTES));
+        !self.has_lacked
+    }
+
+    /// Whether it may go on with a long backlog. Otherwise the changes have to be read again.
+    pub fn take_turn(&mut self) -> bool {
+        let Some((pool, _)) = &self.pool else { return true };
+        self.turn = self.turn.take().or_else(|| pool.turns.try_take(1));
+        self.needs_turn = self.turn.is_none();
+        !self.needs_turn
+    }
+
+    /// Returns whether it has `bytes` now. It leaves half of the pool for the first pages of others.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
-        let Some((memory, permit)) = &mut self.0 else { return true };
-        let more = bytes.saturating_sub(permit.num_permits());
-        if more == 0 {
-            return true;
-        }
-        memory.free.available_permits() >= memory.kept_bytes + more
-            && memory
-                .free
-                .clone()
-                .try_acquire_many_owned(more as u32)
-                .map(|more| permit.merge(more))
-                .is_ok()
+        let Some((pool, charge)) = &mut self.pool else { return true };
+        bytes <= charge.bytes() + pool.budget().spare() && charge.try_grow_to(bytes)
     }
 
-    pub fn shrink_to(&mut self, bytes: usize) {
-        if let Some((_, permit)) = &mut self.0 {
-            drop(permit.split(permit.num_permits().saturating_sub(bytes)));
+    /// Whether it may ask for a page beside so many `pending` ones. Once a round is large, full pages are likely.
+    pub fn has_room_beside(&self, pending: usize) -> bool {
+        self.pool.as_ref().is_none_or(|(pool, charge)| {
+            !charge.is_large() || pending * CHANGE_PAGE_BYTES <= pool.budget().spare()
+        })
+    }
+
+    /// Keeps exactly the `bytes` that a round has ended with.
+    pub fn keep(&mut self, bytes: usize) {
+        (self.slowest, self.turn) = (Duration::ZERO, None);
+        if let Some((_, charge)) = &mut self.pool {
+            charge.set(bytes);
         }
+    }
+
+    pub fn release(&mut self) {
+        self.turn = None;
+        if let Some((pool, charge)) = &mut self.pool {
+            *charge = pool.tiers.charge();
+        }
+    }
+
+    /// Waits until another watch needs what this one has kept unused `since` that time.
+    pub async fn wanted(&self, since: Instant) {
+        match &self.pool {
+            Some((pool, charge)) if charge.bytes() > 0 => {
+                sleep_until(since + PATIENCE + 2 * self.slowest).await;
+                pool.budget().wanted().await;
+            }
+            _ => pending().await,
+        }
+    }
+
+    /// Waits for `read`. If the memory is wanted meanwhile, it is released, after `free` has dropped what it was for.
+    pub async fn during<T, E>(
+        &mut self,
+        read: impl Future<Output = Result<T, E>>,
+        free: impl FnOnce(),
+    ) -> Result<T, E> {
+        let (began, mut read) = (Instant::now(), std::pin::pin!(read));
+        if let Some(turn) = &mut self.turn {
+            match timeout(TURN_PATIENCE, &mut read).await {
+                Ok(done) => return done,
+                Err(_) => turn.shrink_to(0),
+            }
+        }
+        tokio::select! {
+            biased;
+            done = &mut read => return done,
+            () = self.wanted(began) => free(),
+        }
+        self.release();
+        read.await.inspect(|_| self.slowest = began.elapsed())
     }
 }

@@ -31,5 +31,5 @@ pub use backlog::Backlog;
 pub use feed::Watch;
 pub use live_aggregate::{LiveAggregate, Refresh};
 pub use live_query::LiveQuery;
-pub use memory::WatchMemory;
+pub use memory::WatchPool;
 pub use types::{Change, ChangeKind, Changes, WatchOptions, WatchStart};

@@ -2,7 +2,6 @@
 
 use super::types::{Change, Changes};
 use isotherm_types::Timestamp;
-use isotherm_types::limits::CHANGE_PAGE_BYTES;
 use std::collections::VecDeque;
 
 /// Changes that were read, in the order in which they are returned.
@@ -10,24 +9,37 @@ pub(super) struct Ready {
     pub changes: VecDeque<Change>,
     /// What the last of them resolves, if anything.
     pub resolves: Option<Timestamp>,
-    /// Whether they are all changes of their timestamps, in the order of those.
-    pub is_by_time: bool,
-    pub is_snapshot: bool,
+    pub source: Source,
+    /// Whether a message has had some changes of the timestamp of the next one.
+    pub is_within_timestamp: bool,
+}
+
+/// Where changes come from, and so how they are read again.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Source {
+    Snapshot,
+    /// All changes of their timestamps, in the order of those.
+    ByTime,
+    /// Changes above `after` and up to `until`, in the order of their keys.
+    ByKey {
+        after: Timestamp,
+        until: Timestamp,
+    },
 }
 
 impl Ready {
-    /// The next message. It ends between two timestamps if it can, so that it resolves one.
-    pub fn take(&mut self) -> Changes {
+    /// The next message, of about `bytes_max`. It ends between two timestamps if it can, so that it resolves one.
+    pub fn take(&mut self, bytes_max: usize) -> Changes {
         let mut bytes = 0;
         let fits = |change: &&Change| {
-            let has_room = bytes < CHANGE_PAGE_BYTES;
+            let has_room = bytes < bytes_max;
             bytes += change.size_bytes();
             has_room
         };
         let (mut count, mut resolved) = (self.changes.iter().take_while(fits).count(), None);
         match self.changes.get(count) {
             None => resolved = self.resolves,
-            Some(next) if self.is_by_time => {
+            Some(next) if self.source == Source::ByTime => {
                 let whole = self.changes.partition_point(|change| change.ts < next.ts);
                 if whole > 0 {
                     (count, resolved) = (whole, Some(self.changes[whole - 1].ts));
@@ -35,10 +47,11 @@ impl Ready {
             }
             Some(_) => {}
         }
+        self.is_within_timestamp = resolved.is_none();
         Changes {
             changes: self.changes.drain(..count).collect(),
             resolved,
-            is_snapshot: self.is_snapshot,
+            is_snapshot: self.source == Source::Snapshot,
         }
     }
 }
@@ -47,6 +60,7 @@ impl Ready {
 mod tests {
     use super::*;
     use crate::ChangeKind;
+    use isotherm_types::limits::CHANGE_PAGE_BYTES;
 
     /// The number of changes and the resolved timestamp of each message. Two changes fill one.
     fn messages(times: &[u64], is_by_time: bool) -> Vec<(usize, Option<u64>)> {
@@ -58,8 +72,11 @@ mod tests {
             previous: None,
         };
         let (changes, resolves) = (times.iter().map(change).collect(), Some(Timestamp(9)));
-        let mut ready = Ready { changes, resolves, is_by_time, is_snapshot: false };
-        let taken = std::iter::from_fn(|| (!ready.changes.is_empty()).then(|| ready.take()));
+        let source = if is_by_time { Source::ByTime } else { Source::Snapshot };
+        let mut ready = Ready { changes, resolves, source, is_within_timestamp: false };
+        let taken = std::iter::from_fn(|| {
+            (!ready.changes.is_empty()).then(|| ready.take(CHANGE_PAGE_BYTES))
+        });
         taken.map(|taken| (taken.changes.len(), taken.resolved.map(Timestamp::get))).collect()
     }
 

@@ -1,15 +1,14 @@
 //! Reads the changes between two timestamps from all ranges of a span.
 
-use super::memory::Taken;
+use super::memory::RoundMemory;
 use super::quiet::Promise;
 use super::types::{Change, ChangeKind, WatchOptions};
 use crate::connection::Connection;
 use crate::request::{entry_of, rest, retry_read, retry_routing, unexpected_response};
 use crate::{ClientError, ErrorKind};
 use futures::stream::FuturesUnordered;
-use futures::{StreamExt, TryFutureExt};
+use futures::{TryFutureExt, TryStreamExt};
 use isotherm_proto::internal::{self as pb, range_request, range_response};
-use isotherm_types::limits::CHANGE_PAGE_BYTES;
 use isotherm_types::{KeyRange, NodeId, RangeId, Timestamp, fault};
 use std::collections::BTreeSet;
 
@@ -17,6 +16,8 @@ use std::collections::BTreeSet;
 pub(super) const SORTED_BYTES_MAX: usize = 32 << 20;
 /// Most requests at a time.
 const REQUESTS_MAX: usize = 32;
+/// A round that has to drop half of its changes more often has a long backlog.
+const HALVINGS_FEW: usize = 2;
 
 /// The changes of a watch above `after` and up to `until`.
 #[derive(Clone, Copy)]
@@ -42,6 +43,8 @@ pub(super) enum Gathered {
     Sorted(Sorted),
     /// The changes up to this timestamp do not fit into memory. But they need no sorting, because pages come in key order.
     TooMany(Timestamp),
+    /// The changes were dropped for lack of memory.
+    Dropped,
 }
 
 /// All changes up to `until`, which may be earlier than was asked for.
@@ -88,16 +91,15 @@ impl Round<'_> {
     pub async fn gather(
         self,
         spans: Vec<KeyRange>,
-        memory: &mut Taken,
+        memory: &mut RoundMemory,
     ) -> Result<Gathered, ClientError> {
         let mut sorted = Sorted { until: self.until, ..Sorted::default() };
         let mut open: Vec<_> = spans.into_iter().map(|span| (span, self.after)).collect();
-        let mut requests = FuturesUnordered::new();
+        let (mut requests, mut halvings) = (FuturesUnordered::new(), 0);
         loop {
-            while let Some((span, after)) = open.pop_if(|_| {
-                let bytes = sorted.bytes + (requests.len() + 1) * CHANGE_PAGE_BYTES;
-                requests.is_empty() || (requests.len() < REQUESTS_MAX && memory.grow_to(bytes))
-            }) {
+            while let Some((span, after)) = open
+                .pop_if(|_| requests.len() < REQUESTS_MAX && memory.has_room_beside(requests.len()))
+            {
                 let route = self.connection.router.cached(span.start());
                 let part = route.and_then(|route| route.descriptor.span.intersect(&span));
                 let part = part.unwrap_or_else(|| span.clone());
@@ -105,12 +107,21 @@ impl Round<'_> {
                 let page = Round { after, until: sorted.until, ..self }.read_page(part);
                 requests.push(page.map_ok(move |page| (page, after)));
             }
-            let Some((mut page, after)) = requests.next().await.transpose()? else { break };
+            let mut is_dropped = false;
+            let free = || is_dropped = !std::mem::take(&mut sorted.changes).is_empty();
+            let next = memory.during(requests.try_next(), free).await?;
+            if is_dropped {
+                return Ok(Gathered::Dropped);
+            }
+            let Some((mut page, after)) = next else { break };
             open.extend(page.left.take().map(|left| (left, after)));
             open.extend(page.cut.take().filter(|(_, at)| *at < sorted.until));
             // It would not cover the earlier changes of a key that was cut.
             page.promise.take_if(|_| after != self.after);
             sorted.add(page);
+            if !memory.admit(sorted.bytes) {
+                return Ok(Gathered::Dropped);
+            }
             if sorted.bytes > SORTED_BYTES_MAX || !memory.grow_to(sorted.bytes) {
                 let median = sorted.median_ts();
                 if self.options.coalesce {
@@ -118,10 +129,13 @@ impl Round<'_> {
                 } else if median == self.after.next() {
                     return Ok(Gathered::TooMany(median));
                 }
+                halvings += 1;
+                if halvings > HALVINGS_FEW && !memory.take_turn() {
+                    return Ok(Gathered::Dropped);
+                }
                 sorted.lower(Timestamp(median.get() - 1));
             }
         }
-        memory.shrink_to(sorted.bytes);
         match self.options.coalesce {
             true => sorted.changes.sort_unstable_by(|a, b| a.key.cmp(&b.key)),
             false => sorted.changes.sort_unstable_by(|a, b| (a.ts, &a.key).cmp(&(b.ts, &b.key))),

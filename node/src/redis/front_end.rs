@@ -5,7 +5,7 @@ use super::tallies::OwnTallies;
 use crate::high_water::HighWaterRecord;
 use bytes::Bytes;
 use isotherm_client::Client;
-use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_gateway::Gateway;
 use isotherm_proto::internal::KeyTallies;
 use isotherm_rangestore::Store;
 use isotherm_redis::{RedisServer, Topic};
@@ -16,7 +16,6 @@ use isotherm_types::{ClusterVersion, RedisSettings};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use tokio::sync::SetOnce;
 
 /// What the port, the service for other nodes and the heartbeats share.
@@ -25,8 +24,7 @@ pub struct FrontEnd {
     client: Client,
     peers: Peers,
     high_water: HighWaterRecord,
-    memory: RequestMemory,
-    stream_idle: Duration,
+    gateway: Gateway,
     /// Not stored on disk: the prefixes may change while the node is down, and old ones lead to the wrong rows.
     learned: SetOnce<Arc<RwLock<Learned>>>,
     /// Created at its first use, so that a cluster without Redis clients does not pay for it.
@@ -35,23 +33,21 @@ pub struct FrontEnd {
 }
 
 impl FrontEnd {
-    /// `client` must have the timeout of Redis commands.
+    /// `client` must have the timeout of Redis commands. They share the memory of `gateway`.
     pub fn new(
         identity: Identity,
         client: Client,
         peers: Peers,
         high_water: HighWaterRecord,
-        memory: RequestMemory,
-        stream_idle: Duration,
+        gateway: &Gateway,
     ) -> Arc<Self> {
         let (learned, server) = (SetOnce::new(), OnceLock::new());
         Arc::new(Self {
             identity,
+            gateway: gateway.with_client(client.clone()),
             client,
             peers,
             high_water,
-            memory,
-            stream_idle,
             learned,
             server,
             tallies: Arc::default(),
@@ -113,8 +109,7 @@ impl FrontEnd {
                 learned.clone(),
                 self.tallies.clone(),
             );
-            let gateway = Gateway::new(self.client.clone(), self.stream_idle);
-            RedisServer::new(gateway, self.memory.clone(), Arc::new(host))
+            RedisServer::new(self.gateway.clone(), Arc::new(host))
         })
     }
 }

@@ -12,6 +12,7 @@ use crate::policy::PolicyRecord;
 use crate::registration::{Registrar, Registration, StartRecord};
 use crate::witness::Witness;
 use crate::{NodeConfig, NodeError};
+use isotherm_memory::Pool;
 use isotherm_rangestore::distrust_all;
 use isotherm_storage::{DataDir, LogOptions, RocksLog};
 use isotherm_task::until;
@@ -38,6 +39,15 @@ impl Opened {
     pub async fn open(mut config: NodeConfig, stop: &CancellationToken) -> Result<Self, NodeError> {
         let metrics = MetricsHandle::install();
         crate::metrics::register();
+        let (pools, memory_bytes) = (config.tuning.memory(), config.tuning.memory_bytes);
+        pools.publish();
+        if pools.total() as u64 > memory_bytes {
+            tracing::warn!(
+                pools_bytes = pools.total(),
+                memory_bytes,
+                "the pools together can exceed the memory of this node: give it 512 MiB or more, and lower the flags that size them"
+            );
+        }
         let (grpc, grpc_address) = listen(config.listen)?;
         let (http, http_address) = listen(config.http_addr())?;
         let bind_redis =
@@ -144,6 +154,8 @@ async fn open_log(
 ) -> Result<Arc<RocksLog>, NodeError> {
     let options = LogOptions {
         write_buffer_bytes: config.tuning.log_file_bytes.min(disk_plan.file_bytes),
+        block_cache_bytes: config.tuning.log_file_bytes,
+        tails_bytes_max: config.tuning.memory().bytes(Pool::LogEntries),
         // A simulated power failure cuts files to their synced length, so it would take nothing from a prepared file.
         prepares_files: !isotherm_task::is_simulated(),
         sync_delay: Duration::from_micros(config.tuning.log_sync_delay_us),

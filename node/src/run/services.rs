@@ -15,6 +15,7 @@ use crate::step_sender::StepSender;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
 use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_memory::Pool;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::merge_service_server::MergeServiceServer;
 use isotherm_proto::internal::range_service_server::RangeServiceServer;
@@ -91,10 +92,10 @@ impl Services {
             stop.clone(),
         );
         let stream_idle = Duration::from_millis(tuning.stream_idle_ms);
-        let gateway = Gateway::new(client.clone(), stream_idle);
+        let gateway = Gateway::new(client.clone(), stream_idle, tuning.memory());
         let health = process.health.clone();
         let health = health_service(SERVICES, move || health.ready().is_ok(), stop.clone());
-        let memory = RequestMemory::new(tuning.request_memory_bytes);
+        let memory = gateway.request_memory().clone();
         let kv = KvServer::new(KvGateway::new(gateway.clone()))
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
@@ -107,7 +108,7 @@ impl Services {
             witness: registrar.witness.clone(),
             high_water: registrar.high_water.clone(),
         }));
-        let indexes = IndexesServer::new(IndexGateway(gateway));
+        let indexes = IndexesServer::new(IndexGateway(gateway.clone()));
         let routes =
             routes.add_service(indexes.max_decoding_message_size(IndexGateway::REQUEST_BYTES_MAX));
         let routes = routes.add_service(crate::meta_members::service(process.meta.clone()));
@@ -118,8 +119,7 @@ impl Services {
             redis_client,
             peers.clone(),
             registrar.high_water.clone(),
-            memory.clone(),
-            stream_idle,
+            &gateway,
         );
         let routes = routes.add_service(crate::redis::service(redis.clone()));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
@@ -150,10 +150,11 @@ impl Services {
     ) {
         self.inbox.open(store.clone());
         self.redis.open(store);
+        let pools = process.config.tuning.memory();
         let transactions = Transactions::start(
             StepSender { client: self.client.clone(), oracle: oracle.clone() },
             store.clone(),
-            process.config.tuning.request_memory_bytes,
+            &pools,
             process.servers.clone(),
         );
         let ready = Ready {
@@ -166,7 +167,7 @@ impl Services {
             address: process.address.clone(),
             peers: self.peers.clone(),
             incarnations: self.incarnations.clone(),
-            queries: Arc::new(Executor::new(store.clone())),
+            queries: Arc::new(Executor::new(store.clone(), pools.budget(Pool::Scans))),
             transactions,
             requests: self.requests.clone(),
             relay: self.client.clone(),

@@ -22,9 +22,8 @@ use tonic::{Request, Response, Status, Streaming};
 /// Most response messages that wait to be sent, and their bytes.
 const RESPONSES_WAITING_MAX: usize = 64;
 const RESPONSES_WAITING_BYTES: usize = 8 << 20;
-/// Most partial aggregates that wait to be sent, and their bytes; reading stops at this limit.
+/// Most partial aggregates that wait to be sent; reading stops at this limit.
 const PARTIALS_WAITING_MAX: usize = 2;
-const PARTIALS_WAITING_BYTES: usize = 8 << 20;
 
 /// Most reports of a copy that wait to be sent, and their bytes.
 const REPORTS_WAITING_MAX: usize = 2;
@@ -101,7 +100,7 @@ impl RangeService for RangeRpc {
         let request =
             Authorized::new(request, &sender).map_err(|e| RangeError::Condition(e.to_string()));
         let query = request.and_then(aggregate::query).map_err(status)?;
-        let limits = ready.stream_limits(PARTIALS_WAITING_MAX, PARTIALS_WAITING_BYTES);
+        let limits = ready.stream_limits(PARTIALS_WAITING_MAX, ready.queries.unread_bytes_max());
         let (outbound, responses) = response_channel(limits);
         let (queries, sink) = (
             ready.queries.clone(),

@@ -6,18 +6,16 @@ use super::convert::{step_request, transact_result, transaction_size, wire_error
 use crate::metrics as names;
 use crate::step_sender::StepSender;
 use isotherm_gateway::BUSY_PAUSE;
+use isotherm_memory::{ByteBudget, MemoryPlan, Pool};
 use isotherm_net::{AuditKind, Role};
 use isotherm_proto::internal::{RangeRequest, range_request, range_response};
 use isotherm_rangestore::{HeldRequests, Op, RangeError, Store, Unfinished, WriteRequest};
-use isotherm_transport::{ByteBudget, Principal};
+use isotherm_transport::Principal;
 use isotherm_txn::{Abandoned, Coordinator, Transaction};
 use isotherm_types::{ClusterVersion, RangeId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-
-/// The coordinator and the steps each get the memory of requests divided by this, in addition to it.
-const MEMORY_PART: usize = 8;
 
 /// The part of a node in transactions.
 pub struct Transactions {
@@ -30,12 +28,14 @@ impl Transactions {
     pub fn start(
         sender: StepSender,
         store: Arc<Store>,
-        request_memory_bytes: usize,
+        memory: &MemoryPlan,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let bytes_max = request_memory_bytes / MEMORY_PART;
+        // The coordinator waits for steps, so each has its own half.
+        let bytes_max = memory.bytes(Pool::Transactions) / 2;
         let coordinator = Coordinator::new(sender, bytes_max);
-        let transactions = Arc::new(Self { coordinator, step_memory: ByteBudget::new(bytes_max) });
+        let transactions =
+            Arc::new(Self { coordinator, step_memory: Pool::Transactions.budget(bytes_max) });
         let find = move || {
             let Unfinished { undecided, committed, aborted } = store.unfinished_transactions();
             Abandoned { undecided, committed, aborted }

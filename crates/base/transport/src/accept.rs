@@ -1,6 +1,5 @@
 //! Server side of a link.
 
-use crate::budget::{ByteBudget, BytesHeld};
 use crate::frame::{check_size, frame, opening, own_payloads, refusal};
 use crate::incarnations::Admitted;
 use crate::link::{frame_queue, outbound};
@@ -12,6 +11,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_proto::internal::frame::Kind;
 use isotherm_proto::internal::raft_service_server::{RaftService, RaftServiceServer};
 use isotherm_proto::internal::{Frame, Frames, Header, SnapshotChunk, SnapshotResponse};

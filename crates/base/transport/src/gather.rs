@@ -1,9 +1,9 @@
 //! Batches the items of a queue into messages of limited size.
 
-use crate::budget::BytesHeld;
 use crate::coalescer::Coalescer;
 use crate::queue::QueueReceiver;
 use futures::{FutureExt, Stream, stream};
+use isotherm_memory::BytesHeld;
 use isotherm_types::limits::GATHERED_BYTES_MAX;
 use std::collections::VecDeque;
 
@@ -71,10 +71,10 @@ fn fill<T>(waiting: &mut VecDeque<(T, BytesHeld)>) -> Vec<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::ByteBudget;
     use crate::queue::queue;
     use futures::StreamExt;
     use futures::future::join_all;
+    use isotherm_memory::ByteBudget;
 
     /// Number of items in each message, for items of these sizes.
     fn messages(items: &[usize]) -> Vec<usize> {

@@ -7,7 +7,7 @@
 //! * [`MetaLink`]: requests to the meta service's leader, for nodes and clients;
 //! * [`bind`], [`serve`]: a gRPC server with the same settings.
 //!
-//! * [`ByteBudget`], [`queue()`]: limits in bytes for memory in use, and for queues;
+//! * [`queue()`]: a queue with a limit in bytes;
 //! * [`gather()`]: batches the items of a queue into messages of limited size;
 //! * [`Coalescer`]: waits for the items of other tasks before a message is sent;
 //! * `coalesced_writes.rs`: the same before a server writes to a connection;
@@ -19,7 +19,6 @@
 //! This crate does not decode payloads.
 
 mod accept;
-mod budget;
 mod channel;
 mod coalesced_writes;
 mod coalescer;
@@ -49,7 +48,6 @@ mod tests;
 use isotherm_types::metrics;
 
 pub use accept::{FrameHandler, raft_server};
-pub use budget::{ByteBudget, BytesHeld, Waiter};
 pub use channel::{Channel, ShowToken, channel, channel_as, check_reachable, connect, connect_as};
 pub use coalescer::Coalescer;
 pub use dispatch::Dispatch;

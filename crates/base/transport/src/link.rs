@@ -4,7 +4,6 @@
 //! for calls (votes, heartbeats, pings, leadership transfers), the other for streams (log entries) and large
 //! calls. The queue of each lane is limited in bytes. Frames of a stream keep their order; calls have none.
 
-use crate::budget::ByteBudget;
 use crate::channel::{Channel, channel};
 use crate::frame::opening;
 use crate::gather::gather;
@@ -15,6 +14,7 @@ use crate::session::Sessions;
 use crate::{PeersOptions, TransportError};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use isotherm_memory::ByteBudget;
 use isotherm_proto::internal::frame::Kind;
 use isotherm_proto::internal::raft_service_client::RaftServiceClient;
 use isotherm_proto::internal::{Frame, Frames, Header};
@@ -57,7 +57,7 @@ impl Link {
 /// The send queue of a lane.
 pub(crate) fn frame_queue() -> (QueueSender<Frame>, QueueReceiver<Frame>) {
     let gauge = metrics::gauge!(names::LINK_QUEUED_BYTES);
-    queue(ByteBudget::with_gauge(QUEUE_BYTES_MAX, gauge))
+    queue(ByteBudget::with_gauges(QUEUE_BYTES_MAX, [gauge]))
 }
 
 /// The state of the connection to one process; its task runs until `stop`.

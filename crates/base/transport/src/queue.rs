@@ -1,6 +1,6 @@
 //! A queue that is limited in bytes.
 
-use crate::budget::{ByteBudget, BytesHeld, Waiter};
+use isotherm_memory::{ByteBudget, BytesHeld, Waiter};
 use tokio::sync::mpsc;
 
 /// Added to the size of every item, so that the number of very small items is limited too.

@@ -6,12 +6,12 @@
 //! read, so that the sender waits.
 
 use crate::TransportError;
-use crate::budget::{ByteBudget, BytesHeld, Waiter};
 use crate::frame::{check_size, frame, own_payloads, stream_frame};
 use crate::metrics as names;
 use crate::queue::QueueSender;
 use bytes::Bytes;
 use futures::{Sink, Stream};
+use isotherm_memory::{ByteBudget, BytesHeld, Waiter};
 use isotherm_proto::internal::{Frame, Frames, frame::Kind};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -119,7 +119,7 @@ pub(crate) struct Sessions {
 impl Default for Sessions {
     fn default() -> Self {
         let gauge = metrics::gauge!(names::LINK_INBOUND_BYTES);
-        let inbound = ByteBudget::with_gauge(INBOUND_BYTES_MAX, gauge);
+        let inbound = ByteBudget::with_gauges(INBOUND_BYTES_MAX, [gauge]);
         let (open, next) = (Mutex::default(), AtomicU64::new(0));
         Self { open, next, waiter: inbound.waiter(), inbound }
     }

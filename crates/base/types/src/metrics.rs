@@ -168,6 +168,10 @@ catalogue! {
             "Reads that this node answered as a leader, beyond one for each request that they shared";
         Counter READS_RELAYED = "isotherm_reads_relayed_total",
             "Requests for a hot key that this node took from clients, in place of its leader";
+        Gauge POOL_BYTES = "isotherm_memory_pool_bytes",
+            "Memory in use, by pool";
+        Gauge POOL_LIMIT_BYTES = "isotherm_memory_pool_limit_bytes",
+            "Size of each pool of memory";
         Gauge REQUEST_BYTES = "isotherm_request_bytes",
             "Memory used by requests and their responses";
         Gauge REQUEST_LIMIT_BYTES = "isotherm_request_limit_bytes",

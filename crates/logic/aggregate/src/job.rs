@@ -140,6 +140,14 @@ impl JobFold<'_> {
         }
     }
 
+    /// See [`Partial::size_bytes`].
+    pub fn size_bytes(&self) -> usize {
+        match self {
+            Self::Totals(fold) => fold.partial.size_bytes(),
+            Self::Select(_, _, fold) => fold.size_bytes(),
+        }
+    }
+
     /// Adds a batch with the [`Job::columns`].
     pub fn add_batch(&mut self, batch: &Batch) -> Result<()> {
         match self {

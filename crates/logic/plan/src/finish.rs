@@ -45,6 +45,7 @@ impl Finish {
             findings.add_invalid(id, count);
         }
         let (mut best, mut own) = (Best::default(), Findings::default());
+        best.allowed_bytes = groups.allowed_bytes.saturating_sub(groups.size_bytes());
         let (mut batch, mut work, weight) = (Vec::new(), 0, self.program.weight());
         for group in 0..groups.count() {
             let row = groups.row(group, keys.len(), aggregates)?;

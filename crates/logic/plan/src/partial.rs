@@ -77,6 +77,11 @@ pub struct Partial {
 }
 
 impl Partial {
+    /// Lets it grow to `bytes` when it is merged with partials that may do so too, and when it is finished.
+    pub fn allow(&mut self, bytes: usize) {
+        (self.groups.allowed_bytes, self.best.allowed_bytes) = (bytes, bytes);
+    }
+
     /// Adds a group that an index knows. Every row of it has all fields of the plan.
     pub fn add_summary(&mut self, key: &[Value], summary: &Summary, plan: &Plan) -> Result<()> {
         self.findings.rows += summary.rows;

@@ -96,6 +96,12 @@ impl Cursor {
             .map(|planned| (&planned.plan, self.left.as_ref()))
     }
 
+    /// How many groups can become rows, which [`Self::accept`] sorts while it still has the groups.
+    pub fn sorted_groups_max(&self) -> u64 {
+        let finish = self.planned.as_ref().and_then(|planned| planned.finish.as_ref());
+        finish.map_or(0, |(finish, _)| finish.ranking.limit)
+    }
+
     /// Takes the result of that plan over the keys `read`. With many groups this takes long, unless `is_wanted` ends it.
     pub fn accept(
         &mut self,

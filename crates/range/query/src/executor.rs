@@ -2,9 +2,10 @@
 
 use crate::admission::Admission;
 use crate::gather::send_all;
-use crate::limits::{BUSY_PAUSE, PIECES_WAITING_MAX, SEND_EVERY};
+use crate::limits::{ACTIVE_MAX, BUSY_PAUSE, PIECES_BYTES_MAX, PIECES_WAITING_MAX, SEND_EVERY};
 use crate::reader::Reader;
 use crate::{Query, QueryError, ResultSink, RowSource};
+use isotherm_memory::ByteBudget;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -12,12 +13,18 @@ use tokio::sync::mpsc;
 pub struct Executor<S> {
     source: Arc<S>,
     admission: Admission,
+    memory: ByteBudget,
 }
 
 impl<S: RowSource> Executor<S> {
-    /// An executor over the rows of `source`.
-    pub fn new(source: Arc<S>) -> Self {
-        Self { source, admission: Admission::new() }
+    /// An executor over the rows of `source`, with `memory` for partial results.
+    pub fn new(source: Arc<S>, memory: ByteBudget) -> Self {
+        Self { source, admission: Admission::new(), memory }
+    }
+
+    /// How many bytes of one query may wait for its caller, after a sink has taken them.
+    pub fn unread_bytes_max(&self) -> usize {
+        (self.memory.bytes_max() / ACTIVE_MAX / 4).min(PIECES_BYTES_MAX)
     }
 
     /// Runs a query until all results are sent or the caller is gone. Fails with [`QueryError::Busy`] if too
@@ -40,9 +47,9 @@ impl<S: RowSource> Executor<S> {
     async fn read_and_send(&self, query: Query, sink: &impl ResultSink<S::Error>) {
         let (pieces, completed) = mpsc::channel(PIECES_WAITING_MAX);
         let aggregate = query.aggregate.clone();
-        let reading = Reader::read_all(self.source.clone(), query, pieces);
+        let reading = Reader::read_all(self.source.clone(), query, pieces, self.memory.clone());
         // When sending ends early, the channel is closed and reading stops at its next piece.
-        tokio::join!(reading, send_all(completed, &aggregate, sink));
+        tokio::join!(reading, send_all(completed, &aggregate, &self.memory, sink));
     }
 }
 

@@ -9,6 +9,7 @@ use crate::{
 use crate::{Indexed, ScanReason};
 use isotherm_aggregate::{Job, JobPartial, QueryText};
 use isotherm_columns::{Miss, StoredRow, StoredRows, Version};
+use isotherm_memory::ByteBudget;
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
@@ -208,7 +209,8 @@ fn count() -> Query {
 #[tokio::test]
 async fn part_that_moves_away_is_refused_after_the_span_that_was_read() {
     let (memory, mut slices) = Memory::new(5_000);
-    let executor = Executor::new(Arc::new(Memory { slices_max: 3, ..memory }));
+    let executor =
+        Executor::new(Arc::new(Memory { slices_max: 3, ..memory }), ByteBudget::new(1 << 30));
     let caller = Caller::new();
     executor.run(count(), &caller).await;
     let mut examined = 0;
@@ -230,7 +232,8 @@ async fn part_that_moves_away_is_refused_after_the_span_that_was_read() {
 async fn results_have_exactly_the_rows_of_their_spans_whichever_slice_fails() {
     for failing_slice in (0..20).map(Some).chain([None]) {
         let (memory, _slices) = Memory::new(4_000);
-        let executor = Executor::new(Arc::new(Memory { failing_slice, ..memory }));
+        let executor =
+            Executor::new(Arc::new(Memory { failing_slice, ..memory }), ByteBudget::new(1 << 30));
         let part = |at: u32| Part {
             range: RangeId(at.into()),
             version: 1,
@@ -253,7 +256,10 @@ async fn range_that_hangs_holds_back_no_finished_one() {
     // With two parts a lane stays idle, and with four each is lent to a slice that waits.
     for (parts, finished) in [(2, 1), (4, 2)] {
         let (memory, _slices) = Memory::new(40);
-        let executor = Executor::new(Arc::new(Memory { gate: Semaphore::new(finished), ..memory }));
+        let executor = Executor::new(
+            Arc::new(Memory { gate: Semaphore::new(finished), ..memory }),
+            ByteBudget::new(1 << 30),
+        );
         let part = |at: u32| Part {
             range: RangeId(at.into()),
             version: 1,
@@ -282,7 +288,7 @@ async fn query_whose_caller_is_gone_ends_within_its_slice() {
     let (memory, mut slices) = Memory::new(u32::MAX);
     // Only the absence of the caller ends such a slice.
     let memory = Arc::new(Memory { slice_time: Duration::from_secs(3600), ..memory });
-    let executor = Executor::new(memory.clone());
+    let executor = Executor::new(memory.clone(), ByteBudget::new(1 << 30));
     let caller = Caller::new();
     let leave = async {
         while memory.begun.load(Ordering::SeqCst) == 0 {
@@ -302,7 +308,7 @@ async fn query_whose_caller_is_gone_ends_within_its_slice() {
 async fn query_beyond_the_queue_is_refused() {
     let (memory, _slices) = Memory::new(10);
     let memory = Arc::new(Memory { gate: Semaphore::new(0), ..memory });
-    let executor = Executor::new(memory.clone());
+    let executor = Executor::new(memory.clone(), ByteBudget::new(1 << 30));
     let callers: Vec<_> = (0..ACTIVE_MAX + WAITING_MAX).map(|_| Caller::new()).collect();
     let (refused, next) = (Caller::new(), Caller::new());
     let mut running = Vec::new();
@@ -329,7 +335,10 @@ async fn query_beyond_the_queue_is_refused() {
 #[tokio::test]
 async fn budget_ends_slices_over_rows_that_are_not_visible() {
     let (memory, mut slices) = Memory::new(5_000);
-    let executor = Executor::new(Arc::new(Memory { is_visible: |row| row == 3_000, ..memory }));
+    let executor = Executor::new(
+        Arc::new(Memory { is_visible: |row| row == 3_000, ..memory }),
+        ByteBudget::new(1 << 30),
+    );
     let caller = Caller::new();
     executor.run(count(), &caller).await;
     assert_eq!((caller.rows(), caller.covered()), (1, vec![KeyRange::all()]));

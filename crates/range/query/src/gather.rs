@@ -1,9 +1,10 @@
 //! Sends results: pieces that are complete at about the same time are merged into one.
 
-use crate::limits::{GATHER, PIECES_BYTES_MAX};
+use crate::limits::{GATHER, PIECES_BYTES_MAX, SMALL_PIECE_BYTES};
 use crate::results::{Covered, ENTRY_BYTES, Merged, Piece};
 use crate::{QueryError, ResultSink, Results};
 use isotherm_aggregate::Job;
+use isotherm_memory::{ByteBudget, BytesHeld};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::mpsc;
@@ -12,10 +13,12 @@ use tokio::sync::mpsc;
 pub async fn send_all<E: Send + 'static>(
     mut completed: mpsc::Receiver<Piece<E>>,
     aggregate: &Arc<Job>,
+    memory: &ByteBudget,
     sink: &impl ResultSink<E>,
 ) {
     while let Some(first) = completed.recv().await {
-        let is_connected = match gather(first, &mut completed, aggregate, sink).await {
+        let mut held = memory.none();
+        let is_connected = match gather(first, &mut completed, aggregate, &mut held, sink).await {
             Ok(results) => sink.send(results).await,
             Err(error) => {
                 sink.fail(error).await;
@@ -33,6 +36,7 @@ async fn gather<E: Send + 'static>(
     first: Piece<E>,
     completed: &mut mpsc::Receiver<Piece<E>>,
     aggregate: &Arc<Job>,
+    held: &mut BytesHeld,
     sink: &impl ResultSink<E>,
 ) -> Result<Results<E>, QueryError<E>> {
     let until = Instant::now() + GATHER;
@@ -42,7 +46,8 @@ async fn gather<E: Send + 'static>(
         let (is_slow, aggregate) = (merged.is_slow_to_add(&piece), aggregate.clone());
         let add = move || merged.add(piece, &aggregate);
         merged = if is_slow { blocking(add).await? } else { add()? };
-        if bytes < PIECES_BYTES_MAX {
+        held.set(merged.size_bytes());
+        if bytes < held.budget().spare().clamp(SMALL_PIECE_BYTES, PIECES_BYTES_MAX) {
             next = tokio::time::timeout_at(until.into(), completed.recv()).await.ok().flatten();
         }
     }
@@ -56,7 +61,7 @@ async fn gather<E: Send + 'static>(
 /// Approximate size of a piece in memory, which is an upper bound of its encoded size.
 fn size_bytes<E>(piece: &Piece<E>, sink: &impl ResultSink<E>) -> usize {
     match piece {
-        Piece::Folded(covered, partial) => {
+        Piece::Folded(covered, partial, _) => {
             covered.iter().map(Covered::size_bytes).sum::<usize>() + partial.size_bytes()
         }
         Piece::Refused(_, error) => ENTRY_BYTES + sink.refusal_bytes(error),

@@ -1,9 +1,10 @@
 //! The unsent result of one scan thread. It continues from slice to slice and from range to range, because a fold of its own
 //! for each would create all groups again.
 
-use crate::limits::{PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY};
+use crate::limits::{PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY, SMALL_PIECE_BYTES};
 use crate::results::{Covered, Piece};
 use isotherm_aggregate::PausedFold;
+use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_types::KeyRange;
 use std::time::Instant;
 
@@ -13,20 +14,20 @@ pub struct Lane {
     covered: Vec<Covered>,
     covered_bytes: usize,
     since: Instant,
+    memory: BytesHeld,
 }
 
-impl Default for Lane {
-    fn default() -> Self {
+impl Lane {
+    pub fn new(memory: &ByteBudget) -> Self {
         Self {
             fold: PausedFold::Empty,
             covered: Vec::new(),
             covered_bytes: 0,
             since: Instant::now(),
+            memory: memory.none(),
         }
     }
-}
 
-impl Lane {
     /// Notes that the fold now has the rows of a further span. If it `continues` the previous one, they are reported as one.
     pub fn cover(&mut self, mut next: Covered, continues: bool) {
         if let Some(last) = self.covered.pop_if(|_| continues) {
@@ -38,6 +39,12 @@ impl Lane {
         }
         self.covered_bytes += next.size_bytes();
         self.covered.push(next);
+        self.memory.set(self.fold.size_bytes());
+    }
+
+    /// Whether it takes memory that the node lacks.
+    pub fn is_in_the_way(&self) -> bool {
+        self.memory.bytes() >= SMALL_PIECE_BYTES && self.memory.budget().spare() == 0
     }
 
     /// Whether it is old or large enough to be sent.
@@ -45,11 +52,13 @@ impl Lane {
         self.since.elapsed() >= SEND_EVERY
             || self.fold.size_bytes() >= PIECE_BYTES
             || self.covered_bytes >= PIECE_SPANS_BYTES
+            || self.is_in_the_way()
     }
 
     /// Its result, if it has any. It then begins anew.
     pub fn take<E>(&mut self) -> Option<Piece<E>> {
-        let Self { fold, covered, .. } = std::mem::take(self);
-        (!covered.is_empty()).then(|| Piece::Folded(covered, fold.finish()))
+        let empty = Self::new(self.memory.budget());
+        let Self { fold, covered, memory, .. } = std::mem::replace(self, empty);
+        (!covered.is_empty()).then(|| Piece::Folded(covered, fold.finish(), memory))
     }
 }

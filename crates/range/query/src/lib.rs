@@ -17,6 +17,9 @@
 //! snapshot is kept for long, and many queries share the scan threads fairly. If a slice cannot be read (the
 //! range was split, or the leader changed), the rest of the part is refused, and the caller requests it from
 //! the current leader.
+//!
+//! Partial results count toward a budget until they are sent. No query waits for it: when it is half full, queries send small
+//! pieces, and read on only when those have left.
 
 mod admission;
 mod error;

@@ -3,7 +3,7 @@
 pub use isotherm_types::limits::{PARTIAL_BYTES_MAX, PIECES_BYTES_MAX};
 use std::time::Duration;
 
-/// Most queries that are read at the same time; bounds the memory of their groups.
+/// Most queries that are read at the same time.
 pub const ACTIVE_MAX: usize = 16;
 /// Most queries that wait to be read; more are refused as busy.
 pub const WAITING_MAX: usize = 256;
@@ -23,8 +23,10 @@ pub const PARALLEL_BYTES: u64 = 8 << 20;
 pub const SEND_EVERY: Duration = Duration::from_millis(500);
 /// … when its groups take this much memory, …
 pub const PIECE_BYTES: usize = 4 << 20;
-/// … and when its spans take this much of a message.
+/// … when its spans take this much of a message, …
 pub const PIECE_SPANS_BYTES: usize = 8 << 10;
+/// … and at this size while the memory of the node is short. Smaller pieces cost time, because groups are created again.
+pub const SMALL_PIECE_BYTES: usize = 128 << 10;
 /// Most pieces that wait to be sent; reading stops at this limit.
 pub const PIECES_WAITING_MAX: usize = 4;
 

@@ -2,13 +2,17 @@
 
 use crate::gather::blocking;
 use crate::lane::Lane;
-use crate::limits::{INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, SEND_EVERY, SLICE_TIMEOUT};
+use crate::limits::{
+    ACTIVE_MAX, INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, PIECE_BYTES, PIECES_WAITING_MAX,
+    SEND_EVERY, SLICE_TIMEOUT, SMALL_PIECE_BYTES,
+};
 use crate::metrics as names;
 use crate::results::{Covered, Piece, Work};
 use crate::{ColumnRead, Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
 use futures::future::join_all;
 use futures::{FutureExt, StreamExt, stream};
 use isotherm_aggregate::{Job, JobPartial};
+use isotherm_memory::ByteBudget;
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::pin::pin;
@@ -27,13 +31,19 @@ pub struct Reader<S: RowSource> {
     reads: Semaphore,
     /// The lanes that no read is using.
     idle: Mutex<Vec<Lane>>,
+    memory: ByteBudget,
 }
 
 impl<S: RowSource> Reader<S> {
     /// Reads all parts of `query`.
-    pub async fn read_all(source: Arc<S>, query: Query, pieces: mpsc::Sender<Piece<S::Error>>) {
+    pub async fn read_all(
+        source: Arc<S>,
+        query: Query,
+        pieces: mpsc::Sender<Piece<S::Error>>,
+        memory: ByteBudget,
+    ) {
         let Query { aggregate, at, no_index, parts } = query;
-        let threads = source.threads().max(1);
+        let threads = source.threads().min(memory.bytes_max() / PIECE_BYTES).max(1);
         let reader = Self {
             source,
             aggregate,
@@ -42,6 +52,7 @@ impl<S: RowSource> Reader<S> {
             pieces,
             reads: Semaphore::new(threads),
             idle: Mutex::default(),
+            memory,
         };
         // Reads from indexes mostly wait for a check of the leadership. Groups take memory until they are sent.
         let grouped = reader.aggregate.index_queries().iter().find(|query| query.is_grouped());
@@ -113,9 +124,10 @@ impl<S: RowSource> Reader<S> {
         }
         for (span, partial) in known {
             let work = Work { indexed: true, ..Work::default() };
+            let memory = self.memory.take(partial.size_bytes());
             if self
                 .pieces
-                .send(Piece::Folded(vec![Covered { range, span, work }], partial))
+                .send(Piece::Folded(vec![Covered { range, span, work }], partial, memory))
                 .await
                 .is_err()
             {
@@ -150,7 +162,7 @@ impl<S: RowSource> Reader<S> {
     async fn read_piece(&self, piece: Part, why: Option<ScanReason>) {
         let Ok(_permit) = self.reads.acquire().await else { return };
         let Part { range, version, span } = piece;
-        let mut lane = self.idle.lock().pop().unwrap_or_default();
+        let mut lane = self.idle.lock().pop().unwrap_or_else(|| Lane::new(&self.memory));
         let (mut left, mut continues) = (Some(span), false);
         while let Some(span) = left.take() {
             let (work, rest) =
@@ -181,9 +193,14 @@ impl<S: RowSource> Reader<S> {
     }
 
     async fn send(&self, lane: &mut Lane) {
+        let is_short = lane.is_in_the_way();
         if let Some(piece) = lane.take() {
             // If the caller is gone, the channel stays closed.
             let _ = self.pieces.send(piece).await;
+        }
+        if is_short {
+            // Waits until the channel is empty.
+            let _ = self.pieces.reserve_many(PIECES_WAITING_MAX).await;
         }
     }
 
@@ -200,6 +217,7 @@ impl<S: RowSource> Reader<S> {
             no_index: self.no_index,
             aggregate: self.aggregate.clone(),
             fold: lent.clone(),
+            growth_max: (self.memory.spare() / ACTIVE_MAX).max(SMALL_PIECE_BYTES),
         };
         let mut reading = pin!(self.source.read_slice(slice, SLICE_TIMEOUT));
         let read = match timeout(SEND_EVERY, &mut reading).await {
@@ -222,7 +240,7 @@ impl<S: RowSource> Reader<S> {
             .inspect_err(|_| match lent.lock().take() {
                 Some(untouched) => lane.fold = untouched,
                 // It may have rows of the failed slice. The caller asks again for the spans that stay open.
-                None => *lane = Lane::default(),
+                None => *lane = Lane::new(&self.memory),
             })?;
         lane.fold = fold;
         metrics::counter!(names::SCANNED_ROWS).increment(work.rows);

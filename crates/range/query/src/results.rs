@@ -4,6 +4,7 @@ use crate::QueryError;
 use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_columns::Miss;
+use isotherm_memory::BytesHeld;
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;
@@ -61,8 +62,8 @@ impl Covered {
 
 /// A result of the reader.
 pub(crate) enum Piece<E> {
-    /// The partial aggregate over the rows of some spans.
-    Folded(Vec<Covered>, JobPartial),
+    /// The partial aggregate over the rows of some spans, and its memory.
+    Folded(Vec<Covered>, JobPartial, BytesHeld),
     /// Why the rest of a part of a range was not read.
     Refused(RangeId, QueryError<E>),
 }
@@ -93,15 +94,19 @@ impl<E> Merged<E> {
         Self { partial, covered, refusals, work }
     }
 
+    pub fn size_bytes(&self) -> usize {
+        self.partial.size_bytes()
+    }
+
     /// Whether adding `piece` can take too long for an async thread.
     pub fn is_slow_to_add(&self, piece: &Piece<E>) -> bool {
-        matches!(piece, Piece::Folded(_, partial) if partial.size_bytes().max(self.partial.size_bytes()) > INLINE_BYTES_MAX)
+        matches!(piece, Piece::Folded(_, partial, _) if partial.size_bytes().max(self.partial.size_bytes()) > INLINE_BYTES_MAX)
     }
 
     /// Adds a piece.
     pub fn add(mut self, piece: Piece<E>, aggregate: &Job) -> Result<Self, QueryError<E>> {
         match piece {
-            Piece::Folded(covered, partial) => {
+            Piece::Folded(covered, partial, _memory) => {
                 self.partial.merge(partial, aggregate).map_err(QueryError::Aggregate)?;
                 for Covered { range, span, work } in covered {
                     self.covered.push(span);

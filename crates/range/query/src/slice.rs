@@ -11,6 +11,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
+/// The size of a fold is checked after so many single rows.
+const MEASURED_ROWS: u64 = 64;
+
 /// A read of the first rows of a part.
 pub struct Slice {
     /// What is still to be read.
@@ -21,6 +24,8 @@ pub struct Slice {
     pub(crate) no_index: bool,
     /// The fold to continue. It stays here if the slice is refused before a row is read.
     pub(crate) fold: Arc<Mutex<Option<PausedFold>>>,
+    /// The slice ends when the fold has grown by so many bytes.
+    pub(crate) growth_max: usize,
 }
 
 impl Slice {
@@ -45,8 +50,15 @@ impl Slice {
         let (span, at, started) = (&self.part.span, self.at, Instant::now());
         // It is gone only if the caller has stopped waiting.
         let paused = self.fold.lock().take().unwrap_or_default();
-        let mut fold =
-            SliceFold { fold: self.aggregate.fold(paused), budget, rows: 0, wants_more: Ok(true) };
+        let bytes_max = paused.size_bytes() + self.growth_max;
+        let mut fold = SliceFold {
+            fold: self.aggregate.fold(paused),
+            budget,
+            rows: 0,
+            bytes_max,
+            is_full: false,
+            wants_more: Ok(true),
+        };
         let (rest, outcome) = match ticket.ok().zip(self.aggregate.columns()) {
             Some((ticket, (fields, weight))) => {
                 let mut read = Read {
@@ -91,8 +103,16 @@ struct SliceFold<'s, 'b> {
     fold: JobFold<'s>,
     budget: &'s mut SliceBudget<'b>,
     rows: u64,
+    bytes_max: usize,
+    is_full: bool,
     /// The first error stays, although the rest of a chunk may follow it.
     wants_more: Result<bool, AggregateError>,
+}
+
+impl SliceFold<'_, '_> {
+    fn measure(&mut self) {
+        self.is_full = self.fold.size_bytes() >= self.bytes_max;
+    }
 }
 
 impl Consumer for SliceFold<'_, '_> {
@@ -101,6 +121,9 @@ impl Consumer for SliceFold<'_, '_> {
         if self.wants_more.is_ok() {
             self.rows += 1;
             self.wants_more = self.fold.push(key, version.value, version.kind, version.expires_at);
+            if self.rows.is_multiple_of(MEASURED_ROWS) {
+                self.measure();
+            }
         }
     }
 
@@ -108,12 +131,13 @@ impl Consumer for SliceFold<'_, '_> {
         if self.wants_more.is_ok() {
             self.rows += batch.visible_rows() as u64;
             self.wants_more = self.fold.add_batch(batch).map(|()| true);
+            self.measure();
         }
     }
 
     #[inline]
     fn spend(&mut self, cost: u64) -> ControlFlow<()> {
-        if let Ok(true) = self.wants_more {
+        if matches!(self.wants_more, Ok(true)) && !self.is_full {
             self.budget.spend(cost)
         } else {
             ControlFlow::Break(())

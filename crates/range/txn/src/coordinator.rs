@@ -8,12 +8,13 @@ use crate::run::Run;
 use crate::shared::Shared;
 use crate::steps::Steps;
 use crate::transaction::{Finished, Transaction};
+use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_types::FaultSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// Approximate memory of a transaction and of each operation, without keys and values.
@@ -23,19 +24,17 @@ const OP_BYTES: usize = 1 << 10;
 /// The coordinator of the transactions of one node.
 pub struct Coordinator<R> {
     shared: Arc<Shared<R>>,
-    memory: Arc<Semaphore>,
+    memory: ByteBudget,
     /// The half of `memory` that transactions with a failing range may take. They keep it for seconds.
-    failing_memory: Arc<Semaphore>,
-    bytes_max: usize,
+    failing_memory: ByteBudget,
 }
 
 impl<R: Ranges> Coordinator<R> {
     /// Transactions in progress get `bytes_max` of memory; a single one may be larger.
     pub fn new(ranges: R, bytes_max: usize) -> Self {
-        let bytes_max = bytes_max.clamp(1, u32::MAX as usize);
-        let memory = Arc::new(Semaphore::new(bytes_max));
-        let failing_memory = Arc::new(Semaphore::new(bytes_max / 2));
-        Self { shared: Arc::new(Shared::new(ranges)), memory, failing_memory, bytes_max }
+        let memory = Pool::Transactions.budget(bytes_max);
+        let failing_memory = memory.share(bytes_max / 2);
+        Self { shared: Arc::new(Shared::new(ranges)), memory, failing_memory }
     }
 
     /// The fault switches of this coordinator.
@@ -57,8 +56,7 @@ impl<R: Ranges> Coordinator<R> {
         }
         // Keys and values exist once more in the encoded steps.
         let bytes: usize = transaction.ops.iter().map(|op| OP_BYTES + 2 * op.size_bytes()).sum();
-        let bytes = (TRANSACTION_BYTES + bytes).min(self.bytes_max);
-        let Some(held) = self.admit(&transaction, bytes) else {
+        let Some(held) = self.admit(&transaction, TRANSACTION_BYTES + bytes) else {
             metrics::counter!(names::TRANSACTIONS, "outcome" => "overloaded").increment(1);
             return Err(busy("this node coordinates too many transactions: try again later"));
         };
@@ -77,13 +75,9 @@ impl<R: Ranges> Coordinator<R> {
     }
 
     /// Takes memory for `transaction`.
-    fn admit(&self, transaction: &Transaction, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
+    fn admit(&self, transaction: &Transaction, bytes: usize) -> Option<BytesHeld> {
         let is_failing = transaction.ops.iter().any(|op| self.shared.failing.contains(op.key()));
-        let failing_bytes = if is_failing { bytes.min(self.bytes_max / 2) } else { 0 };
-        let take = |from: &Arc<Semaphore>, bytes: usize| {
-            from.clone().try_acquire_many_owned(bytes as u32).ok()
-        };
-        Some([take(&self.failing_memory, failing_bytes)?, take(&self.memory, bytes)?])
+        if is_failing { &self.failing_memory } else { &self.memory }.try_take(bytes)
     }
 
     /// Finishes what `find` returns, and deletes the records of finished transactions. Calls `find` five times a second,

@@ -1,7 +1,7 @@
 //! Runs a SQL statement with the rights of the viewer.
 //!
-//! The client of the console has the rights of its process. So a statement passes a gateway, which authorizes and audits it
-//! as one of the viewer, like the gateway of a node.
+//! The client of the console has the rights of its process. So a statement is first authorized and audited as one of the viewer.
+//! Then a node runs it, within its memory: this process may be a member of the meta service.
 //!
 //! The request is `{"sql": "…", "live": true}`. The response has a line of JSON for each result, and ends after an error.
 //! Empty lines show that the statement is still running.
@@ -12,14 +12,9 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt, stream};
-use isotherm_client::Client;
-use isotherm_gateway::Gateway;
-use isotherm_gateway::grpc::KvGateway;
+use isotherm_client::{Client, ErrorKind, QueryWarning, Refresh, Sql, SqlValue};
+use isotherm_gateway::{GatewayError, authorize_statement};
 use isotherm_net::Peer;
-use isotherm_proto::v1 as pb;
-use isotherm_proto::v1::kv_server::Kv;
-use isotherm_proto::v1::query_response::Part;
-use isotherm_proto::v1::sql_value::Kind;
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use isotherm_types::limits::SQL_BYTES_MAX;
@@ -29,9 +24,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tonic::{Code, Status};
+use tokio::time::{Instant, sleep, timeout};
 
-/// Most statements at a time. They run in a process that also serves the cluster.
+/// Most statements at a time.
 const STATEMENTS_MAX: usize = 16;
 /// Most rows of a result that are sent, and their approximate size.
 const ROWS_MAX: usize = 1000;
@@ -39,28 +34,26 @@ const ROWS_BYTES_MAX: usize = 2 << 20;
 /// A character can take six in JSON.
 const REQUEST_BYTES_MAX: usize = 6 * SQL_BYTES_MAX + 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// A statement whose page reads nothing for this long is ended.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
+/// The pause between the results of a live statement that reads no keys.
+const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
 
 pub struct Queries {
-    gateway: KvGateway,
+    client: Client,
     free: Arc<Semaphore>,
 }
 
 impl Queries {
     pub fn new(client: Client) -> Self {
-        Self {
-            gateway: KvGateway::new(Gateway::new(client, IDLE_MAX)),
-            free: Arc::new(Semaphore::new(STATEMENTS_MAX)),
-        }
+        Self { client, free: Arc::new(Semaphore::new(STATEMENTS_MAX)) }
     }
 }
 
 /// The last line of a statement that has failed. A live query is resumed after a temporary failure.
-fn failure_line(status: &Status) -> String {
-    let is_temporary =
-        matches!(status.code(), Code::Unavailable | Code::ResourceExhausted | Code::Aborted);
-    format!("{}\n", json!({"error": status.message(), "is_temporary": is_temporary}))
+fn failure_line(error: &GatewayError) -> String {
+    let is_temporary = matches!(error, GatewayError::Failed(error)
+        if matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Unreachable | ErrorKind::Busy));
+    format!("{}\n", json!({"error": error.to_string(), "is_temporary": is_temporary}))
 }
 
 fn refusal(status: StatusCode, why: &str) -> Response {
@@ -70,7 +63,9 @@ fn refusal(status: StatusCode, why: &str) -> Response {
 
 pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Response {
     // A page of another site can send this type only with a permission, which it never gets.
-    if request.headers().get(header::CONTENT_TYPE).is_none_or(|kind| kind != "application/json") {
+    let kind = request.headers().get(header::CONTENT_TYPE);
+    let kind = kind.and_then(|kind| kind.to_str().ok()?.split(';').next());
+    if !kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json")) {
         return refusal(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "send the statement as application/json",
@@ -79,10 +74,8 @@ pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Respo
     // Absent without certificates, and in `isotherm console`, whose client has the rights of its user.
     let viewer = request.extensions().get::<(Peer, SocketAddr)>().cloned();
     let viewer = viewer.map(|(peer, address)| Principal::new(peer, address)).unwrap_or_default();
-    let body = tokio::time::timeout(
-        REQUEST_TIMEOUT,
-        axum::body::to_bytes(request.into_body(), REQUEST_BYTES_MAX),
-    );
+    let body =
+        timeout(REQUEST_TIMEOUT, axum::body::to_bytes(request.into_body(), REQUEST_BYTES_MAX));
     let asked = body
         .await
         .ok()
@@ -100,56 +93,61 @@ pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Respo
             "too many queries are open at this process: close some, or use the console of another";
         return refusal(StatusCode::SERVICE_UNAVAILABLE, why);
     };
-    let mut request = tonic::Request::new(pb::QueryRequest {
-        sql: sql.to_owned(),
-        ..pb::QueryRequest::default()
-    });
-    request.extensions_mut().insert(viewer);
-    let started = match is_live {
-        true => queries.gateway.watch_query(request).await,
-        false => queries.gateway.query(request).await,
+    let (client, sql) = (queries.client.clone(), sql.to_owned());
+    let statement = Statement {
+        refresh: Refresh::new(client.clone()),
+        client,
+        sql,
+        viewer,
+        has_keys: true,
+        last: None,
     };
-    let messages = match started {
-        Ok(messages) => messages.into_inner().boxed(),
-        Err(status) => stream::once(async { Err(status) }).boxed(),
-    };
-    let lines = lines(messages, is_live).map(move |line| {
+    let lines = lines(statement, is_live).map(move |line| {
         let _counted = &place;
         Ok::<_, Infallible>(line)
     });
     ([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response()
 }
 
-/// The messages of one result so far.
+/// What is shown of one result.
 #[derive(Default)]
 struct Shown {
-    header: pb::QueryHeader,
+    at: Timestamp,
+    columns: Vec<String>,
     rows: Vec<String>,
     bytes: usize,
     is_cut: bool,
+    /// Unknown if the rows are cut.
+    warnings: Vec<QueryWarning>,
 }
 
 impl Shown {
-    fn add(&mut self, row: &pb::QueryRow) {
+    fn add(&mut self, row: &[SqlValue]) {
         self.is_cut |= self.rows.len() == ROWS_MAX || self.bytes > ROWS_BYTES_MAX;
         if !self.is_cut {
-            let row = row.values.iter().map(cell).collect::<Value>().to_string();
+            let row = row.iter().map(cell).collect::<Value>().to_string();
             self.bytes += row.len();
             self.rows.push(row);
         }
     }
 
-    /// `summary` is unknown if the statement was ended early.
-    fn line(&self, summary: Option<pb::QuerySummary>) -> String {
-        let warnings = summary.iter().flat_map(|summary| &summary.warnings);
+    fn says_the_same(&self, other: &Self) -> bool {
+        let [codes, others] =
+            [self, other].map(|of| of.warnings.iter().map(|warning| &warning.code));
+        (&self.columns, &self.rows, self.is_cut) == (&other.columns, &other.rows, other.is_cut)
+            && codes.eq(others)
+    }
+
+    fn line(&self) -> String {
+        let warnings = self.warnings.iter();
         let warnings: Value = warnings
             .map(|warning| json!({"code": warning.code, "message": warning.message}))
             .collect();
         format!(
             "{{\"at\":{},\"at_ms\":{},\"columns\":{},\"rows\":[{}],\"is_cut\":{},\"warnings\":{warnings}}}\n",
-            json::digits(self.header.at),
-            Timestamp(self.header.at).physical_ms(),
-            json!(self.header.columns),
+            json::digits(self.at.get()),
+            self.at.physical_ms(),
+            json!(self.columns),
             self.rows.join(","),
             self.is_cut,
         )
@@ -157,44 +155,72 @@ impl Shown {
 }
 
 /// A value with its kind. Numbers are strings of their exact digits.
-fn cell(value: &pb::SqlValue) -> Value {
-    match &value.kind {
-        None => Value::Null,
-        Some(Kind::Boolean(truth)) => json!({"boolean": truth}),
-        Some(Kind::Number(digits)) => json!({"number": digits}),
-        Some(Kind::Text(text)) => json!({"text": text}),
-        Some(Kind::Date(text)) => json!({"date": text}),
-        Some(Kind::Timestamp(text)) => json!({"timestamp": text}),
-        Some(Kind::Binary(bytes)) => json!({"binary": json::key(bytes)}),
+fn cell(value: &SqlValue) -> Value {
+    match value {
+        SqlValue::Bool(truth) => json!({"boolean": truth}),
+        SqlValue::Number(digits) => json!({"number": digits}),
+        SqlValue::Text(text) => json!({"text": text}),
+        SqlValue::Date(text) => json!({"date": text}),
+        SqlValue::Timestamp(text) => json!({"timestamp": text}),
+        other => other.as_bytes().map_or(Value::Null, |bytes| json!({"binary": json::key(bytes)})),
     }
 }
 
-/// The lines of the response. Dropping `messages` ends the statement.
-fn lines(
-    messages: impl Stream<Item = Result<pb::QueryResponse, Status>> + Unpin,
-    is_live: bool,
-) -> impl Stream<Item = String> {
-    stream::unfold(Some((messages, Shown::default())), move |state| async move {
-        let (mut messages, mut shown) = state?;
-        loop {
-            let line = match messages.next().await?.map(|message| message.part) {
-                Err(status) => return Some((failure_line(&status), None)),
-                Ok(None) => "\n".to_owned(),
-                Ok(Some(Part::Summary(summary))) => std::mem::take(&mut shown).line(Some(summary)),
-                Ok(Some(Part::Header(header))) => {
-                    shown.header = header;
-                    continue;
-                }
-                Ok(Some(Part::Rows(rows))) => {
-                    rows.rows.iter().for_each(|row| shown.add(row));
-                    // The rest of a large table would be read for nothing.
-                    if shown.is_cut && !is_live {
-                        return Some((shown.line(None), None));
-                    }
-                    continue;
-                }
-            };
-            return Some((line, Some((messages, shown))));
+/// A statement of a viewer. A live one is repeated here and not by a node, because each run has to be authorized.
+struct Statement {
+    client: Client,
+    sql: String,
+    viewer: Principal,
+    refresh: Refresh,
+    has_keys: bool,
+    last: Option<Shown>,
+}
+
+impl Statement {
+    async fn run(&mut self) -> Result<Shown, GatewayError> {
+        let (began, at) = (Instant::now(), self.client.timestamp().await?);
+        let span = authorize_statement(self.sql.clone(), at, &self.viewer).await?;
+        let mut result = self.client.query_stream(Sql::new(&self.sql).at(at)).await?;
+        let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
+        // The rest of a large table would be read for nothing.
+        while !shown.is_cut
+            && let Some(rows) = result.next_rows().await?
+        {
+            rows.iter().for_each(|row| shown.add(row));
         }
+        shown.warnings =
+            result.summary().map(|summary| summary.warnings.clone()).unwrap_or_default();
+        self.has_keys = span.inspect(|span| self.refresh.note(span, at, began.elapsed())).is_some();
+        Ok(shown)
+    }
+
+    /// The line of the first result, or of the next one that is different.
+    async fn next_line(&mut self) -> Result<String, GatewayError> {
+        loop {
+            if self.has_keys {
+                self.refresh.wait().await
+            } else {
+                sleep(KEYLESS_PAUSE).await
+            }
+            let shown = self.run().await?;
+            if !self.last.as_ref().is_some_and(|last| last.says_the_same(&shown)) {
+                return Ok(self.last.insert(shown).line());
+            }
+        }
+    }
+}
+
+/// The lines of the response. Dropping them ends the statement.
+fn lines(statement: Statement, is_live: bool) -> impl Stream<Item = String> {
+    let results = stream::unfold(Some(statement), move |statement| async move {
+        let mut statement = statement?;
+        Some(match statement.next_line().await {
+            Ok(line) => (line, is_live.then_some(statement)),
+            Err(error) => (failure_line(&error), None),
+        })
+    });
+    stream::unfold(results.boxed(), |mut results| async move {
+        let line = timeout(KEEP_ALIVE_EVERY, results.next()).await;
+        Some((line.unwrap_or_else(|_| Some("\n".to_owned()))?, results))
     })
 }

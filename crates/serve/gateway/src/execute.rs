@@ -6,37 +6,48 @@
 
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
+use crate::memory::RequestMemory;
+use crate::pools::{Pools, exhausted};
 use crate::request::{
     Batch, CreateIndex, DropIndex, Get, GetMany, GetTtl, Hold, ListIndexes, Now, Release, Reserve,
     SetTtl, Transact, WriteOne, with_ttl,
 };
 use crate::responses::{ResponseStream, StreamLimits, response_channel};
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
-use crate::watches::Watches;
+use crate::watches::STREAMS_MAX;
 use crate::write_kind::{Kind, other_result, written};
 use isotherm_aggregate::Query;
 use isotherm_client::{
     Action, ActionResult, AggregateOptions, Client, ClientError, Entry, ErrorKind, Holding, Index,
     RangeIndex, RowReader, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
 };
+use isotherm_memory::{BytesHeld, Charge, MemoryPlan, Pool};
 use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use tokio::sync::Semaphore;
 
 /// Most messages that wait for a slow client, and their bytes; the scan stops at this limit.
 const MESSAGES_AHEAD: usize = 2;
 const BYTES_AHEAD: usize = 2 << 20;
-/// Memory of all streams together, for unsent messages and for groups of aggregates. A stream that does not
-/// get memory within some seconds is refused.
-const MEMORY_BYTES: usize = 256 << 20;
-/// Memory for the values that front ends have requested ahead, each counted with the largest size.
-const READ_AHEAD_BYTES: usize = 256 << 20;
-/// Memory reserved for one `GetMany`, and the time limit for getting it.
-const MANY_MEMORY: u32 = 1 << 20 << 2;
-const MANY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pages of so many scans fit into the pool of streams.
+const SCANS: usize = 64;
+
+/// The memory of the rows that one request keeps.
+pub struct ReadMemory(Charge);
+
+impl ReadMemory {
+    /// Number of bytes.
+    pub fn bytes(&self) -> usize {
+        self.0.bytes()
+    }
+
+    /// Holds `bytes` in all. Does not wait, because the rows have arrived already.
+    pub fn grow_to(&mut self, bytes: usize) -> Result<(), GatewayError> {
+        if self.0.try_grow_to(bytes) { Ok(()) } else { Err(exhausted(Pool::Reads)) }
+    }
+}
 
 /// What a change of a deadline found.
 #[derive(Debug, Clone, Copy)]
@@ -53,20 +64,33 @@ pub struct TtlSet {
 #[derive(Clone)]
 pub struct Gateway {
     pub(crate) client: Client,
-    /// `MEMORY_BYTES` permits, one per byte.
-    pub(crate) memory: Arc<Semaphore>,
-    /// One permit for each request that a read of several keys has in flight beyond its first.
-    reads_ahead: Arc<Semaphore>,
+    pub(crate) pools: Arc<Pools>,
     idle: Duration,
-    pub(crate) watches: Arc<Watches>,
+    /// One permit for each watch or live total.
+    pub(crate) watches: Arc<Semaphore>,
 }
 
 impl Gateway {
     /// A gateway over `client`. A stream from which the client reads nothing for `idle` is ended.
-    pub fn new(client: Client, idle: Duration) -> Self {
-        let reads_ahead = Arc::new(Semaphore::new(READ_AHEAD_BYTES / limits::VALUE_BYTES_MAX));
-        let memory = Arc::new(Semaphore::new(MEMORY_BYTES));
-        Self { client, memory, reads_ahead, idle, watches: Arc::default() }
+    pub fn new(client: Client, idle: Duration, memory: MemoryPlan) -> Self {
+        let (pools, watches) =
+            (Arc::new(Pools::new(memory)), Arc::new(Semaphore::new(STREAMS_MAX)));
+        Self { client, pools, idle, watches }
+    }
+
+    /// A gateway with the same memory over another client.
+    pub fn with_client(&self, client: Client) -> Self {
+        Self { client, ..self.clone() }
+    }
+
+    /// The sizes of the pools of this node.
+    pub fn memory_plan(&self) -> &MemoryPlan {
+        &self.pools.plan
+    }
+
+    /// The memory of requests while they arrive.
+    pub fn request_memory(&self) -> &RequestMemory {
+        &self.pools.requests
     }
 
     pub(crate) fn stream_limits(&self) -> StreamLimits {
@@ -74,24 +98,18 @@ impl Gateway {
             messages: MESSAGES_AHEAD,
             bytes: BYTES_AHEAD,
             idle: self.idle,
-            memory: Some(self.memory.clone()),
+            memory: Some(self.pools.streams.clone()),
         }
     }
 
-    /// Reserves memory for the values of a response.
-    pub(crate) async fn reserve(&self, bytes: u32) -> Result<SemaphorePermit<'_>, GatewayError> {
-        let Ok(Ok(memory)) = timeout(MANY_TIMEOUT, self.memory.acquire_many(bytes)).await else {
-            let why = "too many reads of several keys on this node: try again later";
-            return Err(GatewayError::busy(why));
-        };
-        Ok(memory)
+    /// The memory of a request that keeps no rows yet.
+    pub fn read_memory(&self) -> ReadMemory {
+        ReadMemory(self.pools.reads.charge())
     }
 
-    /// Reserves memory for rows that a front end keeps. Does not wait, because the caller may hold some already.
-    pub fn try_reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, GatewayError> {
-        let reserved = self.memory.clone().try_acquire_many_owned(bytes.min(MEMORY_BYTES) as u32);
-        reserved
-            .map_err(|_| GatewayError::busy("too many large reads on this node: try again later"))
+    /// The same for `bytes` that are released by themselves, of a request that has read so many `before`.
+    pub fn try_reserve(&self, bytes: usize, before: usize) -> Result<BytesHeld, GatewayError> {
+        self.pools.reads.try_take(bytes, before).ok_or_else(|| exhausted(Pool::Reads))
     }
 
     /// The row of a key, if it has one.
@@ -112,7 +130,7 @@ impl Gateway {
     /// Reads any number of keys at one timestamp, as far as the caller takes their rows.
     pub fn read_rows(&self, request: Authorized<GetMany>) -> RowReader {
         let GetMany { keys, at } = request.into_inner();
-        self.client.read_rows(keys, at, Some(self.reads_ahead.clone()))
+        self.client.read_rows(keys, at, Some(self.pools.reads.large()))
     }
 
     /// The timestamp of the read, and the rows of as many of the first keys as fit into a response. `bytes_of` is the size of
@@ -124,18 +142,18 @@ impl Gateway {
     ) -> Result<(Timestamp, Vec<Option<Entry>>), GatewayError> {
         let GetMany { keys, at } = request.into_inner();
         check_many(keys.len())?;
-        let _memory = self.reserve(MANY_MEMORY).await?;
         let at = match at {
             Some(at) => at,
             None => self.client.timestamp().await?,
         };
-        let mut rows = self.client.read_rows(keys, Some(at), Some(self.reads_ahead.clone()));
-        let (mut values, mut bytes) = (Vec::new(), 0);
+        let mut rows = self.client.read_rows(keys, Some(at), Some(self.pools.reads.large()));
+        let (mut values, mut bytes, mut memory) = (Vec::new(), 0, self.read_memory());
         while let Some(value) = rows.next().await? {
             bytes += bytes_of(&value);
             if bytes > GET_MANY_BYTES_MAX && !values.is_empty() {
                 break;
             }
+            memory.grow_to(bytes)?;
             values.push(value);
         }
         Ok((at, values))
@@ -183,17 +201,11 @@ impl Gateway {
         if skip_results {
             options = options.without_results();
         }
-        // One value is no more than a `Get` returns. Transfers read none, and so do not wait here.
-        let reads = actions.iter().filter(|action| action.is_read_only()).count();
-        let _memory = match reads > 1 && !skip_results {
-            true => Some(self.reserve(limits::OUTCOMES_BYTES_MAX as u32).await?),
-            false => None,
-        };
         Ok(self.client.transact_with(actions, options).await?)
     }
 
     /// As [`Self::transact`] with results and without an id, but writes within one range travel as an ordinary batch.
-    /// It reserves no memory, so the caller has to keep the results small.
+    /// The caller has to keep the results small.
     pub async fn apply_together(
         &self,
         request: Authorized<Transact>,
@@ -232,8 +244,12 @@ impl Gateway {
         &self,
         request: Authorized<ScanOptions>,
     ) -> Result<ResponseStream<M, M::Error>, GatewayError> {
-        let options = request.into_inner();
+        let mut options = request.into_inner();
         check_bounds(options.span.start(), options.span.end())?;
+        let page_bytes = self.pools.message_bytes(SCANS).min(limits::SCAN_PAGE_BYTES_MAX) as u32;
+        if !(1..page_bytes).contains(&options.page_bytes_max) {
+            options.page_bytes_max = page_bytes;
+        }
         let reverse = options.reverse;
         let scan = self.client.scan(options);
         let (pages, stream) = response_channel(self.stream_limits());
@@ -251,11 +267,9 @@ impl Gateway {
         check_bounds(options.span.start(), options.span.end())?;
         // Validated here, so that the call itself fails instead of its response stream.
         check_query(&options)?;
-        let (client, memory) = (self.client.clone(), self.memory.clone());
-        // No memory for messages: the memory of the groups is already accounted for.
-        let limits = StreamLimits { memory: None, ..self.stream_limits() };
-        let (messages, stream) = response_channel(limits);
-        tokio::spawn(async move { send_aggregate(client, options, memory, &messages).await });
+        let (client, memory) = (self.client.clone(), self.pools.queries.clone());
+        let (messages, stream) = response_channel(self.stream_limits());
+        tokio::spawn(async move { send_aggregate(client, options, &memory, &messages).await });
         Ok(stream)
     }
 

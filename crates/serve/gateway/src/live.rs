@@ -2,17 +2,19 @@
 
 use crate::error::GatewayError;
 use crate::execute::Gateway;
+use crate::pools::wait_for;
 use crate::responses::{ResponseSender, ResponseStream};
 use crate::streams::StreamMessage;
 use crate::watches::WatchSender;
 use futures::future::BoxFuture;
 use isotherm_client::{ClientError, ErrorKind, Refresh};
+use isotherm_memory::{ByteBudget, Charge, Pool};
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -25,29 +27,21 @@ const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
 /// The messages of a result that say nothing about its timestamp or its work.
 pub(crate) struct Body<M> {
     messages: Vec<M>,
-    memory: Option<OwnedSemaphorePermit>,
+    memory: Charge,
 }
 
 impl<M: StreamMessage> Body<M> {
-    pub fn new() -> Self {
-        Self { messages: Vec::new(), memory: None }
+    pub fn new(gateway: &Gateway) -> Self {
+        Self { messages: Vec::new(), memory: gateway.pools.live_results.charge() }
     }
 
-    pub fn push(&mut self, message: M, gateway: &Gateway) -> Result<(), GatewayError> {
-        let (bytes, before) =
-            (message.bytes(), self.memory.as_ref().map_or(0, OwnedSemaphorePermit::num_permits));
-        if before + bytes > RESULT_BYTES_MAX {
+    pub async fn push(&mut self, message: M) -> Result<(), GatewayError> {
+        let bytes = self.memory.bytes() + message.bytes();
+        if bytes > RESULT_BYTES_MAX {
             let why = "a live result has at most 8 MiB: ask for fewer rows or groups, or watch the changes instead";
             return Err(GatewayError::new(ErrorKind::TooLarge, why));
         }
-        let more = gateway.watches.results.clone().try_acquire_many_owned(bytes as u32);
-        let more = more.map_err(|_| {
-            GatewayError::busy("the live results of this node are too large: use another node")
-        })?;
-        match &mut self.memory {
-            Some(memory) => memory.merge(more),
-            None => self.memory = Some(more),
-        }
+        wait_for(Pool::LiveResults, self.memory.grow_to(bytes)).await?;
         self.messages.push(message);
         Ok(())
     }
@@ -110,7 +104,13 @@ impl<M: StreamMessage + Clone + Default + PartialEq + Sync> LiveTotals<M> {
                 let began = Instant::now();
                 let first = Arc::new(first.await?);
                 let shared = totals.join(&gateway, name, (first.clone(), began.elapsed()), compute);
-                send_results(first, shared.latest.clone(), &sender).await
+                send_results(
+                    first,
+                    shared.latest.clone(),
+                    &sender,
+                    gateway.pools.live_results.large(),
+                )
+                .await
             };
             let ended = tokio::select! {
                 ended = follow => ended,
@@ -185,14 +185,16 @@ async fn send_results<M: StreamMessage + Clone + PartialEq + Sync>(
     mut total: Arc<Total<M>>,
     mut latest: watch::Receiver<Latest<M>>,
     sender: &WatchSender<M>,
+    memory: &ByteBudget,
 ) -> Result<(), GatewayError> {
     let mut is_news = true;
     loop {
         if is_news {
+            let held = total.body.memory.is_large().then_some(memory);
             for message in
                 std::iter::once(&total.first).chain(&total.body.messages).chain([&total.last])
             {
-                if !sender.send(message.clone()).await {
+                if !sender.responses.giving_way(held, sender.send(message.clone())).await {
                     return Ok(());
                 }
             }

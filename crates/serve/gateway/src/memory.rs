@@ -10,7 +10,7 @@
 
 use crate::error::GatewayError;
 use crate::metrics as names;
-use isotherm_transport::{ByteBudget, BytesHeld};
+use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use std::time::Duration;
 
 /// The suggested pause before a retry when a request does not fit into the budget.
@@ -29,7 +29,10 @@ pub struct RequestMemory {
 impl RequestMemory {
     /// An unused budget of `bytes_max`.
     pub fn new(bytes_max: usize) -> Self {
-        let whole = ByteBudget::with_gauge(bytes_max, metrics::gauge!(names::REQUEST_BYTES));
+        let whole = ByteBudget::with_gauges(
+            bytes_max,
+            [Pool::Requests.gauge(), metrics::gauge!(names::REQUEST_BYTES)],
+        );
         metrics::gauge!(names::REQUEST_LIMIT_BYTES).set(bytes_max as f64);
         Self { unary: whole.share(bytes_max / 2), whole }
     }

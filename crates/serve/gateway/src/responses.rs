@@ -2,22 +2,26 @@
 //!
 //! A client that does not read its stream would keep resources of the node in use: messages, a snapshot, a
 //! permit for an aggregate. So a stream queues few bytes, the sender waits while the queue is full, and the
-//! stream ends with an error when the client reads nothing for some time.
+//! stream ends with an error when the client reads nothing for some time. That time is short if another request waits for
+//! memory that the stream holds.
 
 use crate::error::GatewayError;
 use crate::metrics as names;
+use crate::pools::{self, wait_for};
 use futures::Stream;
-use isotherm_transport::BytesHeld;
+use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use parking_lot::Mutex;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
 
-/// Time limit for getting memory for a message from the budget of all streams; then the stream is refused.
-const MEMORY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A stream whose next message was not read for this time gives its memory to a request that lacks it.
+const UNREAD_MAX: Duration = Duration::from_secs(1);
 
 /// Upper bound of the size of a progress message.
 const SMALL_BYTES: usize = 1 << 10;
@@ -31,24 +35,27 @@ pub struct StreamLimits {
     pub bytes: usize,
     /// The stream is ended when the client reads nothing for this long.
     pub idle: Duration,
-    /// Memory budget shared with other streams, one permit per byte.
-    pub memory: Option<Arc<Semaphore>>,
+    /// Memory budget shared with other streams. Small messages take none of it, so that they never wait for other clients.
+    pub memory: Option<ByteBudget>,
 }
 
 struct Item<T, E> {
     message: Result<T, E>,
     _bytes: OwnedSemaphorePermit,
-    _memory: Option<OwnedSemaphorePermit>,
+    _memory: Option<BytesHeld>,
     /// Released when the message is sent.
     _held: Option<BytesHeld>,
 }
 
 struct Queue<T, E> {
     items: Mutex<mpsc::Receiver<Item<T, E>>>,
-    /// When the client read a message last.
+    /// When the client read a message last, or had none to read.
     last_read: Mutex<Instant>,
     /// The error with which the stream ends early.
     end: Mutex<Option<E>>,
+    is_ended: AtomicBool,
+    /// Ends the stream if its messages are in the way, also after the sender has gone.
+    guard: OnceLock<AbortOnDropHandle<()>>,
 }
 
 impl<T, E> Queue<T, E> {
@@ -57,6 +64,31 @@ impl<T, E> Queue<T, E> {
         let mut items = self.items.lock();
         items.close();
         while items.try_recv().is_ok() {}
+    }
+}
+
+impl<T, E: From<GatewayError>> Queue<T, E> {
+    fn end(&self, error: GatewayError) {
+        metrics::counter!(names::STREAMS_GIVEN_UP).increment(1);
+        *self.end.lock() = Some(error.into());
+        self.is_ended.store(true, Ordering::SeqCst);
+        self.close();
+    }
+
+    /// Ends the stream once it is unread while a request waits for `memory`.
+    async fn give_way(queue: Weak<Self>, memory: ByteBudget) {
+        loop {
+            memory.wanted().await;
+            let is_unread = |queue: &Arc<Self>| {
+                !queue.items.lock().is_empty() && queue.last_read.lock().elapsed() >= UNREAD_MAX
+            };
+            if let Some(queue) = queue.upgrade().filter(is_unread) {
+                let why = "nothing was read from this stream while the node needed its memory, so it was ended: request \
+                           the rest again";
+                return queue.end(GatewayError::NotRead(why.to_owned()));
+            }
+            sleep(UNREAD_MAX / 10).await;
+        }
     }
 }
 
@@ -77,12 +109,13 @@ pub fn response_channel<T, E>(
 ) -> (ResponseSender<T, E>, ResponseStream<T, E>) {
     let (items, received) = mpsc::channel(limits.messages);
     let (received, last_read) = (Mutex::new(received), Mutex::new(Instant::now()));
-    let queue = Arc::new(Queue { items: received, last_read, end: Mutex::new(None) });
+    let (end, is_ended, guard) = Default::default();
+    let queue = Arc::new(Queue { items: received, last_read, end, is_ended, guard });
     let bytes = Arc::new(Semaphore::new(limits.bytes));
     (ResponseSender { items, queue: queue.clone(), bytes, limits }, ResponseStream(queue))
 }
 
-impl<T, E: From<GatewayError>> ResponseSender<T, E> {
+impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T, E> {
     /// Sends a message of `bytes` bytes as soon as it fits into the queue. Returns whether the client still
     /// reads.
     pub async fn send(&self, message: T, bytes: usize) -> bool {
@@ -97,17 +130,38 @@ impl<T, E: From<GatewayError>> ResponseSender<T, E> {
         }
     }
 
+    /// Awaits `sending` for a caller that holds bytes of `memory`, which an unread stream must not keep from others.
+    pub(crate) async fn giving_way(
+        &self,
+        memory: Option<&ByteBudget>,
+        sending: impl Future<Output = bool>,
+    ) -> bool {
+        let Some(memory) = memory else { return sending.await };
+        tokio::select! {
+            biased;
+            is_sent = sending => is_sent,
+            () = Queue::give_way(Arc::downgrade(&self.queue), memory.clone()) => false,
+        }
+    }
+
+    /// To be called before a message is queued: a client that has read everything is not slow.
+    fn note_if_read(&self) {
+        if self.limits.memory.is_some() && self.queue.items.lock().is_empty() {
+            *self.queue.last_read.lock() = Instant::now();
+        }
+    }
+
     async fn queue_up(&self, message: T, bytes: usize, held: Option<BytesHeld>) -> bool {
         let permits = |max: usize| u32::try_from(bytes.min(max)).unwrap_or(u32::MAX);
-        let memory = match &self.limits.memory {
+        let memory = match self.limits.memory.as_ref().filter(|_| bytes > pools::SMALL_BYTES) {
             None => None,
             Some(memory) => {
-                let waited = memory.clone().acquire_many_owned(permits(self.limits.bytes));
-                match timeout(MEMORY_TIMEOUT, waited).await {
-                    Ok(permit) => permit.ok(),
-                    Err(_) => {
-                        let why = "too many unread responses on this node: try again later";
-                        self.end(GatewayError::busy(why));
+                let guard = || Queue::give_way(Arc::downgrade(&self.queue), memory.clone());
+                self.queue.guard.get_or_init(|| AbortOnDropHandle::new(tokio::spawn(guard())));
+                match wait_for(Pool::Streams, memory.acquire(bytes)).await {
+                    Ok(held) => Some(held),
+                    Err(error) => {
+                        self.queue.end(error);
                         return false;
                     }
                 }
@@ -120,6 +174,7 @@ impl<T, E: From<GatewayError>> ResponseSender<T, E> {
         };
         match self.while_read(reserved).await {
             Some(Some((bytes, slot))) => {
+                self.note_if_read();
                 slot.send(Item {
                     message: Ok(message),
                     _bytes: bytes,
@@ -131,7 +186,7 @@ impl<T, E: From<GatewayError>> ResponseSender<T, E> {
             Some(None) => false,
             None => {
                 let idle = self.limits.idle.as_secs_f64();
-                self.end(GatewayError::NotRead(format!(
+                self.queue.end(GatewayError::NotRead(format!(
                     "nothing was read from this stream for {idle} s, so it was ended: request the rest \
                      again, and read it without such pauses"
                 )));
@@ -159,6 +214,7 @@ impl<T, E: From<GatewayError>> ResponseSender<T, E> {
     pub fn try_send(&self, message: T) {
         if let Ok(bytes) = self.bytes.clone().try_acquire_many_owned(0) {
             let item = Item { message: Ok(message), _bytes: bytes, _memory: None, _held: None };
+            self.note_if_read();
             let _ = self.items.try_send(item);
         }
     }
@@ -166,6 +222,7 @@ impl<T, E: From<GatewayError>> ResponseSender<T, E> {
     /// Ends the stream with an error after the queued messages. If the client does not read, the queued
     /// messages are dropped.
     pub async fn fail(&self, error: E) {
+        self.note_if_read();
         let bytes = self.bytes.clone().try_acquire_many_owned(0).ok();
         let item = bytes.map(|bytes| Item {
             message: Err(error),
@@ -176,14 +233,8 @@ impl<T, E: From<GatewayError>> ResponseSender<T, E> {
         if let Some(item) = item
             && self.while_read(self.items.send(item)).await.is_none()
         {
-            self.end(GatewayError::NotRead("this stream was not read".to_owned()));
+            self.queue.end(GatewayError::NotRead("this stream was not read".to_owned()));
         }
-    }
-
-    fn end(&self, error: GatewayError) {
-        metrics::counter!(names::STREAMS_GIVEN_UP).increment(1);
-        *self.queue.end.lock() = Some(error.into());
-        self.queue.close();
     }
 
     /// Whether a small message fits into the queue without waiting.
@@ -202,7 +253,8 @@ impl<T, E> Stream for ResponseStream<T, E> {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let polled = self.0.items.lock().poll_recv(cx);
-        polled.map(|item| match item {
+        // A message that was queued while the stream was ended would follow a gap.
+        polled.map(|item| match item.filter(|_| !self.0.is_ended.load(Ordering::SeqCst)) {
             Some(item) => {
                 *self.0.last_read.lock() = Instant::now();
                 Some(item.message)
@@ -224,6 +276,7 @@ mod tests {
 
     use super::*;
     use futures::StreamExt;
+    use tokio::time::timeout;
 
     const IDLE: Duration = Duration::from_millis(200);
 
@@ -246,21 +299,34 @@ mod tests {
 
     #[tokio::test]
     async fn unread_stream_ends_with_an_error_and_frees_its_memory() {
-        let memory = Arc::new(Semaphore::new(1_000));
+        let memory = ByteBudget::new(1 << 20);
         let (sender, mut responses) = response_channel::<_, GatewayError>(StreamLimits {
             memory: Some(memory.clone()),
             ..limits()
         });
-        assert!(sender.send("a", 80).await);
+        assert!(sender.send("a", 80_000).await);
         let begun = Instant::now();
-        assert!(!sender.send("b", 80).await);
+        assert!(!sender.send("b", 80_000).await);
         assert!(begun.elapsed() >= IDLE && begun.elapsed() < IDLE * 10);
-        assert_eq!(memory.available_permits(), 1_000, "the queue must be empty");
+        assert_eq!(memory.used(), 0, "the queue must be empty");
         drop(sender);
         // An error, since a plain end of the stream would look like a complete response.
         let error = responses.next().await.unwrap().unwrap_err();
         assert!(matches!(error, GatewayError::NotRead(_)), "{error}");
         assert!(responses.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn only_the_unread_stream_gives_its_memory_to_another() {
+        let limits = StreamLimits { memory: Some(ByteBudget::new(100_000)), ..limits() };
+        let [(idle, mut read), (done, mut unread), (late, _responses)] =
+            [(); 3].map(|()| response_channel::<_, GatewayError>(limits.clone()));
+        assert!(idle.send("a", 80_000).await && read.next().await.unwrap().is_ok());
+        assert!(done.send("b", 80_000).await);
+        drop(done);
+        assert!(late.send("c", 80_000).await);
+        assert!(matches!(unread.next().await, Some(Err(GatewayError::NotRead(_)))));
+        assert!(idle.send("d", 1).await && read.next().await.unwrap().is_ok());
     }
 
     #[tokio::test]

@@ -8,10 +8,6 @@ pub use isotherm_client::DeleteProgress;
 use isotherm_client::{AggregateOptions, AggregatedGroups, DeleteKind, Scan, ScanOptions};
 use isotherm_types::{Key, KeyRange};
 use std::ops::ControlFlow;
-use tokio::sync::SemaphorePermit;
-
-/// The memory for the keys that leaders leave to this node, with their actions and results.
-const DELETE_MEMORY: u32 = 4 << 20;
 
 /// Deletes every key that begins with one of these prefixes.
 #[derive(Debug)]
@@ -24,16 +20,11 @@ impl UsesData for DeletePrefixes {
 }
 
 impl Gateway {
-    /// A scan that the caller drives, and `memory_bytes` for what it keeps of the pages.
-    pub async fn open_scan(
-        &self,
-        request: Authorized<ScanOptions>,
-        memory_bytes: u32,
-    ) -> Result<(Scan, SemaphorePermit<'_>), GatewayError> {
+    /// A scan that the caller drives. It takes [`Self::read_memory`] for what it keeps of the pages.
+    pub fn open_scan(&self, request: Authorized<ScanOptions>) -> Result<Scan, GatewayError> {
         let options = request.into_inner();
         check_bounds(options.span.start(), options.span.end())?;
-        let memory = self.reserve(memory_bytes).await?;
-        Ok((self.client.scan(options), memory))
+        Ok(self.client.scan(options))
     }
 
     /// The groups of an aggregate. Iterating over them may block.
@@ -43,7 +34,7 @@ impl Gateway {
     ) -> Result<AggregatedGroups, GatewayError> {
         let options = request.into_inner();
         check_bounds(options.span.start(), options.span.end())?;
-        Ok(self.client.aggregate_within(options, self.memory.clone(), |_| ()).await?)
+        Ok(self.client.aggregate_in_pool(options, &self.pools.queries, |_| ()).await?)
     }
 
     /// Deletes in batches, each within the time limit of the client. The keys of a prefix are listed at one
@@ -62,7 +53,6 @@ impl Gateway {
             }
             check_bounds(prefix, &[])?;
         }
-        let _memory = self.reserve(DELETE_MEMORY).await?;
         for prefix in prefixes {
             let (span, mut go_on) = (KeyRange::prefix(&prefix), |_| ControlFlow::Continue(()));
             // It cannot have been stopped.

@@ -4,8 +4,10 @@ use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::explain::WorkDone;
+use crate::pools::{SMALL_BYTES, wait_for};
 use crate::request::{Access, Now, UsesData};
 use isotherm_client::{ErrorKind, PlanReader, PlanResult, ScanOptions};
+use isotherm_memory::{BytesHeld, Charge, Pool};
 use isotherm_plan::value::Value;
 use isotherm_sql::{Context, Cursor, Mode, Sample, SqlError, Statement, Warning};
 use isotherm_transport::Principal;
@@ -13,14 +15,16 @@ use isotherm_types::limits::SQL_BYTES_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::OwnedSemaphorePermit;
 
-/// Memory that is reserved for every statement, which also limits their number, …
-const STATEMENT_BYTES: usize = 128 << 10;
-/// … and for each byte of its text, because syntax trees are large.
-const BYTES_PER_CHARACTER: usize = 256;
-/// Memory for a sample, and for the page of rows that it is reading.
-const SAMPLE_BYTES: u32 = 2 << 20;
+/// Memory of every statement, …
+const STATEMENT_BYTES: usize = 8 << 10;
+/// … and for each byte of its text: first as a syntax tree, and then as a plan.
+const TREE_BYTES_PER_CHARACTER: usize = 256;
+const PLAN_BYTES_PER_CHARACTER: usize = 32;
+/// The text of a short statement.
+const SHORT_BYTES: usize = 1 << 10;
+/// If more groups can become rows, those count too: sorted rows take up to twice the memory of their groups.
+const SORTED_GROUPS_FEW: u64 = 10_000;
 
 /// A statement. Its keys are known only after it is parsed, so [`Gateway::query`] authorizes it.
 #[derive(Debug, Default)]
@@ -70,8 +74,8 @@ pub struct SqlRun {
     cursor: Option<Cursor>,
     sample: Option<Arc<Sample>>,
     work: WorkDone,
-    _memory: OwnedSemaphorePermit,
-    rows_memory: Option<OwnedSemaphorePermit>,
+    memory: BytesHeld,
+    rows_memory: Option<Charge>,
 }
 
 /// Parsing, sorting and formatting take too long for the async threads.
@@ -88,6 +92,19 @@ fn interrupted() -> GatewayError {
     GatewayError::new(ErrorKind::Internal, "the statement was interrupted")
 }
 
+/// Authorizes a statement without parameters that another process will run for `sender`. It must run at `at`, because its keys can
+/// depend on the time. Returns these keys.
+pub async fn authorize_statement(
+    sql: String,
+    at: Timestamp,
+    sender: &Principal,
+) -> Result<Option<KeyRange>, GatewayError> {
+    Authorized::precheck(&Now, sender)?;
+    let context = Context { parameters: Vec::new(), at, namespace: Key::new() };
+    let statement = off_thread(move || Statement::parse(&sql, context)).await?;
+    Ok(Authorized::new(statement, sender)?.into_inner().span().cloned())
+}
+
 impl Gateway {
     /// Plans a statement of `sender`, who needs the right to read all keys that its conditions on `_key` leave.
     pub async fn query(
@@ -97,10 +114,15 @@ impl Gateway {
     ) -> Result<SqlRun, GatewayError> {
         let SqlRequest { sql, parameters, at, no_index, timeout, namespace } = request;
         Authorized::precheck(&Now, sender)?;
-        let memory =
-            self.try_reserve(STATEMENT_BYTES + BYTES_PER_CHARACTER * sql.len().min(SQL_BYTES_MAX))?;
+        let own_bytes = STATEMENT_BYTES + parameters.iter().map(Value::heap_bytes).sum::<usize>();
+        let [tree_bytes, plan_bytes] = [TREE_BYTES_PER_CHARACTER, PLAN_BYTES_PER_CHARACTER]
+            .map(|each| own_bytes + each * sql.len().min(SQL_BYTES_MAX));
+        let pool = &self.pools.statements[usize::from(sql.len() > SHORT_BYTES)];
+        // Otherwise a long statement would wait until a small node runs no other.
+        let memory = pool.acquire(tree_bytes.min(pool.bytes_max() / 2));
+        let memory = wait_for(Pool::Queries, memory).await?;
         let reader =
-            PlanReader::new(self.client.clone(), at, no_index, timeout, self.memory.clone())
+            PlanReader::new(self.client.clone(), at, no_index, timeout, self.pools.queries.clone())
                 .await?;
         let (namespace_bytes, context) =
             (namespace.len(), Context { parameters, at: reader.at(), namespace });
@@ -118,7 +140,7 @@ impl Gateway {
             cursor: None,
             sample: None,
             work: WorkDone::default(),
-            _memory: memory,
+            memory,
             rows_memory: None,
         };
         let sample = run.sample(statement.needs_sample()).await?;
@@ -126,6 +148,7 @@ impl Gateway {
         if run.mode == Mode::Rows {
             run.columns = cursor.columns().to_vec();
         }
+        run.memory.set(plan_bytes);
         Ok(run)
     }
 }
@@ -139,6 +162,13 @@ impl SqlRun {
     /// The keys that it reads, if any.
     pub(crate) fn span(&self) -> Option<&KeyRange> {
         self.span.as_ref()
+    }
+
+    /// Whether it keeps more than a few rows for its client.
+    pub(crate) fn holds_rows(&self) -> bool {
+        self.rows_memory
+            .as_ref()
+            .is_some_and(|memory| memory.is_large() || memory.bytes() > SMALL_BYTES)
     }
 
     /// The names of the columns.
@@ -180,9 +210,10 @@ impl SqlRun {
     ) -> Result<Option<T>, GatewayError> {
         loop {
             let cursor = self.cursor.as_ref().ok_or_else(interrupted)?;
+            let copies = if cursor.sorted_groups_max() > SORTED_GROUPS_FEW { 3 } else { 1 };
             let mut read = match cursor.next_read() {
                 _ if cursor.has_rows() => None,
-                Some((plan, Some(span))) => Some(self.reader.read(plan, span).await?),
+                Some((plan, Some(span))) => Some(self.reader.read(plan, span, copies).await?),
                 Some((_, None)) => Some(PlanResult::default()),
                 None => return Ok(None),
             };
@@ -191,20 +222,19 @@ impl SqlRun {
                 .for_each(|work| self.work.add(work));
             let (mut cursor, waiting) = (self.cursor.take().ok_or_else(interrupted)?, Arc::new(()));
             let caller = Arc::downgrade(&waiting);
+            let mut held = self.rows_memory.take();
             let step = move || {
-                let mut kept_bytes = None;
-                if let Some(PlanResult { span, partial, memory: _held, .. }) = read {
+                if let Some(PlanResult { span, partial, memory, .. }) = read {
+                    held = memory;
                     cursor.accept(&span, partial, &|| caller.strong_count() > 0)?;
-                    kept_bytes = Some(cursor.size_bytes());
+                    held.iter_mut().for_each(|held| held.set(cursor.size_bytes()));
                 }
                 let rows = cursor.take_rows()?;
-                Ok((cursor, kept_bytes, (!rows.is_empty()).then(|| convert(rows))))
+                let held = held.filter(|_| cursor.has_rows());
+                Ok((cursor, held, (!rows.is_empty()).then(|| convert(rows))))
             };
-            let (cursor, kept_bytes, rows) = off_thread(step).await?;
-            if let Some(bytes) = kept_bytes {
-                self.rows_memory = None;
-                self.rows_memory = Some(self.gateway.try_reserve(bytes)?);
-            }
+            let (cursor, held, rows) = off_thread(step).await?;
+            self.rows_memory = held;
             self.cursor = Some(cursor);
             if rows.is_some() {
                 return Ok(rows);
@@ -231,7 +261,6 @@ impl SqlRun {
         let Some(span) = self.span.clone().filter(|_| is_needed && self.sample.is_none()) else {
             return Ok(self.sample.clone().unwrap_or_default());
         };
-        let _memory = self.gateway.reserve(SAMPLE_BYTES).await?;
         let options = ScanOptions {
             span,
             limit: Some(Sample::ROWS_MAX),
@@ -243,6 +272,8 @@ impl SqlRun {
         while !sample.is_full()
             && let Some(page) = scan.next_entries().await?
         {
+            let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
+            let _memory = self.gateway.try_reserve(bytes.sum(), 0)?;
             let add = move || {
                 page.entries
                     .iter()

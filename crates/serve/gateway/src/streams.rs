@@ -3,12 +3,12 @@
 use crate::error::GatewayError;
 use crate::responses::ResponseSender;
 use isotherm_client::{
-    AggregateOptions, AggregateProgress, AggregatedGroups, Client, Entry, ErrorKind, Scan,
+    AggregateOptions, AggregateProgress, AggregatedGroups, Client, Entry, ErrorKind, QueryPool,
+    Scan,
 };
 use isotherm_types::{Key, Timestamp};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{Interval, MissedTickBehavior};
 
 /// Interval between two progress messages of an aggregate.
@@ -17,7 +17,7 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(250);
 /// A message of a front end. Streams queue results in this form, so that their limits count what is sent.
 pub trait StreamMessage: Sized + Send + 'static {
     /// The error of the protocol.
-    type Error: From<GatewayError> + Send;
+    type Error: From<GatewayError> + Send + 'static;
 
     /// Its size on the wire.
     fn bytes(&self) -> usize;
@@ -93,7 +93,7 @@ async fn next_progress(
 pub(crate) async fn send_aggregate<M: AggregateMessage>(
     client: Client,
     options: AggregateOptions,
-    memory: Arc<Semaphore>,
+    memory: &QueryPool,
     messages: &ResponseSender<M, M::Error>,
 ) {
     let send = async |message: M| {
@@ -101,7 +101,7 @@ pub(crate) async fn send_aggregate<M: AggregateMessage>(
         messages.send(message, bytes).await
     };
     let (current, mut latest) = watch::channel(AggregateProgress::default());
-    let done = client.aggregate_within(options, memory, |progress| {
+    let done = client.aggregate_in_pool(options, memory, |progress| {
         current.send_replace(progress);
     });
     tokio::pin!(done);
@@ -129,6 +129,8 @@ pub(crate) async fn send_aggregate<M: AggregateMessage>(
         Ok(done) => done,
         Err(error) => return messages.fail(GatewayError::from(error).into()).await,
     };
+    let held = done.is_large().then(|| memory.budget());
+    let send = async |message: M| messages.giving_way(held, send(message)).await;
     if !has_header && !send(M::header(done.at)).await {
         return;
     }
@@ -150,7 +152,7 @@ pub(crate) async fn send_aggregate<M: AggregateMessage>(
 }
 
 /// The next message, and the rest; `None` after the last message, which has the totals.
-async fn next_message<M: AggregateMessage>(
+pub(crate) async fn next_message<M: AggregateMessage>(
     mut left: AggregatedGroups,
 ) -> Result<(M, Option<AggregatedGroups>), GatewayError> {
     // Computing the figures of many groups would block the async threads.

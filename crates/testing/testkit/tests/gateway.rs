@@ -37,7 +37,11 @@ async fn typed_requests_are_authorized_and_executed_without_protobuf() {
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let options = ClientOptions { meta: cluster.meta_addresses(), ..ClientOptions::default() };
-    let gateway = Gateway::new(Client::connect(options).unwrap(), Duration::from_secs(60));
+    let gateway = Gateway::new(
+        Client::connect(options).unwrap(),
+        Duration::from_secs(60),
+        isotherm_memory::MemoryPlan::of(1 << 30),
+    );
     let grants = [("cart/", true), ("price/", false)]
         .map(|(prefix, may_write)| Grant { prefix: prefix.into(), may_write });
     let peer = Peer { role: Role::Client, name: "shop".into(), grants: Some(grants.into()) };

@@ -11,6 +11,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-types", &[]),
     // Runs the tasks of every process.
     ("isotherm-task", &[]),
+    // Divides the memory of a process.
+    ("isotherm-memory", &["types"]),
     // Accepts the connections of every server.
     ("isotherm-net", &["types"]),
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
@@ -20,7 +22,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Only the gateway imports it, so that programs link no parser.
     ("isotherm-sql", &["plan", "types"]),
     // Reads rows through a trait, which the range store implements.
-    ("isotherm-query", &["aggregate", "columns", "plan", "task", "types"]),
+    ("isotherm-query", &["aggregate", "columns", "plan", "task", "memory", "types"]),
     // Aggregates that follow changes, in memory only.
     ("isotherm-index", &["aggregate", "types"]),
     ("isotherm-columns", &["plan", "types"]),
@@ -34,9 +36,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-codec", &[]),
     // Pure and deterministic, because replicas apply it.
     ("isotherm-values", &["codec", "types"]),
-    ("isotherm-storage", &["codec", "task", "types"]),
+    ("isotherm-storage", &["codec", "task", "memory", "types"]),
     ("isotherm-telemetry", &["net", "task", "types"]),
-    ("isotherm-transport", &["net", "proto", "task", "types"]),
+    ("isotherm-transport", &["net", "proto", "task", "memory", "types"]),
     ("isotherm-raft", &["codec", "storage", "task", "types"]),
     // Synchronous, so it has no tasks. Of `raft` it uses only types and their sizes.
     ("isotherm-rangestate", &["codec", "columns", "index", "raft", "storage", "types", "values"]),
@@ -54,6 +56,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "rangestate",
             "storage",
             "task",
+            "memory",
             "types",
             "values",
         ],
@@ -70,6 +73,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "task",
             "transport",
             "proto",
+            "memory",
             "types",
             "codec",
             "values",
@@ -80,18 +84,29 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Asks the processes directly, and works without routes.
     ("isotherm-recovery", &["proto", "transport", "types"]),
     // Sends steps through a trait, which the node implements. Of `proto` it uses only errors.
-    ("isotherm-txn", &["proto", "rangestate", "types"]),
-    // Shows what the client reads. Queries pass a gateway, which checks the rights of the viewer.
-    ("isotherm-console", &["client", "gateway", "net", "proto", "transport", "types"]),
+    ("isotherm-txn", &["proto", "rangestate", "memory", "types"]),
+    // Shows what the client reads. The gateway checks the statements of a viewer.
+    ("isotherm-console", &["client", "gateway", "net", "transport", "types"]),
     // The gateway of a node is a client of its own cluster.
     (
         "isotherm-gateway",
-        &["aggregate", "client", "net", "plan", "proto", "sql", "task", "transport", "types"],
+        &[
+            "aggregate",
+            "client",
+            "net",
+            "plan",
+            "proto",
+            "sql",
+            "task",
+            "transport",
+            "memory",
+            "types",
+        ],
     ),
     // Executes through the gateway, and reaches other nodes through a trait, which the node implements.
     (
         "isotherm-redis",
-        &["client", "codec", "gateway", "net", "task", "transport", "types", "values"],
+        &["client", "codec", "gateway", "net", "task", "transport", "memory", "types", "values"],
     ),
     (
         "isotherm-node",
@@ -116,6 +131,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "telemetry",
             "txn",
             "proto",
+            "memory",
             "types",
             "redis",
         ],

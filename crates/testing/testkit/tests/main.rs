@@ -51,6 +51,7 @@ mod long_work;
 mod losses;
 mod lost_meta;
 mod memory;
+mod memory_pools;
 mod meta_changes;
 mod metrics;
 mod modules;

@@ -1,5 +1,6 @@
 //! The operation that deletes a page of a span.
 
+use super::pages::Pages;
 use super::{Context, Operation, spawned};
 use crate::service::convert::key_range;
 use futures::FutureExt;
@@ -8,7 +9,6 @@ use isotherm_rangestore::{DeletedPage, HeldRequests, RangeError, SpanDelete};
 use isotherm_types::{RangeId, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
 
 /// `pages` bounds those that a stream has in memory.
 pub(super) fn delete_page(
@@ -17,7 +17,7 @@ pub(super) fn delete_page(
     range: (RangeId, u64),
     pb::DeleteSpan { span, at, yields }: pb::DeleteSpan,
     timeout: Duration,
-    pages: Arc<Semaphore>,
+    pages: Arc<Pages>,
 ) -> Result<Operation, RangeError> {
     let delete = SpanDelete { span: key_range(span)?, at: Timestamp(at), yields };
     let bytes = delete.span.start().len() + delete.span.end().len();
@@ -25,10 +25,9 @@ pub(super) fn delete_page(
     let operation = async move {
         let store = &context.stream.store;
         store.hold(range.0, HeldRequests { count: 1, bytes, are_writes: true }, timeout).await;
-        let _permit = pages.acquire_owned().await;
-        let page = store
-            .delete_page(range, delete, deadline.saturating_duration_since(Instant::now()))
-            .await;
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let page = async { store.delete_page(range, delete, left()).await };
+        let page = pages.read(range.0, page).await;
         context.account(id, page.map(page_body), RangeError::Indeterminate)
     };
     // In its own task, because the bulk writes of other streams wait behind it.

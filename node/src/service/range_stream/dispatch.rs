@@ -4,6 +4,7 @@
 //! request of that group.
 
 use super::delete_span::delete_page;
+use super::pages::Pages;
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, list_wakes, read_changes};
 use super::{Completed, Context, Operation, Running, busy, joined, response, spawned};
@@ -28,7 +29,6 @@ use isotherm_txn::Transaction;
 use isotherm_types::RangeId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Most operations of one stream in progress; more are refused as busy.
@@ -192,7 +192,7 @@ fn operation(
     request: Authorized<RangeRequest>,
     reads: &mut Reads,
     writes: &mut WriteGroups,
-    scans: &Arc<Semaphore>,
+    scans: &Arc<Pages>,
 ) -> Result<Option<Operation>, RangeError> {
     let RangeRequest { id, range_id, version, timeout_ms, body, timed } = request.into_inner();
     let (range, timeout) = (RangeId(range_id), timeout_of(timeout_ms));
@@ -269,15 +269,13 @@ fn operation(
                     let until = Instant::now() + timeout;
                     let bytes = read.span.start().len() + read.span.end().len();
                     context.stream.store.hold(range, held_reads(1, bytes), timeout).await;
-                    // Released when the operation ends: bounds the pages that are read ahead.
-                    let _permit = scans.acquire_owned().await;
-                    let timeout = until.saturating_duration_since(Instant::now());
                     let page = async move {
+                        let timeout = until.saturating_duration_since(Instant::now());
                         let page = context.stream.store.scan(range, version, read, timeout).await;
                         let body = page.map(|p| range_response::Body::Scan(page_result(p)));
                         context.account(id, body, busy())
                     };
-                    spawned(id, page).await
+                    scans.read(range, spawned(id, page)).await
                 }
                 .boxed(),
             ))

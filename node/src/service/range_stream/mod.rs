@@ -15,6 +15,7 @@
 
 mod delete_span;
 mod dispatch;
+mod pages;
 mod reads;
 mod watches;
 
@@ -30,18 +31,19 @@ use futures::{FutureExt, StreamExt};
 use isotherm_client::Client;
 use isotherm_gateway::BUSY_PAUSE;
 use isotherm_gateway::grpc::ResponseSender;
+use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
 use isotherm_rangestore::{RangeError, Store};
-use isotherm_transport::{ByteBudget, BytesHeld, Coalescer, Principal};
+use isotherm_transport::{Coalescer, Principal};
 use isotherm_types::ClusterId;
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
+use pages::Pages;
 use prost::Message;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
@@ -54,8 +56,6 @@ const NUMBER_BYTES: usize = 128;
 const RESPONSE_BYTES_FREE: usize = 512;
 /// Most responses in one message.
 const RESPONSES_MAX: usize = 512;
-/// Most scan pages that one stream reads at the same time: each may have the maximum size.
-const SCANS_MAX: usize = 32;
 
 type Operation = BoxFuture<'static, Completed>;
 
@@ -151,7 +151,7 @@ struct Running {
     operations: FuturesUnordered<Operation>,
     /// Requests without a response yet.
     unanswered: usize,
-    scans: Arc<Semaphore>,
+    scans: Arc<Pages>,
 }
 
 impl Running {
@@ -241,11 +241,8 @@ pub async fn serve(
     outbound: ResponseSender<RangeResponses>,
 ) {
     let Served { cluster, sender, memory, requests, .. } = &*stream;
-    let mut running = Running {
-        operations: FuturesUnordered::new(),
-        unanswered: 0,
-        scans: Arc::new(Semaphore::new(SCANS_MAX)),
-    };
+    let mut running =
+        Running { operations: FuturesUnordered::new(), unanswered: 0, scans: Pages::new() };
     let (mut is_open, mut coalescer) = (true, Coalescer::default());
     while is_open || !running.operations.is_empty() {
         tokio::select! {

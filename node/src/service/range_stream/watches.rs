@@ -1,5 +1,6 @@
 //! The operations of watches: reading changes, waiting for them, and listing the ranges that have woken.
 
+use super::pages::Pages;
 use super::{Context, Operation, busy, spawned};
 use crate::service::convert::{key_range, row_message};
 use futures::FutureExt;
@@ -9,7 +10,6 @@ use isotherm_storage::{Change, ChangeWindow};
 use isotherm_types::{Key, RangeId, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
 
 /// Reads a page. `pages` bounds those that a stream reads at the same time.
 pub(super) fn read_changes(
@@ -18,7 +18,7 @@ pub(super) fn read_changes(
     range: (RangeId, u64),
     request: pb::ReadChanges,
     timeout: Duration,
-    pages: Arc<Semaphore>,
+    pages: Arc<Pages>,
 ) -> Result<Operation, RangeError> {
     let pb::ReadChanges { span, after, until, coalesce, with_previous, keys_only } = request;
     let (after, until) = (Timestamp(after), Timestamp(until));
@@ -26,13 +26,12 @@ pub(super) fn read_changes(
     let (read, deadline) =
         (ChangeRead { span: key_range(span)?, window }, Instant::now() + timeout);
     let operation = async move {
-        let _permit = pages.acquire_owned().await;
-        let timeout = deadline.saturating_duration_since(Instant::now());
         let page = async move {
+            let timeout = deadline.saturating_duration_since(Instant::now());
             let page = context.stream.store.read_changes(range, read, timeout).await;
             context.account(id, page.map(page_body), busy())
         };
-        spawned(id, page).await
+        pages.read(range.0, spawned(id, page)).await
     };
     Ok(operation.boxed())
 }

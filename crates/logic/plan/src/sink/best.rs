@@ -31,6 +31,9 @@ pub(crate) struct Best {
     rows: BTreeMap<Box<[u8]>, Box<[u8]>>,
     #[serde(skip)]
     bytes: usize,
+    /// Replaces [`MEMORY_MAX`] if it is larger.
+    #[serde(skip)]
+    pub allowed_bytes: usize,
 }
 
 pub(crate) fn encode_row(outputs: &[Rc<Vector>], row: usize) -> Result<Box<[u8]>> {
@@ -71,9 +74,10 @@ impl Best {
         {
             self.bytes -= row_bytes(&key, &row);
         }
-        if self.bytes > MEMORY_MAX {
+        if self.bytes > MEMORY_MAX.max(self.allowed_bytes) {
             return Err(PlanError::Limit(
-                "the sorted rows take more than 64 MiB: add or lower LIMIT and OFFSET, select fewer columns, or leave out ORDER BY",
+                "the sorted rows take more memory than a query may on this node: add or lower LIMIT and OFFSET, select fewer \
+                 columns, leave out ORDER BY, or give the nodes more memory",
             ));
         }
         Ok(())

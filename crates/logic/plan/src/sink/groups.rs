@@ -43,16 +43,9 @@ pub(crate) struct Groups {
     states: Vec<Vec<Accumulator>>,
     #[serde(skip)]
     bytes: usize,
-}
-
-fn check_memory(bytes: usize) -> Result<()> {
-    if bytes > MEMORY_MAX {
-        return Err(PlanError::Limit(
-            "the groups take more than 64 MiB: narrow the condition, group by less, or use approx_count_distinct and \
-             approx_quantile in place of count(DISTINCT …) and median",
-        ));
-    }
-    Ok(())
+    /// Replaces [`MEMORY_MAX`] if it is larger.
+    #[serde(skip)]
+    pub allowed_bytes: usize,
 }
 
 fn group_bytes(key: &[u8], aggregates: usize) -> usize {
@@ -60,6 +53,17 @@ fn group_bytes(key: &[u8], aggregates: usize) -> usize {
 }
 
 impl Groups {
+    fn check_memory(&self) -> Result<()> {
+        if self.bytes > MEMORY_MAX && self.bytes > self.allowed_bytes {
+            return Err(PlanError::Limit(
+                "the groups take more memory than a query may on this node: narrow the condition, group by less, use \
+                 approx_count_distinct and approx_quantile in place of count(DISTINCT …) and median if groups have many values, or \
+                 give the nodes more memory",
+            ));
+        }
+        Ok(())
+    }
+
     pub fn count(&self) -> usize {
         self.keys.len()
     }
@@ -78,7 +82,7 @@ impl Groups {
             return Ok(known as u32);
         }
         self.bytes += group_bytes(key.as_ref(), aggregates);
-        check_memory(self.bytes)?;
+        self.check_memory()?;
         self.states.resize_with(aggregates, Vec::new);
         self.states.iter_mut().for_each(|states| states.push(Accumulator::Empty));
         Ok(self.keys.insert_full(key.into()).0 as u32)
@@ -95,7 +99,7 @@ impl Groups {
         self.bytes -= state.heap_bytes();
         change(state)?;
         self.bytes += state.heap_bytes();
-        check_memory(self.bytes)
+        self.check_memory()
     }
 
     fn merge_state(
@@ -330,7 +334,7 @@ impl Groups {
         )?;
         let keys = self.keys.iter().map(|key| group_bytes(key, expected));
         self.bytes = keys.chain(self.states.iter().flatten().map(Accumulator::heap_bytes)).sum();
-        check_memory(self.bytes)
+        self.check_memory()
     }
 
     /// How many values an aggregate has left out because of their type.

@@ -24,5 +24,6 @@ mod view;
 pub(crate) use open::StoredState;
 pub use open::{is_damage, lacks};
 pub use reader::{LogReader, READ_BYTES_MAX};
+pub use state::tails_bytes;
 pub use storage::LogStore;
 pub use view::LogView;

@@ -14,13 +14,16 @@ use tokio::sync::watch;
 
 /// Bytes of entries that one log keeps in memory. Entries that are not on disk yet are kept in any case.
 const TAIL_BYTES_MAX: usize = 4 << 20;
-/// The same limit while all logs of the process together have more than [`TAILS_BYTES_MAX`] in memory.
+/// The same limit while all logs of the process together have more than [`LogEngine::tails_bytes_max`] in memory.
 const TAIL_BYTES_MIN: usize = 64 << 10;
-/// Bytes in memory of all logs above which each log keeps only [`TAIL_BYTES_MIN`].
-const TAILS_BYTES_MAX: i64 = 256 << 20;
 
 /// Bytes in memory of all logs of the process.
 static TAILS_BYTES: AtomicI64 = AtomicI64::new(0);
+
+/// Bytes of the entries that all logs of the process keep in memory.
+pub fn tails_bytes() -> usize {
+    TAILS_BYTES.load(Ordering::Relaxed).try_into().unwrap_or(0)
+}
 
 /// One log, shared by its store, its readers and its views.
 pub(super) struct Shared {
@@ -169,7 +172,7 @@ impl Shared {
 
     /// Drops the oldest entries that are on disk from memory while there are too many.
     fn trim(&self, state: &mut State) {
-        let crowded = TAILS_BYTES.load(Ordering::Relaxed) > TAILS_BYTES_MAX;
+        let crowded = tails_bytes() > self.engine.tails_bytes_max();
         let bytes_max = if crowded { TAIL_BYTES_MIN } else { TAIL_BYTES_MAX };
         let flushed = *self.flushed.borrow();
         state.tail.trim(flushed, bytes_max);

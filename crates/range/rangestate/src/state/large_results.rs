@@ -45,6 +45,11 @@ impl LargeResults {
         Self { bytes_max, retention_ms, kept: Mutex::default() }
     }
 
+    /// The memory in use.
+    pub fn size_bytes(&self) -> usize {
+        self.kept.lock().classes.iter().map(|class| class.bytes).sum()
+    }
+
     /// Keeps the result of an operation on `key` that executed in the entry at `now`.
     pub(crate) fn keep(&self, id: ResultId, key: &[u8], result: &OpResult, now: Timestamp) {
         let (result, result_bytes) = detached(result);

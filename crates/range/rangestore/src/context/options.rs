@@ -62,6 +62,8 @@ pub struct StoreTuning {
     pub large_result_bytes: usize,
     /// Memory for the intents and records of all ranges, beyond which leaders admit no more to the largest users.
     pub intent_memory_bytes: usize,
+    /// Memory for the keys that the watched ranges have changed lately.
+    pub changed_keys_bytes: usize,
     /// Largest size of a snapshot file in bytes.
     pub snapshot_file_bytes: u64,
     /// Limit for all outgoing snapshots together; 0: no limit.
@@ -122,6 +124,7 @@ impl Default for StoreTuning {
             session_results_max: 128 << 10,
             large_result_bytes: 64 << 20,
             intent_memory_bytes: 128 << 20,
+            changed_keys_bytes: 64 << 20,
             snapshot_file_bytes: 16 << 20,
             snapshot_bytes_per_second: 64 << 20,
             promote_lag_max: 256,

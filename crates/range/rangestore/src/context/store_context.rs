@@ -6,6 +6,7 @@ use super::{
     TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
+use isotherm_memory::{ByteBudget, Pool};
 use isotherm_raft::PeerSender;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
@@ -80,6 +81,8 @@ pub struct StoreContext {
     pub large_results: Arc<LargeResults>,
     /// The requests that wait for changes.
     pub watchers: Watchers,
+    /// The memory of the recent changes of all replicas.
+    pub changed_keys: ByteBudget,
     /// The ranges that have woken lately.
     pub wakes: Arc<Wakes>,
     /// Threads for long reads.
@@ -115,6 +118,15 @@ pub struct StoreContext {
 }
 
 impl StoreContext {
+    /// Updates the metrics of the pools that do not report each change. Blocking.
+    pub fn note_memory(&self) {
+        self.data.note_memory();
+        self.log.note_memory();
+        Pool::LogEntries.report(isotherm_raft::log_store::tails_bytes());
+        Pool::Results.report(self.large_results.size_bytes());
+        Pool::Columns.report(self.columns.used());
+    }
+
     /// Creates the services of a store that keeps staged snapshots in `staging`.
     pub fn new(
         options: StoreOptions,
@@ -149,6 +161,7 @@ impl StoreContext {
             )),
             disk: DiskBudget::new(staging.clone(), data.clone(), &tuning),
             peer_rooms: PeerRooms::default(),
+            changed_keys: Pool::ChangedKeys.budget(tuning.changed_keys_bytes),
             tuning,
             safe_point: SafePoint::new(log.clone(), data.clone()),
             data_flushes: DataFlushes::new(log.clone(), data.clone(), stop.clone()),

@@ -4,7 +4,6 @@
 
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::oneshot;
 
@@ -23,8 +22,6 @@ pub struct Watchers {
     waiters: Mutex<Vec<Waiter>>,
     /// Their number, so that an apply without any takes no lock.
     count: AtomicUsize,
-    /// The memory of the recent changes of all replicas.
-    pub recent_bytes: Arc<AtomicUsize>,
 }
 
 impl Watchers {

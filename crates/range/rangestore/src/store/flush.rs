@@ -48,9 +48,9 @@ impl Flusher {
         while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
             if memory_reported.is_none_or(|at| at.elapsed() >= MEMORY_METRICS_INTERVAL) {
                 memory_reported = Some(Instant::now());
-                let data = self.ctx.data.clone();
+                let ctx = self.ctx.clone();
                 // On an error the metric is updated the next time.
-                let _ = isotherm_task::blocking(move || data.note_memory()).await;
+                let _ = isotherm_task::blocking(move || ctx.note_memory()).await;
             }
             let is_disk_low = self.ctx.disk_room() != DiskRoom::Enough;
             if is_disk_low && !std::mem::replace(&mut was_disk_low, is_disk_low) {

@@ -3,6 +3,7 @@
 use super::Store;
 use crate::metrics as names;
 use crate::replica::{RangeWaits, Replica, Unfinished};
+use isotherm_memory::Pool;
 use isotherm_rangestate::locks::LockMemory;
 
 /// A report takes no further range when it has so many transactions.
@@ -14,6 +15,8 @@ impl Store {
     pub fn unfinished_transactions(&self) -> Unfinished {
         let mut replicas = self.replicas.select(Replica::has_transactions);
         set_gauges(&if replicas.is_empty() { Vec::new() } else { self.transaction_waits() });
+        let used = replicas.iter().map(|replica| replica.lock_memory());
+        Pool::Intents.report(used.map(|of| (of.open_bytes + of.queued_bytes) as usize).sum());
         let share = |part: fn(LockMemory) -> u64| {
             let used = replicas.iter().map(|replica| part(replica.lock_memory())).collect();
             fair_share(used, self.ctx.tuning.intent_memory_bytes as u64 / 2)

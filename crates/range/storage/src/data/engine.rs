@@ -11,6 +11,7 @@ use super::{DataBatch, DataSnapshot, Garbage, tables};
 use crate::key::{LocalKey, bounds};
 use crate::metrics as names;
 use crate::{Result, StorageError};
+use isotherm_memory::Pool;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
@@ -311,6 +312,9 @@ impl DataEngine {
         ];
         for (part, bytes) in parts {
             metrics::gauge!(names::DATA_MEMORY_BYTES, "part" => part).set(bytes as f64);
+            if let Some(pool) = Pool::ALL.iter().find(|pool| pool.name() == part) {
+                pool.report(bytes as usize);
+            }
         }
     }
 

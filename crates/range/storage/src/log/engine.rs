@@ -244,6 +244,14 @@ impl LogOp {
 ///   all submitted operations, written or not;
 /// * restore every acknowledged operation after a crash.
 pub trait LogEngine: Send + Sync + 'static {
+    /// Bytes of entries that all logs together may keep in memory.
+    fn tails_bytes_max(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Updates the metric of its memory. Blocking.
+    fn note_memory(&self) {}
+
     /// Queues an operation. Never blocks: the callers limit their entries in flight, which bounds the
     /// queue. After [`LogEngine::close`] or a failure, `done` is called with an error.
     fn submit(&self, op: LogOp);

@@ -22,6 +22,8 @@ pub struct LogOptions {
     pub prepares_files: bool,
     /// Size of the block cache for old entries.
     pub block_cache_bytes: usize,
+    /// See [`LogEngine::tails_bytes_max`](crate::LogEngine::tails_bytes_max).
+    pub tails_bytes_max: usize,
     /// Delay before each sync, to simulate a slower disk.
     pub sync_delay: Duration,
     /// Whether a log that lost synced data can be opened. The caller must then make sure that no replica on
@@ -54,6 +56,7 @@ impl Default for LogOptions {
             write_buffer_bytes: 16 << 20,
             prepares_files: false,
             block_cache_bytes: 16 << 20,
+            tails_bytes_max: 256 << 20,
             sync_delay: Duration::ZERO,
             accepts_loss: false,
             on_fatal: Arc::new(abort),

@@ -12,6 +12,7 @@ use super::{files, keys, reclaim};
 use crate::metrics as names;
 use crate::{Result, StorageError};
 use bytes::Bytes;
+use isotherm_memory::Pool;
 use parking_lot::Mutex;
 use rocksdb::{DB, DBRawIterator, ReadOptions, Snapshot};
 use std::collections::BTreeSet;
@@ -31,6 +32,7 @@ pub struct RocksLog {
     progress: Arc<Progress>,
     synced_group: Arc<AtomicU64>,
     shrinker: Shrinker,
+    tails_bytes_max: usize,
     writer: Mutex<Option<JoinHandle<()>>>,
     /// Replaces the thread in a simulation.
     simulated: Option<Arc<SimulatedWriter>>,
@@ -64,6 +66,7 @@ impl RocksLog {
         let sync_delay_us = Arc::new(AtomicU64::new(micros(options.sync_delay)));
         let progress = Arc::new(Progress::new());
         let synced_group = Arc::new(AtomicU64::new(last));
+        let tails_bytes_max = options.tails_bytes_max;
         let writer = Writer {
             db: db.clone(),
             queue: receiver,
@@ -90,6 +93,7 @@ impl RocksLog {
             progress,
             synced_group,
             shrinker: Shrinker::default(),
+            tails_bytes_max,
             writer,
             simulated,
         })
@@ -181,6 +185,17 @@ fn limit(records: impl Iterator<Item = LogRecord>, bytes_max: usize) -> Vec<LogR
 }
 
 impl LogEngine for RocksLog {
+    fn tails_bytes_max(&self) -> usize {
+        self.tails_bytes_max
+    }
+
+    fn note_memory(&self) {
+        use rocksdb::properties::{BLOCK_CACHE_USAGE, SIZE_ALL_MEM_TABLES};
+        let parts =
+            [BLOCK_CACHE_USAGE, SIZE_ALL_MEM_TABLES].map(|part| self.db.property_int_value(part));
+        Pool::LogFiles.report(parts.into_iter().flatten().flatten().sum::<u64>() as usize);
+    }
+
     fn submit(&self, op: LogOp) {
         metrics::gauge!(names::LOG_QUEUE_BYTES).increment(op.size_bytes() as f64);
         let removes = matches!(op, LogOp::Purge { .. } | LogOp::DeleteReplica { .. });

@@ -7,8 +7,8 @@ use crate::execute::{Gateway, check_query};
 use crate::live::{Body, Computing, LiveTotals, Total};
 use crate::responses::ResponseStream;
 use crate::sql::SqlRun;
-use crate::streams::{AggregateMessage, StreamMessage};
-use isotherm_client::{AggregateOptions, ErrorKind};
+use crate::streams::{AggregateMessage, StreamMessage, next_message};
+use isotherm_client::AggregateOptions;
 use isotherm_proto::v1 as pb;
 use isotherm_transport::Principal;
 use prost::Message;
@@ -81,23 +81,20 @@ async fn aggregate(
 ) -> Result<Total<pb::AggregateResponse>, GatewayError> {
     let span = Some(options.span.clone());
     let mut groups =
-        gateway.client.aggregate_within(options, gateway.memory.clone(), |_| ()).await?;
-    // Computing the figures of many groups would block the async threads.
-    let total = isotherm_task::blocking(move || {
-        let mut body = Body::new();
-        while let Some(message) = pb::AggregateResponse::groups(&mut groups) {
-            body.push(message, &gateway)?;
+        gateway.client.aggregate_in_pool(options, &gateway.pools.queries, |_| ()).await?;
+    let (at, outline) = (groups.at, format!("{} {}", groups.rows, groups.skipped));
+    let (first, mut body) = (pb::AggregateResponse::header(at), Body::new(&gateway));
+    loop {
+        match next_message(groups).await? {
+            (message, Some(rest)) => {
+                body.push(message).await?;
+                groups = rest;
+            }
+            (last, None) => {
+                return Ok(Total { at, span, first, body: Arc::new(body), last, outline });
+            }
         }
-        Ok(Total {
-            at: groups.at,
-            span,
-            first: pb::AggregateResponse::header(groups.at),
-            body: Arc::new(body),
-            last: pb::AggregateResponse::totals(&groups),
-            outline: format!("{} {}", groups.rows, groups.skipped),
-        })
-    });
-    total.await.map_err(|error| GatewayError::new(ErrorKind::Internal, error.to_string()))?
+    }
 }
 
 async fn result_of(
@@ -106,9 +103,9 @@ async fn result_of(
 ) -> Result<Total<pb::QueryResponse>, GatewayError> {
     let message = |part| pb::QueryResponse { part: Some(part) };
     let (at, span, first) = (run.at(), run.span().cloned(), message(header(&run)));
-    let (columns, mut body) = (format!("{:?}", run.columns()), Body::new());
+    let (columns, mut body) = (format!("{:?}", run.columns()), Body::new(&gateway));
     while let Some(part) = run.next_rows(rows).await? {
-        body.push(message(part), &gateway)?;
+        body.push(message(part)).await?;
     }
     let ended = run.summary().await?;
     let outline = format!(

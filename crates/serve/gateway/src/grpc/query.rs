@@ -61,7 +61,8 @@ async fn send_all(
     let mut run = gateway.query(sql_request(request)?, sender).await?;
     let mut next = Some(header(&run));
     while let Some(part) = next {
-        if !send(responses, part).await {
+        let held = run.holds_rows().then(|| gateway.pools.queries.budget());
+        if !responses.giving_way(held, send(responses, part)).await {
             return Ok(());
         }
         next = run.next_rows(rows).await?;

@@ -8,8 +8,11 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::responses::ResponseStream;
 use crate::streams::StreamMessage;
-use crate::watches::WatchSender;
-use isotherm_client::{Change, ChangeKind, Changes, ErrorKind, Watch, WatchOptions, WatchStart};
+use crate::watches::{STREAMS_MAX, WatchSender};
+use bytes::Bytes;
+use isotherm_client::{
+    Change, ChangeKind, Changes, Entry, ErrorKind, Watch, WatchOptions, WatchStart,
+};
 use isotherm_proto::v1 as pb;
 use isotherm_types::limits::TEXT_BYTES_MAX;
 use isotherm_types::{Key, Timestamp};
@@ -54,7 +57,8 @@ pub(super) fn start(
     options: Authorized<WatchOptions>,
 ) -> Result<ResponseStream<pb::WatchResponse, Status>, GatewayError> {
     let (sender, stream) = WatchSender::open(&gateway.watches, gateway.stream_limits())?;
-    let watch = gateway.client.watch(options.into_inner()).within(gateway.watches.rounds.clone());
+    let (pool, message_bytes) = (&gateway.pools.watches, gateway.pools.message_bytes(STREAMS_MAX));
+    let watch = gateway.client.watch(options.into_inner()).within(pool, message_bytes);
     tokio::spawn(async move {
         tokio::select! {
         () = send_all(watch, &sender) => {}
@@ -80,7 +84,13 @@ async fn send_all(mut watch: Watch, sender: &WatchSender<pb::WatchResponse>) {
             }
             Err(error) => return sender.responses.fail(GatewayError::from(error).into()).await,
         };
-        if !sender.send(message).await {
+        let mut sending = std::pin::pin!(sender.send(message));
+        let is_read = tokio::select! {
+            biased;
+            is_read = &mut sending => is_read,
+            () = watch.give_way() => sending.await,
+        };
+        if !is_read {
             return;
         }
     }
@@ -93,9 +103,19 @@ fn response(Changes { changes, resolved, is_snapshot, .. }: Changes) -> pb::Watc
             ChangeKind::Delete => pb::ChangeKind::Delete,
             ChangeKind::Expire => pb::ChangeKind::Expire,
         };
-        let [row, previous] =
-            [entry, previous].map(|row| row.map(|row| key_value((Key::new(), row))));
-        pb::Change { key, ts: ts.get(), kind: kind.into(), row, previous }
+        // Copies, because an unread message would otherwise keep the whole pages of its changes.
+        let copy = |row: Entry| {
+            let row = key_value((Key::new(), row));
+            pb::KeyValue { value: Bytes::copy_from_slice(&row.value), ..row }
+        };
+        let [row, previous] = [entry, previous].map(|row| row.map(copy));
+        pb::Change {
+            key: Key::copy_from_slice(&key),
+            ts: ts.get(),
+            kind: kind.into(),
+            row,
+            previous,
+        }
     };
     let (changes, resolved) =
         (changes.into_iter().map(change).collect(), resolved.map(Timestamp::get));

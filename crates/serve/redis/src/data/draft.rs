@@ -74,7 +74,7 @@ impl Draft {
         };
         let mut draft = Self { started, ..Self::new(database, at) };
         for (row, entry) in rows.iter().zip(entries) {
-            let Ok(fetched) = Fetched::new(&draft.gateway, row, entry) else { break };
+            let Ok(fetched) = Fetched::new(&draft.gateway, row, entry, 0) else { break };
             draft.prefetched.insert(row.clone(), fetched);
         }
         Ok(draft)
@@ -141,7 +141,7 @@ impl Draft {
         }
         let (mut reader, mut bytes) = (peek(&self.gateway, rows.clone(), Some(self.at))?, 0);
         for row in rows {
-            let fetched = Fetched::new(&self.gateway, &row, reader.next().await?.flatten())?;
+            let fetched = Fetched::new(&self.gateway, &row, reader.next().await?.flatten(), bytes)?;
             bytes += value_bytes(fetched.row.as_ref());
             self.prefetched.insert(row, fetched);
             if bytes >= PREFETCHED_BYTES {

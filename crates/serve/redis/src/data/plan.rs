@@ -10,9 +10,9 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_gateway::Authorized;
 use isotherm_gateway::request::{Access, KeyUse};
+use isotherm_memory::BytesHeld;
 use isotherm_types::{ClusterVersion, Expiry, Key};
 use isotherm_values::ValueOp;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Up to this many keys, the memory of a command is not reserved separately from that of its request.
 const FEW_KEYS: usize = 64;
@@ -35,7 +35,7 @@ pub enum Plan {
 pub struct Ops {
     pub(super) rows: Vec<(Permit, ValueOp)>,
     pub(super) shape: Shape,
-    _memory: Option<OwnedSemaphorePermit>,
+    _memory: Option<BytesHeld>,
 }
 
 impl Plan {
@@ -100,7 +100,7 @@ impl Ops {
         ops.iter().try_for_each(|(_, op)| check_deadline(&*database.host, op))?;
         let bytes = permits.iter().map(|permit| permit.key().len() + KEY_OVERHEAD_BYTES);
         let memory = (ops.len() > FEW_KEYS)
-            .then(|| database.gateway.try_reserve(bytes.sum()))
+            .then(|| database.gateway.try_reserve(bytes.sum(), 0))
             .transpose()
             .map_err(|error| error_reply(error, has_write(&ops)))?;
         let rows = permits.into_iter().zip(ops).map(|(permit, (_, op))| (permit, op)).collect();

@@ -9,10 +9,10 @@ use super::plan::Ops;
 use crate::resp::Reply;
 use isotherm_client::{Entry, ErrorKind, RowReader};
 use isotherm_gateway::{Gateway, GatewayError};
+use isotherm_memory::BytesHeld;
 use isotherm_types::{Key, Timestamp, ValueKind};
 use isotherm_values::Stored;
 use std::collections::HashMap;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 /// A group of a pipeline ends once its replies keep this many bytes.
@@ -25,19 +25,21 @@ pub(super) struct Fetched {
     pub row: Option<Stored>,
     /// `None`: the row is absent.
     pub written_at: Option<Timestamp>,
-    _memory: OwnedSemaphorePermit,
+    memory: BytesHeld,
 }
 
 impl Fetched {
+    /// For a request that has read so many bytes `before`.
     pub(super) fn new(
         gateway: &Gateway,
         key: &Key,
         entry: Option<Entry>,
+        before: usize,
     ) -> Result<Self, GatewayError> {
         let (written_at, row) = (entry.as_ref().map(|entry| entry.ts), entry.map(stored));
-        let memory =
-            gateway.try_reserve(KEY_OVERHEAD_BYTES + key.len() + value_bytes(row.as_ref()))?;
-        Ok(Self { row, written_at, _memory: memory })
+        let memory = gateway
+            .try_reserve(KEY_OVERHEAD_BYTES + key.len() + value_bytes(row.as_ref()), before)?;
+        Ok(Self { row, written_at, memory })
     }
 }
 
@@ -57,6 +59,8 @@ pub(super) struct Rows<'a> {
     source: Source,
     started: Instant,
     bytes: usize,
+    /// The memory that its rows have taken so far.
+    charged: usize,
 }
 
 enum Source {
@@ -77,7 +81,14 @@ impl<'a> Rows<'a> {
     }
 
     fn of(gateway: &'a Gateway, permits: Vec<&'a Permit>, source: Source) -> Self {
-        Self { gateway, permits: permits.into_iter(), source, started: Instant::now(), bytes: 0 }
+        Self {
+            gateway,
+            permits: permits.into_iter(),
+            source,
+            started: Instant::now(),
+            bytes: 0,
+            charged: 0,
+        }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<(&'a Permit, Fetched)>, GatewayError> {
@@ -91,7 +102,8 @@ impl<'a> Rows<'a> {
         let Some((entry, permit)) = entry.zip(self.permits.next()) else {
             return Ok(None);
         };
-        let fetched = Fetched::new(self.gateway, permit.key(), entry)?;
+        let fetched = Fetched::new(self.gateway, permit.key(), entry, self.charged)?;
+        self.charged += fetched.memory.bytes();
         self.bytes += value_bytes(fetched.row.as_ref());
         check_size(self.bytes, FETCHED_BYTES_MAX, "bytes read at once")?;
         Ok(Some((permit, fetched)))

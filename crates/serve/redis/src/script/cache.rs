@@ -2,18 +2,17 @@
 
 use super::shares::User;
 use bytes::Bytes;
+use isotherm_memory::{ByteBudget, BytesHeld};
 use std::collections::{HashMap, VecDeque};
 
 const SCRIPTS_MAX: usize = 10_000;
-const BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// All users see all scripts. When it is full, the user who occupies most of it loses the oldest script that was not
 /// used since its last turn. Clients load it again after `NOSCRIPT`.
-#[derive(Default)]
 pub(super) struct Cache {
     scripts: HashMap<Vec<u8>, Cached>,
     owners: HashMap<User, Owned>,
-    bytes: usize,
+    memory: BytesHeld,
 }
 
 struct Cached {
@@ -31,6 +30,18 @@ struct Owned {
 }
 
 impl Cache {
+    pub(super) fn new(memory: &ByteBudget) -> Self {
+        Self { scripts: HashMap::new(), owners: HashMap::new(), memory: memory.none() }
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Self::new(self.memory.budget());
+    }
+
+    fn bytes_max(&self) -> usize {
+        self.memory.budget().bytes_max()
+    }
+
     pub(super) fn get(&mut self, user: &User, digest: &[u8]) -> Option<Bytes> {
         let script = self.scripts.get_mut(&digest.to_ascii_lowercase())?;
         if script.used_by.is_none() || script.owner != *user {
@@ -44,7 +55,8 @@ impl Cache {
         if self.get(user, digest).is_some() {
             return;
         }
-        while (self.bytes + source.len() > BYTES_MAX || self.scripts.len() >= SCRIPTS_MAX)
+        while (self.memory.bytes() + source.len() > self.bytes_max()
+            || self.scripts.len() >= SCRIPTS_MAX)
             && let Some(owner) = self.largest_owner()
         {
             // Ends at the first unused script, which is dropped.
@@ -57,7 +69,8 @@ impl Cache {
     }
 
     fn largest_owner(&self) -> Option<User> {
-        let size = |owned: &Owned| owned.bytes.max(owned.turns.len() * (BYTES_MAX / SCRIPTS_MAX));
+        let size =
+            |owned: &Owned| owned.bytes.max(owned.turns.len() * (self.bytes_max() / SCRIPTS_MAX));
         self.owners.iter().max_by_key(|(_, owned)| size(owned)).map(|(owner, _)| owner.clone())
     }
 
@@ -65,7 +78,7 @@ impl Cache {
         let owned = self.owners.entry(owner.clone()).or_default();
         owned.turns.push_back(digest.clone());
         owned.bytes += source.len();
-        self.bytes += source.len();
+        self.memory.grow(source.len());
         self.scripts.insert(digest, Cached { source, owner, used_by: None });
     }
 
@@ -73,7 +86,7 @@ impl Cache {
         let owned = self.owners.get_mut(owner)?;
         let (digest, script) = self.scripts.remove_entry(&owned.turns.pop_front()?)?;
         owned.bytes -= script.source.len();
-        self.bytes -= script.source.len();
+        self.memory.shrink_to(self.memory.bytes() - script.source.len());
         if owned.turns.is_empty() {
             self.owners.remove(owner);
         }
@@ -85,11 +98,13 @@ impl Cache {
 mod tests {
     use super::*;
 
+    const BYTES_MAX: usize = 16 << 20;
+
     #[test]
     fn a_full_cache_keeps_the_scripts_in_use_and_those_of_other_users() {
         let (greedy, other) = (&Some("a".into()), &Some("b".into()));
         for (count, size) in [(3 * SCRIPTS_MAX, 1), (50, BYTES_MAX / 16)] {
-            let (mut cache, source) = (Cache::default(), vec![b' '; size]);
+            let (mut cache, source) = (Cache::new(&ByteBudget::new(BYTES_MAX)), vec![b' '; size]);
             for (user, digest) in [
                 (greedy, "hot"),
                 (other, "idle"),
@@ -106,7 +121,7 @@ mod tests {
             let known =
                 ["0", "idle", "both"].map(|digest| cache.get(other, digest.as_bytes()).is_some());
             assert_eq!(known, [false, true, true]);
-            assert!(cache.bytes <= BYTES_MAX && cache.scripts.len() <= SCRIPTS_MAX);
+            assert!(cache.memory.bytes() <= BYTES_MAX && cache.scripts.len() <= SCRIPTS_MAX);
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::data::{Conflict, Contention, Database, Draft, TIMEOUT};
 use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_gateway::Gateway;
+use isotherm_memory::ByteBudget;
 use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
@@ -19,16 +20,12 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{timeout, timeout_at};
 
-/// Size of the scripts in all queues of a node. One queue gets half of it.
-const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Groups that are evaluated or wait for a thread. Before and after that, their rows and replies count as memory.
 const GROUPS_MAX: usize = 32;
 /// After this time a group takes no further script, so that the earlier ones get their replies.
 const GROUP_TIME: Duration = Duration::from_millis(50);
 /// Most rows that a group reads before it takes a thread.
 const PREFETCHED_MAX: usize = 64;
-/// The size of those rows, for all groups that wait for a thread.
-const PREFETCHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Scripts of one connection in a queue. The first gets a reply. The others run after it and in their order, as far as they can
 /// share its commit.
@@ -97,12 +94,18 @@ pub(super) struct Groups {
 }
 
 impl Groups {
-    pub(super) fn new(threads: Threads, stalls: Arc<Stalls>) -> Arc<Self> {
+    /// One queue gets half of the memory for `queued` scripts. `prefetched` is for the rows of groups that wait for a thread.
+    pub(super) fn new(
+        threads: Threads,
+        stalls: Arc<Stalls>,
+        queued: ByteBudget,
+        prefetched: ByteBudget,
+    ) -> Arc<Self> {
         Arc::new(Self {
             waiting: Mutex::default(),
-            memory: Pool::new(WAITING_BYTES_MAX),
-            queue_memory: Quotas::new(WAITING_BYTES_MAX / 2),
-            prefetched: Pool::new(PREFETCHED_BYTES_MAX),
+            queue_memory: Quotas::new(queued.bytes_max() / 2),
+            memory: Pool::of(queued, 1),
+            prefetched: Pool::of(prefetched, 1),
             running: Pool::new(GROUPS_MAX),
             threads,
             stalls,
@@ -404,7 +407,7 @@ async fn commit(
     reply_bytes: usize,
     running: Share,
 ) -> Result<Option<Conflict>, Reply> {
-    let _held = gateway.try_reserve(draft.commit_bytes() + reply_bytes).map_err(|_| running);
+    let _held = gateway.try_reserve(draft.commit_bytes() + reply_bytes, 0).map_err(|_| running);
     draft.commit().await
 }
 

@@ -37,6 +37,7 @@ use cache::Cache;
 use group::{Groups, outcome_unknown};
 use isotherm_codec::{decode, encode};
 use isotherm_gateway::Gateway;
+use isotherm_memory::Pool;
 use isotherm_types::ClusterVersion;
 use message::{Messages, Request, Response, Sender};
 use parking_lot::Mutex;
@@ -80,13 +81,17 @@ pub struct Scripts {
 impl Scripts {
     /// Starts no thread and no task.
     pub fn new(host: Arc<dyn Host>, gateway: Gateway, snapshots: Snapshots) -> Self {
-        let (threads, stalls) = (Threads::new(), Arc::new(Stalls::new()));
-        let groups = Groups::new(threads.clone(), stalls.clone());
+        let plan = gateway.memory_plan();
+        let [cached, queued, prefetched, stalled] = [1, 2, 2, 2]
+            .map(|sevenths| Pool::Scripts.budget(plan.bytes(Pool::Scripts) / 7 * sevenths));
+        let (threads, stalls) =
+            (Threads::new(plan.bytes(Pool::Interpreters)), Arc::new(Stalls::new(stalled)));
+        let groups = Groups::new(threads.clone(), stalls.clone(), queued, prefetched);
         Self {
             host,
             gateway,
             snapshots,
-            cache: Mutex::default(),
+            cache: Mutex::new(Cache::new(&cached)),
             threads,
             stalls,
             groups,
@@ -242,7 +247,7 @@ impl Scripts {
                 Reply::Array(digests.iter().map(known).collect())
             }
             Script::Flush => {
-                *self.cache.lock() = Cache::default();
+                self.cache.lock().clear();
                 Reply::ok()
             }
         }))

@@ -1,6 +1,7 @@
 //! Divides threads and memory, so that one user or key cannot take all.
 
 use crate::data::Database;
+use isotherm_memory::{ByteBudget, BytesHeld};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -36,14 +37,17 @@ impl<K: Clone + Eq + Hash> Quotas<K> {
         owners.entry(owner.clone()).or_insert_with(|| Arc::new(Semaphore::new(self.each))).clone()
     }
 
+    /// An `amount` above the limit takes all of it, or a small node would refuse a large script for ever.
     pub(super) fn try_take(&self, owner: &K, amount: usize) -> Option<OwnedSemaphorePermit> {
-        self.of(owner).try_acquire_many_owned(amount.try_into().ok()?).ok()
+        self.of(owner).try_acquire_many_owned(amount.min(self.each).try_into().ok()?).ok()
     }
 }
 
-/// An amount of which each user gets at most three quarters.
+/// Places or bytes, of which each user gets at most three quarters.
 pub(super) struct Pool {
-    total: Arc<Semaphore>,
+    total: ByteBudget,
+    /// What one place takes of `total`.
+    unit: usize,
     users: Quotas<Arc<str>>,
     /// Has another reference for each caller that waits.
     waiters: Arc<()>,
@@ -52,13 +56,18 @@ pub(super) struct Pool {
 /// A part of a pool, which returns when it is dropped.
 pub(super) struct Share {
     _of_user: Option<OwnedSemaphorePermit>,
-    _of_total: OwnedSemaphorePermit,
+    _of_total: BytesHeld,
 }
 
 impl Pool {
-    pub(super) fn new(total: usize) -> Self {
-        let users = Quotas::new(total / 4 * 3);
-        Self { total: Arc::new(Semaphore::new(total)), users, waiters: Arc::default() }
+    pub(super) fn new(places: usize) -> Self {
+        Self::of(ByteBudget::new(places), 1)
+    }
+
+    /// As many places of `unit` bytes as fit into `total`.
+    pub(super) fn of(total: ByteBudget, unit: usize) -> Self {
+        let users = Quotas::new((total.bytes_max() / unit * 3 / 4).max(1));
+        Self { total, unit, users, waiters: Arc::default() }
     }
 
     pub(super) fn try_take(&self, user: &User, amount: usize) -> Option<Share> {
@@ -66,7 +75,7 @@ impl Pool {
             Some(name) => Some(self.users.try_take(name, amount)?),
             None => None,
         };
-        let _of_total = self.total.clone().try_acquire_many_owned(amount.try_into().ok()?).ok()?;
+        let _of_total = self.total.try_take(amount * self.unit)?;
         Some(Share { _of_user, _of_total })
     }
 
@@ -77,7 +86,7 @@ impl Pool {
             Some(name) => Some(acquire(self.users.of(name)).await),
             None => None,
         };
-        Share { _of_user, _of_total: acquire(self.total.clone()).await }
+        Share { _of_user, _of_total: self.total.acquire(self.unit).await }
     }
 
     /// Whether the quota of `user` has anything left.

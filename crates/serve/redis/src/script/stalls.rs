@@ -11,6 +11,7 @@ use super::threads::{busy, not_applied};
 use crate::data::Draft;
 use crate::resp::Reply;
 use bytes::Bytes;
+use isotherm_memory::ByteBudget;
 use isotherm_types::{Key, Timestamp};
 use parking_lot::Mutex;
 use std::pin::pin;
@@ -25,8 +26,6 @@ const OUTAGE_PATIENCE: Duration = Duration::from_millis(2);
 const OUTAGE_AFTER: Duration = Duration::from_millis(500);
 /// Longer than a script waits, so that clients which keep trying keep the outage known.
 const OUTAGE_FOR: Duration = Duration::from_secs(5);
-/// Size of the scripts that wait for rows. They take no room in the queues.
-const STALLED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// A command with more words can take long although all its rows answer.
 const SHORT_WORDS_MAX: usize = 256;
 
@@ -71,8 +70,9 @@ pub(super) struct Stalls {
 }
 
 impl Stalls {
-    pub(super) fn new() -> Self {
-        Self { memory: Pool::new(STALLED_BYTES_MAX), outage_until: Mutex::new(Instant::now()) }
+    /// `memory` is for the scripts that wait for rows. They take no room in the queues.
+    pub(super) fn new(memory: ByteBudget) -> Self {
+        Self { memory: Pool::of(memory, 1), outage_until: Mutex::new(Instant::now()) }
     }
 
     /// Executes a command of a running script, unless it takes long while the script `is_in_the_way`.

@@ -1,21 +1,27 @@
 //! Where scripts run: never on the threads that serve requests.
 
+use super::sandbox;
 use super::shares::{Pool, Share, User};
 use crate::data::TIMEOUT;
 use crate::resp::Reply;
+use isotherm_memory::Pool::Interpreters;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// Scripts that run at once. This also bounds the memory of all interpreters.
-const THREADS_MAX: usize = 8;
+const IDLE_BYTES_PER_THREAD: usize = 2 << 20;
 
 /// A share of the runtime's blocking threads, which start on demand and end when they are idle.
 #[derive(Clone)]
 pub(super) struct Threads(Arc<Pool>);
 
 impl Threads {
-    pub(super) fn new() -> Self {
-        Self(Arc::new(Pool::new(THREADS_MAX)))
+    /// As many as `bytes` allow. One instruction can fill an interpreter, so each counts with its largest size. Idle interpreters get
+    /// the rest.
+    pub(super) fn new(bytes: usize) -> Self {
+        let each = sandbox::MEMORY_BYTES_MAX;
+        let running = (bytes / (each + IDLE_BYTES_PER_THREAD)).max(1) * each;
+        sandbox::limit_idle(bytes.saturating_sub(running));
+        Self(Arc::new(Pool::of(Interpreters.budget(running), each)))
     }
 
     /// Waits for a free thread.

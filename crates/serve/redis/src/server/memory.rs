@@ -2,7 +2,7 @@
 //!
 //! A connection asks before each bounded step whether it may grow, and records its size afterwards.
 
-use isotherm_transport::{ByteBudget, BytesHeld};
+use isotherm_memory::{ByteBudget, BytesHeld};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

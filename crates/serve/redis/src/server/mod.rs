@@ -20,7 +20,7 @@ use crate::host::{Host, Topic};
 use crate::metrics as names;
 use crate::session::Shared;
 use bytes::Bytes;
-use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_gateway::Gateway;
 use isotherm_net::{Connections, Listener, Protocol};
 use memory::BufferBudget;
 use std::sync::Arc;
@@ -40,9 +40,9 @@ pub struct RedisServer {
 
 impl RedisServer {
     /// The client of `gateway` must have the timeout [`TIMEOUT`](crate::TIMEOUT).
-    pub fn new(gateway: Gateway, memory: RequestMemory, host: Arc<dyn Host>) -> Self {
-        let budget = BufferBudget::new(&memory.stream());
-        Self { shared: Arc::new(Shared::new(gateway, memory, host)), budget }
+    pub fn new(gateway: Gateway, host: Arc<dyn Host>) -> Self {
+        let budget = BufferBudget::new(&gateway.request_memory().stream());
+        Self { shared: Arc::new(Shared::new(gateway, host)), budget }
     }
 
     /// Serves at most `connections_max` clients at a time until `stop` is cancelled. Then it finishes the running

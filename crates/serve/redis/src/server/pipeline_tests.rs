@@ -5,7 +5,7 @@ use super::end::End;
 use super::memory::BufferBudget;
 use super::pipeline::Pipeline;
 use crate::resp::{Reply, Version};
-use isotherm_transport::ByteBudget;
+use isotherm_memory::ByteBudget;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinHandle;

@@ -1,7 +1,7 @@
 //! The memory of queued commands and watched keys. Idle clients keep it, so no user may take all of it.
 
 use crate::resp::Reply;
-use isotherm_transport::{ByteBudget, BytesHeld};
+use isotherm_memory::{ByteBudget, BytesHeld};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

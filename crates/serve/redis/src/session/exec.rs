@@ -10,9 +10,8 @@ use crate::data::{
 };
 use crate::resp::Reply;
 use isotherm_client::ErrorKind;
-use isotherm_gateway::GatewayError;
+use isotherm_gateway::{GatewayError, ReadMemory};
 use isotherm_types::ClusterVersion;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 /// A transaction makes all replies at once and after its commit, so a block with more costly ones runs as a draft.
@@ -174,20 +173,17 @@ async fn run_drafts(
 
 /// The memory of the replies that wait for the commit of a draft.
 #[derive(Default)]
-pub(super) struct Kept(Option<OwnedSemaphorePermit>);
+pub(super) struct Kept(Option<ReadMemory>);
 
 impl Kept {
     pub fn bytes(&self) -> usize {
-        self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+        self.0.as_ref().map_or(0, ReadMemory::bytes)
     }
 
     fn add(&mut self, client: &Client, reply: &mut Reply) -> Result<(), GatewayError> {
-        check_read_bytes(self.bytes() + reply.size_bytes())?;
-        let more = client.shared.gateway.try_reserve(reply.size_bytes())?;
-        match &mut self.0 {
-            Some(memory) => memory.merge(more),
-            None => self.0 = Some(more),
-        }
+        let bytes = self.bytes() + reply.size_bytes();
+        check_read_bytes(bytes)?;
+        self.0.get_or_insert_with(|| client.shared.gateway.read_memory()).grow_to(bytes)?;
         // Each reply could keep another version of a row.
         reply.detach();
         Ok(())

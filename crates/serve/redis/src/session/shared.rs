@@ -5,13 +5,14 @@ use crate::data::Snapshots;
 use crate::host::Host;
 use crate::script::Scripts;
 use crate::span::Spans;
-use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_gateway::Gateway;
+use isotherm_memory::Pool;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize};
 use tokio::time::Instant;
 
 /// What a user may queue even on a small node, up to a quarter of the request memory.
-const BLOCK_BYTES_MIN: usize = 8 << 20;
+const BLOCK_BYTES_MIN: usize = 12 << 20;
 
 pub struct Shared {
     pub gateway: Gateway,
@@ -31,10 +32,10 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(gateway: Gateway, memory: RequestMemory, host: Arc<dyn Host>) -> Self {
-        let (half, snapshots) = (memory.stream(), Snapshots::default());
+    pub fn new(gateway: Gateway, host: Arc<dyn Host>) -> Self {
+        let (half, snapshots) = (gateway.request_memory().stream(), Snapshots::default());
         Self {
-            spans: Spans::new(host.clone()),
+            spans: Spans::new(host.clone(), gateway.memory_plan().bytes(Pool::Cursors)),
             scripts: Scripts::new(host.clone(), gateway.clone(), snapshots.clone()),
             snapshots,
             gateway,

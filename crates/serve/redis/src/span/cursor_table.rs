@@ -1,5 +1,6 @@
 //! The positions of the cursors that this node has issued. A user's cursors displace only that user's.
 
+use isotherm_memory::Pool;
 use isotherm_types::Key;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,13 +10,14 @@ use tokio::time::Instant;
 pub(super) const ENTRY_BITS: u32 = 36;
 /// An entry is forgotten so long after its last use.
 const LIFETIME: Duration = Duration::from_secs(3600);
-/// Memory of an entry without its key, of each of the two queues of a user, and of all users.
+/// Memory of an entry without its key, and of each of the two queues of a user.
 const ENTRY_BYTES: usize = 128;
 const QUEUE_BYTES_MAX: usize = 512 << 10;
-const TABLE_BYTES_MAX: usize = 64 << 20;
 
-#[derive(Default)]
-pub(super) struct CursorTable(BTreeMap<Vec<u8>, User>);
+pub(super) struct CursorTable {
+    users: BTreeMap<Vec<u8>, User>,
+    bytes_max: usize,
+}
 
 #[derive(Default)]
 struct User {
@@ -38,12 +40,17 @@ struct Entry {
 }
 
 impl CursorTable {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { users: BTreeMap::new(), bytes_max }
+    }
+
     /// The number of a new entry; `None` if other users fill the table.
     pub(super) fn insert(&mut self, user: &[u8], next: &[u8], now: Instant) -> Option<u64> {
         self.expire(now);
-        let total: usize = self.0.values().map(User::bytes).sum();
-        let mut excess = (total + ENTRY_BYTES + next.len()).saturating_sub(TABLE_BYTES_MAX);
-        let user = self.0.entry(user.to_vec()).or_default();
+        let total: usize = self.users.values().map(User::bytes).sum();
+        Pool::Cursors.report(total);
+        let mut excess = (total + ENTRY_BYTES + next.len()).saturating_sub(self.bytes_max);
+        let user = self.users.entry(user.to_vec()).or_default();
         if excess > user.bytes() {
             return None;
         }
@@ -60,14 +67,14 @@ impl CursorTable {
     /// The position of an entry of `user`.
     pub(super) fn resume(&mut self, user: &[u8], id: u64, now: Instant) -> Option<Key> {
         self.expire(now);
-        let user = self.0.get_mut(user)?;
+        let user = self.users.get_mut(user)?;
         let next = user.unused.take(id).or_else(|| user.used.take(id))?.next;
         user.used.push(Entry { id, next: next.clone(), touched: now });
         Some(next)
     }
 
     fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, user| {
+        self.users.retain(|_, user| {
             for queue in [&mut user.unused, &mut user.used] {
                 while queue.entries.front().is_some_and(|entry| entry.touched + LIFETIME <= now) {
                     queue.remove(0);
@@ -120,12 +127,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
+    const TABLE_BYTES_MAX: usize = 64 << 20;
     /// 128 entries with this key fill a queue.
     const LONG: &[u8] = &[b'k'; QUEUE_BYTES_MAX / 128 - ENTRY_BYTES];
 
     #[test]
     fn user_can_neither_use_nor_displace_the_cursor_of_another() {
-        let (mut table, now) = (CursorTable::default(), Instant::now());
+        let (mut table, now) = (CursorTable::new(TABLE_BYTES_MAX), Instant::now());
         let kept = table.insert(b"a", b"k", now).unwrap();
         let many: Vec<_> = (0..129).map(|_| table.insert(b"b", LONG, now).unwrap()).collect();
         assert_eq!(table.resume(b"b", many[0], now), None);
@@ -136,7 +144,7 @@ mod tests {
 
     #[test]
     fn fast_scan_does_not_displace_a_slow_one() {
-        let (mut table, now) = (CursorTable::default(), Instant::now());
+        let (mut table, now) = (CursorTable::new(TABLE_BYTES_MAX), Instant::now());
         let slow = table.insert(b"a", b"k", now).unwrap();
         for _ in 0..500 {
             let fast = table.insert(b"a", LONG, now).unwrap();
@@ -147,17 +155,17 @@ mod tests {
 
     #[test]
     fn cursor_expires_after_its_last_use() {
-        let (mut table, now) = (CursorTable::default(), Instant::now());
+        let (mut table, now) = (CursorTable::new(TABLE_BYTES_MAX), Instant::now());
         let id = table.insert(b"a", b"k", now).unwrap();
         assert!(table.resume(b"a", id, now + LIFETIME / 2).is_some());
         assert!(table.resume(b"a", id, now + LIFETIME).is_some());
         assert_eq!(table.resume(b"a", id, now + LIFETIME * 2), None);
-        assert!(table.0.is_empty());
+        assert!(table.users.is_empty());
     }
 
     #[test]
     fn full_table_refuses_only_new_users() {
-        let (mut table, now) = (CursorTable::default(), Instant::now());
+        let (mut table, now) = (CursorTable::new(TABLE_BYTES_MAX), Instant::now());
         let whole = vec![0; QUEUE_BYTES_MAX - ENTRY_BYTES];
         for user in 0..TABLE_BYTES_MAX / QUEUE_BYTES_MAX {
             table.insert(user.to_string().as_bytes(), &whole, now).unwrap();

@@ -25,8 +25,8 @@ pub(super) struct Cursors {
 }
 
 impl Cursors {
-    pub(super) fn new(host: Arc<dyn Host>) -> Self {
-        Self { host, table: Mutex::default() }
+    pub(super) fn new(host: Arc<dyn Host>, bytes_max: usize) -> Self {
+        Self { host, table: Mutex::new(CursorTable::new(bytes_max)) }
     }
 
     /// A cursor that continues at the row `next`.

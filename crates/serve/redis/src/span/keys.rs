@@ -5,15 +5,14 @@ use crate::data::{Database, TIMEOUT, error_reply};
 use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_client::{Entry, ScanOptions};
-use isotherm_gateway::{Authorized, GatewayError};
+use isotherm_gateway::{Authorized, GatewayError, ReadMemory};
 use isotherm_types::limits::KEY_BYTES_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// Bytes of keys in one response of a range, and the memory of its rows.
+/// Bytes of keys in one response of a range.
 const READ_BYTES: u32 = 256 << 10;
-const READ_MEMORY: usize = 2 << 20;
 /// A `SCAN` returns what it has when it reaches one of these.
 const SCAN_ROWS_MAX: usize = 10_000;
 const SCAN_BYTES: usize = 1 << 20;
@@ -42,11 +41,9 @@ pub(super) async fn page(
     // One more row tells whether a cursor is needed.
     options.limit = Some(rows_left as u64 + 1);
     options.span = rest;
-    let memory = (2 * (rows_left + 1) * KEY_BYTES_MAX).min(READ_MEMORY + SCAN_BYTES);
     let request = Authorized::new(options, &database.sender).map_err(failed)?;
-    let (mut scan, _memory) =
-        database.gateway.open_scan(request, memory as u32).await.map_err(failed)?;
-    let (mut found, started) = (Found::default(), Instant::now());
+    let mut scan = database.gateway.open_scan(request).map_err(failed)?;
+    let (mut found, started) = (Found::new(database), Instant::now());
     while let Some(mut read) = scan.next_entries().await.map_err(failed)? {
         let mut next = read.entries.get(rows_left).map(|(key, _)| key.clone());
         read.entries.truncate(rows_left);
@@ -54,7 +51,7 @@ pub(super) async fn page(
         if let Some(kind) = kind {
             read.entries.retain(|(_, entry)| entry.kind.as_str().as_bytes() == kind);
         }
-        found.add(database, pattern, read.entries).await;
+        found.add(database, pattern, read.entries).await?;
         if next.is_none() && (found.bytes >= SCAN_BYTES || started.elapsed() >= SCAN_TIME) {
             next = scan.left().map(|left| left.start().clone());
         }
@@ -87,11 +84,10 @@ async fn collect(
 ) -> Result<Vec<Bytes>, Reply> {
     let options = ScanOptions { at, ..scan_options(database, pattern) };
     let request = Authorized::new(options, &database.sender).map_err(failed)?;
-    let memory = (READ_MEMORY + KEYS_BYTES_MAX) as u32;
-    let (mut scan, _memory) = database.gateway.open_scan(request, memory).await.map_err(failed)?;
-    let mut found = Found::default();
+    let mut scan = database.gateway.open_scan(request).map_err(failed)?;
+    let mut found = Found::new(database);
     while let Some(read) = scan.next_entries().await.map_err(failed)? {
-        found.add(database, pattern, read.entries).await;
+        found.add(database, pattern, read.entries).await?;
         if found.bytes > KEYS_BYTES_MAX {
             let mib = KEYS_BYTES_MAX >> 20;
             return Err(Reply::error(format!(
@@ -121,15 +117,24 @@ fn failed(error: impl Into<GatewayError>) -> Reply {
     error_reply(error, false)
 }
 
-#[derive(Default)]
 struct Found {
     keys: Vec<Bytes>,
     /// Their memory as a reply.
     bytes: usize,
+    memory: ReadMemory,
 }
 
 impl Found {
-    async fn add(&mut self, database: &Database, pattern: &[u8], rows: Vec<(Key, Entry)>) {
+    fn new(database: &Database) -> Self {
+        Self { keys: Vec::new(), bytes: 0, memory: database.gateway.read_memory() }
+    }
+
+    async fn add(
+        &mut self,
+        database: &Database,
+        pattern: &[u8],
+        rows: Vec<(Key, Entry)>,
+    ) -> Result<(), Reply> {
         let mut steps = 0;
         for (row, _) in rows {
             let Some(key) = row.strip_prefix(&database.prefix[..]) else { continue };
@@ -144,5 +149,6 @@ impl Found {
                 tokio::task::yield_now().await;
             }
         }
+        self.memory.grow_to(self.bytes).map_err(failed)
     }
 }

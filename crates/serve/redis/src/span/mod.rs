@@ -29,8 +29,12 @@ pub struct Spans {
 
 impl Spans {
     /// Starts without cursors.
-    pub fn new(host: Arc<dyn Host>) -> Self {
-        Self { cursors: Cursors::new(host.clone()), keyspace: Keyspace::default(), host }
+    pub fn new(host: Arc<dyn Host>, cursor_bytes: usize) -> Self {
+        Self {
+            cursors: Cursors::new(host.clone(), cursor_bytes),
+            keyspace: Keyspace::default(),
+            host,
+        }
     }
 
     /// Executes a command within its own time limit.

@@ -34,16 +34,16 @@ pub(super) async fn run(
 async fn collect(database: &Database, request: SqlRequest) -> Result<Reply, Reply> {
     let gateway = &database.gateway;
     let mut run = gateway.query(request, &database.sender).await.map_err(failed)?;
-    let (mut rows, mut memory) = (Vec::new(), gateway.try_reserve(0).map_err(failed)?);
+    let (mut rows, mut memory) = (Vec::new(), gateway.read_memory());
     while let Some(more) = run.next_rows(arrays).await.map_err(failed)? {
         let bytes: usize = more.iter().map(Reply::size_bytes).sum();
-        if memory.num_permits() + bytes > REPLY_BYTES_MAX {
+        if memory.bytes() + bytes > REPLY_BYTES_MAX {
             return Err(Reply::error(format!(
                 "ERR the rows would exceed {} MiB: add LIMIT, or use `isotherm sql`",
                 REPLY_BYTES_MAX >> 20
             )));
         }
-        memory.merge(gateway.try_reserve(bytes).map_err(failed)?);
+        memory.grow_to(memory.bytes() + bytes).map_err(failed)?;
         rows.extend(more);
     }
     let (at, columns) = (run.at(), run.columns().iter().cloned().map(Reply::bulk).collect());

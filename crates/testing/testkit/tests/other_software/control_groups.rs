@@ -24,10 +24,10 @@ fn limited(version: u8, limits: &[(&str, &str)]) -> Option<Machine> {
 
 /// Compares the sizes with which RocksDB has opened the data.
 #[track_caller]
-fn assert_sizes(machine: &Machine, cache_mib: u64, memtable_mib: u64) {
+fn assert_sizes(machine: &Machine, cache_kib: u64, memtable_kib: u64) {
     let log = machine.read("node/data/LOG");
-    for (name, mib) in [("capacity ", cache_mib), ("Options.write_buffer_size", memtable_mib)] {
-        assert!(log.contains(&format!("{name}: {}\n", mib << 20)), "{name} is not {mib} MiB");
+    for (name, kib) in [("capacity ", cache_kib), ("Options.write_buffer_size", memtable_kib)] {
+        assert!(log.contains(&format!("{name}: {}\n", kib << 10)), "{name} is not {kib} KiB");
     }
 }
 
@@ -46,10 +46,10 @@ fn cpu_quota_counts_with_its_fraction() {
 #[test]
 fn memory_limit_sizes_the_cache_and_the_memtables() {
     for (version, file) in [(1, "memory.limit_in_bytes"), (2, "memory.max")] {
-        let Some(mut machine) = limited(version, &[(file, "268435456\n")]) else { return };
+        let Some(mut machine) = limited(version, &[(file, "805306368\n")]) else { return };
         machine.write(&format!("groups/pod/box/{file}"), "1073741824\n");
         machine.cluster("");
-        assert_sizes(&machine, 16, 8);
+        assert_sizes(&machine, 36 << 10, 7680);
     }
 }
 
@@ -60,5 +60,5 @@ fn flags_take_precedence_over_the_memory_limit() {
         machine.env.insert(name.to_owned(), (mib << 20).to_string());
     }
     machine.cluster("");
-    assert_sizes(&machine, 64, 3);
+    assert_sizes(&machine, 64 << 10, 3 << 10);
 }

@@ -63,7 +63,7 @@ impl Recorder<'_> {
 impl ChangeConsumer for Recorder<'_> {
     fn consume(&mut self, changes: &[RowChange]) {
         let watchers = &self.replica.ctx.watchers;
-        if let Some(batch) = Batch::of(changes, &watchers.recent_bytes) {
+        if let Some(batch) = Batch::of(changes, &self.replica.ctx.changed_keys) {
             let batch = self.replica.feed.recent.lock().push(batch);
             watchers.notify(batch.upto, |span| batch.concerns(span));
         }

@@ -3,14 +3,13 @@
 //! Invariant: every applied change above `since` is in a batch. Whatever drops a batch or misses a change raises `since`, which
 //! costs a watch a scan, but never a change.
 
+use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_types::{KeyRange, RowChange, Timestamp, fault};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 const REPLICA_BYTES_MAX: usize = 8 << 20;
-const NODE_BYTES_MAX: usize = 64 << 20;
 /// The memory of a batch beside its keys and their places.
 const BATCH_BYTES: usize = 160;
 /// Longer than an idle watch waits between two reads.
@@ -26,12 +25,12 @@ pub struct Batch {
     bytes: Vec<u8>,
     /// The places of the keys in `bytes`, in the order of the keys.
     places: Vec<Range<usize>>,
-    node_bytes: Arc<AtomicUsize>,
+    memory: BytesHeld,
 }
 
 impl Batch {
     /// `None` without changes.
-    pub fn of(changes: &[RowChange], node_bytes: &Arc<AtomicUsize>) -> Option<Self> {
+    pub fn of(changes: &[RowChange], memory: &ByteBudget) -> Option<Self> {
         let times = changes.iter().map(|change| change.ts);
         let (from, upto) = (times.clone().min()?, times.max()?);
         let mut keys: Vec<&[u8]> = changes.iter().map(|change| &change.key[..]).collect();
@@ -43,8 +42,8 @@ impl Batch {
             end - key.len()..end
         };
         let (bytes, places) = (keys.concat(), keys.iter().map(place).collect());
-        let batch = Self { from, upto, bytes, places, node_bytes: node_bytes.clone() };
-        node_bytes.fetch_add(batch.size_bytes(), Ordering::Relaxed);
+        let mut batch = Self { from, upto, bytes, places, memory: memory.none() };
+        batch.memory.grow(batch.size_bytes());
         Some(batch)
     }
 
@@ -66,12 +65,6 @@ impl Batch {
 
     pub fn concerns(&self, span: &KeyRange) -> bool {
         self.keys_in(span).next().is_some()
-    }
-}
-
-impl Drop for Batch {
-    fn drop(&mut self) {
-        self.node_bytes.fetch_sub(self.size_bytes(), Ordering::Relaxed);
     }
 }
 
@@ -107,8 +100,8 @@ impl Recent {
     /// Drops the batches below `before`, and the oldest ones beyond the limits of memory.
     pub fn trim(&mut self, before: Timestamp) {
         while let Some(first) = self.batches.front() {
-            let is_full = self.bytes > REPLICA_BYTES_MAX
-                || first.node_bytes.load(Ordering::Relaxed) > NODE_BYTES_MAX;
+            let node = first.memory.budget();
+            let is_full = self.bytes > REPLICA_BYTES_MAX || node.used() > node.bytes_max();
             if !is_full && first.upto >= before {
                 return;
             }
@@ -131,7 +124,7 @@ mod tests {
     use super::*;
     use isotherm_types::ValueKind;
 
-    fn batch(changes: &[(&[u8], u64)], memory: &Arc<AtomicUsize>) -> Batch {
+    fn batch(changes: &[(&[u8], u64)], memory: &ByteBudget) -> Batch {
         let change = |(key, ts): &(&[u8], u64)| RowChange {
             key: key.to_vec().into(),
             ts: Timestamp(*ts),
@@ -151,7 +144,7 @@ mod tests {
 
     #[test]
     fn late_change_does_not_hide_the_batches_before_it() {
-        let (memory, mut recent) = (Arc::default(), Recent::new(Timestamp(1)));
+        let (memory, mut recent) = (ByteBudget::new(64 << 20), Recent::new(Timestamp(1)));
         recent.push(batch(&[(b"c", 20), (b"a", 20), (b"c", 20)], &memory));
         for _ in 0..3 {
             recent.push(batch(&[(b"z", 10)], &memory));
@@ -165,13 +158,13 @@ mod tests {
 
     #[test]
     fn dropped_batch_is_a_gap_and_returns_its_memory() {
-        let (memory, mut recent) = (Arc::<AtomicUsize>::default(), Recent::new(Timestamp::ZERO));
+        let (memory, mut recent) = (ByteBudget::new(64 << 20), Recent::new(Timestamp::ZERO));
         let key = vec![b'k'; REPLICA_BYTES_MAX / 2];
         recent.push(batch(&[(&key, 1)], &memory));
         recent.push(batch(&[(&key, 2)], &memory));
         assert_eq!(keys_after(&recent, 0, &KeyRange::all()), None);
         assert_eq!(keys_after(&recent, 1, &KeyRange::all()).unwrap().len(), 1);
         recent.trim(Timestamp::MAX);
-        assert_eq!((recent.newest(), memory.load(Ordering::Relaxed)), (Timestamp(2), 0));
+        assert_eq!((recent.newest(), memory.used()), (Timestamp(2), 0));
     }
 }

@@ -9,6 +9,7 @@ use crate::context::{RangeError, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::store::replica_table::ReplicaTable;
+use isotherm_memory::Pool;
 use isotherm_types::{RangeId, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -98,6 +99,7 @@ impl Refiller {
             replica.deadlines().set_bytes_max(share);
         }
         metrics::gauge!(names::EXPIRY_BYTES).set(bytes as f64);
+        Pool::Expiry.report(bytes);
         short
     }
 

@@ -3,6 +3,7 @@
 use crate::metrics as names;
 use crate::replica::Replica;
 use isotherm_index::{BudgetPlan, IndexState};
+use isotherm_memory::Pool;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,7 @@ impl IndexMemory {
         let (owners, indexes): (Vec<_>, Vec<_>) = all.unzip();
         let bytes: usize = indexes.iter().map(|index| index.bytes).sum();
         metrics::gauge!(names::INDEX_BYTES).set(bytes as f64);
+        Pool::Indexes.report(bytes);
         for state in IndexState::ALL {
             let count = indexes.iter().filter(|index| index.state == state).count();
             metrics::gauge!(names::INDEXES, "state" => state.as_str()).set(count as f64);

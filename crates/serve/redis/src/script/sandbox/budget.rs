@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// Processor time of one script. Unlike elapsed time, it does not run out because the machine is busy.
 pub(in crate::script) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
 /// Memory of an interpreter: 16 MiB of live data, half as much garbage (see `library.lua`), and one new value.
-pub(super) const MEMORY_BYTES_MAX: usize = (16 + 8 + 2) * 1024 * 1024;
+pub(in crate::script) const MEMORY_BYTES_MAX: usize = (16 + 8 + 2) * 1024 * 1024;
 /// How the error of a script begins that has reached a limit.
 pub(in crate::script) const CUT_OFF: &str = "ERR the script was cut off and was not applied";
 /// How long a reading of the processor time serves later runs. A script gets at most this much beyond its limit.

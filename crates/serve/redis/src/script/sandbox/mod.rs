@@ -28,7 +28,7 @@ mod replace;
 #[cfg(test)]
 mod tests;
 
-pub(super) use budget::{CPU_TIME_MAX, CUT_OFF};
+pub(super) use budget::{CPU_TIME_MAX, CUT_OFF, MEMORY_BYTES_MAX};
 pub(super) use convert::{COPY_BYTES_MAX, ELEMENT_BYTES};
 pub(super) use library::digest;
 
@@ -44,6 +44,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 static POOL: Pool = Pool::new();
+
+/// Lowers the memory of the idle interpreters of this process.
+pub(super) fn limit_idle(bytes: usize) {
+    POOL.limit(bytes);
+}
 
 /// A script with its input.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

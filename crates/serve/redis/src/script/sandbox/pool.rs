@@ -18,11 +18,20 @@ struct Idle {
     /// With their sizes. The one that was used last is at the back.
     interpreters: VecDeque<(Interpreter, usize)>,
     bytes: usize,
+    bytes_max: usize,
 }
 
 impl Pool {
     pub(super) const fn new() -> Self {
-        Self(Mutex::new(Idle { interpreters: VecDeque::new(), bytes: 0 }))
+        Self(Mutex::new(Idle {
+            interpreters: VecDeque::new(),
+            bytes: 0,
+            bytes_max: POOL_BYTES_MAX,
+        }))
+    }
+
+    pub(super) fn limit(&self, bytes: usize) {
+        self.0.lock().bytes_max = bytes.min(POOL_BYTES_MAX);
     }
 
     /// The interpreter that `user` has used last, which most likely has the next script too.
@@ -44,7 +53,7 @@ impl Pool {
         let mut idle = self.0.lock();
         idle.interpreters.push_back((interpreter, bytes));
         idle.bytes += bytes;
-        while (idle.interpreters.len() > INTERPRETERS_MAX || idle.bytes > POOL_BYTES_MAX)
+        while (idle.interpreters.len() > INTERPRETERS_MAX || idle.bytes > idle.bytes_max)
             && let Some((oldest, freed)) = idle.interpreters.pop_front()
         {
             idle.bytes -= freed;

@@ -8,6 +8,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
+use tokio::sync::Notify;
 
 /// A number of bytes that can be in use at a time. Cheap to clone; all clones share one budget.
 ///
@@ -17,21 +18,52 @@ use std::task::{Context, Poll, Waker};
 /// * a share ([`ByteBudget::share`]) takes bytes from its own limit and from the whole budget, so that its
 ///   users leave bytes for the others;
 /// * once the budget is full, all waiters are woken together when half of it is free, and new waiters wait
-///   until then as well.
+///   until then as well;
+/// * while callers of [`ByteBudget::acquire`] are queued, no other caller is granted bytes, so that a large one gets its turn.
 #[derive(Clone)]
 pub struct ByteBudget(Arc<Inner>);
 
 struct Inner {
     bytes_max: usize,
     whole: Option<ByteBudget>,
-    gauge: Option<Gauge>,
+    gauges: Vec<Gauge>,
     state: Mutex<State>,
     waiters: AtomicU64,
+    /// Held by the first of the queued callers, who waits for `released`.
+    front: tokio::sync::Mutex<()>,
+    released: Notify,
+    wanted: Notify,
+}
+
+/// When a request for bytes is granted.
+#[derive(Clone, Copy, PartialEq)]
+enum Grant {
+    IfNoneIsQueued,
+    IfItFits,
+    Always,
+}
+
+/// A place in the queue of a budget.
+struct Queued<'a>(&'a Inner);
+
+impl<'a> Queued<'a> {
+    fn new(budget: &'a Inner) -> Self {
+        budget.state.lock().queued += 1;
+        budget.wanted.notify_waiters();
+        Self(budget)
+    }
+}
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        self.0.state.lock().queued -= 1;
+    }
 }
 
 #[derive(Default)]
 struct State {
     used: usize,
+    queued: usize,
     is_full: bool,
     waiting: HashMap<u64, Waker>,
 }
@@ -45,22 +77,22 @@ impl fmt::Debug for ByteBudget {
 impl ByteBudget {
     /// A budget of `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Self {
-        Self::with(bytes_max, None, None)
+        Self::with(bytes_max, None, Vec::new())
     }
 
-    /// A budget whose bytes in use are shown by `gauge`.
-    pub fn with_gauge(bytes_max: usize, gauge: Gauge) -> Self {
-        Self::with(bytes_max, None, Some(gauge))
+    /// A budget whose bytes in use are added to each of `gauges`.
+    pub fn with_gauges(bytes_max: usize, gauges: impl Into<Vec<Gauge>>) -> Self {
+        Self::with(bytes_max, None, gauges.into())
     }
 
-    fn with(bytes_max: usize, whole: Option<ByteBudget>, gauge: Option<Gauge>) -> Self {
-        let (state, waiters) = (Mutex::default(), AtomicU64::new(0));
-        Self(Arc::new(Inner { bytes_max, whole, gauge, state, waiters }))
+    fn with(bytes_max: usize, whole: Option<ByteBudget>, gauges: Vec<Gauge>) -> Self {
+        let (state, waiters, front, released, wanted) = Default::default();
+        Self(Arc::new(Inner { bytes_max, whole, gauges, state, waiters, front, released, wanted }))
     }
 
     /// A share of this budget: at most `bytes_max` bytes, which are taken from this budget as well.
     pub fn share(&self, bytes_max: usize) -> Self {
-        Self::with(bytes_max, Some(self.clone()), None)
+        Self::with(bytes_max, Some(self.clone()), Vec::new())
     }
 
     /// Maximum number of bytes in use.
@@ -73,48 +105,79 @@ impl ByteBudget {
         self.0.state.lock().used
     }
 
+    /// The bytes that are left of the first half. What only saves time should take no others.
+    pub fn spare(&self) -> usize {
+        (self.0.bytes_max / 2).saturating_sub(self.used())
+    }
+
+    /// No bytes yet.
+    pub fn none(&self) -> BytesHeld {
+        BytesHeld { budget: self.clone(), bytes: 0 }
+    }
+
+    /// Waits for `bytes`. See [`BytesHeld::acquire`].
+    pub async fn acquire(&self, bytes: usize) -> BytesHeld {
+        let mut held = self.none();
+        held.acquire(bytes).await;
+        held
+    }
+
+    /// Waits until a caller of [`Self::acquire`] lacks bytes.
+    pub async fn wanted(&self) {
+        loop {
+            let queued = self.0.wanted.notified();
+            if self.0.state.lock().queued > 0 {
+                return;
+            }
+            queued.await;
+        }
+    }
+
     /// Takes `bytes` if they fit now.
     pub fn try_take(&self, bytes: usize) -> Option<BytesHeld> {
-        let taken = self.reserve(bytes, 0, false);
+        let taken = self.reserve(bytes, 0, Grant::IfNoneIsQueued);
         taken.then(|| BytesHeld { budget: self.clone(), bytes })
     }
 
     /// Takes `bytes` even if they do not fit, for data that can no longer be refused. Later requests are
     /// refused instead.
     pub fn take(&self, bytes: usize) -> BytesHeld {
-        self.reserve(bytes, 0, true);
+        self.reserve(bytes, 0, Grant::Always);
         BytesHeld { budget: self.clone(), bytes }
     }
 
-    /// Adds `bytes` for a user that already has `own` bytes. Returns whether they were added. With `anyway`
-    /// they always are.
-    fn reserve(&self, bytes: usize, own: usize, anyway: bool) -> bool {
+    /// Adds `bytes` for a user that already has `own` bytes. Returns whether they were added.
+    fn reserve(&self, bytes: usize, own: usize, grant: Grant) -> bool {
         {
             let mut state = self.0.state.lock();
             let is_alone = state.used == own;
             let fits = state.used.saturating_add(bytes) <= self.0.bytes_max;
-            if !(is_alone || fits || anyway) {
+            let is_its_turn = state.queued == 0 || grant == Grant::IfItFits;
+            if !((is_alone || fits) && is_its_turn || grant == Grant::Always) {
                 return false;
             }
             state.used += bytes;
         }
         let whole = self.0.whole.as_ref();
-        if whole.is_some_and(|whole| !whole.reserve(bytes, own, anyway)) {
+        if whole.is_some_and(|whole| !whole.reserve(bytes, own, grant)) {
             self.release_own(bytes);
             return false;
         }
-        if let Some(gauge) = &self.0.gauge {
+        for gauge in &self.0.gauges {
             gauge.increment(bytes as f64);
         }
         true
     }
 
     fn release(&self, bytes: usize) {
+        if bytes == 0 {
+            return;
+        }
         self.release_own(bytes);
         if let Some(whole) = &self.0.whole {
             whole.release(bytes);
         }
-        if let Some(gauge) = &self.0.gauge {
+        for gauge in &self.0.gauges {
             gauge.decrement(bytes as f64);
         }
     }
@@ -124,6 +187,9 @@ impl ByteBudget {
         let waiting = {
             let mut state = self.0.state.lock();
             state.used -= bytes;
+            if state.queued > 0 {
+                self.0.released.notify_one();
+            }
             if !state.is_full || state.used > self.0.bytes_max / 2 {
                 return;
             }
@@ -156,20 +222,49 @@ impl BytesHeld {
     /// Takes `more` bytes if they fit now. Returns whether they did.
     #[must_use]
     pub fn try_grow(&mut self, more: usize) -> bool {
-        let grown = self.budget.reserve(more, self.bytes, false);
+        let grown = self.budget.reserve(more, self.bytes, Grant::IfNoneIsQueued);
         self.bytes += if grown { more } else { 0 };
         grown
     }
 
     /// Takes `more` bytes even if they do not fit.
     pub fn grow(&mut self, more: usize) {
-        self.budget.reserve(more, self.bytes, true);
+        self.budget.reserve(more, self.bytes, Grant::Always);
         self.bytes += more;
+    }
+
+    /// Waits for `more` bytes, in the order of the calls. Callers that hold bytes can wait for each other, so they need a time limit.
+    /// The budget must not be a share.
+    pub async fn acquire(&mut self, more: usize) {
+        debug_assert!(self.budget.0.whole.is_none(), "the whole does not wake those of a share");
+        if self.try_grow(more) {
+            return;
+        }
+        let _queued = Queued::new(&self.budget.0);
+        let _front = self.budget.0.front.lock().await;
+        while !self.budget.reserve(more, self.bytes, Grant::IfItFits) {
+            self.budget.0.released.notified().await;
+        }
+        self.bytes += more;
+    }
+
+    /// Holds exactly `bytes`, even if they do not fit.
+    pub fn set(&mut self, bytes: usize) {
+        if bytes > self.bytes { self.grow(bytes - self.bytes) } else { self.shrink_to(bytes) }
+    }
+
+    /// The budget that they were taken from.
+    pub fn budget(&self) -> &ByteBudget {
+        &self.budget
+    }
+
+    pub(crate) fn is_of(&self, budget: &ByteBudget) -> bool {
+        Arc::ptr_eq(&self.budget.0, &budget.0)
     }
 
     /// Takes over the bytes of `other`, which must belong to the same budget.
     pub fn absorb(&mut self, mut other: BytesHeld) {
-        assert!(Arc::ptr_eq(&self.budget.0, &other.budget.0), "both belong to the same budget");
+        assert!(self.is_of(&other.budget), "both belong to the same budget");
         self.bytes += std::mem::take(&mut other.bytes);
     }
 
@@ -251,6 +346,28 @@ mod tests {
         assert_eq!(budget.used(), 105);
         drop((held, other));
         assert_eq!(budget.used(), 0);
+    }
+
+    #[test]
+    fn queued_callers_are_served_in_order_and_can_leave() {
+        let budget = ByteBudget::new(100);
+        let (mut held, mut wanted) = (budget.take(90), Box::pin(budget.wanted()));
+        assert!(wanted.as_mut().now_or_never().is_none());
+        let [mut first, mut second, mut third] =
+            [80, 50, 1].map(|bytes| Box::pin(budget.acquire(bytes)));
+        assert!(
+            [&mut first, &mut second, &mut third]
+                .into_iter()
+                .all(|one| one.now_or_never().is_none())
+        );
+        assert!(wanted.now_or_never().is_some() && budget.try_take(1).is_none());
+        held.set(40);
+        assert!(second.as_mut().now_or_never().is_none(), "the first one still waits");
+        drop(first);
+        let granted = [second, third].map(|one| one.now_or_never().unwrap());
+        assert!(budget.used() == 91 && budget.wanted().now_or_never().is_none());
+        drop(granted);
+        assert!(budget.try_take(60).is_some());
     }
 
     #[test]
