@@ -5,7 +5,7 @@ use crate::query::{self, Queries};
 use crate::{activity_json, json};
 use axum::Router;
 use axum::extract::{Path, Request, State};
-use axum::http::{HeaderName, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
@@ -129,28 +129,11 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<(Router, Router), ClientE
 
 /// Refuses requests for data that a page of another site sends. It could not read the response, but would cause work.
 async fn only_own_requests(request: Request, next: Next) -> Response {
-    if request.uri().path().contains("/api/") && is_foreign(&request) {
-        let why = "this request comes from a page of another site; a proxy has to pass on Host or X-Forwarded-Host\n";
-        return (StatusCode::FORBIDDEN, why).into_response();
+    let site = request.headers().get("sec-fetch-site").map(HeaderValue::as_bytes);
+    if site == Some(b"cross-site") && request.uri().path().contains("/api/") {
+        return StatusCode::FORBIDDEN.into_response();
     }
     next.run(request).await
-}
-
-/// Browsers send `Sec-Fetch-Site` only with HTTPS or to their own machine, so elsewhere `Origin` decides. Programs send neither.
-fn is_foreign(request: &Request) -> bool {
-    let text =
-        |name: &str| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
-    match (text("sec-fetch-site"), text("origin")) {
-        (Some("cross-site"), _) => true,
-        (Some("same-origin"), _) | (_, None) => false,
-        (_, Some(origin)) => {
-            let Some((_, page)) = origin.split_once("://") else { return true };
-            // A foreign page can set none of these, because its preflight request is refused.
-            let authority = request.uri().authority().map(|authority| authority.as_str());
-            let hosts = [text("host"), text("x-forwarded-host"), authority];
-            !hosts.into_iter().flatten().any(|host| host.eq_ignore_ascii_case(page))
-        }
-    }
 }
 
 /// The state of the cluster, or why it is unknown.

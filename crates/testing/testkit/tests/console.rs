@@ -122,13 +122,6 @@ fn console_command_needs_the_printed_address(script: &Script) {
         ("api/settings", "", "200"),
         // As a page of another site requests it.
         ("api/settings", "Sec-Fetch-Site: cross-site\r\n", "403"),
-        ("api/settings", "Origin: http://site.example\r\n", "403"),
-        ("api/settings", "Origin: null\r\n", "403"),
-        ("api/settings", "Host: localhost:1\r\nOrigin: http://localhost:2\r\n", "403"),
-        // As its own page does, also through a proxy.
-        ("api/settings", "Host: localhost:1\r\nOrigin: http://localhost:1\r\n", "200"),
-        ("api/settings", "Origin: http://own.example\r\nX-Forwarded-Host: own.example\r\n", "200"),
-        ("api/settings", "Origin: https://own.example\r\nSec-Fetch-Site: same-origin\r\n", "200"),
     ] {
         let response = get(address, &format!("/{secret}{path}"), headers);
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
