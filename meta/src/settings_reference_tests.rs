@@ -38,7 +38,7 @@ fn family(kind: &Kind) -> [String; 4] {
             shared,
         ),
         "protected." => (
-            "A timestamp whose history is kept for an unfinished backup, and until when",
+            "A timestamp whose history is kept for an unfinished backup, a follower or an undo, and until when",
             "[`backup create`](commands.md#backup-create)",
             count.to_string(),
         ),
