@@ -121,7 +121,7 @@ pub const RUNNING: &[Row] = &[
     row("sql 'SELECT _key FROM nope'", 0, " _key\n", "warning: the table is empty…"),
     row("sql 'SELECT nope FROM im'", 2, "", "isotherm: no row has the column …nope…"),
     row("sql 'SELECT 1 )'", 2, "", "isotherm: syntax error…\n  SELECT 1 )\n           ^\n"),
-    row("sql -o csv", 0, "a\n1\nb\n;\n", "").reads("SELECT 1 AS a; -- ;\nSELECT ';' AS b"),
+    row("sql -o csv", 0, "a\n1\nb\n\";\"\n", "").reads("SELECT 1 AS a; -- ;\nSELECT ';' AS b"),
     row("sql -o csv", 2, "a\n1\n", "isotherm: syntax…").reads("SELECT 1 AS a; CHOOSE; SELECT 2;"),
     row("import - -o table", 0, "1 rows in #.# s, # rows/s\n", "").reads("im/c\t3\n"),
     row(
