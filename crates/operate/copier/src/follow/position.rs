@@ -50,7 +50,7 @@ pub(super) struct Position {
     /// Whether the last segment has ended early, because it was full.
     pub is_behind: bool,
     /// Whether the last call has succeeded.
-    is_settled: bool,
+    is_current: bool,
     settings_due: Instant,
     rewrite_due: Instant,
 }
@@ -71,7 +71,7 @@ impl Position {
             pass: None,
             copied: None,
             is_behind: false,
-            is_settled: true,
+            is_current: true,
             settings_due,
             rewrite_due,
         }
@@ -84,12 +84,12 @@ impl Position {
 
     /// Whether it can advance. Otherwise the end of the segments has to be read again.
     pub fn is_usable(&self) -> bool {
-        self.is_settled || self.pass.is_some() || self.copied.is_some()
+        self.is_current || self.pass.is_some() || self.copied.is_some()
     }
 
     /// Advances by at most one segment.
     pub async fn advance(&mut self, interval: Duration) -> Result<Advance> {
-        self.is_settled = false;
+        self.is_current = false;
         if self.copied.is_none() {
             self.copied = self.copy(interval).await?;
         }
@@ -110,14 +110,14 @@ impl Position {
         if is_idle && segment.follows == segment.after {
             let (segments, idle) = (self.segments.clone(), segment.clone());
             blocking(move || segments.set_idle(&idle)).await??;
-            (self.next, self.is_settled) = (segment, true);
+            (self.next, self.is_current) = (segment, true);
             return Ok(Advance::Written);
         }
         let (follows, next) = (segment.follows, segment.successor());
         if !append(&self.segments, segment, self.previous).await? {
             return Ok(Advance::Overtaken);
         }
-        (self.previous, self.next, self.is_settled) = (Some(follows), next, true);
+        (self.previous, self.next, self.is_current) = (Some(follows), next, true);
         Ok(Advance::Written)
     }
 
