@@ -250,6 +250,8 @@ impl Job<'_> {
     /// Makes a backup if a file that new segments build on is missing or damaged. Returns the pause until the next call.
     async fn mend(&self, read_bytes: u64) -> Result<Duration, Failure> {
         let found = match self.inspector.inspect(read_bytes).await {
+            // Known damage must not be forgotten, and a mere listing would not find it again.
+            Err(error) if self.is_damaged() => return Err(error.into()),
             // Files in archive storage can only be listed.
             Err(_) if read_bytes > 0 => self.inspector.inspect(0).await,
             found => found,

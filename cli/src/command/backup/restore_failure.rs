@@ -17,7 +17,8 @@ impl From<RestoreError> for Failure {
             RestoreError::Digest(error) => error.into(),
             RestoreError::SeveralSources(_) => {
                 let why = format!("{error}: name one of those in `isotherm backup list`");
-                Self::new(CONDITION, why)
+                let note = "If that lists segments, restore them with --at and their end: a named backup lacks their changes.";
+                with_note(Self::new(CONDITION, why), note)
             }
             RestoreError::NoBackupUntil(place, at) => {
                 let at = time(at.physical_ms());

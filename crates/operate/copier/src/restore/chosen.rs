@@ -126,7 +126,7 @@ impl ChosenBackup {
             return Err(RestoreError::FollowsLoss { before, latest: at });
         }
         // The time of a backup with a damaged manifest is unknown, so it may be the last one.
-        if let damage @ Some(_) = contents.damage() {
+        if let damage @ Some(_) = contents.damage().filter(|_| at < limit) {
             return Err(RestoreError::Gap { before: Some(at), after: None, damage });
         }
         Self::exactly(contents, at)
