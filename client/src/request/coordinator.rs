@@ -165,57 +165,57 @@ impl Coordinator {
                 }
             };
             tokio::select! {
-                            () = memory.wanted(failing_since) => return Ok(None),
-                            event = incoming.recv() => {
-                                let Some((id, event)) = event else { return Err(unexpected_response()) };
-                                match event {
-                                    Event::OlderRules => return Ok(Some(Outcome::OlderRules)),
-                                    Event::Message(message, mut partial) => {
-                                        if let Some(JobPartial::Select(partial)) = &mut partial {
-                                            partial.allow(memory.allowed_bytes());
-                                        }
-                                        if let Some(partial) = &partial {
-            let (began, bytes) = (Instant::now(), self.size_bytes() + partial.size_bytes());
-                                            if !memory.grow_to(bytes, timeout).await? {
-                                                return Ok(None);
-                                            }
-                                            // The wait for memory is not the fault of a range.
-                                                        attempts.deadline += began.elapsed();
-                                        }
-                                        if self.accept(id, message, partial).await? {
-                                            failing_since = None;
-                                            attempts = connection.attempts_until(Instant::now() + timeout);
-                                            progress(self.progress());
-                                        }
-                                    }
-                                    Event::End(error) => {
-                                        // A follower that is asked in between must not hide why the leader refuses.
-                                        let is_redirect = error.is_none() && self.is_redirected(id);
-                                        let Some((error, next)) = self.ended(id, error)? else { continue };
-                                        failing_since.get_or_insert_with(tokio::time::Instant::now);
-                            last_error = last_error.filter(|_| is_redirect).or(Some(error));
-                                        let Some(delay) = attempts.delay(next) else { break };
-                                        let at = Instant::now() + delay;
-                                        send_at = Some(send_at.map_or(at, |before| before.min(at)));
-                                    }
-                                }
+                () = memory.wanted(failing_since) => return Ok(None),
+                event = incoming.recv() => {
+                    let Some((id, event)) = event else { return Err(unexpected_response()) };
+                    match event {
+                        Event::OlderRules => return Ok(Some(Outcome::OlderRules)),
+                        Event::Message(message, mut partial) => {
+                            if let Some(JobPartial::Select(partial)) = &mut partial {
+                                partial.allow(memory.allowed_bytes());
                             }
-                            () = is_due => {
-                                if send_at.take().is_none() || attempts.left().is_zero() {
-                                    break;
+                            if let Some(partial) = &partial {
+                                let (began, bytes) = (Instant::now(), self.size_bytes() + partial.size_bytes());
+                                if !memory.grow_to(bytes, timeout).await? {
+                                    return Ok(None);
                                 }
-                                self.mark(TracePart::Read);
-                                let sent = self.send_open(&attempts).await;
-                                self.mark(TracePart::Routing);
-                                if let Err((error, next)) = sent {
-                                    retry_routing(error.clone())?;
-                                    failing_since.get_or_insert_with(tokio::time::Instant::now);
-                        last_error = Some(error);
-                                    let Some(delay) = attempts.delay(next) else { break };
-                                    send_at = Some(Instant::now() + delay);
-                                }
+                                // The wait for memory is not the fault of a range.
+                                attempts.deadline += began.elapsed();
+                            }
+                            if self.accept(id, message, partial).await? {
+                                failing_since = None;
+                                attempts = connection.attempts_until(Instant::now() + timeout);
+                                progress(self.progress());
                             }
                         }
+                        Event::End(error) => {
+                            // A follower that is asked in between must not hide why the leader refuses.
+                            let is_redirect = error.is_none() && self.is_redirected(id);
+                            let Some((error, next)) = self.ended(id, error)? else { continue };
+                            failing_since.get_or_insert_with(tokio::time::Instant::now);
+                            last_error = last_error.filter(|_| is_redirect).or(Some(error));
+                            let Some(delay) = attempts.delay(next) else { break };
+                            let at = Instant::now() + delay;
+                            send_at = Some(send_at.map_or(at, |before| before.min(at)));
+                        }
+                    }
+                }
+                () = is_due => {
+                    if send_at.take().is_none() || attempts.left().is_zero() {
+                        break;
+                    }
+                    self.mark(TracePart::Read);
+                    let sent = self.send_open(&attempts).await;
+                    self.mark(TracePart::Routing);
+                    if let Err((error, next)) = sent {
+                        retry_routing(error.clone())?;
+                        failing_since.get_or_insert_with(tokio::time::Instant::now);
+                        last_error = Some(error);
+                        let Some(delay) = attempts.delay(next) else { break };
+                        send_at = Some(Instant::now() + delay);
+                    }
+                }
+            }
         }
         if !self.is_complete() {
             return Err(self.timeout_error(last_error));
