@@ -22,6 +22,10 @@ TOPICS, TICK_S, SILENCE_MAX_S = 20, 0.2, 60
 STUCK_S, BACKLOG_S = 70, 20
 
 
+class TooOld(Failed):
+    """The history no longer has what a call asks for."""
+
+
 class Connection:
     """Plain calls. The package would hide refusals by its retries, and would decode whole backlogs."""
 
@@ -37,7 +41,8 @@ class Connection:
         except grpc.aio.AioRpcError as error:
             if error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED:
                 raise Busy(error.details()) from error
-            raise Failed(f"{error.code().name}: {error.details()}") from error
+            kind = TooOld if error.code() == grpc.StatusCode.OUT_OF_RANGE else Failed
+            raise kind(f"{error.code().name}: {error.details()}") from error
         finally:
             call.cancel()
 
@@ -68,6 +73,10 @@ class StuckConsumer:
                     await self.pause(STUCK_S)
             except Busy:
                 self.tally.figures["stuck watches refused"] += 1
+                await self.pause(BACKLOG_S)
+            except TooOld:
+                # Long backlogs take turns, and keep no history meanwhile.
+                self.tally.figures["stuck watches beyond the retention"] += 1
                 await self.pause(BACKLOG_S)
 
     async def pause(self, seconds: float) -> None:
