@@ -61,8 +61,10 @@ impl Payment {
             bail!("{self:?} ends with {outcome:?}")
         };
         let first = self.committed.replace(Some(*ts)).unwrap_or(*ts);
+        // The log of a survivor can have an earlier attempt in the place of a lost commit. A second application would be later.
+        let replaces_lost = *ts < first && self.may_lack.get()[0];
         ensure!(
-            first == *ts,
+            first == *ts || replaces_lost,
             "a retry is applied twice: {:?} at {first:?}, and then {outcome:?}",
             self.keys
         );
