@@ -8,7 +8,7 @@ use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_net::Role;
 use isotherm_node::{NodeConfig, NodeError, NodeTuning};
 use isotherm_telemetry::{
-    LogFormat, available_memory, init_logs, raise_file_limit, write_audit_log,
+    LogFormat, available_memory, fit_allocator_to, init_logs, raise_file_limit, write_audit_log,
 };
 use std::collections::BTreeMap;
 use std::fs;
@@ -153,6 +153,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     prepare(global, &[Some(args.listen), args.http, args.redis_listen], args.security.insecure)?;
     let limit = args.memory_bytes.or_else(available_memory);
     let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
+    fit_allocator_to(defaults.memory_bytes);
     let tuning = NodeTuning {
         memory_bytes: defaults.memory_bytes,
         block_cache_bytes: args.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),

@@ -1,5 +1,6 @@
 //! Logs, metrics, health and build information of every Isotherm process.
 
+mod allocator;
 mod audit_log;
 mod build_info;
 mod control_groups;
@@ -17,6 +18,7 @@ mod reference_tests;
 mod service_manager;
 mod throttling;
 
+pub use allocator::fit_allocator_to;
 pub use audit_log::write_audit_log;
 pub use build_info::{BuildInfo, build_info};
 pub use cpu::{CpuMeter, cpu_capacity};
