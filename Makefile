@@ -124,6 +124,7 @@ endif
 test test-long: export ISOTHERM_BIN = $(TEST_BIN)
 test test-long: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
 test: test-binary tools ## Test: all tests but the long ones; TEST=name selects among all
+	$(if $(TEST),,$(if $(wildcard .git),python3 scripts/check-documents.py,@scripts/skip.sh "the check of documents needs a Git clone"))
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
 	  $(CARGO) nextest run $(TESTS) --no-run && sync && \
 	  scripts/count-skips.sh $(CARGO) nextest run $(TESTS) $(if $(TEST),-E 'test($(TEST))',--profile short); \

@@ -5,6 +5,9 @@ In every Markdown file but the changelog, which names what existed at the time: 
 repository, paths in backticks, `make` targets, and names of metrics, all of which are registered in the catalogue.
 A path may leave out the folders before it, and `src`. Where a document says "`name` in `path`", the file, or a file of
 that folder, has to contain the name. Every page of the book has to be in its table of contents.
+
+The documents for engineers are checked more strictly. In their backticks, a lower-case name of four or more words is a
+test, a capitalized name is a type, and every name with a slash is a path. The tests that fault switches name have to exist too.
 """
 
 import re
@@ -17,6 +20,9 @@ SUMMARY = BOOK / "SUMMARY.md"
 CATALOGUE = "crates/base/types/src/metrics.rs"
 # The second is a part of a generated page, where its names and links are checked.
 UNCHECKED = ("CHANGELOG.md", "crates/serve/redis/src/command/differences.md")
+FOR_ENGINEERS = ("ARCHITECTURE.md", "CONTRIBUTING.md", "docs/glossary.md", "docs/rules.md")
+SWITCHES = Path("crates/base/types/src/fault/table.rs")
+TEST = re.compile(r"#\[(?:tokio::)?test\b.*?^\s*(?:async )?fn (\w+)", re.MULTILINE | re.DOTALL)
 SOURCE = re.compile(r"[\w./-]+\.(md|proto|rs|sh|toml)")
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)+/?")
 
@@ -52,7 +58,10 @@ class Tree:
         manifests = [Path(file).read_text() for file in files if file.endswith("Cargo.toml")]
         packages = re.findall(r'^name = "(.*)"$', "\n".join(manifests), re.MULTILINE)
         self.crates = {package.replace("-", "_") for package in packages}
-        self.targets = set(re.findall(r"^([\w-]+):", Path("Makefile").read_text(), re.MULTILINE))
+        self.targets = set(" ".join(re.findall(r"^([\w -]+):(?!=)", Path("Makefile").read_text(), re.MULTILINE)).split())
+        sources = {file: Path(file).read_text() for file in files if file.endswith(".rs")}
+        self.tests = {test for text in sources.values() for test in TEST.findall(text)}
+        self.words = {word for file, text in sources.items() if "src/" in file for word in re.findall(r"\w+", text)}
 
     def is_path(self, name):
         """Whether `name` is meant as a path of this repository."""
@@ -69,8 +78,20 @@ class Tree:
     def is_metric(self, name):
         return re.sub(r"_(bucket|sum|count)$", "", name) in self.metrics or name in self.metrics
 
-    def faults(self, document):
-        text = document.read_text()
+    def strict_fault(self, name: str) -> str | None:
+        """Why `name` is wrong in a document for engineers."""
+        # Shorter names are fields, and those with the prefix are crates and metrics. An abbreviated name is wrong.
+        if re.fullmatch(r"(?!isotherm_)[a-z0-9_…]+", name) and (name.count("_") >= 3 or re.search("_…|…_", name)):
+            return None if name in self.tests else "no test has this name"
+        # Build output does not always exist, and `/health` is the path of a URL.
+        if re.fullmatch(r"(?!target/|\.)[\w.-]+/[\w./-]*", name) and not self.has_path(name):
+            return "this path does not exist"
+        is_type = re.fullmatch(r"[A-Z][\w:]*", name) and not name.isupper()
+        if is_type and not self.words.issuperset(name.split("::")) and not self.has_path(name):
+            return "the sources do not contain this name"
+        return None
+
+    def faults(self, document, text):
         is_page = BOOK in document.parents and document != SUMMARY
         if is_page and f"({document.relative_to(BOOK)})" not in SUMMARY.read_text():
             yield f"{SUMMARY} does not list this page, so mdBook leaves it out"
@@ -85,9 +106,11 @@ class Tree:
                 yield f"{link}: the link leads nowhere"
             elif heading and heading not in anchors(target):
                 yield f"{link}: there is no such heading"
-        for name in re.findall(r"`([^`\n]+)`", prose):
+        for name in re.findall(r"`([^`]+)`", prose):
             if self.is_path(name) and not self.has_path(name):
                 yield f"`{name}`: this path does not exist"
+            elif str(document) in FOR_ENGINEERS and (fault := self.strict_fault(name)):
+                yield f"`{name}`: {fault}"
         for name, path in re.findall(r"`([\w:]+)` in\s+`([\w./-]+)`", prose):
             if self.is_path(path) and not self.is_in(name, path):
                 yield f"`{name}`: {path} does not contain this name"
@@ -99,9 +122,26 @@ class Tree:
                 yield f"{name}: {CATALOGUE} has no such metric"
 
 
+def check_itself(tree: Tree) -> None:
+    """Shows that each kind of wrong name is found, and that no file to check has moved away."""
+    document = Path(FOR_ENGINEERS[0])
+    wrong = ["`no_test_has_this_name`", "`crates_have_…`", "`node/src/missing.rs`", "`missing.rs`", "`missing/folder`"]
+    wrong += ["`MissingType`", "[a link](missing.md)", "[a link](#missing)", "`make missing`", "isotherm_missing_total"]
+    for text in [*wrong, "`NodeConfig` in `crates/base/codec`"]:
+        assert len(list(tree.faults(document, text))) == 1, f"{text} is not reported once"
+    right = "`crates_have_only_allowed_dependencies` `node/src` `tests/imports.rs` `Makefile` `NodeConfig` `conf_ver` `/health`"
+    right += " `make check` [a link](CONTRIBUTING.md#build)\n```text\n`no_test_has_this_name`\n```"
+    assert not list(tree.faults(document, right)), list(tree.faults(document, right))
+    assert set(FOR_ENGINEERS) <= set(tree.files), f"one of {FOR_ENGINEERS} is missing"
+
+
 def main():
     tree = Tree()
-    faults = [f"{document}: {fault}" for document in tree.documents for fault in tree.faults(document)]
+    check_itself(tree)
+    faults = [f"{document}: {fault}" for document in tree.documents for fault in tree.faults(document, document.read_text())]
+    named = re.findall(r",\s*found\s+by\s+(\w+);", SWITCHES.read_text())
+    assert named, f"{SWITCHES} names no test"
+    faults += [f"{SWITCHES}: `{test}`: no test has this name" for test in named if test not in tree.tests]
     print("\n".join(faults))
     if faults:
         sys.exit(f"{len(faults)} wrong names in documents")

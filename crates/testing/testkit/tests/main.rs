@@ -25,7 +25,6 @@ mod decommission;
 mod delete;
 mod deploy_files;
 mod disk_space;
-mod documents;
 mod examples;
 mod failed_syncs;
 mod foreign_directory;
