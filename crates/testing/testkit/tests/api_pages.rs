@@ -44,7 +44,7 @@ fn python_stubs(into: &Path) {
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
 }
 
-/// The program of a page, and the output that the page shows.
+/// The first block of a page in `language`, and the output that the page shows.
 fn page(name: &str, language: &str) -> (String, String) {
     let page = std::fs::read_to_string(root().join("docs/book/programming").join(name)).unwrap();
     let block = |kind: &str| {
@@ -108,10 +108,9 @@ async fn go_example_prints_the_documented_output() {
         return;
     }
     let (_cluster, addresses) = start().await;
-    let (program, expected) = page("go.md", "go");
-    std::fs::write(example.join("main.go"), program).unwrap();
+    std::fs::copy(root().join("client/examples/go/main.go"), example.join("main.go")).unwrap();
     // Generate the stubs with the command of the page.
-    let (commands, _) = page("go.md", "sh");
+    let (commands, expected) = page("go.md", "sh");
     let protoc = commands.lines().find(|line| line.starts_with("protoc ")).unwrap();
     let protos = root().canonicalize().unwrap().join("crates/proto/proto");
     let protoc = protoc.replace("crates/proto/proto", protos.to_str().unwrap());
