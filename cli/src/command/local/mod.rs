@@ -109,13 +109,14 @@ fn print_ready(
     // With certificates `isotherm console` shows it.
     let http = cluster.wanted().next().map(|member| format!("http://{}", member.http));
     let console = http.filter(|_| certs.is_none());
+    let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.address.as_str()).collect();
     let redis: Vec<_> = cluster.nodes.iter().filter_map(|node| node.redis.as_deref()).collect();
     match global.plain() {
         Format::Json => {
             let mut ready = json!({
                 "ready": true,
                 "meta": meta,
-                "nodes": cluster.nodes.iter().map(|n| n.address.clone()).collect::<Vec<_>>(),
+                "nodes": nodes,
                 "cluster_id": cluster.cluster_id,
                 "console": console,
                 "dir": dir,
@@ -130,13 +131,14 @@ fn print_ready(
             output::json(&ready)
         }
         Format::Table => output::line(&format!(
-            "ready: {}, {} meta, {started} started; --meta {}{}{}{}; data in {}",
+            "ready: {}, {} meta, {started} started; --meta {}{}{}{}; nodes {}; data in {}",
             output::count(cluster.nodes.len(), "node"),
             meta.len(),
             meta.join(","),
             certs.map_or(String::new(), |certs| format!(" --certs {}", certs.display())),
             console.map_or(String::new(), |address| format!("; console {address}")),
             if redis.is_empty() { String::new() } else { format!("; redis {}", redis.join(",")) },
+            nodes.join(","),
             dir.display()
         )),
     }

@@ -557,7 +557,8 @@ pub const LOCAL: &[Row] = &[
     row(
         "up --detach",
         0,
-        "ready: 1 node, 1 meta, 0 started; --meta 127.0.0.1:#; console http://127.0.0.1:#; data in $DIR/local\n",
+        "ready: 1 node, 1 meta, 0 started; --meta 127.0.0.1:#; console http://127.0.0.1:#; nodes 127.0.0.1:#; \
+         data in $DIR/local\n",
         "",
     ),
     row("up --detach --nodes 2", 2, "", "isotherm: …--nodes 1, not 2…"),
