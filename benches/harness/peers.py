@@ -28,7 +28,6 @@ PEERS = {
     "etcd": ("etcd", "etcd-server"),
     "postgres": ("postgres", "postgresql"),
     "redis": ("redis-server", "redis-server"),
-    "nats": ("nats-server", "nats-server"),
 }
 
 

@@ -58,8 +58,7 @@ def measure(run: Run) -> None:
     if workloads := run.text("BENCH_WORKLOADS", ""):
         flags += ["--workloads", workloads]
     unset = [f"--unset={name}" for name in os.environ if name.startswith("ISOTHERM_")]
-    # Debian installs nats-server there.
-    with background("env", *unset, f"PATH={os.environ['PATH']}:/usr/sbin", tool, *flags, quiet=False) as generator:
+    with background("env", *unset, tool, *flags, quiet=False) as generator:
         require(generator.wait(COMMAND_MAX_S) == 0, "the load generator failed")
     report = json.loads(out.read_text(encoding="utf-8"))
     require("warm_up" in report, f"{tool} is out of date: `make compare` builds it")

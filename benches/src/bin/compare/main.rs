@@ -7,9 +7,8 @@
 //! |---|---|
 //! | `load` | the loads, and clients that run them in a closed loop |
 //! | `system` | what the comparison needs of a system |
-//! | `isotherm`, `unary`, `etcd`, `nats`, `postgres`, `redis` | the systems |
+//! | `isotherm`, `unary`, `etcd`, `postgres`, `redis` | the systems |
 //! | `grpc` | the connections of gRPC clients |
-//! | `nats_connection` | requests and replies in the text protocol of NATS |
 //! | `servers` | the processes of a system, and their CPU time |
 //! | `report` | the table, the JSON file and the chart |
 
@@ -19,8 +18,7 @@ mod etcd;
 mod grpc;
 mod isotherm;
 mod load;
-mod nats;
-mod nats_connection;
+#[cfg(feature = "postgres")]
 mod postgres;
 mod redis;
 mod report;
@@ -89,7 +87,6 @@ struct Args {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Peer {
     Etcd,
-    Nats,
     Postgres,
     Redis,
 }
@@ -123,8 +120,10 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
         let (dir, port) = place(&format!("{peer:?}"))?;
         let started = match peer {
             Peer::Etcd => start(etcd::Etcd::start(&dir, port)?).await,
-            Peer::Nats => start(nats::Nats::start(&dir, port)?).await,
+            #[cfg(feature = "postgres")]
             Peer::Postgres => start(postgres::Postgres::start(&dir, port)?).await,
+            #[cfg(not(feature = "postgres"))]
+            Peer::Postgres => bail!("this build has no client for PostgreSQL: use `make compare`"),
             Peer::Redis => start(redis::Redis::start(&dir, port)?).await,
         };
         systems.push(started.with_context(|| format!("start {peer:?}"))?);

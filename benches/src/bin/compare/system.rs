@@ -29,11 +29,6 @@ pub trait System: Send + Sync + 'static {
         Self::NAME
     }
 
-    /// The promise of the installed version.
-    fn promise(&self) -> &'static str {
-        Self::PROMISE
-    }
-
     fn servers(&self) -> &Servers;
 
     /// Connects `count` clients in the way that is usual for this system.
@@ -73,7 +68,7 @@ impl<S: System> AnySystem for S {
     }
 
     fn promise(&self) -> &'static str {
-        System::promise(self)
+        S::PROMISE
     }
 
     fn has_own_servers(&self) -> bool {
