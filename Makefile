@@ -27,6 +27,9 @@ CHECKED := --profile quick --workspace
 TESTS := --cargo-profile quick --workspace
 TEST_DIR := $(CARGO_TARGET_DIR)/quick
 TEST_BIN := $(TEST_DIR)/isotherm
+# The benchmarks' client for PostgreSQL. It adds features to dependencies of the product, which changes the names of symbols.
+# So `dist` selects it even if it builds no benchmark, as scripts/record-profile.sh does.
+POSTGRES := --features isotherm-benches/postgres
 
 SECONDS ?= 60
 SEEDS ?= 500
@@ -88,7 +91,7 @@ console: deps ## Build: build for tokio-console
 dist: deps ## Build: build the optimized binary
 	@[ -f $(PROFILE) ] || scripts/record-profile.sh $(PROFILE)
 	RUSTFLAGS="$$([ ! -f $(PROFILE) ] || echo -Cprofile-use=$(PROFILE))" CARGO_INCREMENTAL=0 \
-	  $(CARGO) build --profile dist --workspace $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
+	  $(CARGO) build --profile dist --workspace $(POSTGRES) $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
 	@[ ! -f $(PROFILE) ] || scripts/check-profile.sh $(PROFILE) $(DIST_BIN)
 	@scripts/record-build.sh $(DIST_BIN) "dist, $$([ -f $(PROFILE) ] && echo with || echo without) the recorded profile"
 
@@ -161,11 +164,11 @@ check: check-rust check-rustdoc ## Check: format, lints, documentation, licences
 
 check-rustdoc: ## Check: only the links in comments
 	RUSTDOC="$(CURDIR)/scripts/rustdoc.sh" RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
-	  $(CARGO) doc $(CHECKED) --no-deps --document-private-items --quiet
+	  $(CARGO) doc $(CHECKED) $(POSTGRES) --no-deps --document-private-items --quiet
 
 check-rust: tools ## Check: only the format, lints and licences of the Rust code
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy $(CHECKED) --all-targets -- -D warnings
+	$(CARGO) clippy $(CHECKED) $(POSTGRES) --all-targets -- -D warnings
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
 	  $(CARGO) deny --log-level error check bans licenses sources; \
 	else \
@@ -196,7 +199,7 @@ advisories: tools ## Check: known vulnerabilities of dependencies
 fix: tools ## Check: format the code and apply lints
 	$(CARGO) fmt --all
 	taplo fmt --config .config/taplo.toml
-	$(CARGO) clippy $(CHECKED) --all-targets --fix --allow-dirty --allow-staged
+	$(CARGO) clippy $(CHECKED) $(POSTGRES) --all-targets --fix --allow-dirty --allow-staged
 
 # The benchmarks write benches/results/ and the pages of figures (benches/README.md). BASELINE is an older binary.
 BENCH = BIN=$(DIST_BIN) benches/run

@@ -29,7 +29,8 @@ scripts/deps-redis.sh || true
 # With the settings of the final build: cargo hashes them into the name of every function, and the compiler silently ignores
 # the counts of names that it does not know.
 CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
-    cargo build --profile dist --workspace --bin isotherm --target "$HOST" --target-dir "$TARGET"
+    cargo build --profile dist --workspace --features isotherm-benches/postgres --bin isotherm \
+    --target "$HOST" --target-dir "$TARGET"
 export LLVM_PROFILE_FILE=$SCRATCH/counts/%m.profraw
 "$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "${ISOTHERM_META##*:}" --nodes 3 --meta-nodes 3 --ranges 8 --redis >/dev/null
 "$BIN" config set redis.scripts true >/dev/null
