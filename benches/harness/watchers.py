@@ -34,6 +34,6 @@ class Watched:
     def load(self, *args: object) -> Json:
         return dict(json.loads(output(*self.command(*args))))
 
-    def latency(self, writes: int, rate: int, *args: object) -> Figures:
-        load = self.load("latency", "--writes", writes, "--rate", rate, *args)
+    def latency(self, writes: int, rate: int) -> Figures:
+        load = self.load("latency", "--writes", writes, "--rate", rate)
         return {"p50, ms": load["p50"], "p99, ms": load["p99"], "p50 of the put alone, ms": load["put_p50"]}

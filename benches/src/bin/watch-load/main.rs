@@ -43,12 +43,6 @@ enum Load {
         /// Writes per second, at most
         #[arg(long)]
         rate: u32,
-        /// Write new keys with this prefix, instead of spreading the keys
-        #[arg(long)]
-        prefix: Option<String>,
-        /// Follow this statement, whose first figure counts the written keys, instead of the changes
-        #[arg(long, requires = "prefix")]
-        total: Option<String>,
     },
     /// Writers in a closed loop
     Rate {
@@ -73,8 +67,6 @@ enum Load {
         #[arg(long)]
         changes: usize,
     },
-    /// Watches until it is killed
-    Follow,
 }
 
 /// No two writers share a key, because writes of a key at one timestamp would be one change.
@@ -131,30 +123,15 @@ async fn arrivals(
     Ok(seen)
 }
 
-async fn latency(
-    store: &Store,
-    writes: usize,
-    rate: u32,
-    prefix: Option<String>,
-    total: Option<String>,
-) -> anyhow::Result<Value> {
+async fn latency(store: &Store, writes: usize, rate: u32) -> anyhow::Result<Value> {
     let mut writer = store.writers(1).await?.remove(0);
-    let counts = match total {
-        Some(sql) => {
-            let mut counts = store.watch_count(sql).await?;
-            let before = counts.try_next().await?.context("the live total has ended")?;
-            counts.map_ok(move |count| count - before).boxed()
-        }
-        None => counted(store.watch(None).await?),
-    };
+    let counts = counted(store.watch(None).await?);
     let (mut begun, mut pace) = (Vec::new(), interval(Duration::from_secs(1) / rate));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut put_ms = Vec::new();
     let write = async {
         for number in 0..WARM_UP_WRITES + writes {
-            let key = prefix
-                .as_ref()
-                .map_or_else(|| key(0, number), |prefix| format!("{prefix}{number:09}"));
+            let key = key(0, number);
             pace.tick().await;
             begun.push(Instant::now());
             writer.put(key, record(number)).await?;
@@ -246,18 +223,12 @@ async fn catch_up(store: &Store, after: u64, changes: usize) -> anyhow::Result<V
 async fn main() -> anyhow::Result<()> {
     let Args { store, load } = Args::parse();
     let figures = match load {
-        Load::Latency { writes, rate, prefix, total } => {
-            latency(&store, writes, rate, prefix, total).await?
-        }
+        Load::Latency { writes, rate } => latency(&store, writes, rate).await?,
         Load::Rate { clients, seconds, no_watcher } => {
             rate(&store, clients, Duration::from_secs(seconds), !no_watcher).await?
         }
         Load::Fill { changes, batches } => fill(&store, changes, batches).await?,
         Load::CatchUp { after, changes } => catch_up(&store, after, changes).await?,
-        Load::Follow => {
-            store.watch(None).await?.try_for_each(async |_| Ok(())).await?;
-            anyhow::bail!("the watch has ended");
-        }
     };
     Ok(writeln!(std::io::stdout(), "{figures}")?)
 }

@@ -5,8 +5,8 @@ use etcd::watch_client::WatchClient;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use isotherm_client::{Bytes, Client, ClientOptions, Write};
+use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::kv_client::KvClient;
-use isotherm_proto::v1::{self as pb, query_response, sql_value};
 use tonic::transport::{Channel, Endpoint};
 
 #[allow(missing_docs)]
@@ -107,24 +107,6 @@ impl Store {
             values.try_next().await?;
         }
         Ok(values)
-    }
-
-    /// The first number of each result of a live total.
-    pub async fn watch_count(
-        &self,
-        sql: String,
-    ) -> anyhow::Result<BoxStream<'static, anyhow::Result<u64>>> {
-        let request = pb::QueryRequest { sql, ..Default::default() };
-        let responses =
-            KvClient::new(self.channel(0).await?).watch_query(request).await?.into_inner();
-        let count = |response: pb::QueryResponse| async move {
-            let Some(query_response::Part::Rows(rows)) = response.part else { return Ok(None) };
-            match rows.rows.first().and_then(|row| row.values.first()?.kind.as_ref()) {
-                Some(sql_value::Kind::Number(count)) => Ok(Some(count.parse()?)),
-                other => anyhow::bail!("the count is {other:?}"),
-            }
-        };
-        Ok(responses.err_into().try_filter_map(count).boxed())
     }
 }
 
