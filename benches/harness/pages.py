@@ -139,8 +139,11 @@ def section(result: Result, description: str) -> str:
         *([f"Baseline: {built(result, BASELINE)}"] if BASELINE in result.builds else []),
         *result.notes,
     ]
-    rows = [row(result, series) for series in result.series]
-    figures = table(rows, transposed=len(rows[0]) > 12)
+    # Variants that measure different quantities share few columns, so each quantity gets its own table.
+    by_quantity: dict[str, list[dict[str, str]]] = {}
+    for series in result.series:
+        by_quantity.setdefault(next(iter(series.rounds[0])), []).append(row(result, series))
+    figures = "\n\n".join(table(rows, transposed=len(rows[0]) > 12) for rows in by_quantity.values())
     return "\n\n".join([f"## {result.benchmark}", description, figures, "\n".join(f"* {fact}" for fact in facts)])
 
 

@@ -2,9 +2,10 @@
 
 A default cluster has the rows as JSON records, without an index. The peers have one copy of them and no writers, and
 DuckDB has no network. Ratios are of times: lower is faster. The first queries after the import have one round, and run in
-the order of the table. A restart leaves the files in the page cache; PostgreSQL is not restarted. The same rounds of a
-peer are the base of the first and of the repeated queries. The [method](README.md#sql) has the details. These figures are
-derived from TPC-H, and are not comparable to published TPC-H results.
+the order of the table. They use the columns that the import has cached, so only the first queries after a restart scan
+the rows. A restart leaves the files in the page cache; the peers are not restarted. The same rounds of DuckDB are the base
+of the first and of the repeated queries. The [method](README.md#sql) has the details. These figures are derived from
+TPC-H, and are not comparable to published TPC-H results.
 """
 
 import os
@@ -64,7 +65,7 @@ class Comparison:
             base = f"{query.name}: DuckDB"
             if "repeated" in self.parts:
                 yield Variant(f"{query.name}: repeated", partial(self.ask, query, QUIET_TURN_S), base)
-            if {"import", "repeated"} & set(self.parts):
+            if {"import", "repeated", "restart"} & set(self.parts):
                 yield Variant(base, partial(self.duck.measure, query, QUIET_TURN_S))
             for name, session in self.postgres.items():
                 if "repeated" in self.parts or (name == postgres.JSONB and query.name in queries.OFFICIAL):
@@ -94,7 +95,7 @@ class Comparison:
             return self.ask(query, 0)
 
         variants = [
-            Variant(f"{query.name}: first after a restart", partial(turn, query), f"{query.name}: {postgres.JSONB}")
+            Variant(f"{query.name}: first after a restart", partial(turn, query), f"{query.name}: DuckDB")
             for query in self.queries
             if query.name in queries.OFFICIAL
         ]

@@ -38,6 +38,13 @@ class PagesTest(unittest.TestCase):
     def test_a_table_has_medians_spreads_and_ratios_within_rounds(self) -> None:
         self.assertIn("| put, 1 client: Isotherm | 200 (100–900) | 0.80 (0.25–0.90) × etcd | 0.001 |", self.page)
 
+    def test_each_quantity_has_its_own_table(self) -> None:
+        quantities = {"put": "operations/s", "restart": "ready, s", "get": "operations/s"}
+        self.result.series = [Series(name, rounds=[{quantity: 1}]) for name, quantity in quantities.items()]
+        text = pages.section(self.result, "")
+        self.assertIn("\n\n| variant | operations/s |\n|---|---|\n| put | 1 |\n| get | 1 |\n\n", text)
+        self.assertIn("\n\n| variant | ready, s |\n|---|---|\n| restart | 1 |\n\n", text)
+
     def test_a_baseline_is_in_the_output_of_a_run_but_not_on_the_page(self) -> None:
         printed = pages.section(self.result, "")
         self.assertIn("× etcd | 2 |", printed)
