@@ -22,48 +22,59 @@ Compare figures only within a section. Each section is a run of its own, and nam
 same load on the same build can differ widely between runs. Where a
 command has `BASELINE`, an older binary took turns with the measured one; its figures are only in the JSON file.
 The [method](README.md#method) applies to all sections."""
-# The rows of the README's second table: the benchmark, the label, the variant, and the variant of the same run that it
-# is compared with. The choice does not depend on the figures, so a loss is shown like a win.
+# The rows of the README: the benchmark, the load, the one system that the row is compared with, and its cases, of which the
+# first is the good one. A case has a label, its variant, and the variant of that system in the same run.
 HEADLINES = [
-    ("merging", "put, 64 clients, default cluster, no totals", "64 clients: default cluster", "64 clients: etcd"),
-    ("merging", "put, 64 clients, 8 kept ranges", "64 clients: 8 kept ranges", "64 clients: etcd"),
-    ("ranges", "put, 256 clients, 512 kept ranges", "512 ranges", "8 ranges"),
-    ("transfers", "transfer across two ranges, 256 clients", "transfer: Isotherm", "transfer: PostgreSQL"),
-    ("transfers", "transfer across two ranges, 256 clients", "transfer: Isotherm", "transfer: etcd"),
-    ("transfers", "the same with one hot account", "hot account: Isotherm", "hot account: PostgreSQL, 2 clients"),
-    ("redis-pipelines", "GET in pipelines of 16", "GET, pipelines of 16: Isotherm", "GET, pipelines of 16: Redis"),
-    ("redis-pipelines", "SET in pipelines of 16", "SET, pipelines of 16: Isotherm", "SET, pipelines of 16: Redis"),
-    ("redis-pipelines", "rate limiter in Lua, one key", "limiter, one key: Isotherm", "limiter, one key: Redis"),
+    (
+        "merging",
+        "puts of 64 clients",
+        "etcd",
+        [
+            ("in {ranges}", "64 clients: default cluster", "64 clients: etcd"),
+            ("in {ranges}", "64 clients: 8 kept ranges", "64 clients: etcd"),
+        ],
+    ),
+    (
+        "compare",
+        "gets of 256 clients",
+        "etcd",
+        [
+            ("batched from Rust", "get, 256 clients: Isotherm", "get, 256 clients: etcd"),
+            ("by single gRPC calls", "get, 256 clients: Isotherm, unary", "get, 256 clients: etcd"),
+        ],
+    ),
+    (
+        "transfers",
+        "transfers",
+        "PostgreSQL",
+        [
+            ("with a hot account", "hot account: Isotherm", "hot account: PostgreSQL, 2 clients"),
+            ("without one", "transfer: Isotherm", "transfer: PostgreSQL"),
+        ],
+    ),
+    (
+        "tpch",
+        "query 1, derived from TPC-H",
+        "DuckDB",
+        [
+            ("from cached columns", "query 1: repeated", "query 1: DuckDB"),
+            ("beside writers", "query 1: beside updates", "query 1: DuckDB again"),
+            ("after a restart", "query 1: first after a restart", "query 1: DuckDB"),
+        ],
+    ),
     (
         "redis-pipelines",
-        "rate limiter in Lua, a key per user",
-        "limiter, a key per user: Isotherm",
-        "limiter, a key per user: Redis",
+        "pipelines",
+        "Redis without replicas",
+        [
+            ("for `GET`", "GET, pipelines of 16: Isotherm", "GET, pipelines of 16: Redis"),
+            ("for `SET`", "SET, pipelines of 16: Isotherm", "SET, pipelines of 16: Redis"),
+        ],
     ),
-    ("totals", "total of 5,000,000 rows by a scan", "5,000,000 rows, scan", "5,000,000 rows, PostgreSQL"),
-    ("totals", "total of 5,000,000 rows from an index", "5,000,000 rows, index", ""),
-    ("scheduler", "put to a hot spot, 64 clients", "64 clients, scheduler on", "64 clients, scheduler off"),
-    ("hotspot", "get of a spread hot spot, CPU quota per node", "reads, spread", "reads, one leader"),
-    ("hot-key", "get of one key on three nodes, CPU quota per node", "three nodes", "one leader"),
-    ("failover", "longest put when a node is killed, 8 ranges", "8 ranges", ""),
 ]
-IN_README = list(dict.fromkeys(["compare", "tpch", *(name for name, *_ in HEADLINES)]))
+IN_README = [name for name, *_ in HEADLINES]
 # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
 UNPUBLISHED = {("expiry", "MB after")}
-OWN_COLUMNS = {"Isotherm": "Isotherm, Rust client", "Isotherm, unary": "Isotherm, unary gRPC"}
-# The cases of `tpch` in the README, and the base of each.
-SQL_COLUMNS = {
-    "first after the import": "DuckDB",
-    "repeated": "DuckDB",
-    "beside updates": "DuckDB",
-    "first after a restart": "PostgreSQL with `jsonb`",
-}
-# Columns whose figures would mislead without what their system leaves out.
-CAVEATS = {
-    "PostgreSQL": "PostgreSQL has no failover here.",
-    "Redis": "Redis syncs only on its primary, so a failover can lose writes.",
-    "NATS JetStream": "Before version 2.10, NATS replies without a sync, so a power failure can lose writes.",
-}
 
 
 def number(value: float) -> str:
@@ -179,69 +190,25 @@ def measure_of(series: Series) -> tuple[str, str]:
     return ("time", " ms") if name.endswith(", ms") else ("rate", "/s")
 
 
-def figure(series: Series) -> str:
+def headline_cell(result: Result, label: str, variant: str, reference: str) -> str:
+    series = result.find(variant)
+    ratio = ratios(series, result.find(reference)) if series else []
+    if not series or not ratio:
+        return f"not measured: {variant}"
     ranges = spread(series.values("ranges afterwards"))
-    layout = ranges and f" in {ranges} range{'' if ranges == '1' else 's'}"
-    return number(median(series.values())) + measure_of(series)[1] + layout
+    label = label.format(ranges=f"{ranges} range{'' if ranges == '1' else 's'}")
+    return f"**{number(median(ratio))}×** {label} ({number(median(series.values()))}{measure_of(series)[1]})"
 
 
-def comparison(result: Result) -> str:
-    rows: dict[str, dict[str, str]] = {}
-    for series in result.series:
-        load, _, system = series.variant.partition(": ")
-        if series.build == CURRENT and load.startswith(("put", "get", "sum")):
-            ratio = ratios(series, result.find(series.reference))
-            suffix = f" ({number(median(ratio))} × {short(series.reference, series.variant)})" if ratio else ""
-            rows.setdefault(load, {})[OWN_COLUMNS.get(system, system)] = figure(series) + suffix
-    if not rows:
-        return ""
-    caveats = [text for system, text in CAVEATS.items() if any(system in cells for cells in rows.values())]
-    # The sum runs first, but has the fewest columns.
-    loads = sorted(rows, key=lambda load: load.startswith("sum"))
-    lines = [
-        "[This comparison](benches/RESULTS.md#compare) uses a cluster with default settings, which answers the sums first.",
-        f"\n{table({'load': load} | rows[load] for load in loads)}\n",
-        "The Rust client sends batches, while unary gRPC makes one call per operation, as the client of etcd does.",
-        "Isotherm reads by the leader's lease, while etcd confirms reads with a quorum.",
-        "The sum is repeated without writers, so Isotherm answers it from cached columns. The client of etcd reads all rows.",
-    ]
-    return "\n".join(lines + caveats)
-
-
-def sql_comparison(result: Result) -> str:
-    rows: dict[str, dict[str, str]] = {}
-    for series in result.series:
-        query, _, case = series.variant.partition(": ")
-        if case in SQL_COLUMNS:
-            ratio = ratios(series, result.find(series.reference))
-            suffix = f" ({number(median(ratio))} × {SQL_COLUMNS[case]})" if ratio else ""
-            rows.setdefault(query, {"SQL": query})[case] = figure(series) + suffix
-    lead = (
-        "[These queries](benches/RESULTS.md#tpch) read TPC-H's `lineitem` at scale factor "
-        f"{result.parameters['BENCH_SCALE']}.\n"
-        "The rows are JSON records without an index, and leaders [cache their columns](docs/book/programming/columns.md).\n"
-        "Ratios are of times, so lower is faster. The updates share the cores with the queries, while the peers have no\n"
-        "writers. The first queries have fewer rounds."
-    )
-    return f"{lead}\n\n{table(rows.values())}"
-
-
-def other_runs(found: Mapping[str, Result]) -> str:
-    rows = []
-    for name, label, variant, reference in HEADLINES:
-        if (result := found.get(name)) and (series := result.find(variant)):
-            base = result.find(reference)
-            ratio, quantity = ratios(series, base), measure_of(series)[0]
-            rows.append(
-                {
-                    "load": f"[{label}](benches/RESULTS.md#{name})",
-                    "Isotherm": figure(series),
-                    "base": f"{short(reference, variant)}: {figure(base)}" if base else "",
-                    "Isotherm / base": f"{number(median(ratio))} × the {quantity}" if ratio else "",
-                }
-            )
-    lead = "The next figures come from separate benchmarks. Compare each only with its base, with which it took turns."
-    return f"{lead}\n\n{table(rows)}" if rows else ""
+def headline(result: Result, load: str, base: str, cases: Sequence[tuple[str, str, str]]) -> dict[str, str]:
+    good, *bad = (headline_cell(result, *case) for case in cases)
+    measured = [series for _, variant, _ in cases if (series := result.find(variant))]
+    return {
+        "load": f"[{load}](benches/RESULTS.md#{result.benchmark})",
+        "compared with": f"{measure_of(measured[0])[0]} of {base}" if measured else base,
+        "good case": good,
+        "bad case": ", ".join(bad),
+    }
 
 
 def origins(used: Iterable[Result]) -> str:
@@ -256,20 +223,13 @@ def origins(used: Iterable[Result]) -> str:
 
 
 def headlines(found: Mapping[str, Result]) -> str:
-    tables = {"compare": comparison, "tpch": sql_comparison}
-    parts = [render(found[name]) for name, render in tables.items() if name in found]
-    parts = [part for part in (*parts, other_runs(found)) if part]
-    if not parts:
+    rows = [headline(found[name], load, base, cases) for name, load, base, cases in HEADLINES if name in found]
+    if not rows:
         return "No figures are recorded. The [benchmarks](benches/README.md) list their commands."
     used = [found[name] for name in IN_README if name in found]
     members = " or ".join(sorted({result.parameters.get("BENCH_META_NODES", "3") for result in used}))
-    method = (
-        f"In these runs, 3 nodes, {members} meta members and the clients share one machine.\n"
-        "A figure is the median of several rounds. A ratio is the median of the ratios within each round, so it can\n"
-        "differ from the ratio of two figures. `make figures` runs the same benchmarks with the `dist` build.\n"
-        f"{origins(used)}"
-    )
-    return "\n\n".join([method, *parts])
+    method = f"Here 3 nodes, {members} meta members and the clients share one machine. For times, lower is better."
+    return f"{method}\n{origins(used)}\n\n{table(rows)}"
 
 
 def with_generated(path: Path, generated: str) -> str:

@@ -28,6 +28,8 @@ class PagesTest(unittest.TestCase):
         self.method = self.root / "benches/README.md"
         self.method.write_text(pages.BEGIN + pages.END)
         series = [puts("Isotherm", 100, 900, 200), puts("baseline", 50, 450, 100), puts("etcd", 400, 1000, 250)]
+        gets = {"Isotherm": 300, "Isotherm, unary": 80, "etcd": 100}
+        series += [Series(f"get, 256 clients: {name}", rounds=[{"operations/s": rate}]) for name, rate in gets.items()]
         builds = {CURRENT: {"commit": "abc", "built": "dist"}}
         machine = {"cpu": "a CPU", "cores": "2", "memory_gib": "8"}
         self.result = Result("compare", "2000-01-01", "benches/run compare", {}, builds, machine, [], series)
@@ -64,11 +66,10 @@ class PagesTest(unittest.TestCase):
         builds = {CURRENT: {"commit": "def", "built": "release"}}
         results.write(replace(self.result, benchmark="merging", builds=builds, series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
-        comparison, others = self.readme.read_text().split("separate benchmarks")
-        self.assertIn("* `compare`: commit abc (dist)", comparison)
-        self.assertIn("* `merging`: commit def (release)", comparison)
-        self.assertNotIn("30/s", comparison)
-        self.assertIn("| 30/s in 8 ranges | etcd: 60/s | 0.50 × the rate |", others)
+        text = self.readme.read_text()
+        self.assertIn("* `compare`: commit abc (dist)", text)
+        self.assertIn("* `merging`: commit def (release)", text)
+        self.assertIn("| **0.50×** in 8 ranges (30/s) |", text)
 
     def test_results_share_an_origin_only_if_build_and_machine_are_equal(self) -> None:
         same = replace(self.result, benchmark="merging")
@@ -79,10 +80,14 @@ class PagesTest(unittest.TestCase):
         self.assertIn("* `merging`: commit abc (dist) on 2 cores (another)", pages.origins([self.result, elsewhere]))
 
     def test_every_headline_has_its_variants_in_the_recorded_results(self) -> None:
-        for name, label, *variants in pages.HEADLINES:
-            recorded = results.read(cli.PUBLISHED / f"{name}.json")
-            for variant in filter(None, variants):
-                self.assertIsNotNone(recorded.find(variant), f"the README lacks a figure of '{label}'")
+        recorded = {name: results.read(cli.PUBLISHED / f"{name}.json") for name in pages.IN_README}
+        self.assertNotIn("not measured", pages.headlines(recorded))
+
+    def test_every_headline_has_a_bad_case_and_keeps_its_base(self) -> None:
+        for _, load, base, cases in pages.HEADLINES:
+            self.assertGreater(len(cases), 1, load)
+            for *_, reference in cases:
+                self.assertIn(f": {base.split()[0]}", reference)
 
     def test_the_comparison_shows_ranges_only_for_a_system_that_reports_them(self) -> None:
         measured = {"ops_per_s": 10, "p50_us": 1, "p99_us": 2, "ops_per_server_cpu_s": 4}
@@ -90,25 +95,24 @@ class PagesTest(unittest.TestCase):
             compare.series({"system": name, "workload": "put", "clients": 1, "rounds": [measured | {"ranges": ranges}]})
             for name, ranges in (("Isotherm", 8), ("etcd", None))
         ]
-        self.assertIn("| 10/s in 8 ranges (1 × etcd) | 10/s |", pages.comparison(self.result))
+        shown = [pages.row(self.result, series).get("ranges afterwards") for series in self.result.series]
+        self.assertEqual(shown, ["8", None])
 
     def test_cpu_time_is_not_shown_as_a_rate(self) -> None:
         times = {"Isotherm": 20, "Redis": 2}
         series = [Series(f"GET, pipelines of 16: {name}", rounds=[{CPU: time}]) for name, time in times.items()]
         results.write(replace(self.result, benchmark="redis-pipelines", series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
-        self.assertIn("| 20 µs | Redis: 2 µs | 10 × the CPU time |", self.readme.read_text())
+        self.assertIn("| CPU time of Redis without replicas | **10×** for `GET` (20 µs) |", self.readme.read_text())
 
     def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
         text = self.readme.read_text()
-        self.assertIn("| put, 1 client | 200/s (0.80 × etcd) | 400/s |", text)
+        self.assertIn("| **3×** batched from Rust (300/s) | **0.80×** by single gRPC calls (80/s) |", text)
         self.assertTrue(text.startswith(f"before\n{pages.BEGIN}") and text.endswith(f"{pages.END}\nafter\n"))
 
-    def test_the_readme_has_the_caveats_of_the_systems_that_it_shows(self) -> None:
-        self.result.series.append(puts("Redis", 900, 900, 900))
-        text = pages.headlines({"compare": self.result})
-        self.assertIn("a failover can lose writes", text)
-        self.assertNotIn("NATS", text)
+    def test_the_readme_says_that_a_bad_case_is_missing(self) -> None:
+        self.result.series = [series for series in self.result.series if "unary" not in series.variant]
+        self.assertIn("(300/s) | not measured: ", pages.headlines({"compare": self.result}))
 
     def test_the_check_finds_an_edited_figure_and_writes_nothing(self) -> None:
         pages.update(self.root, DESCRIPTIONS, check=True)

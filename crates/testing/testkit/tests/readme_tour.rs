@@ -23,6 +23,14 @@ struct Step {
     shown: Vec<String>,
 }
 
+impl Step {
+    /// Whether the page shows an error as a terminal does, without a redirection.
+    fn is_refused(&self) -> bool {
+        let is_error = self.shown.last().is_some_and(|line| line.starts_with("isotherm: "));
+        is_error && !self.command.contains("2>&1")
+    }
+}
+
 fn page(name: &str) -> String {
     let path = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../..").join(name);
     fs::read_to_string(path).unwrap()
@@ -208,8 +216,16 @@ fn has_redis_cli() -> bool {
 #[test]
 fn readme_tour_shows_the_output_of_its_commands() {
     let readme = page("README.md");
-    let tour = readme.split_once("\n## A tour\n").unwrap().1;
-    let mut steps = steps(tour.split_once("\n## ").unwrap().0);
+    let tour = readme.split_once("\n## A quota and a live total\n").unwrap().1;
+    let steps = steps(tour.split_once("\n## ").unwrap().0);
+    assert!(steps.iter().any(Step::is_refused));
+    assert!(steps.iter().any(|step| step.command.contains("--watch")));
+    assert_prints_as_shown(&steps);
+}
+
+#[test]
+fn commands_sql_and_redis_work_on_one_local_cluster() {
+    let mut steps = steps(&page("crates/testing/testkit/tests/readme_tour/features.md"));
     assert!(steps.iter().any(|step| step.command.starts_with("isotherm aggregate")));
     assert!(steps.iter().any(|step| step.command.contains(REDIS_CLI)));
     if !has_redis_cli() {
@@ -261,7 +277,8 @@ fn assert_prints_as_shown(steps: &[Step]) {
     let sandbox = Sandbox::new();
     let mut wrong = Vec::new();
     let mut background = "";
-    for Step { command, shown } in steps {
+    for step in steps {
+        let Step { command, shown } = step;
         if let Some(job) = command.strip_suffix(" &") {
             background = job;
             continue;
@@ -270,6 +287,8 @@ fn assert_prints_as_shown(steps: &[Step]) {
             Some((last, shown)) if last == "^C" => {
                 (shown, sandbox.run_live(command, background, shown.len()))
             }
+            // With `!` the shell succeeds only if the command fails.
+            _ if step.is_refused() => (&shown[..], sandbox.run(&format!("! {command} 2>&1"))),
             _ => (&shown[..], sandbox.run(command)),
         };
         let printed = sandbox.printed(&output);
