@@ -180,7 +180,7 @@ mod tests {
     fn table_of_the_reference_page_is_up_to_date() {
         const HEAD: &str = "| pool | holds | 512 MiB | 2 GiB | 8 GiB |\n|---|---|---|---|---|\n";
         let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
-        let path = format!("{package}/../../../docs/book/operating/sizing.md");
+        let path = format!("{package}/../../../docs/book/reference/resources.md");
         let row = |pool: &Pool| {
             let sizes = [512, 2048, 8192].map(|mib| (plan(mib).bytes(*pool) / MIB).to_string());
             format!("| `{}` | {} | {} |", pool.name(), pool.holds(), sizes.join(" | "))

@@ -146,7 +146,7 @@ fn back_up(operator: &Operated) -> String {
 
 async fn backup_is_restored_into_a_new_cluster(mut section: Section) {
     let mut old = Operated::start(with_members(1)).await;
-    section.fill("/backups/monday", &back_up(&old));
+    section.fill("/backups/shop", &back_up(&old));
     let all = old.cluster.members();
     old.lose_disks(&all);
     let new = Operated::start_empty(ClusterOptions { nodes: 1, ..with_members(1) }).await;
@@ -186,7 +186,7 @@ async fn span_is_restored(mut section: Section) {
     // Each node has one range. The second range has all rows of the backup.
     let mut operator =
         Operated::start(ClusterOptions { nodes: 2, replicas: 1, ..with_members(1) }).await;
-    section.fill("/backups/monday", &back_up(&operator));
+    section.fill("/backups/shop", &back_up(&operator));
     operator.ok("put A later");
     let host = ranges(&client(&operator.cluster)).await[1].descriptor.replicas[0].node;
     let lost = Node(usize::from(operator.id(Node(1)) == host.get()));
@@ -194,6 +194,8 @@ async fn span_is_restored(mut section: Section) {
     assert_eq!(section.run(&operator).json()["spans_without_copy"], 1);
     section.run(&operator);
     assert_eq!(operator.eventually_ok("scan --from a").out, "");
+    let settings = operator.ok("config show").json();
+    section.fill("TIMESTAMP", settings["history.begins"].as_str().unwrap());
     assert_eq!(section.run(&operator).json()["rows"], 5);
     section.run(&operator);
     let rows = operator.ok("scan").out;
