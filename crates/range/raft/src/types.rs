@@ -8,7 +8,7 @@ use bytes::Bytes;
 use isotherm_types::NodeId;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
-use std::fmt;
+use std::{fmt, io};
 
 /// Payload of a log entry. Opaque to openraft; decoded only when the entry is applied.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +50,20 @@ impl Reply {
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reply").field("is_some", &self.value.is_some()).finish()
+    }
+}
+
+/// The data of a snapshot, while openraft passes it between a state machine and the network. These agree on its type.
+pub struct BoxedSnapshot(Box<dyn Any + Send>);
+
+impl BoxedSnapshot {
+    pub(crate) fn wrap(typed: Snapshot<impl Send + 'static>) -> Snapshot<Self> {
+        Snapshot { meta: typed.meta, snapshot: Self(Box::new(typed.snapshot)) }
+    }
+
+    pub(crate) fn downcast<D: Any>(self) -> io::Result<D> {
+        let data = self.0.downcast().map(|data| *data);
+        data.map_err(|_| io::Error::other("the snapshot belongs to another kind of state machine"))
     }
 }
 

@@ -6,8 +6,9 @@ use super::error::NotLeader;
 use super::state_machine::ReplicaStateMachine;
 use super::timer::{Switches, Timer};
 use crate::log_store::{LogStore, LogView};
-use crate::network::{Factory, LongLease, SnapshotSender, VoteGate};
+use crate::network::{Factory, LongLease, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
+use futures::future::BoxFuture;
 use isotherm_types::ReplicaId;
 use std::mem;
 use std::sync::Arc;
@@ -19,15 +20,15 @@ use tokio_util::task::AbortOnDropHandle;
 /// An instance that does not end within this time is left to itself. Its work is refused.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A running openraft instance with the state machine `S`. After a failure its owner replaces it as a whole.
-pub struct Instance<S: ReplicaStateMachine> {
+/// A running openraft instance. After a failure its owner replaces it as a whole.
+pub struct Instance {
     /// Number of the instance; it grows with every new instance of the replica.
     pub generation: u64,
     /// View of the replica's log.
     pub log: LogView,
     /// When the instance was created.
     pub built: Instant,
-    pub(crate) raft: Raft<Adapter<S>>,
+    pub(super) raft: Raft<Adapter>,
     pub(super) metrics: MetricsReceiver,
     pub(super) long_lease: Arc<LongLease>,
     pub(super) vote_requests: Arc<AtomicU64>,
@@ -38,50 +39,62 @@ pub struct Instance<S: ReplicaStateMachine> {
     votes_withheld_until: Option<Instant>,
 }
 
-impl<S: ReplicaStateMachine> Instance<S> {
+impl Instance {
     /// Starts the instance `generation` of `replica` over its `log`. The error is the reason of a failure.
-    pub async fn start<N>(
+    /// `network` must send the kind of snapshots that `state_machine` builds.
+    pub fn start(
         replica: ReplicaId,
         generation: u64,
         config: InstanceConfig,
-        network: Factory<N>,
+        network: Factory,
         log: LogStore,
-        state_machine: S,
-    ) -> Result<Self, String>
-    where
-        N: SnapshotSender<SnapshotData = S::SnapshotData>,
-    {
-        let view = log.view();
-        let InstanceConfig { raft: config, schedule, switches } = config;
-        let long_lease = network.long_lease();
-        let (config, state_machine) = (Arc::new(config), Adapter(state_machine));
-        let raft = Raft::new(replica.get(), config, network, log, state_machine).await;
-        let raft = raft.map_err(|fatal| fatal.to_string())?;
-        let metrics = raft.metrics();
-        let built = Instant::now();
-        let (switches, watched) = watch::channel(switches);
-        let vote_requests = Arc::<AtomicU64>::default();
-        let timer = Timer {
-            me: replica.get(),
-            raft: raft.clone(),
-            metrics: metrics.clone(),
-            long_lease: long_lease.clone(),
-            vote_requests: vote_requests.clone(),
-            schedule,
-        };
-        let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
-        let timer = AbortOnDropHandle::new(tokio::spawn(timer));
-        Ok(Self {
-            generation,
-            log: view,
-            built,
-            raft,
-            metrics,
-            long_lease,
-            vote_requests,
-            switches,
-            timer,
-            votes_withheld_until: None,
+        state_machine: impl ReplicaStateMachine,
+    ) -> BoxFuture<'static, Result<Self, String>> {
+        Self::start_boxed(replica, generation, config, network, log, Adapter::new(state_machine))
+    }
+
+    #[inline(never)]
+    fn start_boxed(
+        replica: ReplicaId,
+        generation: u64,
+        config: InstanceConfig,
+        network: Factory,
+        log: LogStore,
+        state_machine: Adapter,
+    ) -> BoxFuture<'static, Result<Self, String>> {
+        Box::pin(async move {
+            let view = log.view();
+            let InstanceConfig { raft: config, schedule, switches } = config;
+            let long_lease = network.long_lease();
+            let raft =
+                Raft::new(replica.get(), Arc::new(config), network, log, state_machine).await;
+            let raft = raft.map_err(|fatal| fatal.to_string())?;
+            let metrics = raft.metrics();
+            let built = Instant::now();
+            let (switches, watched) = watch::channel(switches);
+            let vote_requests = Arc::<AtomicU64>::default();
+            let timer = Timer {
+                me: replica.get(),
+                raft: raft.clone(),
+                metrics: metrics.clone(),
+                long_lease: long_lease.clone(),
+                vote_requests: vote_requests.clone(),
+                schedule,
+            };
+            let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
+            let timer = AbortOnDropHandle::new(tokio::spawn(timer));
+            Ok(Self {
+                generation,
+                log: view,
+                built,
+                raft,
+                metrics,
+                long_lease,
+                vote_requests,
+                switches,
+                timer,
+                votes_withheld_until: None,
+            })
         })
     }
 
@@ -102,7 +115,7 @@ impl<S: ReplicaStateMachine> Instance<S> {
         &mut self,
         period: Duration,
         may_vote: F,
-    ) -> impl Future<Output = ()> + Send + use<S, F>
+    ) -> impl Future<Output = ()> + Send + use<F>
     where
         F: FnOnce() -> bool + Send + 'static,
     {
@@ -146,44 +159,61 @@ impl<S: ReplicaStateMachine> Instance<S> {
 
     /// Starts an election, beginning with a pre-vote: leases are respected. The error is the reason of a
     /// failure of the instance.
-    pub async fn campaign(&self) -> Result<(), String> {
-        self.raft.trigger().elect(true).await.map_err(|fatal| fatal.to_string())
+    pub fn campaign(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(
+            async move { self.raft.trigger().elect(true).await.map_err(|fatal| fatal.to_string()) },
+        )
     }
 
     /// Starts an election at once, also during a lease: for the only voter of a group, and for tests.
-    pub async fn campaign_at_once(&self) -> Result<(), String> {
-        self.raft.trigger().elect(false).await.map_err(|fatal| fatal.to_string())
+    pub fn campaign_at_once(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            self.raft.trigger().elect(false).await.map_err(|fatal| fatal.to_string())
+        })
     }
 
     /// Sends a heartbeat now, if this replica leads. Returns `false` if the instance has ended.
-    pub async fn send_heartbeat(&self) -> bool {
-        self.raft.trigger().heartbeat().await.is_ok()
+    pub fn send_heartbeat(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.raft.trigger().heartbeat().await.is_ok() })
     }
 
     /// Ends the pause after failed requests to `follower`, if this replica leads.
-    pub async fn retry_replication(&self, follower: ReplicaId) {
-        // An instance that has ended replicates nothing.
-        let _ = self.raft.trigger().reset_backoff([follower.get()]).await;
+    pub fn retry_replication(&self, follower: ReplicaId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // An instance that has ended replicates nothing.
+            let _ = self.raft.trigger().reset_backoff([follower.get()]).await;
+        })
     }
 
     /// Begins a transfer of the leadership. From then on this instance proposes nothing until the next
     /// election. Returns whether the transfer began.
-    pub async fn transfer_leader(&self, to: ReplicaId) -> bool {
-        self.raft.trigger().transfer_leader(to.get()).await.is_ok()
+    pub fn transfer_leader(&self, to: ReplicaId) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.raft.trigger().transfer_leader(to.get()).await.is_ok() })
     }
 
     /// Purges the log up to the entry `upto`, or up to the newest snapshot if that is older.
-    pub async fn purge_log(&self, upto: u64) {
-        // openraft purges up to the id of its last snapshot at most, so this builds a new one first.
-        if self.raft.trigger().snapshot().await.is_ok() {
-            // An instance that has ended purges nothing.
-            let _ = self.raft.trigger().purge_log(upto).await;
-        }
+    pub fn purge_log(&self, upto: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // openraft purges up to the id of its last snapshot at most, so this builds a new one first.
+            if self.raft.trigger().snapshot().await.is_ok() {
+                // An instance that has ended purges nothing.
+                let _ = self.raft.trigger().purge_log(upto).await;
+            }
+        })
     }
 
     /// Ends the instance, or stops waiting for that after some seconds. Returns whether it has ended.
     pub async fn shutdown(&self) -> bool {
-        self.timer.abort();
-        tokio::time::timeout(SHUTDOWN_TIMEOUT, self.raft.shutdown()).await.is_ok()
+        tokio::time::timeout(SHUTDOWN_TIMEOUT, self.end()).await.is_ok()
+    }
+
+    /// Ends the instance, however long that takes.
+    pub(crate) fn end(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.timer.abort();
+            if let Err(error) = self.raft.shutdown().await {
+                tracing::warn!(error = %error, "consensus instance did not stop cleanly");
+            }
+        })
     }
 }

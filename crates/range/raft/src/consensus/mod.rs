@@ -13,6 +13,9 @@
 //! | `state_machine.rs`, `adapter.rs` | the state machine below an instance, and its connection with openraft |
 //! | `error.rs` | why a leader's request failed |
 //! | `storage_suite.rs` | openraft's tests of a log store with a state machine |
+//!
+//! openraft is large and generic, and only this crate should compile it. So an instance boxes its state machine, and its
+//! methods return boxed futures: the body of an `async fn` would be compiled in every crate that awaits it.
 
 mod adapter;
 mod change_members;

@@ -2,10 +2,10 @@
 
 use super::error::ProposeError;
 use super::instance::Instance;
-use super::state_machine::ReplicaStateMachine;
 use crate::types::{
     Command, CommittedLeaderId, LogId, ProgressResponder, Reply, TypeConfig, WriteResult,
 };
+use futures::future::BoxFuture;
 use openraft::alias::OneshotReceiverOf;
 
 /// Receives the id of an entry when it is committed. An error: that did not happen under this leadership.
@@ -30,28 +30,30 @@ impl ProposedEntry {
     }
 }
 
-impl<S: ReplicaStateMachine> Instance<S> {
+impl Instance {
     /// Proposes `command`. With `leadership`, it enters the log only if this replica leads under that one. An
     /// error is always [`ProposeError::Indeterminate`]: the instance has failed, before or after it took the
     /// command. Refusals are the result of [`ProposedEntry::applied`].
-    pub async fn propose(
+    pub fn propose(
         &self,
         command: Command,
         leadership: Option<CommittedLeaderId>,
         reports_commit: bool,
-    ) -> Result<ProposedEntry, ProposeError> {
-        let (responder, committed, outcome) = if reports_commit {
-            let (responder, committed, outcome) = ProgressResponder::<WriteResult>::new();
-            (responder, Some(committed), outcome)
-        } else {
-            let (responder, outcome) = ProgressResponder::<WriteResult>::complete_only();
-            (responder, None, outcome)
-        };
-        let mut write = self.raft.write(command).responder(responder);
-        if let Some(leadership) = leadership {
-            write = write.with_leader(leadership);
-        }
-        write.await.map_err(|_| ProposeError::Indeterminate)?;
-        Ok(ProposedEntry { committed, outcome })
+    ) -> BoxFuture<'_, Result<ProposedEntry, ProposeError>> {
+        Box::pin(async move {
+            let (responder, committed, outcome) = if reports_commit {
+                let (responder, committed, outcome) = ProgressResponder::<WriteResult>::new();
+                (responder, Some(committed), outcome)
+            } else {
+                let (responder, outcome) = ProgressResponder::<WriteResult>::complete_only();
+                (responder, None, outcome)
+            };
+            let mut write = self.raft.write(command).responder(responder);
+            if let Some(leadership) = leadership {
+                write = write.with_leader(leadership);
+            }
+            write.await.map_err(|_| ProposeError::Indeterminate)?;
+            Ok(ProposedEntry { committed, outcome })
+        })
     }
 }

@@ -2,13 +2,13 @@
 
 use super::error::ReadIndexError;
 use super::instance::Instance;
-use super::state_machine::ReplicaStateMachine;
 use crate::types::CommittedLeaderId;
+use futures::future::BoxFuture;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{Instant, LinearizerOption};
 use std::time::Duration;
 
-impl<S: ReplicaStateMachine> Instance<S> {
+impl Instance {
     /// Whether this replica has the leadership `of` and a lease: a quorum responded to a request that is not older
     /// than `lease`. In contrast to [`Self::read_index`] this does not ask the consensus core, so it is fast, and it
     /// does not know about transfers of the leadership.
@@ -27,24 +27,26 @@ impl<S: ReplicaStateMachine> Instance<S> {
     ///
     /// Returns the read index. A read is linearizable once this entry is applied here, if the replica then
     /// still has the leadership that it had before this call.
-    pub async fn read_index(
+    pub fn read_index(
         &self,
         lease: Duration,
         timeout: Option<Duration>,
-    ) -> Result<u64, ReadIndexError> {
-        let mut option = LinearizerOption::new(Some(lease), true);
-        if let Some(timeout) = timeout {
-            option = option.with_wait_timeout(timeout);
-        }
-        match self.raft.get_read_linearizer(option).await {
-            Ok(linearizer) => Ok(linearizer.read_log_id().index()),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
-                Err(ReadIndexError::NotLeader(to.into()))
+    ) -> BoxFuture<'_, Result<u64, ReadIndexError>> {
+        Box::pin(async move {
+            let mut option = LinearizerOption::new(Some(lease), true);
+            if let Some(timeout) = timeout {
+                option = option.with_wait_timeout(timeout);
             }
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-                Err(ReadIndexError::NoQuorum)
+            match self.raft.get_read_linearizer(option).await {
+                Ok(linearizer) => Ok(linearizer.read_log_id().index()),
+                Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
+                    Err(ReadIndexError::NotLeader(to.into()))
+                }
+                Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+                    Err(ReadIndexError::NoQuorum)
+                }
+                Err(RaftError::Fatal(_)) => Err(ReadIndexError::Ended),
             }
-            Err(RaftError::Fatal(_)) => Err(ReadIndexError::Ended),
-        }
+        })
     }
 }

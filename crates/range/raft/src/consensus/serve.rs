@@ -1,65 +1,87 @@
 //! Serves the requests of other replicas (`network/serve.rs`).
 
 use super::instance::Instance;
-use super::state_machine::ReplicaStateMachine;
 use crate::network::{self, Method, VoteGate};
 use crate::sender::{FrameSink, FrameSource};
-use crate::types::{Entry, Snapshot, SnapshotResponse, Vote};
+use crate::types::{BoxedSnapshot, Entry, Snapshot, SnapshotResponse, Vote};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use isotherm_types::ReplicaId;
 use std::sync::atomic::Ordering;
 
-impl<S: ReplicaStateMachine> Instance<S> {
+/// Whether the disk has space for these entries.
+type HasDiskSpace<'a> = dyn Fn(&[Entry]) -> bool + Send + Sync + 'a;
+
+impl Instance {
     /// Serves one call. An error is a refusal: the caller gets no response of openraft. Without disk space,
     /// entries are refused. Votes and heartbeats are accepted, because they are small and a group has no leader
     /// without them.
-    pub async fn serve_call(
-        &self,
+    pub fn serve_call<'a>(
+        &'a self,
         method: Method,
         payload: Bytes,
         gate: VoteGate,
-        has_disk_space: impl Fn(&[Entry]) -> bool + Send,
-    ) -> Result<Bytes, String> {
-        if matches!(method, Method::Vote) {
-            self.vote_requests.fetch_add(1, Ordering::Relaxed);
-        }
-        network::serve_call(&self.raft, &self.long_lease, method, payload, gate, has_disk_space)
-            .await
+        has_disk_space: &'a HasDiskSpace<'a>,
+    ) -> BoxFuture<'a, Result<Bytes, String>> {
+        Box::pin(async move {
+            if matches!(method, Method::Vote) {
+                self.vote_requests.fetch_add(1, Ordering::Relaxed);
+            }
+            network::serve_call(&self.raft, &self.long_lease, method, payload, gate, has_disk_space)
+                .await
+        })
     }
 
     /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it,
     /// or entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
-    pub async fn serve_stream(
-        &self,
+    pub fn serve_stream<'a>(
+        &'a self,
         source: FrameSource,
         sink: FrameSink,
-        has_disk_space: impl Fn(&[Entry]) -> bool + Send + Sync + 'static,
-        taken: impl Fn(),
-    ) {
-        network::serve_stream(
-            &self.raft,
-            self.long_lease.clone(),
-            source,
-            sink,
-            has_disk_space,
-            taken,
-        )
-        .await;
+        has_disk_space: Box<HasDiskSpace<'static>>,
+        taken: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            network::serve_stream(
+                &self.raft,
+                self.long_lease.clone(),
+                source,
+                sink,
+                has_disk_space,
+                taken,
+            )
+            .await;
+        })
     }
 
     /// Installs a snapshot of the leader with this `vote`, unless it is not newer than the applied state.
-    pub async fn install_snapshot(
+    /// Its data must have the type that the state machine takes.
+    pub fn install_snapshot(
         &self,
         vote: Vote,
-        snapshot: Snapshot<S::SnapshotData>,
-    ) -> Result<SnapshotResponse, String> {
-        self.long_lease.renew(&vote);
-        self.raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal.to_string())
+        snapshot: Snapshot<impl Send + 'static>,
+    ) -> BoxFuture<'_, Result<SnapshotResponse, String>> {
+        self.install_boxed(vote, BoxedSnapshot::wrap(snapshot))
+    }
+
+    fn install_boxed(
+        &self,
+        vote: Vote,
+        snapshot: Snapshot<BoxedSnapshot>,
+    ) -> BoxFuture<'_, Result<SnapshotResponse, String>> {
+        Box::pin(async move {
+            self.long_lease.renew(&vote);
+            self.raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal.to_string())
+        })
     }
 
     /// Campaigns by `order` ([`CampaignOrder`](network::CampaignOrder)) of the leader `from`. An error is the
     /// reason of a refusal.
-    pub async fn campaign_for(&self, from: ReplicaId, order: &[u8]) -> Result<(), String> {
-        network::campaign(&self.raft, from, order).await
+    pub fn campaign_for<'a>(
+        &'a self,
+        from: ReplicaId,
+        order: &'a [u8],
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move { network::campaign(&self.raft, from, order).await })
     }
 }

@@ -1,8 +1,8 @@
 //! What an instance knows about itself and its group.
 
 use super::instance::Instance;
-use super::state_machine::ReplicaStateMachine;
 use crate::types::{LogId, Membership, MetricsReceiver, RoleReceiver, TypeConfig};
+use futures::future::BoxFuture;
 use isotherm_types::ReplicaId;
 use openraft::alias::WatchOf;
 use openraft::type_config::async_runtime::watch::{Watch, WatchReceiver};
@@ -120,10 +120,26 @@ impl StatusWatch {
     }
 }
 
-impl<S: ReplicaStateMachine> Instance<S> {
+impl Instance {
     /// The current status.
     pub fn status(&self) -> InstanceStatus<'_> {
         InstanceStatus(self.metrics.borrow_watched())
+    }
+
+    /// The voters, ascending; none if the instance has ended. Unlike the status, this knows them from the first moment.
+    pub(crate) fn voters(&self) -> BoxFuture<'_, Vec<u64>> {
+        let voters = self
+            .raft
+            .with_raft_state(|state| state.membership_state.effective().voter_ids().collect());
+        Box::pin(async move { voters.await.unwrap_or_default() })
+    }
+
+    /// Time since the last request of the leader, if this replica follows one.
+    pub(crate) fn leader_silence(&self) -> BoxFuture<'_, Option<Duration>> {
+        let heard = self.raft.with_raft_state(|state| {
+            state.vote_last_modified().filter(|_| state.vote_ref().committed)
+        });
+        Box::pin(async move { Some(heard.await.ok()??.elapsed()) })
     }
 
     /// Watches who leads, and whether the instance fails.

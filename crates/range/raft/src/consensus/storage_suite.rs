@@ -9,20 +9,22 @@ use openraft::testing::log::{StoreBuilder, Suite};
 
 struct Builder<F>(F);
 
-impl<F, S, G> StoreBuilder<TypeConfig, LogStore, Adapter<S>, G> for Builder<F>
+impl<F, S, G> StoreBuilder<TypeConfig, LogStore, Adapter, G> for Builder<F>
 where
     F: Fn() -> (G, LogStore, S) + Send + Sync,
     S: ReplicaStateMachine,
     G: Send + Sync,
 {
-    async fn build(&self) -> Result<(G, LogStore, Adapter<S>), StorageError<TypeConfig>> {
+    async fn build(&self) -> Result<(G, LogStore, Adapter), StorageError<TypeConfig>> {
         let (guard, log, state_machine) = (self.0)();
-        Ok((guard, log, Adapter(state_machine)))
+        Ok((guard, log, Adapter::new(state_machine)))
     }
 }
 
 /// Runs openraft's storage suite. For each of its test cases, `open` creates an empty log and a state machine,
 /// and a guard that is dropped after the case. Most failures panic.
+///
+/// This is generic, so that only the test that calls it compiles the suite.
 pub async fn run_storage_suite<S, G>(
     open: impl Fn() -> (G, LogStore, S) + Send + Sync,
 ) -> Result<(), String>

@@ -10,7 +10,6 @@
 //! To ensure correctness: nothing here grants or extends a lease, and every campaign begins with a pre-vote.
 
 use super::adapter::Adapter;
-use super::state_machine::ReplicaStateMachine;
 use crate::network::LongLease;
 use crate::types::{MetricsReceiver, Raft, TypeConfig};
 use isotherm_types::RaftTiming;
@@ -109,9 +108,9 @@ struct Turn {
 }
 
 /// The clock of one instance.
-pub(super) struct Timer<S: ReplicaStateMachine> {
+pub(super) struct Timer {
     pub me: u64,
-    pub raft: Raft<Adapter<S>>,
+    pub raft: Raft<Adapter>,
     pub metrics: MetricsReceiver,
     pub long_lease: Arc<LongLease>,
     /// Counts the requests for a vote that the instance has received.
@@ -119,7 +118,7 @@ pub(super) struct Timer<S: ReplicaStateMachine> {
     pub schedule: Schedule,
 }
 
-impl<S: ReplicaStateMachine> Timer<S> {
+impl Timer {
     /// Runs until the instance fails or `switches` is closed.
     pub async fn run(self, mut switches: watch::Receiver<Switches>) {
         loop {

@@ -4,8 +4,8 @@ use super::applied::StateMachine;
 use super::error::GroupOpenError;
 use super::member::Group;
 use super::snapshot::WholeSnapshots;
-use super::state_machine::{GroupStateMachine, Instance};
-use crate::consensus::{InstanceConfig, SnapshotPolicy};
+use super::state_machine::GroupStateMachine;
+use crate::consensus::{Instance, InstanceConfig, SnapshotPolicy};
 use crate::log_store::LogStore;
 use crate::network::Factory;
 use isotherm_storage::StateKind;
@@ -73,7 +73,7 @@ impl<M: StateMachine> Group<M> {
 
     /// Enables elections: immediately, or when a leader lease that an earlier instance may have granted has
     /// expired.
-    async fn start_elections(self: &Arc<Self>, instance: &mut Instance<M>, voted: bool) {
+    async fn start_elections(self: &Arc<Self>, instance: &mut Instance, voted: bool) {
         let is_alone = instance.status().membership().voter_ids().eq([self.member.get()]);
         if is_alone && self.votes() {
             // Leases are granted to other voters only, and there are none.

@@ -2,7 +2,7 @@
 
 use super::applied::{Applied, StateMachine};
 use super::error::{GroupError, GroupOpenError};
-use super::state_machine::Instance;
+use crate::consensus::Instance;
 use crate::disk_probe::DiskProbe;
 use crate::sender::PeerSender;
 use arc_swap::ArcSwapOption;
@@ -64,7 +64,7 @@ pub struct Group<M: StateMachine> {
     pub(super) applied: Arc<Applied<M>>,
     /// Incremented before a new instance is built. Work of older instances is refused.
     pub(super) generation: Arc<AtomicU64>,
-    pub(super) instance: ArcSwapOption<Instance<M>>,
+    pub(super) instance: ArcSwapOption<Instance>,
     pub(super) leadership: watch::Sender<Leadership>,
     /// Term in which this member transferred leadership away because its disk did not respond. 0: none.
     pub(super) yielded_term: AtomicU64,
@@ -122,7 +122,7 @@ impl<M: StateMachine> Group<M> {
     }
 
     /// The running instance.
-    pub(super) fn running(&self) -> Result<Arc<Instance<M>>, GroupError> {
+    pub(super) fn running(&self) -> Result<Arc<Instance>, GroupError> {
         self.instance.load_full().ok_or(GroupError::Stopped)
     }
 
@@ -148,10 +148,7 @@ impl<M: StateMachine> Group<M> {
         if self.is_acknowledged() {
             return true;
         }
-        let heard = instance.raft.with_raft_state(|state| {
-            state.vote_last_modified().filter(|_| state.vote_ref().committed).map(|at| at.0)
-        });
-        heard.await.ok().flatten().is_some_and(|at| at.elapsed() < within)
+        instance.leader_silence().await.is_some_and(|silence| silence < within)
     }
 
     /// Whether its role is [`MemberRole::Votes`].
@@ -193,11 +190,7 @@ impl<M: StateMachine> Group<M> {
     /// The members that vote, ascending. Empty until the group is initialized.
     pub async fn voters(&self) -> Vec<NodeId> {
         let Some(instance) = self.instance.load_full() else { return Vec::new() };
-        // Not from the status, which is empty in the first moments of an instance.
-        let voters = instance.raft.with_raft_state(|state| {
-            state.membership_state.effective().voter_ids().map(NodeId).collect()
-        });
-        voters.await.unwrap_or_default()
+        instance.voters().await.into_iter().map(NodeId).collect()
     }
 
     /// On the leader: the other members that have the entry `index`, and have responded to a request that was sent
@@ -232,10 +225,8 @@ impl<M: StateMachine> Group<M> {
         self.stop.cancel();
         self.tasks.close();
         self.tasks.wait().await;
-        if let Some(instance) = self.instance.swap(None)
-            && let Err(error) = instance.raft.shutdown().await
-        {
-            tracing::warn!(error = %error, "consensus instance did not stop cleanly");
+        if let Some(instance) = self.instance.swap(None) {
+            instance.end().await;
         }
         self.leadership.send_replace(Leadership::default());
     }

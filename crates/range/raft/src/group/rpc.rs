@@ -4,7 +4,7 @@ use super::applied::StateMachine;
 use super::member::{Group, MemberRole};
 use super::method::GroupMethod;
 use super::snapshot::collect;
-use super::state_machine::Instance;
+use crate::consensus::Instance;
 use crate::sender::{FrameHeader, FrameReceiver, FrameSink, FrameSource, SendError};
 use crate::types::Entry;
 use bytes::Bytes;
@@ -32,7 +32,7 @@ impl<M: StateMachine> Group<M> {
         self.sender.call(NodeId(member), header, payload, timeout).await
     }
 
-    fn checked_instance(&self, header: &FrameHeader) -> Result<Arc<Instance<M>>, String> {
+    fn checked_instance(&self, header: &FrameHeader) -> Result<Arc<Instance>, String> {
         if header.range != self.key.range || header.to_replica != self.key.replica {
             let (range, replica) = (header.range, header.to_replica);
             return Err(format!("this process has no replica {replica} of {range}"));
@@ -66,7 +66,7 @@ impl<M: StateMachine> FrameReceiver for Group<M> {
                 }
                 GroupMethod::Raft(method) => {
                     instance
-                        .serve_call(method, payload, gate, |_: &[Entry]| self.has_disk_space())
+                        .serve_call(method, payload, gate, &|_: &[Entry]| self.has_disk_space())
                         .await
                 }
             }
@@ -84,7 +84,7 @@ impl<M: StateMachine> FrameReceiver for Group<M> {
             if let Ok(instance) = self.checked_instance(&header) {
                 let group = self.clone();
                 let has_disk_space = move |_: &[Entry]| group.has_disk_space();
-                instance.serve_stream(source, sink, has_disk_space, || {}).await;
+                instance.serve_stream(source, sink, Box::new(has_disk_space), &|| {}).await;
             }
         })
     }

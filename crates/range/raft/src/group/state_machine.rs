@@ -1,7 +1,7 @@
 //! The state machine of a member's consensus instance, over [`Applied`].
 
 use super::applied::{Applied, StateMachine};
-use crate::consensus::{self, CommittedEntry, ReplicaStateMachine, SnapshotBuilder};
+use crate::consensus::{CommittedEntry, ReplicaStateMachine, SnapshotBuilder};
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -11,9 +11,6 @@ use tokio::sync::watch;
 
 /// Maximum number of entries that are applied under one lock.
 const BATCH_ENTRIES_MAX: usize = 128;
-
-/// The consensus instance of a member.
-pub type Instance<M> = consensus::Instance<GroupStateMachine<M>>;
 
 /// The state machine of one consensus instance.
 pub struct GroupStateMachine<M> {

@@ -3,8 +3,7 @@
 use super::applied::StateMachine;
 use super::error::GroupOpenError;
 use super::member::{Group, Leadership};
-use super::state_machine::Instance;
-use crate::consensus::InstanceStatus;
+use crate::consensus::{Instance, InstanceStatus};
 use crate::metrics as names;
 use isotherm_storage::LogOp;
 use isotherm_types::NodeId;
@@ -49,7 +48,7 @@ impl<M: StateMachine> Group<M> {
     }
 
     /// Publishes the leader until the instance fails. Returns the reason of the failure.
-    async fn watch(&self, instance: &Instance<M>) -> String {
+    async fn watch(&self, instance: &Instance) -> String {
         let mut status = instance.watch_status();
         loop {
             match status.current() {
@@ -86,7 +85,7 @@ impl<M: StateMachine> Group<M> {
 
     /// Replaces a failed instance. Its tasks may still be running, so this first refuses their work, then
     /// waits for the writes that they have submitted, and only then reads the state from disk.
-    async fn rebuild(self: &Arc<Self>, failed: &Instance<M>) -> Result<(), GroupOpenError> {
+    async fn rebuild(self: &Arc<Self>, failed: &Instance) -> Result<(), GroupOpenError> {
         let refused = self.generation.fetch_add(1, Ordering::AcqRel) + 1;
         self.applied.set_owner(refused);
         failed.log.close();

@@ -2,17 +2,17 @@
 
 use super::ack_tracker::AckTracker;
 use super::append_stream::{AppendStream, Peer};
-use super::error::{malformed, rpc_error};
+use super::error::{malformed, network_error, rpc_error};
 use super::long_lease::LongLease;
 use super::method::Method;
-use super::snapshot::SnapshotSender;
+use super::snapshot::DynSnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
 use crate::metrics as names;
 use crate::sender::{FrameHeader, PeerSender, SendError};
 use crate::types::{
-    AppendEntriesRequest, AppendEntriesResponse, Command, RpcError, Snapshot, SnapshotResponse,
-    StreamAppendResult, StreamingError, TransferLeaderRequest, TransferLeaderResponse, TypeConfig,
-    Vote, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, BoxedSnapshot, Command, RpcError, Snapshot,
+    SnapshotResponse, StreamAppendResult, StreamingError, TransferLeaderRequest,
+    TransferLeaderResponse, TypeConfig, Vote, VoteRequest, VoteResponse,
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
@@ -20,7 +20,7 @@ use isotherm_codec as codec;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{NetworkError, ReplicationClosed};
+use openraft::errors::ReplicationClosed;
 use openraft::network::{RPCOption, RaftNetworkV2};
 use serde::de::DeserializeOwned;
 use std::future::Future;
@@ -40,20 +40,20 @@ pub(super) enum Appends {
 }
 
 /// One replica's connection to another of its group.
-pub struct Network<S> {
+pub struct Network {
     pub(super) sender: Arc<dyn PeerSender>,
     pub(super) range: RangeId,
     pub(super) from: ReplicaId,
     pub(super) to: ReplicaId,
     pub(super) node: NodeId,
     pub(super) appends: Appends,
-    pub(super) snapshots: Arc<S>,
+    pub(super) snapshots: Arc<dyn DynSnapshotSender>,
     pub(super) acks: Arc<AckTracker>,
     pub(super) long_lease: Arc<LongLease>,
     pub(super) is_urgent: fn(&Command) -> bool,
 }
 
-impl<S: SnapshotSender> Network<S> {
+impl Network {
     fn header(&self, method: Method) -> FrameHeader {
         FrameHeader {
             range: self.range,
@@ -107,8 +107,8 @@ impl<S: SnapshotSender> Network<S> {
     }
 }
 
-impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
-    type SnapshotData = S::SnapshotData;
+impl RaftNetworkV2<TypeConfig> for Network {
+    type SnapshotData = BoxedSnapshot;
 
     async fn append_entries(
         &mut self,
@@ -173,21 +173,17 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<S::SnapshotData>,
+        snapshot: Snapshot<BoxedSnapshot>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse, StreamingError> {
-        let Snapshot { meta, snapshot } = snapshot;
-        let timeout =
-            option.hard_ttl().max(SNAPSHOT_TIMEOUT) + self.snapshots.extra_time(&snapshot);
         let header = self.header(Method::Snapshot);
         let send = async {
-            let failed = |e| StreamingError::from(rpc_error(e));
-            let slot = self.snapshots.admit(self.node, header).await.map_err(failed)?;
-            let chunks = self.snapshots.chunks(slot, vote, meta, snapshot);
-            let chunks = chunks.map_err(|e| network_error(&e))?;
+            let (chunks, extra_time) =
+                self.snapshots.begin(self.node, header, vote, snapshot).await?;
+            let timeout = option.hard_ttl().max(SNAPSHOT_TIMEOUT) + extra_time;
             let sent = self.sender.send_snapshot(self.node, header, chunks, timeout);
-            sent.await.map_err(failed)
+            sent.await.map_err(|e| StreamingError::from(rpc_error(e)))
         };
         let response = tokio::select! {
             response = send => response?,
@@ -203,8 +199,4 @@ impl<S: SnapshotSender> RaftNetworkV2<TypeConfig> for Network<S> {
     ) -> Result<TransferLeaderResponse, RpcError> {
         self.call(Method::TransferLeader, encode_message(&request).into(), option.soft_ttl()).await
     }
-}
-
-fn network_error(error: &(impl std::error::Error + 'static)) -> StreamingError {
-    StreamingError::Network(NetworkError::new(error))
 }

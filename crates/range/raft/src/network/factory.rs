@@ -3,7 +3,7 @@
 use super::ack_tracker::{AckTracker, OnLogRegression};
 use super::client::{Appends, Network};
 use super::long_lease::LongLease;
-use super::snapshot::SnapshotSender;
+use super::snapshot::{DynSnapshotSender, SnapshotSender};
 use crate::sender::PeerSender;
 use crate::types::{Command, Host, TypeConfig};
 use isotherm_types::{RaftTiming, RangeId, ReplicaId};
@@ -12,17 +12,17 @@ use std::sync::Arc;
 
 /// Creates the connections of one replica. Opens no network connection: the sender has one link per node for
 /// all groups.
-pub struct Factory<S> {
+pub struct Factory {
     sender: Arc<dyn PeerSender>,
     range: RangeId,
     replica: ReplicaId,
-    snapshots: Arc<S>,
+    snapshots: Arc<dyn DynSnapshotSender>,
     acks: Arc<AckTracker>,
     long_lease: Arc<LongLease>,
     is_urgent: fn(&Command) -> bool,
 }
 
-impl<S: SnapshotSender> Factory<S> {
+impl Factory {
     /// A factory for `replica` of `range`. `snapshots` splits snapshots into chunks. `on_log_regression` is
     /// called with a follower that lacks entries it has acknowledged.
     pub fn new(
@@ -30,7 +30,7 @@ impl<S: SnapshotSender> Factory<S> {
         range: RangeId,
         replica: ReplicaId,
         timing: RaftTiming,
-        snapshots: S,
+        snapshots: impl SnapshotSender,
         on_log_regression: OnLogRegression,
     ) -> Self {
         let acks = Arc::new(AckTracker::new(on_log_regression));
@@ -48,7 +48,7 @@ impl<S: SnapshotSender> Factory<S> {
         self.long_lease.clone()
     }
 
-    fn network(&self, target: u64, host: &Host, appends: Appends) -> Network<S> {
+    fn network(&self, target: u64, host: &Host, appends: Appends) -> Network {
         Network {
             sender: self.sender.clone(),
             range: self.range,
@@ -64,14 +64,14 @@ impl<S: SnapshotSender> Factory<S> {
     }
 }
 
-impl<S: SnapshotSender> RaftNetworkFactory<TypeConfig> for Factory<S> {
-    type Network = Network<S>;
+impl RaftNetworkFactory<TypeConfig> for Factory {
+    type Network = Network;
 
-    async fn new_client(&mut self, target: u64, host: &Host) -> Network<S> {
+    async fn new_client(&mut self, target: u64, host: &Host) -> Network {
         self.network(target, host, Appends::Streamed)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, host: &Host) -> Network<S> {
+    async fn new_heartbeat_client(&mut self, target: u64, host: &Host) -> Network {
         self.network(target, host, Appends::Called)
     }
 }

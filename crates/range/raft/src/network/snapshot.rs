@@ -1,7 +1,8 @@
 //! Interface for sending snapshots, implemented by the owner of a state machine.
 
+use super::error::{network_error, rpc_error};
 use crate::sender::{FrameHeader, SendError};
-use crate::types::{SnapshotMeta, Vote};
+use crate::types::{BoxedSnapshot, Snapshot, SnapshotMeta, StreamingError, Vote};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -44,4 +45,38 @@ pub trait SnapshotSender: Send + Sync + 'static {
         meta: SnapshotMeta,
         data: Self::SnapshotData,
     ) -> io::Result<BoxStream<'static, Bytes>>;
+}
+
+/// The chunks of a snapshot, and its [`SnapshotSender::extra_time`].
+type Admitted = (BoxStream<'static, Bytes>, Duration);
+
+/// [`SnapshotSender`] as a trait object.
+pub(super) trait DynSnapshotSender: Send + Sync {
+    /// Reserves the slots, and begins to produce chunks.
+    fn begin(
+        &self,
+        to: NodeId,
+        header: FrameHeader,
+        vote: Vote,
+        snapshot: Snapshot<BoxedSnapshot>,
+    ) -> BoxFuture<'_, Result<Admitted, StreamingError>>;
+}
+
+impl<S: SnapshotSender> DynSnapshotSender for S {
+    fn begin(
+        &self,
+        to: NodeId,
+        header: FrameHeader,
+        vote: Vote,
+        snapshot: Snapshot<BoxedSnapshot>,
+    ) -> BoxFuture<'_, Result<Admitted, StreamingError>> {
+        Box::pin(async move {
+            let Snapshot { meta, snapshot } = snapshot;
+            let data = snapshot.downcast::<S::SnapshotData>().map_err(|e| network_error(&e))?;
+            let extra_time = self.extra_time(&data);
+            let slot = self.admit(to, header).await.map_err(rpc_error)?;
+            let chunks = self.chunks(slot, vote, meta, data).map_err(|e| network_error(&e))?;
+            Ok((chunks, extra_time))
+        })
+    }
 }

@@ -82,6 +82,7 @@ pub use hibernation::{Hibernation, Phase, WakeReason};
 pub use host::{AppliedSplit, Host};
 pub use indexes::{IndexWork, WorkEnd};
 pub use intents::{RangeWaits, Unfinished};
+pub use isotherm_raft::Instance;
 pub use membership_change::{CurrentMembers, MembershipChange};
 pub use merge::FrozenRange;
 pub use pending::{BatchNumber, Pending};
@@ -126,9 +127,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-
-/// The consensus instance of a replica.
-pub type Instance = isotherm_raft::Instance<RangeStateMachine>;
 
 /// One node's copy of a range.
 ///

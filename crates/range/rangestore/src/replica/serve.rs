@@ -40,7 +40,7 @@ impl Replica {
         self.wake_for_request(from, method)?;
         let gate = instance.vote_gate(self.is_voting_disabled());
         let has_disk_space = |entries: &[Entry]| self.has_space_for(entries);
-        let response = instance.serve_call(method, payload, gate, has_disk_space).await;
+        let response = instance.serve_call(method, payload, gate, &has_disk_space).await;
         self.appended();
         response
     }
@@ -55,6 +55,6 @@ impl Replica {
         let appended = || self.appended();
         let follower = Arc::clone(self);
         let has_disk_space = move |entries: &[Entry]| follower.has_space_for(entries);
-        instance.serve_stream(source, sink, has_disk_space, appended).await;
+        instance.serve_stream(source, sink, Box::new(has_disk_space), &appended).await;
     }
 }

@@ -121,7 +121,7 @@ impl Replica {
     }
 
     /// The connections to the other replicas of the range.
-    fn network(self: &Arc<Self>) -> Factory<SnapshotSource> {
+    fn network(self: &Arc<Self>) -> Factory {
         let source = SnapshotSource::new(self);
         let weak = Arc::downgrade(self);
         let on_log_regression = Box::new(move |follower| {

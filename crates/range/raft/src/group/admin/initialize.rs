@@ -14,7 +14,7 @@ impl<M: StateMachine> Group<M> {
         let instance = self.running()?;
         let hosts: BTreeMap<u64, Host> =
             members.iter().map(|node| (node.get(), Host::from(*node))).collect();
-        match instance.raft.initialize(hosts).await {
+        match instance.initialize(hosts).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error @ InitializeError::NotInMembers(_))) => {
                 tracing::error!(error = %error, "group cannot be initialized");

@@ -4,10 +4,10 @@
 //! Therefore only a member whose log is complete is a target, and it is told to campaign if the transfer
 //! takes too long.
 
+use crate::consensus::Instance;
 use crate::group::Group;
 use crate::group::applied::StateMachine;
 use crate::group::method::GroupMethod;
-use crate::group::state_machine::Instance;
 use crate::network::CampaignOrder;
 use isotherm_types::{NodeId, ReplicaId};
 use std::time::{Duration, Instant};
@@ -55,7 +55,7 @@ impl<M: StateMachine> Group<M> {
     /// The other eligible voter with the longest log, and whether that log is complete.
     fn closest(
         &self,
-        instance: &Instance<M>,
+        instance: &Instance,
         is_eligible: impl Fn(NodeId) -> bool,
     ) -> Option<(u64, bool)> {
         let status = instance.status();
@@ -66,7 +66,7 @@ impl<M: StateMachine> Group<M> {
         Some((closest, index(&closest) >= status.last_log_index()))
     }
 
-    async fn lost_leadership(&self, instance: &Instance<M>, timeout: Duration) -> bool {
+    async fn lost_leadership(&self, instance: &Instance, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         while instance.status().is_leader() {
             if Instant::now() >= deadline {
