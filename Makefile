@@ -10,11 +10,12 @@
 
 export ISOTHERM_CACHE ?= $(HOME)/.cache/isotherm
 export CARGO_TARGET_DIR ?= $(ISOTHERM_CACHE)/target
-export CARGO_INCREMENTAL ?= 1
 export ROCKSDB_LIB_DIR := $(shell scripts/rocksdb.sh --dir)
 export ROCKSDB_STATIC := 1
-export PATH := $(shell scripts/tools.sh --dir):$(PATH)
+export PATH := $(shell scripts/deps.sh --dir tools):$(PATH)
 BIN := $(CARGO_TARGET_DIR)/release/isotherm
+# With BIN=FILE, many tests use that binary and do not build one.
+GIVEN_BIN := $(if $(filter file,$(origin BIN)),,$(abspath $(BIN)))
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DIST_BIN = $(CARGO_TARGET_DIR)/$(HOST)/dist/isotherm
 # How often a cluster under load runs which parts of the code. It fits only one compiler, and one set of dependencies
@@ -43,7 +44,7 @@ deps: ## Setup: install the compilers and build RocksDB
 	@scripts/rocksdb.sh
 
 # The same for the targets that use the profile `quick`. They must all link one library, or cargo would compile again.
-QUICK_TARGETS := env check check-rust check-rustdoc fix quick test test-long test-binary test-upgrade test-redis book-commands negative-controls bring-back
+QUICK_TARGETS := env check check-rust check-rustdoc fix quick test test-long test-binary test-upgrade test-redis api-pages book-commands negative-controls bring-back
 QUICK_ROCKSDB := $(shell scripts/rocksdb-prebuilt.sh --dir)
 $(QUICK_TARGETS): export ROCKSDB_LIB_DIR := $(QUICK_ROCKSDB)
 $(QUICK_TARGETS): test-deps
@@ -52,26 +53,30 @@ test-deps:
 	@scripts/deps.sh >&2
 	@scripts/rocksdb-prebuilt.sh
 
-# A target is listed if its line ends with two hashes, its group and its description.
+# A target is listed if its line ends with two hashes, its group and its description. Those of START come first, in this order.
+START := install demo quick test check tidy fix seeds jepsen bench
 .PHONY: help
-help: ## Start: list the targets
-	@for group in Start Build Check Test Faults Measure Setup; do \
-	  echo "$$group"; \
-	  sed -n "s/^\([a-z0-9 -]*\):.* ## $$group: /\1|/p" Makefile | sort -t '|' -k 1,1 | awk -F '|' '{ printf "  %-24s%s\n", $$1, $$2 }'; \
+help: ## Setup: list the targets
+	@list() { sed -n "s/^\($$1\):.* ## $$2: /\1|/p" Makefile | sort -t '|' -k 1,1 | awk -F '|' '{ printf "  %-24s%s\n", $$1, $$2 }'; }; \
+	echo Start; \
+	for target in $(START); do list $$target '[A-Za-z]*'; done; \
+	for group in Build Check Test Faults Measure Setup; do \
+	  printf '\n%s\n' $$group; \
+	  list '[a-z0-9 -]*' $$group | grep -v $(START:%=-e '^  % '); \
 	done
 
 # Installs cargo-deny, cargo-nextest and the programs of `make tidy`.
 tools: ## Setup: install the linters and the test runner
-	@scripts/tools.sh || scripts/skip.sh "the programs of scripts/tools.txt could not be installed"
+	@scripts/deps.sh tools || scripts/skip.sh "the programs of scripts/tools.txt could not be installed"
 
 # Installs what tests need to cut the network between processes. Only root can do that.
 network:
-	@[ "$$(id -u)" != 0 ] || scripts/deps-network.sh || scripts/skip.sh "ip, nft, iptables and nsenter could not be installed"
+	@[ "$$(id -u)" != 0 ] || scripts/deps.sh network || scripts/skip.sh "ip, nft, iptables and nsenter could not be installed"
 
 # Prints the environment for calling cargo without make: `eval "$$(make -s env)"`.
 env: ## Setup: print the environment for calling cargo
 	@echo 'export CARGO_TARGET_DIR=$(CARGO_TARGET_DIR) ROCKSDB_LIB_DIR=$(ROCKSDB_LIB_DIR) ROCKSDB_STATIC=1'
-	@echo 'export PATH=$(shell scripts/tools.sh --dir):"$$PATH"'
+	@echo 'export PATH=$(shell scripts/deps.sh --dir tools):"$$PATH"'
 
 build: deps ## Build: build all programs
 	$(CARGO) build $(ALL) --bins
@@ -99,6 +104,22 @@ dist: deps ## Build: build the optimized binary
 record-profile: deps ## Build: record the profile that dist is optimized by
 	scripts/record-profile.sh $(PROFILE)
 
+# Installs the build that is measured and packaged. BUILD=release compiles once instead of twice, and is slower at run time.
+# A second make builds it, because the directory of RocksDB depends on the C++ compiler, which may be installed only now.
+BUILD = dist
+PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
+BINDIR = $(patsubst ~/%,$(HOME)/%,$(PREFIX:/=)/bin)
+.PHONY: install
+install: ## Build: install the optimized binary in PREFIX/bin; BUILD=release is ready sooner
+	@case "$(BUILD)" in dist | release) ;; *) echo "BUILD must be dist or release" >&2; exit 2 ;; esac
+	@mkdir -p "$(DESTDIR)$(BINDIR)" && [ -w "$(DESTDIR)$(BINDIR)" ] || \
+	  { echo "you cannot write to $(DESTDIR)$(BINDIR): choose another PREFIX" >&2; exit 1; }
+	@scripts/deps.sh
+	@$(MAKE) --no-print-directory $(BUILD:release=binary)
+	install -m 755 "$(if $(filter dist,$(BUILD)),$(DIST_BIN),$(BIN))" "$(DESTDIR)$(BINDIR)/isotherm"
+	@[ -n "$(DESTDIR)" ] || { found=$$(command -v isotherm); [ "$$found" -ef "$(BINDIR)/isotherm" ]; } || \
+	  echo "$(BINDIR) is not on your PATH$${found:+ before $$found}. To add it: export PATH=\"$$(cd "$(BINDIR)" && pwd):\$$PATH\""
+
 dist-binary:
 	@echo $(DIST_BIN)
 
@@ -106,8 +127,8 @@ dist-binary:
 binary: deps ## Build: build only the product
 	$(CARGO) build $(ALL) --bin isotherm
 
-demo: test-binary ## Start: run a real cluster, kill a node, verify every key
-	@scripts/deps-redis.sh || scripts/skip.sh "redis-cli could not be installed"
+demo: test-binary ## Test: run a real cluster, kill a node, verify every key
+	@scripts/deps.sh redis || scripts/skip.sh "redis-cli could not be installed"
 	@echo "The demo runs the build of the tests, which is slower than that of 'make dist'."
 	@BIN=$(TEST_BIN) scripts/demo.sh
 
@@ -135,11 +156,12 @@ test: test-binary tools ## Test: all tests but the long ones; TEST=name selects 
 	  scripts/count-skips.sh $(CARGO) test $(CHECKED) --lib --bins --tests -- --test-threads=2 '$(TEST)'; \
 	fi
 
-# Runs exactly what `make test` leaves out (.config/nextest.toml).
+# Runs exactly what `make test` leaves out (.config/nextest.toml). SHARE=k/n runs every n-th of these tests, from the k-th on.
 .PHONY: test-long
-test-long: test-binary tools ## Test: the long tests, which the nightly workflow runs
+test-long: test-binary tools ## Test: the long tests; SHARE=k/n runs one of n shares
 	$(CARGO) nextest run $(TESTS) --no-run && sync
-	scripts/count-skips.sh $(CARGO) nextest run $(TESTS) --profile short --ignore-default-filter -E 'not default()'
+	scripts/count-skips.sh $(CARGO) nextest run $(TESTS) --profile short --ignore-default-filter -E 'not default()' \
+	  $(if $(SHARE),--partition slice:$(SHARE))
 
 .PHONY: test-harness
 test: $(if $(TEST),,test-harness)
@@ -179,14 +201,14 @@ check-rust: tools ## Check: only the format, lints and licences of the Rust code
 .PHONY: lint
 check: lint
 lint: tools ## Check: lint and type-check the scripts and the client packages
-	@scripts/packaged-tools.sh shellcheck || true
+	@scripts/deps.sh shellcheck || true
 	@scripts/lint.sh
 
 # Installs what the tests of deploy/ need; they report a skip for what is missing. helm needs micromamba.
 .PHONY: deploy-tools
 test: deploy-tools
 deploy-tools: tools
-	@scripts/packaged-tools.sh helm promtool || true
+	@scripts/deps.sh helm promtool || true
 
 # Checks spelling, unused dependencies, the format of TOML files, documents and terms. Compiles nothing.
 tidy: tools ## Check: spelling, unused dependencies, documents
@@ -282,7 +304,7 @@ jepsen-sample: build ## Faults: every fault and workload once, in about 20 minut
 # Installs what tests need to disturb the disks of processes. Only root can do that.
 .PHONY: disks
 disks:
-	@[ "$$(id -u)" != 0 ] || scripts/deps-disks.sh || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
+	@[ "$$(id -u)" != 0 ] || scripts/deps.sh disks || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
 test test-long jepsen jepsen-sample: disks network
 # The fault `coordinator` needs fault switches.
 jepsen jepsen-sample: faults
@@ -310,26 +332,24 @@ abuse: build ## Faults: misbehaving clients, and memory over time
 	  $(CARGO) test $(ALL) --test processes -- abuse:: --nocapture
 
 # Tests the programs of docs/book/programming/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
-# libraries for Python are installed in $(API_LIBRARIES), those for Go from Debian's packages.
-API_LIBRARIES := $(ISOTHERM_CACHE)/api-libraries
-api-pages: build ## Test: test the programs of docs/book/programming
-	@scripts/deps-go.sh
-	python3 -m venv $(API_LIBRARIES)/python
-	$(API_LIBRARIES)/python/bin/pip install --quiet -r crates/testing/testkit/tests/api_pages/requirements.txt
-	ISOTHERM_BIN=$(BIN) scripts/test-packages.sh -k test_pages
-	ISOTHERM_BIN=$(BIN) ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) \
-	  ISOTHERM_PYTHON=$(API_LIBRARIES)/python/bin/python \
-	  $(CARGO) test $(ALL) --test system -- api_pages:: --nocapture --test-threads=1
+# libraries for Python come from PyPI, and those for Go from Debian's packages. BIN=FILE tests that binary.
+api-pages: export ISOTHERM_BIN = $(or $(GIVEN_BIN),$(TEST_BIN))
+api-pages: $(if $(GIVEN_BIN),,test-binary) ## Test: test the programs of docs/book/programming
+	@scripts/deps.sh go api-libraries
+	scripts/test-packages.sh -k test_pages
+	ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) \
+	  ISOTHERM_PYTHON=$$(scripts/deps.sh --dir api-libraries)/python/bin/python \
+	  $(CARGO) test $(CHECKED) --test system -- api_pages:: --nocapture --test-threads=1
 
 # Tests the console in Chromium, while a hot spot moves and a node is killed. PICTURE=FILE keeps a picture.
 .PHONY: test-pages
-test-pages: binary ## Test: test the console in Chromium
-	@BIN=$(BIN) scripts/test-pages.sh
+test-pages: $(if $(GIVEN_BIN),,binary) ## Test: test the console in Chromium
+	@BIN=$(or $(GIVEN_BIN),$(BIN)) scripts/test-pages.sh
 
 # Installs the package on a new Debian system, and stops its services under load. Only root can do that.
 .PHONY: test-deb
-test-deb: binary ## Test: test the package on a new Debian system
-	@BIN=$(BIN) scripts/test-deb.sh
+test-deb: $(if $(GIVEN_BIN),,binary) ## Test: test the package on a new Debian system
+	@BIN=$(or $(GIVEN_BIN),$(BIN)) scripts/test-deb.sh
 
 # Generates commands.md, settings.md and metrics.md in docs/book/reference. Without the variable, these tests compare.
 .PHONY: book-commands
@@ -342,21 +362,20 @@ test-upgrade: test-binary tools ## Test: upgrade a cluster of the release under 
 	released=$${ISOTHERM_RELEASED_BIN:-$$(scripts/released.sh)} && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
 	  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
 
-# Tests backups in a bucket of SeaweedFS, if it is installed.
+# Tests backups in a bucket of SeaweedFS, which is installed from conda-forge if it is missing.
 .PHONY: test-s3
-test-s3: binary ## Test: test backups in a bucket of SeaweedFS
-	@BIN=$(BIN) scripts/test-s3.sh
+test-s3: $(if $(GIVEN_BIN),,binary) ## Test: test backups in a bucket of SeaweedFS
+	@BIN=$(or $(GIVEN_BIN),$(BIN)) scripts/test-s3.sh
 
 # Installs the Redis that tests compare replies with, and its tools. Starts no service.
 .PHONY: redis-tools
 test test-long: redis-tools
 redis-tools: tools
-	@scripts/deps-redis.sh --server || scripts/skip.sh "redis-server could not be installed"
+	@scripts/deps.sh redis redis-server || scripts/skip.sh "redis-server could not be installed"
 
 # Runs real Redis clients against a cluster, and then compares the replies to REDIS_SEEDS random sequences of commands with
 # those of Redis. BIN=FILE tests that binary; with it, test-redis-clients compiles nothing.
 REDIS_SEEDS ?= 2000
-GIVEN_BIN := $(if $(filter file,$(origin BIN)),,$(abspath $(BIN)))
 .PHONY: test-redis test-redis-clients
 test-redis: test-redis-clients ## Test: test real Redis clients, and compare replies with Redis
 	ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) ISOTHERM_REDIS_SEEDS=$(REDIS_SEEDS) ISOTHERM_NO_SKIPS=1 \
@@ -367,7 +386,7 @@ test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## Test: test on
 
 .PHONY: sql-tools
 sql-tools: ## Setup: install DuckDB and tpchgen-cli
-	@scripts/sql-tools.sh
+	@scripts/deps.sh sql-tools
 
 # Compares QUERIES random queries, with the seeds from FROM on, with DuckDB, and runs TPC-H queries 1 and 6 under faults
 # (crates/logic/sql/tests/reference/README.md). BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests.

@@ -51,16 +51,16 @@ for folder in "${!typed[@]}"; do
     MYPYPATH=$imports check mypy --strict --scripts-are-modules --follow-imports=silent --no-error-summary \
         --cache-dir "$cache/mypy" "${libraries[@]}" -- "${group[@]}"
 done
-if scripts/package-tools.sh; then
+if scripts/deps.sh package-tools; then
     # This mypy has the types of the libraries beside it.
-    "$(scripts/package-tools.sh --dir)/newest/bin/mypy" --strict --no-error-summary --cache-dir "$cache/mypy-package" \
+    "$(scripts/deps.sh --dir package-tools)/newest/bin/mypy" --strict --no-error-summary --cache-dir "$cache/mypy-package" \
         --config-file client/python/pyproject.toml client/python/src || failed+=("mypy of client/python")
 else
     scripts/skip.sh "the types of client/python were not checked: its libraries could not be installed" || failed+=(mypy)
 fi
-if scripts/deps-node.sh; then
+if scripts/deps.sh node; then
     for folder in "${node[@]}"; do
-        scripts/node-modules.sh "$folder" && npm run --silent --prefix "$folder" lint || failed+=("npm run lint in $folder")
+        scripts/deps.sh --node-modules "$folder" && npm run --silent --prefix "$folder" lint || failed+=("npm run lint in $folder")
     done
 else
     scripts/skip.sh "JavaScript and TypeScript were not linted: Node.js is missing or too old" || failed+=(npm)

@@ -10,10 +10,10 @@ case "$*" in
     ;;
 esac
 
-scripts/package-tools.sh
-scripts/deps-node.sh
-scripts/node-modules.sh client/typescript
-python=$(scripts/package-tools.sh --dir)/oldest/bin/python
+scripts/deps.sh package-tools
+scripts/deps.sh node
+scripts/deps.sh --node-modules client/typescript
+python=$(scripts/deps.sh --dir package-tools)/oldest/bin/python
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 mkdir "$out/python" "$out/typescript"

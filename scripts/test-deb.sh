@@ -6,7 +6,8 @@ cd "$(dirname "$0")/.."
 
 PACKAGES=systemd,dbus,ca-certificates
 BASE=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/debian-root-${PACKAGES//,/-}
-type debootstrap systemd-nspawn >/dev/null 2>&1 || scripts/install-packages.sh debootstrap systemd-container
+[ "$(id -u)" = 0 ] || { echo "only root can boot the container of this test" >&2; exit 1; }
+scripts/deps.sh containers
 if [ ! -d "$BASE" ]; then
     rm -rf "$BASE.new"
     debootstrap --variant=minbase --include=$PACKAGES "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$BASE.new"

@@ -8,10 +8,10 @@ set -euo pipefail
 ISOTHERM_BIN=$(realpath -e "${ISOTHERM_BIN:?"the path of the isotherm binary"}")
 cd "$(dirname "$0")/.."
 
-scripts/deps-node.sh || exec scripts/skip.sh "the tests of the client packages: Node.js is missing or too old"
-{ scripts/package-tools.sh && scripts/node-modules.sh client/typescript; } ||
+scripts/deps.sh node || exec scripts/skip.sh "the tests of the client packages: Node.js is missing or too old"
+{ scripts/deps.sh package-tools && scripts/deps.sh --node-modules client/typescript; } ||
     exec scripts/skip.sh "the tests of the client packages: their libraries could not be installed"
-tools=$(scripts/package-tools.sh --dir)
+tools=$(scripts/deps.sh --dir package-tools)
 out=$(mktemp -d -t isotherm-packages.XXXXXX)
 trap 'rm -rf "$out"' EXIT
 export ISOTHERM_PACKAGES=$out ISOTHERM_PACKAGE_TOOLS=$tools

@@ -10,9 +10,10 @@ PORT=${PAGES_PORT:-27900}
 LIBRARIES=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/pages
 CHROMIUM=$(command -v chromium || command -v google-chrome || true)
 if [ -z "$CHROMIUM" ]; then
-    scripts/install-packages.sh chromium
+    scripts/deps.sh chromium
     CHROMIUM=$(command -v chromium)
 fi
+scripts/deps.sh node
 # A version that this test was written for; its own browser is not downloaded.
 [ -d "$LIBRARIES/node_modules/playwright-core" ] || npm install --silent --prefix "$LIBRARIES" playwright-core@1.56
 

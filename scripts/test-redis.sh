@@ -9,7 +9,8 @@ cd "$(dirname "$0")/.."
 BIN=${BIN:?"the path of the isotherm binary"}
 PORT=${REDIS_BASE_PORT:-27850}
 CLIENTS=crates/serve/redis/tests/clients
-LIBRARIES=$(scripts/redis-libraries.sh)
+scripts/deps.sh node redis-libraries
+LIBRARIES=$(scripts/deps.sh --dir redis-libraries)
 PYTHON=$LIBRARIES/python/bin/python
 PATH=$LIBRARIES/node_modules/.bin:$PATH
 

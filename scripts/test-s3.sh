@@ -1,14 +1,12 @@
 #!/bin/bash
-# Makes, checks, restores and deletes backups in a bucket of SeaweedFS, whose program `weed` must be installed.
+# Makes, checks, restores and deletes backups in a bucket of SeaweedFS. Its program `weed` comes from the PATH or conda-forge.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 BIN=${BIN:?"the path of the isotherm binary"}
 PORT=${S3_PORT:-27950}
-if ! command -v weed >/dev/null; then
-    scripts/skip.sh "weed (SeaweedFS) is not installed"
-    exit 0
-fi
+scripts/deps.sh weed || exec scripts/skip.sh "weed (SeaweedFS) is not installed"
+PATH=$(scripts/deps.sh --dir tools):$PATH
 DIR=$(mktemp -d /tmp/isotherm-s3.XXXXXX)
 mkdir "$DIR/store"
 cat >"$DIR/s3.json" <<'JSON'
@@ -17,7 +15,8 @@ cat >"$DIR/s3.json" <<'JSON'
 JSON
 # Its master, volume and filer need ports of their own; the gRPC port of each is 10000 above.
 weed server -ip 127.0.0.1 -dir "$DIR/store" -master.port $((PORT + 1)) -volume.port $((PORT + 2)) \
-    -filer.port $((PORT + 3)) -s3 -s3.port "$PORT" -s3.config "$DIR/s3.json" -volume.max 20 >"$DIR/weed.log" 2>&1 &
+    -filer.port $((PORT + 3)) -s3 -s3.port "$PORT" -s3.config "$DIR/s3.json" -volume.max 20 \
+    -master.telemetry=false -s3.port.iceberg 0 >"$DIR/weed.log" 2>&1 &
 STORE=$!
 cleanup() {
     "$BIN" down --dir "$DIR/cluster" >/dev/null 2>&1 || true
@@ -30,8 +29,16 @@ trap 'exit 130' INT TERM
 export AWS_ENDPOINT_URL=http://127.0.0.1:$PORT AWS_ALLOW_HTTP=true AWS_REGION=us-east-1
 export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test
 export ISOTHERM_META=127.0.0.1:$((PORT + 10))
-create_bucket() { curl -sf --aws-sigv4 aws:amz:us-east-1:s3 --user test:test -X PUT "$AWS_ENDPOINT_URL/backups"; }
-for _ in $(seq 100); do create_bucket && break || sleep 0.2; done
+create_bucket() { curl -sf --max-time 30 --aws-sigv4 aws:amz:us-east-1:s3 --user test:test -X PUT "$AWS_ENDPOINT_URL/backups"; }
+deadline=$((SECONDS + 120))
+until create_bucket; do
+    if ! kill -0 "$STORE" || [ $SECONDS -gt $deadline ]; then
+        tail "$DIR/weed.log" >&2
+        echo "SeaweedFS did not start" >&2
+        exit 1
+    fi
+    sleep 0.2
+done
 "$BIN" up --detach --dir "$DIR/cluster" --base-port $((PORT + 10)) --nodes 1 --replicas 1 --ranges 3 >/dev/null
 
 expect() { # arguments: exit code, command

@@ -7,8 +7,8 @@ set -eu
 ISOTHERM_BIN=$(realpath -e "${ISOTHERM_BIN:?"the path of the isotherm binary"}")
 cd "$(dirname "$0")/.."
 
-scripts/sql-tools.sh || exec scripts/skip.sh "the tests of SQL: DuckDB and tpchgen-cli could not be installed"
+scripts/deps.sh sql-tools || exec scripts/skip.sh "the tests of SQL: DuckDB and tpchgen-cli could not be installed"
 # What the compiler wrote is synced first: its writeback would stall the logs of the clusters.
 sync
-PYTHONPATH=benches exec "$(scripts/sql-tools.sh --dir)/python" -m unittest discover --verbose \
+PYTHONPATH=benches exec "$(scripts/deps.sh --dir sql-tools)/python/bin/python" -m unittest discover --verbose \
     --start-directory crates/logic/sql/tests/reference "$@"

@@ -36,7 +36,7 @@ def available(run: Run, peer: str, install: bool = True) -> bool:
     require(peer in PEERS, f"PEERS: there is no comparison with {peer}, only with {', '.join(PEERS)}")
     program, package = PEERS[peer]
     if install and not installed(program) and os.getuid() == 0:
-        subprocess.run([ROOT / "scripts/install-packages.sh", package], check=False)
+        subprocess.run([ROOT / "scripts/deps.sh", "--debian", package], check=False)
     path = installed(program)
     run.note(output(path, "--version").splitlines()[0] if path else f"SKIPPED: {peer} (Debian's package {package})")
     return bool(path)

@@ -22,9 +22,9 @@ IMPORTED = "bulk/"
 
 @cache
 def python() -> Path:
-    script = ROOT / "scripts/package-tools.sh"
-    output(script)
-    return Path(output(script, "--dir").strip()) / "newest/bin/python"
+    script = ROOT / "scripts/deps.sh"
+    output(script, "package-tools")
+    return Path(output(script, "--dir", "package-tools").strip()) / "newest/bin/python"
 
 
 def start(cluster: Cluster, program: str, **arguments: object) -> Command:

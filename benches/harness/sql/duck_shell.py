@@ -1,6 +1,6 @@
 """Answers each line of standard input with DuckDB's milliseconds and rows. The argument is the database's file.
 
-It runs in the Python environment of scripts/sql-tools.sh.
+It runs in the Python environment of scripts/deps.sh sql-tools.
 """
 
 import importlib

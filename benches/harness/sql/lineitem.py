@@ -31,12 +31,12 @@ DEFINITION = ", ".join(f"{name} {kind} not null" for name, kind in COLUMNS.items
 @cache
 def tools() -> Path:
     """The folder with `tpchgen-cli`, and a `python` that has DuckDB."""
-    script = ROOT / "scripts/sql-tools.sh"
+    script = ROOT / "scripts/deps.sh"
     try:
-        output(script)
+        output(script, "sql-tools")
     except Failed as error:
         raise Skipped(f"DuckDB and tpchgen-cli could not be installed: {error}") from error
-    return Path(output(script, "--dir").strip())
+    return Path(output(script, "--dir", "sql-tools").strip()) / "python/bin"
 
 
 @dataclass
