@@ -4,8 +4,7 @@
 # Usage: check-profile.sh PROFILE BINARY
 set -euo pipefail
 
-HOST=$(rustc -vV | sed -n 's/^host: //p')
-PROFDATA=$(rustc --print sysroot)/lib/rustlib/$HOST/bin/llvm-profdata
+PROFDATA=$("$(dirname "$0")/deps.sh" --llvm-profdata)
 # The name of a function ends with a hash. Most frequent functions are inlined, and have no symbol.
 hashes() { grep isotherm | grep -o '17h[0-9a-f]\{16\}E' | sort -u; }
 found=$(comm -12 <("$PROFDATA" show --topn=2000 "$1" | hashes) <(nm "$2" | hashes) | wc -l)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The SQL load of record-profile.sh: queries over JSON records, by scans and from cached columns, quiet and after writes.
+# The SQL load of record-load.sh: queries over JSON records, by scans and from cached columns, quiet and after writes.
 # The loops exist once for each width of a column, so the table has integers of 1, 2, 4 and 8 bytes.
 #
 # Usage: ISOTHERM_META=… record-sql.sh BINARY

@@ -2,7 +2,8 @@
 #   docker build -f deploy/docker/Dockerfile -t isotherm .
 FROM rust:1.95-bookworm AS build
 # Before the sources, so that an edit does not install them again.
-RUN apt-get update && apt-get install --yes --no-install-recommends libclang-dev redis-tools && rustup component add llvm-tools
+RUN apt-get update && apt-get install --yes --no-install-recommends libclang-dev python3-venv redis-tools \
+    && rustup component add llvm-tools
 WORKDIR /src
 COPY . .
 # The caches keep RocksDB, the recorded profile and the compiled crates, so that an edit compiles only what it changes.
