@@ -10,7 +10,7 @@ from harness.process import ROOT
 PACKAGES = Path(os.environ["ISOTHERM_PACKAGES"])
 TOOLS = Path(os.environ["ISOTHERM_PACKAGE_TOOLS"])
 NODE_PROJECT = PACKAGES / "node"
-PAGES = ("python", "node", "recipes")
+PAGES = ("python", "node", "packages", "recipes")
 
 
 def python(libraries):
@@ -25,11 +25,18 @@ def output(*argv, **options):
     return done.stdout
 
 
+def with_examples(page):
+    """The text of a page, in which each link to an example in TypeScript is replaced by a block with its source."""
+    path = ROOT / f"docs/book/programming/{page}.md"
+    link = re.compile(r"\[[^]]+\]\((\S+\.mts)\)")
+    return link.sub(lambda found: f"\n```ts\n{(path.parent / found[1]).read_text()}```\n", path.read_text())
+
+
 def programs(language):
     """By the page and the heading, each block of a language, and the output that the next block of text shows."""
     found = {}
     for page in PAGES:
-        for section in re.split(r"^#+ ", (ROOT / f"docs/book/programming/{page}.md").read_text(), flags=re.MULTILINE):
+        for section in re.split(r"^#+ ", with_examples(page), flags=re.MULTILINE):
             blocks = re.findall(r"^```(\w+)\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
             name = re.sub(r"\W+", "-", f"{page} {section.partition(chr(10))[0].lower()}")
             for at, (kind, source) in enumerate(blocks):
