@@ -13,9 +13,10 @@ cat >"$DIR/s3.json" <<'JSON'
 {"identities": [{"name": "test", "credentials": [{"accessKey": "test", "secretKey": "test"}],
                  "actions": ["Admin", "Read", "Write", "List"]}]}
 JSON
-# Its master, volume and filer need ports of their own; the gRPC port of each is 10000 above.
+# Its master, volume and filer need ports of their own. Their default gRPC ports would be among those of outgoing connections.
 weed server -ip 127.0.0.1 -dir "$DIR/store" -master.port $((PORT + 1)) -volume.port $((PORT + 2)) \
     -filer.port $((PORT + 3)) -s3 -s3.port "$PORT" -s3.config "$DIR/s3.json" -volume.max 20 \
+    -master.port.grpc $((PORT + 4)) -volume.port.grpc $((PORT + 5)) -filer.port.grpc $((PORT + 6)) -s3.port.grpc $((PORT + 7)) \
     -master.telemetry=false -s3.port.iceberg 0 >"$DIR/weed.log" 2>&1 &
 STORE=$!
 cleanup() {
@@ -33,7 +34,7 @@ create_bucket() { curl -sf --max-time 30 --aws-sigv4 aws:amz:us-east-1:s3 --user
 deadline=$((SECONDS + 120))
 until create_bucket; do
     if ! kill -0 "$STORE" || [ $SECONDS -gt $deadline ]; then
-        tail "$DIR/weed.log" >&2
+        cat "$DIR/weed.log" >&2
         echo "SeaweedFS did not start" >&2
         exit 1
     fi
