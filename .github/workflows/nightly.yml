@@ -9,7 +9,19 @@ on:
 permissions:
   contents: read
 
+env:
+  PROPTEST_RNG_SEED: ${{ github.run_number }}
+
 jobs:
+  # With other random inputs than those that check a change.
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/prepare
+      - run: make test
+
   test-long:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
