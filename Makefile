@@ -192,7 +192,7 @@ check-rust: tools ## Check: only the format, lints and licences of the Rust code
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(CHECKED) $(POSTGRES) --all-targets -- -D warnings
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
-	  $(CARGO) deny --log-level error check bans licenses sources; \
+	  $(CARGO) deny $(POSTGRES) --log-level error check bans licenses sources; \
 	else \
 	  scripts/skip.sh "cargo-deny is not installed: licences and sources of dependencies were not checked"; \
 	fi
@@ -216,7 +216,7 @@ tidy: tools ## Check: spelling, unused dependencies, documents
 
 # Checks the dependencies for known vulnerabilities. Downloads the list of them from GitHub.
 advisories: tools ## Check: known vulnerabilities of dependencies
-	$(CARGO) deny --log-level error check advisories
+	$(CARGO) deny $(POSTGRES) --log-level error check advisories
 
 fix: tools ## Check: format the code and apply lints
 	$(CARGO) fmt --all
