@@ -1,5 +1,6 @@
 //! Statements over tables in memory.
 
+mod cases;
 mod nesting;
 mod patterns;
 mod refusals;

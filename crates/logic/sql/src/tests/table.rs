@@ -1,18 +1,31 @@
 //! Runs statements as a gateway and its nodes do, with everything encoded in between.
 
 use crate::error::Result;
-use crate::{Context, Sample, Statement};
+use crate::{Context, Mode, Sample, Statement, Warning};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Fold, Partial, Plan};
 use isotherm_types::{KeyRange, ValueKind};
 
 type Row = (String, Vec<u8>, ValueKind);
 
+/// Rows in the order of their keys. Each prefix is a table for SQL.
+#[derive(Default)]
 pub(crate) struct Table(pub Vec<Row>);
+
+pub(crate) struct Answer {
+    pub columns: usize,
+    pub rows: Vec<Vec<Value>>,
+    pub warnings: Vec<Warning>,
+}
 
 /// Rows of a part, rows of a batch, and bytes of a message.
 pub(crate) type Division = (usize, usize, usize);
 pub(crate) const WHOLE: Division = (usize::MAX, usize::MAX, usize::MAX);
+pub(crate) const DIVIDED: [Division; 3] = [(1, 1, 1), (3, 2, 500), (70, 30, 500)];
+
+pub(crate) fn shown(value: &Value) -> String {
+    value.to_text().map_or("NULL".to_owned(), |text| String::from_utf8_lossy(&text).into_owned())
+}
 
 pub(crate) fn fold(
     plan: &Plan,
@@ -66,19 +79,29 @@ impl Table {
             .collect()
     }
 
-    /// The rows and then the warnings, separated by `|`.
-    pub fn run(
+    pub fn put(&mut self, key: &str, value: Vec<u8>, kind: ValueKind) {
+        let row = (key.to_owned(), value, kind);
+        match self.0.binary_search_by(|row| row.0.as_str().cmp(key)) {
+            Ok(at) => self.0[at] = row,
+            Err(at) => self.0.insert(at, row),
+        }
+    }
+
+    pub fn answer(
         &self,
         sql: &str,
         context: Context,
         (part_rows, batch_rows, message_bytes): Division,
-    ) -> Result<String> {
+    ) -> Result<Answer> {
         let (statement, mut sample) = (Statement::parse(sql, context)?, Sample::default());
         self.rows(statement.span())
             .iter()
             .for_each(|(key, value, kind)| sample.add(key.as_bytes(), value, *kind));
-        let (mut cursor, mut lines) = (statement.plan(&sample)?, Vec::new());
-        while let Some((plan, span)) = cursor.next_read() {
+        let (mode, mut cursor) = (statement.mode(), statement.plan(&sample)?);
+        let explained = (mode != Mode::Rows).then(|| cursor.explain());
+        while mode != Mode::Explain
+            && let Some((plan, span)) = cursor.next_read()
+        {
             let (plan, mut merged) =
                 (Plan::decode(&plan.encode()?).expect("a valid plan"), Partial::default());
             for part in self.rows(span).chunks(part_rows).rev() {
@@ -91,32 +114,30 @@ impl Table {
             }
             cursor.accept(&span.cloned().unwrap_or_default(), merged, &|| true)?;
         }
-        let shown = |value: &Value| {
-            value
-                .to_text()
-                .map_or("NULL".to_owned(), |text| String::from_utf8_lossy(&text).into_owned())
-        };
+        let (mut columns, mut rows) = (cursor.columns().len(), Vec::new());
         while cursor.has_rows() {
-            lines.extend(
-                cursor
-                    .take_rows()?
-                    .iter()
-                    .map(|row| Vec::from_iter(row.iter().map(shown)).join(",")),
-            );
+            rows.extend(cursor.take_rows()?);
         }
-        lines.extend(
-            cursor
-                .warnings(&sample)
-                .iter()
-                .map(|warning| format!("{} {}", warning.code, warning.count)),
-        );
-        Ok(lines.join("|"))
+        if let Some(lines) = explained {
+            let lines =
+                lines.iter().map(|(topic, text)| vec![Value::text(topic), Value::text(text)]);
+            (columns, rows) = (2, lines.collect());
+        }
+        Ok(Answer { columns, rows, warnings: cursor.warnings(&sample) })
+    }
+
+    /// The rows and then the warnings, separated by `|`.
+    pub fn run(&self, sql: &str, context: Context, division: Division) -> Result<String> {
+        let Answer { rows, warnings, .. } = self.answer(sql, context, division)?;
+        let rows = rows.iter().map(|row| Vec::from_iter(row.iter().map(shown)).join(","));
+        let warnings = warnings.iter().map(|warning| format!("{} {}", warning.code, warning.count));
+        Ok(Vec::from_iter(rows.chain(warnings)).join("|"))
     }
 
     /// The result, which must not depend on how the rows are divided.
     pub fn ask(&self, sql: &str) -> Result<String> {
         let whole = self.run(sql, Context::default(), WHOLE)?;
-        for division in [(1, 1, 1), (3, 2, 500), (70, 30, 500)] {
+        for division in DIVIDED {
             assert_eq!(
                 self.run(sql, Context::default(), division)?,
                 whole,

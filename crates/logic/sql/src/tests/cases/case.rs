@@ -1,0 +1,118 @@
+//! Compares the answer to one statement with what a file expects.
+
+use crate::tests::table::{Answer, DIVIDED, Division, Table, WHOLE, shown};
+use crate::{Context, Statement, Warning};
+use isotherm_plan::value::{Exact, Value};
+use std::iter::{once, zip};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// Stands for the empty text, since an empty line ends a record.
+pub const EMPTY: &str = "(empty)";
+pub const TYPES: &str = "BDIRT?";
+const ERROR_BYTES_MAX: usize = 999;
+
+pub struct Case<'a> {
+    pub sql: String,
+    pub context: Context,
+    pub span: Option<&'a str>,
+    pub expected: Expected<'a>,
+}
+
+pub enum Expected<'a> {
+    /// One of [`TYPES`] for each column, and a line for each row and then for each warning.
+    Rows { types: &'a str, lines: Vec<&'a str> },
+    /// A part of the message.
+    Error(String),
+}
+
+impl Case<'_> {
+    pub fn check(&self, table: &Table) -> Result<(), String> {
+        // Otherwise a panic would name no case, and hide the failures of the others.
+        catch_unwind(AssertUnwindSafe(|| {
+            for division in once(WHOLE).chain(DIVIDED) {
+                self.check_answer(table, division).map_err(|why| match division {
+                    WHOLE => why,
+                    _ => format!("with the rows divided by {division:?}: {why}"),
+                })?;
+            }
+            self.check_span()
+        }))
+        .unwrap_or_else(|_| Err("it panicked".to_owned()))
+    }
+
+    fn check_answer(&self, table: &Table, division: Division) -> Result<(), String> {
+        match (table.answer(&self.sql, self.context.clone(), division), &self.expected) {
+            (Ok(answer), Expected::Rows { types, lines }) => {
+                check_lines(&answer, lines).and_then(|()| check_types(&answer, types))
+            }
+            (Ok(_), Expected::Error(_)) => Err("it was not refused".to_owned()),
+            (Err(error), _) if error.0.len() > ERROR_BYTES_MAX => {
+                Err(format!("the error has more than {ERROR_BYTES_MAX} bytes: {error}"))
+            }
+            (Err(error), Expected::Error(part)) if error.0.contains(part) => Ok(()),
+            (Err(error), _) => Err(format!("unexpected error: {error}")),
+        }
+    }
+
+    fn check_span(&self) -> Result<(), String> {
+        let Some(expected) = self.span else { return Ok(()) };
+        let statement =
+            Statement::parse(&self.sql, self.context.clone()).map_err(|error| error.0)?;
+        let found = statement.span().map_or("none".to_owned(), |span| {
+            format!("\"{}\" \"{}\"", span.start().escape_ascii(), span.end().escape_ascii())
+        });
+        if found == expected { Ok(()) } else { Err(format!("the span is {found}")) }
+    }
+}
+
+fn cell(value: &Value) -> String {
+    match shown(value).as_str() {
+        "" => EMPTY.to_owned(),
+        text => text.replace('\t', r"\t").replace('\n', r"\n"),
+    }
+}
+
+fn check_lines(answer: &Answer, expected: &[&str]) -> Result<(), String> {
+    let Answer { rows, warnings, .. } = answer;
+    let mut found =
+        Vec::from_iter(rows.iter().map(|row| Vec::from_iter(row.iter().map(cell)).join("\t")));
+    let head = |warning: &Warning| format!("warning {} {}", warning.code, warning.count);
+    if expected.len() == rows.len() + warnings.len()
+        && found == expected[..rows.len()]
+        && zip(warnings, &expected[rows.len()..]).all(|(warning, line)| {
+            let (start, part) = line.split_once(": ").unwrap_or((line, ""));
+            start == head(warning) && warning.message.contains(part)
+        })
+    {
+        return Ok(());
+    }
+    found.extend(warnings.iter().map(|warning| format!("{}: {}", head(warning), warning.message)));
+    Err(format!("expected:\n{}\nfound:\n{}", expected.join("\n"), found.join("\n")))
+}
+
+pub fn has_type(value: &Value, letter: char) -> bool {
+    match (value, letter) {
+        (Value::Number(number), 'I') => {
+            number.remainder(&Exact::new(1, 0)).is_some_and(|rest| rest.sign().is_eq())
+        }
+        (Value::Bool(_), 'B')
+        | (Value::Time(_), 'D')
+        | (Value::Number(_), 'R')
+        | (Value::Text(_), 'T')
+        | (Value::Null, _)
+        | (_, '?') => true,
+        _ => false,
+    }
+}
+
+fn check_types(answer: &Answer, types: &str) -> Result<(), String> {
+    if types.len() != answer.columns {
+        return Err(format!("the number of columns is {}", answer.columns));
+    }
+    for (value, letter) in answer.rows.iter().flat_map(|row| zip(row, types.chars())) {
+        if !has_type(value, letter) {
+            return Err(format!("{value:?} is not of type {letter}"));
+        }
+    }
+    Ok(())
+}
