@@ -1,37 +1,8 @@
-//! The clock that openraft reads.
-//!
-//! openraft notes the time at which it passes a request to a replication stream. A response acknowledges every
-//! request whose entries it covers, and the leader then has a lease from the latest of their times on. A request
-//! without entries, which reports a commit, covers the same entries as the request before it. With several requests
-//! on their way, the response to an older one therefore acknowledged a newer one that the follower may never have
-//! got: after a partition, a leader that had been replaced took late responses for a new lease and served a read.
-//!
-//! So while requests have no response, openraft gets the time of the oldest of them for the next one, and no
-//! response can acknowledge more than the request that it belongs to.
+//! The clock that openraft reads: that of tokio. openraft's own wrapper hides the instant, which our timers need.
 
-use std::cell::Cell;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 use tokio::time::Instant;
-
-thread_local! {
-    /// The time that openraft gets on this thread instead of the current one.
-    static FIXED: Cell<Option<Instant>> = const { Cell::new(None) };
-}
-
-/// Runs `work`, in which openraft gets `time` as the current time; `None`: the real one.
-pub(crate) fn with_time<T>(time: Option<Instant>, work: impl FnOnce() -> T) -> T {
-    /// Restores the real clock, also after a panic.
-    struct Restore;
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            FIXED.set(None);
-        }
-    }
-    FIXED.set(time);
-    let _restore = Restore;
-    work()
-}
 
 /// openraft's measurement of time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +10,15 @@ pub struct RaftInstant(pub(crate) Instant);
 
 impl openraft::Instant for RaftInstant {
     fn now() -> Self {
-        Self(FIXED.get().unwrap_or_else(Instant::now))
+        Self(Instant::now())
+    }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(Self)
     }
 }
 

@@ -8,7 +8,7 @@
 //! entry    version | kind | term u64 | replica u64 | index u64 | body        (big-endian)
 //!          kind 0: blank, no body   1: command, its bytes   2: membership, codec
 //! append   version | head len u32 | head (codec) | (entry len u32 | entry)*
-//! others   version | codec of openraft's type as of that version
+//! others   version | codec of openraft's type, or of ours in `messages.rs`
 //! ```
 //!
 //! An unknown version or kind is an error and never skipped: a replica must stop at an entry that it cannot
@@ -28,7 +28,7 @@ use thiserror::Error;
 
 /// Version of an entry's layout.
 const ENTRY_VERSION: u8 = 1;
-/// Version of messages and of the log's own state: openraft 0.10.0-alpha.37.
+/// Version of messages and of the log's own state. `released_tests.rs` pins their bytes.
 const MESSAGE_VERSION: u8 = 1;
 
 const BLANK: u8 = 0;
@@ -135,6 +135,9 @@ pub fn decode_entry(mut bytes: Bytes) -> Result<Entry> {
         COMMAND => EntryPayload::Normal(Command(bytes)),
         MEMBERSHIP => {
             let (voters, hosts): StoredVoters = codec::decode(&bytes)?;
+            if voters.iter().any(BTreeSet::is_empty) {
+                return Err(CodecError::Membership("a set of voters is empty".into()));
+            }
             let membership = Membership::new(voters, hosts);
             EntryPayload::Membership(membership.map_err(|e| CodecError::Membership(e.to_string()))?)
         }
@@ -226,7 +229,7 @@ pub fn decode_message<T: DeserializeOwned + Record<RaftRecords>>(bytes: &[u8]) -
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::types::VoteRequest;
+    use crate::messages::VoteRequest;
 
     fn entry(index: u64, payload: EntryPayload) -> Entry {
         Entry { log_id: LogId::new(LeaderId { term: 3, node_id: 2 }, index), payload }

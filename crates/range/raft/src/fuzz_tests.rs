@@ -4,28 +4,29 @@ use crate::entry_codec::{
     AppendHead, StoredVoters, decode_append, decode_entry, encode_append, encode_entry,
 };
 use crate::group::{Head, Saved};
+use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::network::CampaignOrder;
 use crate::types::{
-    AppendEntriesRequest, AppendEntriesResponse, Command, Entry, EntryPayload, Host, LeaderId,
-    LogId, Membership, SnapshotMeta, SnapshotResponse, StoredMembership, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, Vote, VoteRequest, VoteResponse,
+    AppendEntriesRequest, Command, Entry, EntryPayload, Host, LeaderId, LogId, Membership,
+    SnapshotMeta, SnapshotResponse, StoredMembership, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, Vote, VoteResponse,
 };
 use bytes::Bytes;
 use isotherm_codec as codec;
 use isotherm_fuzz::{check_record, fuzz};
 use std::collections::BTreeMap;
 
-fn log_id(index: u64) -> LogId {
+pub(crate) fn log_id(index: u64) -> LogId {
     LogId::new(LeaderId { term: 3, node_id: 2 }, index)
 }
 
-fn membership() -> Membership {
+pub(crate) fn membership() -> Membership {
     let voters = vec![[1, 2, 3].into(), [2, 3, 4].into()];
     let hosts: BTreeMap<u64, Host> = (1..=5).map(|id| (id, Host(id + 10))).collect();
     Membership::new(voters, hosts).expect("all voters have hosts")
 }
 
-fn entries() -> Vec<Entry> {
+pub(crate) fn entries() -> Vec<Entry> {
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(Command(Bytes::from_static(b"a command"))),

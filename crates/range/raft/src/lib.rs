@@ -6,7 +6,7 @@
 //! | `consensus` | the consensus instance of one replica: proposals, read index, members, status |
 //! | `log_store` | the Raft log of one replica, stored in the node's shared log engine |
 //! | `network` | openraft's network over a [`PeerSender`], and its server side |
-//! | `entry_codec` | versioned encoding of log entries and messages |
+//! | `entry_codec`, `messages` | versioned encoding of log entries and messages |
 //! | `group` | a Raft group whose state machine is kept in memory; used by the meta service |
 //! | `inspect` | the log of a replica in the files of a process that has ended |
 //! | `clock`, `watch`, `runtime` | the clock that openraft reads, its watch channels and its tasks |
@@ -22,7 +22,10 @@ mod fuzz_tests;
 pub mod group;
 pub mod inspect;
 pub mod log_store;
+pub mod messages;
 pub mod network;
+#[cfg(test)]
+mod released_tests;
 mod runtime;
 mod sender;
 pub mod sizes;

@@ -92,5 +92,8 @@ mod tests {
         Suite::test_watch_wait_loop_pattern().await;
         Suite::test_watch_multiple_receivers().await;
         Suite::test_watch_subscribe().await;
+        Suite::test_watch_changed_reports_final_value_before_close().await;
+        Suite::test_watch_send_if_different().await;
+        Suite::test_watch_send_if_greater().await;
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::entry_codec::{AppendHead, RaftRecords, StoredVoters};
 use crate::group::{Head, Saved};
+use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::network::CampaignOrder;
 use crate::types::{
-    AppendEntriesResponse, LogId, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, Vote, VoteRequest, VoteResponse,
+    LogId, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
+    Vote, VoteResponse,
 };
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_types::limits::{KEY_BYTES_MAX, REPLICAS_MAX};

@@ -125,7 +125,7 @@ pub type Vote = alias::VoteOf<TypeConfig>;
 /// A log entry.
 pub type Entry = alias::EntryOf<TypeConfig>;
 /// Content of a log entry: blank, a command or a membership.
-pub type EntryPayload = openraft::EntryPayload<Command, u64, Host>;
+pub type EntryPayload = openraft::EntryPayload<Command, Membership>;
 /// Voters and learners.
 pub type Membership = openraft::Membership<u64, Host>;
 /// A membership and the id of the log entry that set it.
@@ -149,13 +149,13 @@ pub type LogState = openraft::storage::LogState<TypeConfig>;
 
 /// A request to append entries, or a heartbeat.
 pub type AppendEntriesRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-/// Response to an [`AppendEntriesRequest`].
-pub type AppendEntriesResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
+/// Outcome of an [`AppendEntriesRequest`]. It is sent in other forms, which lack its hint about a conflict.
+pub(crate) type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 /// Response to one request of a replication stream.
 pub type StreamAppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
-/// A request for a vote or a pre-vote.
-pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
-/// Response to a [`VoteRequest`].
+/// A request for a vote or a pre-vote, as openraft has it. It is sent in another form.
+pub(crate) type RaftVoteRequest = openraft::raft::VoteRequest<TypeConfig>;
+/// Response to a request for a vote or a pre-vote.
 pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 /// Response to a complete snapshot.
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;

@@ -7,14 +7,17 @@
 use openraft::OptionalSend;
 use openraft::OptionalSync;
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
-use parking_lot::{RwLock, RwLockReadGuard};
-use std::sync::Arc;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 
 /// Creates the channels.
 pub struct SmallWatch;
+
+/// Whether receivers are told of this new value.
+type Filter<T> = Box<dyn Fn(&T) -> bool + Send + Sync>;
 
 struct Shared<T> {
     value: RwLock<T>,
@@ -23,6 +26,7 @@ struct Shared<T> {
     senders: AtomicUsize,
     receivers: AtomicUsize,
     changed: Notify,
+    filter: OnceLock<Filter<T>>,
 }
 
 /// Changes the value.
@@ -46,6 +50,7 @@ impl Watch for SmallWatch {
             senders: 1.into(),
             receivers: 0.into(),
             changed: Notify::new(),
+            filter: OnceLock::new(),
         });
         let receiver = Receiver::new(&shared, 0);
         (Sender(shared), receiver)
@@ -69,6 +74,9 @@ impl<T: OptionalSend + OptionalSync> WatchSender<SmallWatch, T> for Sender<T> {
         let mut value = self.0.value.write();
         if !modify(&mut value) {
             return false;
+        }
+        if self.0.filter.get().is_some_and(|is_reported| !is_reported(&value)) {
+            return true;
         }
         self.0.version.fetch_add(1, SeqCst);
         drop(value);
@@ -104,6 +112,22 @@ impl<T> Receiver<T> {
     fn new(shared: &Arc<Shared<T>>, seen: u64) -> Self {
         shared.receivers.fetch_add(1, SeqCst);
         Self { shared: shared.clone(), seen }
+    }
+
+    /// From now on, a value counts as a change only if its `part` has changed. That holds for all receivers of the
+    /// channel, which still read the newest value. Only the first call has an effect.
+    pub(crate) fn report_only<P: PartialEq + Send + 'static>(
+        &self,
+        part: impl Fn(&T) -> P + Send + Sync + 'static,
+    ) {
+        // Locked until the filter is set, so that it misses no value.
+        let value = self.shared.value.read();
+        let reported = Mutex::new(part(&value));
+        let _ = self.shared.filter.set(Box::new(move |value| {
+            let mut reported = reported.lock();
+            let before = std::mem::replace(&mut *reported, part(value));
+            before != *reported
+        }));
     }
 
     async fn next_version(&mut self) -> Result<(), RecvError> {
@@ -155,6 +179,20 @@ impl<T> Drop for Receiver<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn change_outside_the_reported_part_is_readable_but_wakes_no_receiver() {
+        let (sender, mut receiver) = SmallWatch::channel((1, 1));
+        sender.subscribe().report_only(|value| value.0);
+        for (value, is_reported) in
+            [((1, 2), false), ((2, 2), true), ((2, 3), false), ((1, 3), true)]
+        {
+            assert!(sender.send(value).is_ok());
+            assert_eq!(receiver.changed().now_or_never().is_some(), is_reported, "{value:?}");
+            assert_eq!(*receiver.borrow_watched(), value);
+        }
+    }
 
     #[tokio::test]
     async fn receiver_sees_the_last_value_of_another_thread_and_then_the_end() {

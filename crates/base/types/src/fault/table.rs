@@ -183,9 +183,6 @@ faults! {
     /// A log that is damaged in the middle opens with the part before the damage, and loses writes and votes.
     IgnoreLostGroups = IGNORE_LOST_GROUPS,
         found by a_flipped_bit_in_a_synced_group_is_a_log_loss;
-    /// A late response of a follower extends the lease of a leader that was replaced.
-    LateResponsesExtendLeases = LATE_RESPONSES_EXTEND_LEASES,
-        found by request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one;
     /// A new leader trusts a follower that lost entries which it had acknowledged to an earlier leader.
     ForgetAcksOfEarlierLeaders = FORGET_ACKS_OF_EARLIER_LEADERS,
         found by committed_acks_count_under_every_leader;

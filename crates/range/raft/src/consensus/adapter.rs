@@ -1,12 +1,14 @@
 //! Implements openraft's traits over a boxed [`ReplicaStateMachine`] and its [`SnapshotBuilder`].
 
 use super::state_machine::{CommittedEntry, ReplicaStateMachine, SnapshotBuilder};
+use crate::log_store::{LogReader, LogStore};
 use crate::types::{BoxedSnapshot, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use futures::Stream;
 use futures::future::BoxFuture;
 use openraft::OptionalSend;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use std::io;
+use std::pin::pin;
 
 type Entries<'a> = &'a mut (dyn Stream<Item = io::Result<CommittedEntry>> + Unpin + Send);
 type IoFuture<'a, T> = BoxFuture<'a, io::Result<T>>;
@@ -67,11 +69,14 @@ impl RaftSnapshotBuilder<TypeConfig> for BuilderAdapter {
 }
 
 /// A state machine, as openraft calls it.
-pub struct Adapter(Box<dyn DynStateMachine>);
+pub struct Adapter {
+    state_machine: Box<dyn DynStateMachine>,
+    log: LogReader,
+}
 
 impl Adapter {
-    pub(super) fn new(state_machine: impl ReplicaStateMachine) -> Self {
-        Self(Box::new(state_machine))
+    pub(super) fn new(state_machine: impl ReplicaStateMachine, log: &LogStore) -> Self {
+        Self { state_machine: Box::new(state_machine), log: log.reader() }
     }
 }
 
@@ -80,18 +85,19 @@ impl RaftStateMachine<TypeConfig> for Adapter {
     type SnapshotBuilder = BuilderAdapter;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        Ok(self.0.applied_state().await)
+        Ok(self.state_machine.applied_state().await)
     }
 
-    async fn apply<E>(&mut self, mut entries: E) -> io::Result<()>
+    async fn apply<E>(&mut self, entries: E) -> io::Result<()>
     where
         E: Stream<Item = io::Result<CommittedEntry>> + Unpin + OptionalSend,
     {
-        self.0.apply(&mut entries).await
+        let mut entries = pin!(self.log.with_commands(entries));
+        self.state_machine.apply(&mut entries).await
     }
 
     async fn get_snapshot_builder(&mut self) -> BuilderAdapter {
-        BuilderAdapter(self.0.snapshot_builder())
+        BuilderAdapter(self.state_machine.snapshot_builder())
     }
 
     async fn install_snapshot(
@@ -99,10 +105,10 @@ impl RaftStateMachine<TypeConfig> for Adapter {
         meta: &SnapshotMeta,
         data: BoxedSnapshot,
     ) -> io::Result<()> {
-        self.0.install(meta, data).await
+        self.state_machine.install(meta, data).await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<BoxedSnapshot>>> {
-        self.0.current_snapshot().await
+        self.state_machine.current_snapshot().await
     }
 }

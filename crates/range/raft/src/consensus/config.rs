@@ -40,7 +40,7 @@ impl InstanceConfig {
         let lease_ms = timing.shortened().election_max_ms;
         let config = Config {
             cluster_name: group.into(),
-            // Later versions of openraft campaign even without ticks. Elections that are triggered ignore this.
+            // openraft would campaign even without ticks. Elections that are triggered ignore this.
             enable_elect: false,
             // `timer.rs` is the clock. Without ticks, the next two are the timeouts of a heartbeat and of a vote.
             enable_tick: false,

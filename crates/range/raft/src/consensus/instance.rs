@@ -10,6 +10,7 @@ use crate::network::{Factory, LongLease, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use futures::future::BoxFuture;
 use isotherm_types::ReplicaId;
+use openraft::metrics::RaftServerMetrics;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -35,7 +36,7 @@ pub struct Instance {
     switches: watch::Sender<Switches>,
     timer: AbortOnDropHandle<()>,
     /// Until this time the replica neither grants nor requests votes. The lease that its last vote granted is
-    /// not persisted, so the replica waits until it must have expired.
+    /// not persisted, so the replica waits until it must have expired. openraft does that only for the short lease.
     votes_withheld_until: Option<Instant>,
 }
 
@@ -50,7 +51,8 @@ impl Instance {
         log: LogStore,
         state_machine: impl ReplicaStateMachine,
     ) -> BoxFuture<'static, Result<Self, String>> {
-        Self::start_boxed(replica, generation, config, network, log, Adapter::new(state_machine))
+        let state_machine = Adapter::new(state_machine, &log);
+        Self::start_boxed(replica, generation, config, network, log, state_machine)
     }
 
     #[inline(never)]
@@ -69,6 +71,11 @@ impl Instance {
             let raft =
                 Raft::new(replica.get(), Arc::new(config), network, log, state_machine).await;
             let raft = raft.map_err(|fatal| fatal.to_string())?;
+            // This time changes with every request of the leader, which would wake two more tasks of each follower.
+            raft.server_metrics().report_only(|role| RaftServerMetrics {
+                last_leader_contact: None,
+                ..role.clone()
+            });
             let metrics = raft.metrics();
             let built = Instant::now();
             let (switches, watched) = watch::channel(switches);

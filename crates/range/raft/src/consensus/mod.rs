@@ -28,6 +28,8 @@ mod serve;
 mod state_machine;
 mod status;
 mod storage_suite;
+#[cfg(test)]
+mod tests;
 mod timer;
 
 pub use config::{InstanceConfig, SnapshotPolicy};

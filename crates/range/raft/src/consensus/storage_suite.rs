@@ -17,7 +17,8 @@ where
 {
     async fn build(&self) -> Result<(G, LogStore, Adapter), StorageError<TypeConfig>> {
         let (guard, log, state_machine) = (self.0)();
-        Ok((guard, log, Adapter::new(state_machine)))
+        let state_machine = Adapter::new(state_machine, &log);
+        Ok((guard, log, state_machine))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The Raft clock of an instance: when a leader sends heartbeats, and when a follower campaigns.
 //!
-//! openraft's own ticks are off. They cost five turns of its core per heartbeat in every replica, and make a follower
-//! wait for an election timeout after the lease, although votes are granted as soon as the lease has ended.
+//! openraft's own timers are off. They let every leader beat at its own instants, and make a follower wait for an
+//! election timeout after the lease, although votes are granted as soon as the lease has ended.
 //!
 //! * Leaders on one node beat at the same instants, so that their heartbeats to another node share a message. A leader
 //!   whose followers have just acknowledged entries sends none.

@@ -1,11 +1,15 @@
 //! Implements openraft's log reader.
 //!
 //! The newest entries are read from memory, older ones from disk on a blocking thread.
+//!
+//! openraft collects all entries of a commit before it applies the first, and reads up to 1,024 more ahead, whatever
+//! their size. So it gets them without their commands, and [`LogReader::with_commands`] reads these as they are applied.
 
 use super::state::Shared;
 use crate::entry_codec::decode_entry;
-use crate::types::{Entry, TypeConfig, Vote};
-use futures::{Stream, StreamExt, stream};
+use crate::types::{Command, Entry, EntryPayload, TypeConfig, Vote};
+use bytes::Bytes;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 use std::collections::VecDeque;
@@ -35,6 +39,31 @@ enum Attempt {
 impl LogReader {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
         Self { shared }
+    }
+
+    /// Puts the commands back into committed `entries`, whose indexes ascend. Reads [`READ_BYTES_MAX`] at a time.
+    pub(crate) fn with_commands<R: Send>(
+        &self,
+        entries: impl Stream<Item = io::Result<(Entry, R)>> + Unpin + Send,
+    ) -> impl Stream<Item = io::Result<(Entry, R)>> + Send {
+        let read = Vec::<Entry>::new().into_iter();
+        stream::try_unfold((entries, read), move |(mut entries, mut read)| async move {
+            let Some((mut entry, responder)) = entries.next().await.transpose()? else {
+                return Ok(None);
+            };
+            // The entries that a start applies again come whole.
+            if matches!(&entry.payload, EntryPayload::Normal(command) if command.0.is_empty()) {
+                let id = entry.log_id;
+                if read.as_slice().last().is_none_or(|last| last.log_id.index < id.index) {
+                    let to = id.index + 1 + entries.size_hint().0 as u64;
+                    read = self.read(id.index, to, READ_BYTES_MAX).await?.into_iter();
+                }
+                let gone =
+                    || io::Error::other(format!("the committed entry {id} has left the log"));
+                entry = read.find(|whole| whole.log_id == id).ok_or_else(gone)?;
+            }
+            Ok(Some(((entry, responder), (entries, read))))
+        })
     }
 
     /// The entries of the log in `from .. to`: all of them, or with a limit `bytes_max` the first ones, but
@@ -136,7 +165,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         Ok(self.shared.state.lock().vote)
     }
 
-    /// Reads in steps, so that a replica that catches up does not hold all entries to apply in memory.
+    /// The entries to apply, with empty commands. openraft calls this for nothing else.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -146,12 +175,19 @@ impl RaftLogReader<TypeConfig> for LogReader {
     {
         let (from, to) = bounds(&range);
         let start = Steps { reader: self.clone(), from, to, read: VecDeque::new() };
-        stream::try_unfold(start, Steps::next).boxed()
+        stream::try_unfold(start, Steps::next).map_ok(without_command).boxed()
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         self.read(start, end, READ_BYTES_MAX).await
     }
+}
+
+fn without_command(mut entry: Entry) -> Entry {
+    if let EntryPayload::Normal(command) = &mut entry.payload {
+        *command = Command(Bytes::new());
+    }
+    entry
 }
 
 /// State of a read in steps.

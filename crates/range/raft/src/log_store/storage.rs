@@ -41,7 +41,15 @@ impl LogStore {
         self.shared.state.lock().committed = None;
     }
 
-    fn reader(&self) -> LogReader {
+    /// For a negative control: has the instance start as if it had followed no leader, so that openraft does not renew
+    /// the lease.
+    pub fn forget_lease(&self) {
+        if let Some(vote) = &mut self.shared.state.lock().vote {
+            vote.committed = false;
+        }
+    }
+
+    pub(crate) fn reader(&self) -> LogReader {
         LogReader::new(self.shared.clone())
     }
 }

@@ -19,7 +19,6 @@
 
 use super::ack_tracker::{AckTracker, SentRequest};
 use super::error::{malformed, rpc_error};
-use crate::clock::with_time;
 use crate::entry_codec::{decode_message, encode_append};
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
 use crate::types::{
@@ -27,7 +26,7 @@ use crate::types::{
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use isotherm_types::{NodeId, fault};
+use isotherm_types::NodeId;
 use openraft::network::RPCOption;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -63,13 +62,10 @@ struct Unanswered {
     request: SentRequest,
     /// Size of the encoded request.
     bytes: usize,
-    /// Time before it was sent.
-    at: Instant,
 }
 
-/// A replication stream. It is opened only when there is a first request: openraft limits its attempts to
-/// reach a follower that is down by delaying that request, so waiting for it avoids constant connection
-/// attempts.
+/// A replication stream. It is opened only when there is a first request, so that an idle leader does not
+/// try again and again to reach a follower that is down.
 pub(super) struct AppendStream<I> {
     peer: Peer,
     /// `None` after the last request.
@@ -131,7 +127,7 @@ where
 
     /// Waits for the first request, then opens the stream; `false` if none came.
     async fn open(&mut self) -> Result<bool, RpcError> {
-        let Some(first) = next(&mut self.requests, None).await else { return Ok(false) };
+        let Some(first) = next(&mut self.requests).await else { return Ok(false) };
         let opened = self.peer.sender.open_stream(self.peer.node, self.peer.header);
         let opened = tokio::time::timeout(self.stuck_after, opened).await;
         let (sink, source) = opened.unwrap_or(Err(SendError::TimedOut)).map_err(rpc_error)?;
@@ -177,7 +173,7 @@ where
         let sent = acks.before_request(header.to_replica, request);
         let message = encode_append(request);
         let bytes = message.len();
-        self.unanswered.push_back(Unanswered { request: sent, bytes, at: Instant::now() });
+        self.unanswered.push_back(Unanswered { request: sent, bytes });
         self.unanswered_bytes += bytes;
         self.waiting = Some(message);
     }
@@ -185,7 +181,7 @@ where
     fn take_response(&mut self, response: &Bytes) -> Result<StreamAppendResult, RpcError> {
         self.progressed_at = Instant::now();
         let response = decode_message(response).map_err(|e| malformed(&e))?;
-        if let Some(Unanswered { request, bytes, .. }) = self.unanswered.pop_front() {
+        if let Some(Unanswered { request, bytes }) = self.unanswered.pop_front() {
             self.unanswered_bytes -= bytes;
             let Peer { header, acks, .. } = &self.peer;
             acks.after_response(header.to_replica, &request, &response);
@@ -258,8 +254,6 @@ where
             self.unanswered_bytes < UNANSWERED_BYTES_MAX && self.unanswered.len() < UNANSWERED_MAX;
         let Self { requests, waiting, sink, source, alarm, .. } = self;
         let Some(source) = source else { return Step::PeerClosed };
-        let oldest = self.unanswered.front().map(|oldest| oldest.at);
-        let oldest = oldest.filter(|_| !fault!(LateResponsesExtendLeases));
         let expects = !self.unanswered.is_empty() || sink.is_none();
         tokio::select! {
             biased;
@@ -270,7 +264,7 @@ where
             sent = send(sink, waiting), if waiting.is_some() => {
                 if sent { Step::Sent } else { Step::SinkClosed }
             }
-            request = next(requests, oldest), if waiting.is_none() && requests.is_some() && may_take => {
+            request = next(requests), if waiting.is_none() && requests.is_some() && may_take => {
                 Step::Request(request)
             }
             () = alarm, if expects => Step::Alarm,
@@ -288,11 +282,7 @@ async fn send(sink: &mut Option<FrameSink>, waiting: &mut Option<Bytes>) -> bool
     waiting.take().is_none_or(|frame| sink.as_mut().start_send(frame).is_ok())
 }
 
-/// The next request. openraft takes `time` for the time of its sending: see `clock.rs`.
-async fn next<I: Stream + Unpin>(
-    requests: &mut Option<I>,
-    time: Option<Instant>,
-) -> Option<I::Item> {
-    let requests = requests.as_mut()?;
-    poll_fn(|cx| with_time(time, || requests.poll_next_unpin(cx))).await
+/// The next request, unless they have ended.
+async fn next<I: Stream + Unpin>(requests: &mut Option<I>) -> Option<I::Item> {
+    requests.as_mut()?.next().await
 }

@@ -7,15 +7,16 @@ use super::long_lease::LongLease;
 use super::method::Method;
 use super::snapshot::DynSnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
+use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::metrics as names;
 use crate::sender::{FrameHeader, PeerSender, SendError};
 use crate::types::{
-    AppendEntriesRequest, AppendEntriesResponse, BoxedSnapshot, Command, RpcError, Snapshot,
-    SnapshotResponse, StreamAppendResult, StreamingError, TransferLeaderRequest,
-    TransferLeaderResponse, TypeConfig, Vote, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, BoxedSnapshot, Command, RaftVoteRequest, RpcError,
+    Snapshot, SnapshotResponse, StreamingError, TransferLeaderRequest, TransferLeaderResponse,
+    TypeConfig, Vote, VoteResponse,
 };
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use isotherm_codec as codec;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
 use openraft::OptionalSend;
@@ -26,6 +27,7 @@ use serde::de::DeserializeOwned;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// Minimum timeout for sending and installing a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,6 +53,9 @@ pub struct Network {
     pub(super) acks: Arc<AckTracker>,
     pub(super) long_lease: Arc<LongLease>,
     pub(super) is_urgent: fn(&Command) -> bool,
+    /// Cancelled when the instance has ended. openraft would wait for the last responses of a stream, and so keep the
+    /// log and the store open for as long as a follower is silent.
+    pub(super) ended: CancellationToken,
 }
 
 impl Network {
@@ -78,8 +83,13 @@ impl Network {
         &self,
         request: AppendEntriesRequest,
         option: &RPCOption,
-    ) -> Result<AppendEntriesResponse, RpcError> {
-        self.call(Method::AppendEntries, encode_append(&request), option.hard_ttl()).await
+    ) -> Result<AppendResult, RpcError> {
+        let sent = self.acks.before_request(self.to, &request);
+        let response: AppendEntriesResponse =
+            self.call(Method::AppendEntries, encode_append(&request), option.hard_ttl()).await?;
+        let result = response.outcome_of(&request).map_err(|e| malformed(&e))?;
+        self.acks.after_response(self.to, &sent, &result);
+        Ok(result.map_err(Into::into))
     }
 
     async fn request_vote(
@@ -91,20 +101,6 @@ impl Network {
         self.long_lease.check(request).map_err(|why| rpc_error(SendError::Refused(why)))?;
         self.call(method, encode_message(request).into(), option.hard_ttl()).await
     }
-
-    async fn append_in_stream(
-        &self,
-        request: AppendEntriesRequest,
-        option: &RPCOption,
-    ) -> Result<StreamAppendResult, RpcError> {
-        let prev = request.prev_log_id;
-        let last = request.entries.last().map(|e| e.log_id).or(prev);
-        let sent = self.acks.before_request(self.to, &request);
-        let response = self.append(request, option).await?;
-        let result = response.into_stream_result(prev, last);
-        self.acks.after_response(self.to, &sent, &result);
-        Ok(result)
-    }
 }
 
 impl RaftNetworkV2<TypeConfig> for Network {
@@ -114,7 +110,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         request: AppendEntriesRequest,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse, RpcError> {
+    ) -> Result<AppendResult, RpcError> {
         self.append(request, &option).await
     }
 
@@ -122,7 +118,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &'s mut self,
         mut input: I,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RpcError>>, RpcError>>
     where
         I: Stream<Item = AppendEntriesRequest> + OptionalSend + Unpin + 'static,
     {
@@ -137,13 +133,17 @@ impl RaftNetworkV2<TypeConfig> for Network {
                         acks: self.acks.clone(),
                         is_urgent: self.is_urgent,
                     };
-                    AppendStream::new(peer, input, &option).into_stream().boxed()
+                    AppendStream::new(peer, input, &option)
+                        .into_stream()
+                        .map_ok(|result| result.map_err(Into::into))
+                        .take_until(self.ended.cancelled())
+                        .boxed()
                 }
                 Appends::Called => {
                     let network: &'s Self = self;
                     stream::once(async move {
                         let request = input.next().await?;
-                        Some(network.append_in_stream(request, &option).await)
+                        Some(network.append(request, &option).await)
                     })
                     .filter_map(|response| async move { response })
                     .boxed()
@@ -155,19 +155,20 @@ impl RaftNetworkV2<TypeConfig> for Network {
 
     async fn vote(
         &mut self,
-        request: VoteRequest,
+        request: RaftVoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
+        let request = VoteRequest::from(request);
         metrics::counter!(names::VOTE_REQUESTS).increment(u64::from(!request.leadership_transfer));
         self.request_vote(Method::Vote, &request, &option).await
     }
 
     async fn pre_vote(
         &mut self,
-        request: VoteRequest,
+        request: RaftVoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.request_vote(Method::PreVote, &request, &option).await
+        self.request_vote(Method::PreVote, &request.into(), &option).await
     }
 
     async fn full_snapshot(

@@ -9,6 +9,7 @@ use crate::types::{Command, Host, TypeConfig};
 use isotherm_types::{RaftTiming, RangeId, ReplicaId};
 use openraft::network::RaftNetworkFactory;
 use std::sync::Arc;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Creates the connections of one replica. Opens no network connection: the sender has one link per node for
 /// all groups.
@@ -20,6 +21,9 @@ pub struct Factory {
     acks: Arc<AckTracker>,
     long_lease: Arc<LongLease>,
     is_urgent: fn(&Command) -> bool,
+    ended: CancellationToken,
+    /// openraft drops the factory when its instance ends.
+    _running: DropGuard,
 }
 
 impl Factory {
@@ -35,7 +39,19 @@ impl Factory {
     ) -> Self {
         let acks = Arc::new(AckTracker::new(on_log_regression));
         let (snapshots, long_lease) = (Arc::new(snapshots), Arc::new(LongLease::new(timing)));
-        Self { sender, range, replica, snapshots, acks, long_lease, is_urgent: |_| true }
+        let ended = CancellationToken::new();
+        let _running = ended.clone().drop_guard();
+        Self {
+            sender,
+            range,
+            replica,
+            snapshots,
+            acks,
+            long_lease,
+            is_urgent: |_| true,
+            ended,
+            _running,
+        }
     }
 
     /// Followers learn at once only that an `is_urgent` command is committed. They learn it of others with the next entry
@@ -60,6 +76,7 @@ impl Factory {
             acks: self.acks.clone(),
             long_lease: self.long_lease(),
             is_urgent: self.is_urgent,
+            ended: self.ended.clone(),
         }
     }
 }

@@ -8,7 +8,8 @@
 //! openraft has cast it. From then on openraft rejects that leader, so the check sees every request that this replica
 //! has acknowledged, however long a task was paused.
 
-use crate::types::{LeaderId, Vote, VoteRequest};
+use crate::messages::VoteRequest;
+use crate::types::{LeaderId, Vote};
 use isotherm_types::RaftTiming;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};

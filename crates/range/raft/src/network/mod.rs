@@ -10,8 +10,8 @@
 //! * the responses of a replication stream have the order of its requests, and the stream ends when the
 //!   requests have ended and all responses are delivered: openraft probes a follower with a stream of one
 //!   request, and replication would hang otherwise;
-//! * openraft does not time out a stuck stream: this module ends it with an error after some time without a
-//!   response;
+//! * openraft times out neither a call nor a stuck stream: this module ends them with an error after some time
+//!   without a response;
 //! * a frame that may be missing ends the stream: openraft starts a new one after the last log id that is
 //!   known to match.
 

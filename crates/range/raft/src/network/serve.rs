@@ -3,8 +3,11 @@
 use super::long_lease::LongLease;
 use super::method::Method;
 use crate::entry_codec::{RaftRecords, decode_append, decode_message, encode_message};
+use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::sender::{FrameSink, FrameSource};
-use crate::types::{Entry, EntryPayload, Raft, TransferLeaderRequest, TypeConfig, VoteRequest};
+use crate::types::{
+    Entry, EntryPayload, Raft, StreamAppendResult, TransferLeaderRequest, TypeConfig, Vote,
+};
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt, pin_mut, stream};
 use isotherm_codec::Record;
@@ -13,7 +16,6 @@ use serde::Serialize;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::oneshot;
 
 /// Whether this instance takes part in elections.
 ///
@@ -66,15 +68,16 @@ where
                 return Err(DISK_FULL.into());
             }
             long_lease.renew(&request.vote);
-            encode_response(raft.append_entries(request).await)
+            encode_response(raft.append_entries(request).await.map(AppendEntriesResponse::from))
         }
         Method::Vote => {
             gate.check()?;
             let request: VoteRequest = decode_message(&payload).map_err(|e| e.to_string())?;
-            let request = check_transfer(raft, request).await?;
+            let resigned = resigned_leader(raft, request).await?;
+            let request = VoteRequest { leadership_transfer: resigned.is_some(), ..request };
             // The first check keeps the leader undisturbed, and the second one protects its reads.
             long_lease.check(&request)?;
-            let response = raft.vote(request.clone()).await;
+            let response = raft.vote(request.into_raft(resigned)).await;
             long_lease.check(&request)?;
             encode_response(response)
         }
@@ -82,7 +85,7 @@ where
             gate.check()?;
             let request: VoteRequest = decode_message(&payload).map_err(|e| e.to_string())?;
             long_lease.check(&request)?;
-            encode_response(raft.pre_vote(request).await)
+            encode_response(raft.pre_vote(request.into_raft(None)).await)
         }
         Method::TransferLeader => {
             gate.check()?;
@@ -94,20 +97,18 @@ where
     }
 }
 
-/// Clears `leadership_transfer` of a request if the transfer does not apply. With this flag a member votes in
-/// spite of a valid leader lease, because the leader has resigned in favour of the candidate. That holds only
-/// for a leader of an earlier term than the candidate's; a lease of another leader in the same term still
-/// counts.
-async fn check_transfer<S>(raft: &Raft<S>, request: VoteRequest) -> Result<VoteRequest, String>
+/// The vote of this member, if its lease does not count for `request`. In a transfer a member votes in spite of a
+/// valid lease, because the leader has resigned in favour of the candidate. That holds only for a leader of an
+/// earlier term than the candidate's; a lease of another leader in the same term still counts.
+async fn resigned_leader<S>(raft: &Raft<S>, request: VoteRequest) -> Result<Option<Vote>, String>
 where
     S: RaftStateMachine<TypeConfig>,
 {
     if !request.leadership_transfer {
-        return Ok(request);
+        return Ok(None);
     }
-    let term = raft.with_raft_state(|state| state.vote_ref().leader_id.term).await;
-    let is_earlier = term.map_err(|e| e.to_string())? < request.vote.leader_id.term;
-    Ok(VoteRequest { leadership_transfer: is_earlier, ..request })
+    let own = raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|e| e.to_string())?;
+    Ok((own.leader_id.term < request.vote.leader_id.term).then_some(own))
 }
 
 fn encode_response<T: Serialize + Record<RaftRecords>, E: Display>(
@@ -157,13 +158,11 @@ pub async fn serve_stream<S>(
             }
         });
     let requests = requests.inspect(move |request| long_lease.renew(&request.vote));
-    // openraft reads the requests in a task of its own, which notices the end of this future only at the next request.
-    // Until then it would keep the stream and the instance.
-    let (_serving, ended) = oneshot::channel::<()>();
-    let responses = raft.stream_append(requests.take_until(ended));
+    let responses = raft.stream_append(requests);
     pin_mut!(responses);
     while let Some(Ok(response)) = responses.next().await {
         taken();
+        let response: StreamAppendResult = response.map_err(Into::into);
         if sink.send(encode_message(&response).into()).await.is_err() {
             break;
         }

@@ -1,9 +1,8 @@
-//! Requests that a replication stream sends ahead of the responses: their limit, and the times that openraft notes.
+//! Requests that a replication stream sends ahead of the responses, and their limit.
 #![allow(clippy::unwrap_used)]
 
 use super::ack_tracker::AckTracker;
 use super::append_stream::{AppendStream, Peer};
-use crate::clock::RaftInstant;
 use crate::entry_codec::encode_message;
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
 use crate::types::{
@@ -19,8 +18,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc};
-use tokio::time::Instant;
+use tokio::sync::mpsc;
 
 /// A follower whose responses are sent by the test. The link accepts all requests at once.
 struct Follower {
@@ -97,48 +95,6 @@ fn follower() -> (Peer, Arc<AtomicU64>, mpsc::UnboundedSender<Bytes>) {
         is_urgent: |_| false,
     };
     (peer, requests, response)
-}
-
-/// A response to the first request also acknowledges the second one, which has no entries, to openraft. The lease of
-/// the leader begins at the time that openraft noted, so this must not be later than the first request.
-#[tokio::test]
-async fn request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one() {
-    const PAUSE: Duration = Duration::from_millis(50);
-    let (peer, _, response) = follower();
-    // For each request, the time that openraft gets and the real one.
-    let times = Arc::new(Mutex::new(Vec::new()));
-    let third = Arc::new(Notify::new());
-    let (noted, is_due) = (times.clone(), third.clone());
-    let log = stream::iter(1..=3).then(move |index| {
-        let (noted, is_due) = (noted.clone(), is_due.clone());
-        async move {
-            if index == 3 {
-                is_due.notified().await;
-            }
-            tokio::time::sleep(PAUSE).await;
-            noted.lock().push((<RaftInstant as openraft::Instant>::now().0, Instant::now()));
-            let entries = if index == 2 { Vec::new() } else { request(index).entries };
-            AppendEntriesRequest { entries, ..request(index) }
-        }
-    });
-    let option = RPCOption::new(Duration::from_secs(10));
-    let mut results = Box::pin(AppendStream::new(peer, log.boxed(), &option).into_stream());
-    while times.lock().len() < 2 {
-        assert!(tokio::time::timeout(PAUSE, results.next()).await.is_err(), "nothing was sent");
-    }
-    let [first, second] = times.lock()[..] else { panic!("there were more requests") };
-    assert!(first.0 <= first.1 && second.0 + PAUSE <= second.1, "{first:?} {second:?}");
-    let acknowledged: StreamAppendResult = Ok(Some(id(1)));
-    for _ in 0..2 {
-        response.send(encode_message(&acknowledged).into()).unwrap();
-        assert_eq!(results.next().await.unwrap().unwrap(), acknowledged);
-    }
-    third.notify_one();
-    while times.lock().len() < 3 {
-        assert!(tokio::time::timeout(PAUSE, results.next()).await.is_err(), "nothing was sent");
-    }
-    let third = times.lock()[2];
-    assert!(third.0 > second.1, "all requests had a response: {second:?} {third:?}");
 }
 
 /// A follower that catches up needs many entries. Its leader sends only a limited number of bytes ahead.

@@ -100,7 +100,7 @@ mod tests {
         let joint = membership(&[&[1, 2], &[2, 3]], &[1, 2, 3, 9]);
         let after = uniform(&joint);
         assert_eq!(after.voter_ids().collect::<Vec<_>>(), [2, 3]);
-        assert_eq!(after.learner_ids().collect::<Vec<_>>(), [9]);
+        assert_eq!(after.non_write_voter_ids().collect::<Vec<_>>(), [9]);
         assert_eq!(uniform(&after), after);
     }
 }

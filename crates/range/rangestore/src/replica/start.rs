@@ -78,6 +78,9 @@ impl Replica {
         if !replays {
             log.skip_replay();
         }
+        if ctx.faults.is_on(Fault::NoVoteWithholding) {
+            log.forget_lease();
+        }
         let view = log.view();
         let machine = RangeStateMachine::new(self.clone(), generation, &log);
         let started =

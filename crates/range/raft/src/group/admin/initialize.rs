@@ -16,7 +16,7 @@ impl<M: StateMachine> Group<M> {
             members.iter().map(|node| (node.get(), Host::from(*node))).collect();
         match instance.initialize(hosts).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(RaftError::APIError(error @ InitializeError::NotInMembers(_))) => {
+            Err(RaftError::APIError(error)) => {
                 tracing::error!(error = %error, "group cannot be initialized");
                 Err(GroupError::NotLeader { leader: None })
             }

@@ -48,7 +48,7 @@ impl Replica {
             && status.term() == leadership.term
             && !self.has_handed_over(leadership.term)
             && membership.get_joint_config().len() == 1
-            && membership.learner_ids().next().is_none()
+            && membership.non_write_voter_ids().next().is_none()
             && self.applied_index() == last
             && status.last_applied_index() == Some(last);
         if !is_stable {
