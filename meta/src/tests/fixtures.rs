@@ -1,9 +1,9 @@
 //! Members with registered nodes.
 #![allow(clippy::unwrap_used)]
 
-use super::net::Net;
 use super::test_member::{TestMember, eventually};
 use crate::state::Founding;
+use isotherm_local_net::Net;
 use isotherm_proto::internal as pb;
 use isotherm_types::{HistoryProtection, RangeDescriptor, Timestamp};
 use std::path::Path;

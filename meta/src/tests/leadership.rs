@@ -2,8 +2,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::fixtures::{beat, bootstrapped, leader_report, register, three_members};
-use super::net::Net;
 use super::test_member::{TestMember, eventually};
+use isotherm_local_net::Net;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use std::sync::Arc;
@@ -48,14 +48,14 @@ async fn isolated_leader_names_no_leader_and_refuses_heartbeats() {
     let node = register(member, 0, "node:1").await;
     member.service.heartbeat(beat(&node)).unwrap();
     assert_eq!(member.service.members_response().leader, member.id().get());
-    net.set_isolated(member.id(), true);
+    net.isolate(member.id(), true);
     let others = || members.iter().filter(|m| m.id() != member.id());
     eventually("another leader", || others().any(TestMember::leads)).await;
     eventually("it names no leader", || member.service.members_response().leader == 0).await;
     assert!(member.group.leadership().borrow().is_leader, "it does not know its successor");
     let refused = member.service.heartbeat(beat(&node)).unwrap_err();
     assert_eq!((refused.code(), refused.0.leader_node), (Code::NotLeader, 0));
-    net.set_isolated(member.id(), false);
+    net.isolate(member.id(), false);
     let next = others().find(|m| m.leads()).unwrap().id().get();
     eventually("it names the new leader", || member.service.members_response().leader == next)
         .await;

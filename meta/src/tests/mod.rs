@@ -9,7 +9,6 @@ mod imports;
 mod leadership;
 mod limits;
 mod log_check;
-mod net;
 mod older_copy;
 mod operations;
 mod oracle;

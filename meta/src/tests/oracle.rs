@@ -1,10 +1,10 @@
 //! Timestamps across changes of the leader.
 #![allow(clippy::unwrap_used)]
 
-use super::net::Net;
 use super::test_member::{TestMember, eventually};
 use crate::oracle::Refusal;
 use crate::state::Founding;
+use isotherm_local_net::Net;
 use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -104,12 +104,12 @@ async fn isolated_leader_issues_nothing_and_its_successor_issues_higher() {
     for _ in 0..3 {
         let (leader, first) = request_any(&members, None, 1).await;
         assert!(first > last);
-        net.set_isolated(members[leader].id(), true);
+        net.isolate(members[leader].id(), true);
         let (_, second) = request_any(&members, Some(leader), 1).await;
         assert!(second > first);
         let refused = members[leader].parts.oracle.timestamps(1).await.unwrap_err();
         assert!(matches!(refused, Refusal::NotLeader(_) | Refusal::Unavailable(_)));
-        net.set_isolated(members[leader].id(), false);
+        net.isolate(members[leader].id(), false);
         last = second;
     }
     for member in members {
@@ -135,7 +135,7 @@ async fn responses_of_a_paused_leader(
     let covered = tokio::spawn(async move { asking.timestamps(1).await });
     // Its round is over by then, because no member was isolated.
     tokio::time::sleep(Duration::from_millis(500)).await;
-    net.set_isolated(members[leader].id(), true);
+    net.isolate(members[leader].id(), true);
     let (_, successor) = request_any(&members, Some(leader), 1).await;
     faults.set(Fault::TsoPauseAfterConfirmMs, 0);
     let late = old.timestamps(1).await;
@@ -169,7 +169,7 @@ async fn members_150_ms_apart_issue_timestamps_and_replace_their_leader() {
     *net.round_trip.lock() = Duration::from_millis(150);
     let members = three_members(&net, dir.path()).await;
     let (leader, first) = request_any(&members, None, 1).await;
-    net.set_isolated(isotherm_types::NodeId(leader as u64 + 1), true);
+    net.isolate(isotherm_types::NodeId(leader as u64 + 1), true);
     let (_, second) = request_any(&members, Some(leader), 1).await;
     assert!(second > first);
     for member in members {

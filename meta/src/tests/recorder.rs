@@ -2,12 +2,12 @@
 #![allow(clippy::unwrap_used)]
 
 use super::fixtures::{beat, bootstrapped, three_members};
-use super::net::Net;
 use super::test_member::eventually;
 use crate::load_history::LoadEvent;
 use crate::recording::{ActivityPage, HistorySource, LoadPage, Recorder};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use isotherm_local_net::Net;
 use isotherm_proto::internal as pb;
 use isotherm_storage::{DataDir, HistoryFile};
 use isotherm_types::{Key, RangeId};

@@ -2,8 +2,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::fixtures::{beat, bootstrapped, member, register, three_members};
-use super::net::Net;
 use super::test_member::eventually;
+use isotherm_local_net::Net;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_transport::Principal;
@@ -77,7 +77,7 @@ async fn isolated_leader_does_not_refuse_incarnations_that_it_does_not_know() {
     let net = Arc::new(Net::default());
     let (members, old) = three_members(&net, dir.path()).await;
     let first = register(&members[old], 0, "node:1").await;
-    net.set_isolated(members[old].id(), true);
+    net.isolate(members[old].id(), true);
     let next = || (0..3).find(|i| *i != old && members[*i].leads());
     eventually("another leader", || next().is_some()).await;
     let new = next().unwrap();

@@ -1,13 +1,13 @@
 //! Members in one process.
 
 #![allow(clippy::unwrap_used)]
-use super::net::{Net, NetSender};
 use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
 use crate::parts::{Connections, Parts};
 use crate::process::{Leader, close_log};
 use crate::service::{GrpcMembers, GrpcNodes, Service};
 use crate::state::{Founding, MetaState};
+use isotherm_local_net::Net;
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_storage::{LogEngine, LogOptions, RocksLog};
 use isotherm_transport::{Incarnations, Peers, PeersOptions};
@@ -51,12 +51,12 @@ impl TestMember {
     ) -> Self {
         let me = NodeId(me);
         let log: Arc<dyn LogEngine> = Arc::new(RocksLog::open(dir, LogOptions::default()).unwrap());
-        let sender = Arc::new(NetSender { net: net.clone(), from: me });
+        let sender = net.sender(me);
         let (timing, role) = (RaftTiming::META, MemberRole::Votes);
         let options = GroupOptions { member: me, timing, snapshot_every: 50, role };
         let state = Arc::new(RwLock::new(MetaState::default()));
         let group = Group::open(options, log.clone(), state, sender).await.unwrap();
-        net.connect(me, &group);
+        net.attach(me, group.clone());
         let members: Vec<_> = (1..=members).map(NodeId).collect();
         if me == NodeId(1) {
             group.initialize(&members).await.unwrap();

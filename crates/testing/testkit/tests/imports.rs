@@ -178,6 +178,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("isotherm-testkit", &["client", "net", "node", "meta", "types"]),
     // The tests of all other crates use it.
+    ("isotherm-local-net", &["raft", "types"]),
     ("isotherm-fuzz", &["codec"]),
     ("isotherm-compat", &["codec"]),
     ("isotherm-jepsen", &["backup", "client", "copier", "testkit", "types"]),
@@ -241,6 +242,7 @@ const OUTSIDE: &[&str] = &[
     "isotherm",
     "isotherm-backup",
     "isotherm-testkit",
+    "isotherm-local-net",
     "isotherm-fuzz",
     "isotherm-jepsen",
     "isotherm-benches",

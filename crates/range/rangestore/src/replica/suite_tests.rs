@@ -9,8 +9,8 @@
 use super::{RangeStateMachine, Replica};
 use crate::context::{OracleError, StoreContext, StoreOptions, StoreTuning, TimestampSource};
 use crate::store::Store;
-use crate::testing::Net;
 use futures::future::BoxFuture;
+use isotherm_local_net::Net;
 use isotherm_raft::consensus::run_storage_suite;
 use isotherm_raft::log_store::LogStore;
 use isotherm_rangestate::state::ReplicaState;

@@ -1,6 +1,5 @@
 //! A cluster of stores, with the requests that a client would send.
 
-use super::Net;
 use super::crash_copy::copy_at_one_moment;
 use crate::context::{
     OracleError, RangeError, StoreError, StoreOptions, StoreTuning, TimestampSource,
@@ -9,6 +8,7 @@ use crate::replica::{PageRead, PointRead};
 use crate::store::Store;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use isotherm_local_net::Net;
 use isotherm_rangestate::command::{WriteOp, WriteOutcome, WriteRequest};
 use isotherm_storage::{
     Checksum, DataDir, DataEngine, DataOptions, LogEngine, LogOptions, RocksLog, Row,

@@ -7,10 +7,8 @@ mod cluster;
 mod crash_copy;
 mod merges;
 mod moves;
-mod net;
 mod steps;
 
 pub use cluster::{Cluster, ORACLE_START_MS, put, value};
 pub use merges::Merge;
-pub use net::Net;
 pub use steps::{attempt, prepare, step_reply};

@@ -13,10 +13,26 @@ use isotherm_types::{ClusterVersion, KeyRange, NodeId, RangeDescriptor, RangeId,
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 const R: RangeId = RangeId(1);
+
+/// Counts the requests between stores that only software since `ClusterVersion::STORE_MESSAGES` can read.
+fn count_messages(cluster: &Cluster) -> impl Fn() -> u64 + use<> {
+    let count = Arc::<AtomicU64>::default();
+    let counted = count.clone();
+    cluster.net.observe_calls(move |header, payload| {
+        let method = StoreMethod::from_number(header.method);
+        let has_forms =
+            matches!(method, Some(StoreMethod::Create | StoreMethod::Ping | StoreMethod::Sleep));
+        if has_forms && PayloadForm::of(payload) == PayloadForm::Message {
+            counted.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+    move || count.load(Ordering::Relaxed)
+}
 
 /// Checks that `record`, as older software encodes it, has the content of `message`.
 fn check<Of, P>(record: &[u8], message: &P::Message)
@@ -94,8 +110,8 @@ async fn use_all_payloads(cluster: &Cluster, from: u64, to: u64) {
 async fn stores_cooperate_before_during_and_after_a_raise_of_the_version() {
     let hibernate_after = Duration::from_millis(200);
     let cluster = Cluster::start(4, StoreTuning { hibernate_after, ..Default::default() }).await;
+    let messages = count_messages(&cluster);
     cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
-    let messages = || cluster.net.store_messages.load(Ordering::Relaxed);
     cluster.raise_version(ClusterVersion::NODE_LOGS).await;
     use_all_payloads(&cluster, 3, 4).await;
     assert_eq!(messages(), 0, "older nodes cannot read messages");

@@ -1,17 +1,15 @@
-//! A simulated network inside the process.
+//! A network inside one process that can be cut, for the unit tests of the range store and the meta service.
 
-use crate::context::PayloadForm;
-use crate::context::StoreMethod::{self, Create, Ping, Sleep};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt};
 use isotherm_raft::{FrameHeader, FrameReceiver, FrameSink, FrameSource, PeerSender, SendError};
 use isotherm_types::{NodeId, RangeId};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,11 +18,14 @@ use tokio_util::sync::{CancellationToken, PollSender};
 /// A reachable node, and the token that ends the streams to it.
 #[derive(Clone)]
 struct Attached {
-    receiver: Arc<dyn FrameReceiver>,
+    /// Weak, because the node owns its sender and so the network.
+    receiver: Weak<dyn FrameReceiver>,
     gone: CancellationToken,
 }
 
-/// The simulated network.
+type Observer = Box<dyn Fn(FrameHeader, &Bytes) + Send + Sync>;
+
+/// The network.
 #[derive(Default)]
 pub struct Net {
     nodes: RwLock<HashMap<NodeId, Attached>>,
@@ -34,9 +35,10 @@ pub struct Net {
     /// Notified when a node is detached: idle streams must end, too, because they keep its store alive.
     detached: tokio::sync::Notify,
     /// Number of messages of each range, including those in streams.
-    frames: parking_lot::Mutex<HashMap<RangeId, u64>>,
-    /// Number of requests between stores that only software since `ClusterVersion::STORE_MESSAGES` can read.
-    pub store_messages: AtomicU64,
+    frames: Mutex<HashMap<RangeId, u64>>,
+    observer: RwLock<Option<Observer>>,
+    /// Added to every call. Streams are not delayed.
+    pub round_trip: Mutex<Duration>,
     /// Number of snapshots that were sent.
     pub snapshots: AtomicU64,
     /// While this lock is held for writing, no chunk of a snapshot arrives.
@@ -49,9 +51,9 @@ impl Net {
         Arc::new(LocalSender { net: self.clone(), from })
     }
 
-    /// Makes `node` reachable.
+    /// Makes `node` reachable, for as long as `receiver` has another owner.
     pub fn attach(&self, node: NodeId, receiver: Arc<dyn FrameReceiver>) {
-        let gone = CancellationToken::new();
+        let (receiver, gone) = (Arc::downgrade(&receiver), CancellationToken::new());
         self.nodes.write().insert(node, Attached { receiver, gone });
     }
 
@@ -82,6 +84,11 @@ impl Net {
         }
     }
 
+    /// Shows every call from now on to `observer`, with its payload.
+    pub fn observe_calls(&self, observer: impl Fn(FrameHeader, &Bytes) + Send + Sync + 'static) {
+        *self.observer.write() = Some(Box::new(observer));
+    }
+
     /// Number of messages of `range` so far.
     pub fn frames_of(&self, range: RangeId) -> u64 {
         self.frames.lock().get(&range).copied().unwrap_or(0)
@@ -106,11 +113,16 @@ impl Net {
         nodes.contains_key(&a) && nodes.contains_key(&b)
     }
 
-    fn find(&self, from: NodeId, to: NodeId) -> Result<Attached, SendError> {
+    fn find(
+        &self,
+        from: NodeId,
+        to: NodeId,
+    ) -> Result<(Arc<dyn FrameReceiver>, CancellationToken), SendError> {
         if self.is_cut(from, to) {
             return Err(SendError::Unreachable("isolated by the test".into()));
         }
         let found = self.nodes.read().get(&to).cloned();
+        let found = found.and_then(|node| Some((node.receiver.upgrade()?, node.gone)));
         found.ok_or_else(|| SendError::Unreachable("not running".into()))
     }
 }
@@ -131,14 +143,19 @@ impl PeerSender for LocalSender {
         let (net, from) = (self.net.clone(), self.from);
         Box::pin(async move {
             net.count(header.range);
-            let method = StoreMethod::from_number(header.method);
-            let has_forms = matches!(method, Some(Create | Ping | Sleep));
-            if has_forms && PayloadForm::of(&payload) == PayloadForm::Message {
-                net.store_messages.fetch_add(1, Ordering::Relaxed);
+            if let Some(observe) = &*net.observer.read() {
+                observe(header, &payload);
             }
-            let receiver = net.find(from, to)?.receiver;
-            let response =
-                tokio::time::timeout(timeout, receiver.call(from, header, payload)).await;
+            let (receiver, _) = net.find(from, to)?;
+            let round_trip = *net.round_trip.lock();
+            let called = async {
+                let response = receiver.call(from, header, payload).await;
+                if !round_trip.is_zero() {
+                    tokio::time::sleep(round_trip).await;
+                }
+                response
+            };
+            let response = tokio::time::timeout(timeout, called).await;
             if net.is_cut(from, to) {
                 return Err(SendError::TimedOut);
             }
@@ -156,7 +173,7 @@ impl PeerSender for LocalSender {
             if net.has_no_stream(from, to) {
                 return Err(SendError::Unreachable("cut by the test".into()));
             }
-            let Attached { receiver, gone } = net.find(from, to)?;
+            let (receiver, gone) = net.find(from, to)?;
             let (sink, there) = pipe(net.clone(), (from, to), header.range, gone.clone());
             let (responses, source) = pipe(net, (to, from), header.range, gone);
             tokio::spawn(receiver.stream(from, header, there, responses));
@@ -169,11 +186,11 @@ impl PeerSender for LocalSender {
         to: NodeId,
         header: FrameHeader,
         chunks: BoxStream<'static, Bytes>,
-        _timeout: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, SendError>> {
         let (net, from) = (self.net.clone(), self.from);
         Box::pin(async move {
-            let receiver = net.find(from, to)?.receiver;
+            let (receiver, _) = net.find(from, to)?;
             net.snapshots.fetch_add(1, Ordering::Relaxed);
             let gate = net.snapshot_gate.clone();
             let chunks = chunks.then(move |chunk| {
@@ -184,7 +201,8 @@ impl PeerSender for LocalSender {
                 }
             });
             let sent = receiver.snapshot(from, header, chunks.boxed());
-            sent.await.map_err(SendError::Refused)
+            let response = tokio::time::timeout(timeout, sent).await;
+            response.map_err(|_| SendError::TimedOut)?.map_err(SendError::Refused)
         })
     }
 }
