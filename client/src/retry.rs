@@ -3,6 +3,7 @@
 
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
+use isotherm_types::Backoff;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -77,7 +78,7 @@ pub(crate) struct Attempts<'a> {
     /// No retry begins this close to the deadline. Its timeout would hide the cause of the earlier errors, and leave
     /// the outcome of a write unknown that was only refused.
     reserve: Duration,
-    pause: Duration,
+    backoff: Backoff,
     /// Attempts without a pause since `pause_end` last passed.
     redirects: u32,
     /// The earliest end of the pauses that `delay` has returned since then.
@@ -102,7 +103,7 @@ impl<'a> Attempts<'a> {
             budget,
             deadline,
             reserve,
-            pause: PAUSE_MIN,
+            backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             redirects: 0,
             pause_end: None,
             tracer: None,
@@ -194,10 +195,9 @@ impl<'a> Attempts<'a> {
     }
 
     fn pause_length(&mut self, at_least: Duration) -> Option<Duration> {
-        let pause = if self.budget.take() { self.pause } else { PAUSE_MAX };
-        let jittered = pause.mul_f64(0.5 + fastrand::f64());
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
-        let pause = jittered.max(at_least);
+        let usual = self.backoff.next_pause();
+        let pause = if self.budget.take() { usual } else { PAUSE_MAX };
+        let pause = Backoff::jitter(pause, 0.5, fastrand::f64()).max(at_least);
         self.has_time_after(pause).then_some(pause)
     }
 }

@@ -15,7 +15,7 @@ use isotherm_proto::internal::{LogCheck, RegisterNodeRequest, RegisterNodeRespon
 use isotherm_storage::{DataDir, Identity, KnownPeer, LastStart, Place};
 use isotherm_telemetry::build_info;
 use isotherm_transport::MetaLink;
-use isotherm_types::{ClusterId, ClusterVersion, Incarnation, NodeId, RaftTiming};
+use isotherm_types::{Backoff, ClusterId, ClusterVersion, Incarnation, NodeId, RaftTiming};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -132,7 +132,7 @@ impl Registrar {
 
     /// Tries to register until it succeeds or the meta service refuses for good.
     async fn register(&self, pause_max: Duration) -> Result<Registration, NodeError> {
-        let mut pause = PAUSE;
+        let mut backoff = Backoff::new(PAUSE, pause_max);
         let mut known = self.dir.identity();
         // At the first start the meta service may assign the id before it knows the timing of the cluster.
         let mut node_id = known.map_or(0, |i| i.node.get());
@@ -179,8 +179,7 @@ impl Registrar {
                     }
                 }
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(pause_max);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

@@ -6,6 +6,7 @@
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use isotherm_types::Backoff;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -29,20 +30,24 @@ pub(super) enum Outcome {
 pub(super) struct BackupAttempts<'a> {
     futures: FuturesUnordered<BoxFuture<'a, (String, Outcome)>>,
     running: HashSet<String>,
-    /// When the last attempt failed, and the pause after it.
-    failed: HashMap<String, (Instant, Duration)>,
+    /// When the last attempt failed, the pause after it, and the number of failures.
+    failed: HashMap<String, (Instant, Duration, u32)>,
 }
 
 impl<'a> BackupAttempts<'a> {
     pub fn may_start(&self, name: &str) -> bool {
         self.running.len() < RUNNING_MAX
             && !self.running.contains(name)
-            && self.failed.get(name).is_none_or(|(at, pause)| at.elapsed() >= *pause)
+            && self.failed.get(name).is_none_or(|(at, pause, _)| at.elapsed() >= *pause)
     }
 
     /// The pause that follows if the next attempt fails.
     pub fn next_pause(&self, name: &str) -> Duration {
-        self.failed.get(name).map_or(PAUSE_MIN, |(_, pause)| (*pause * 2).min(PAUSE_MAX))
+        Backoff::new(PAUSE_MIN, PAUSE_MAX).pause(self.failures(name))
+    }
+
+    fn failures(&self, name: &str) -> u32 {
+        self.failed.get(name).map_or(0, |(_, _, failures)| *failures)
     }
 
     /// Adds an attempt, which makes progress only during [`Self::run_for`].
@@ -62,7 +67,8 @@ impl<'a> BackupAttempts<'a> {
             };
             self.running.remove(&name);
             if let Outcome::RetryAfter(pause) = outcome {
-                self.failed.insert(name, (Instant::now(), pause));
+                let failures = self.failures(&name) + 1;
+                self.failed.insert(name, (Instant::now(), pause, failures));
             }
         }
     }

@@ -11,7 +11,7 @@ use isotherm_backup::{BackupError, Place};
 use isotherm_client::Client;
 use isotherm_copier::CopyError;
 use isotherm_copier::follow::{Follower, Inspector, Step};
-use isotherm_types::Timestamp;
+use isotherm_types::{Backoff, Timestamp};
 use serde_json::json;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -86,7 +86,8 @@ impl Job<'_> {
     async fn write_segments(&self, follower: &mut Follower) -> Result<(), Failure> {
         let once = self.args.once;
         let interval = if once { Duration::ZERO } else { self.args.interval };
-        let (mut pause, mut is_reported, mut lag_due) = (RETRY_PAUSE_MIN, false, Instant::now());
+        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let (mut is_reported, mut lag_due) = (false, Instant::now());
         loop {
             let step = follower.step(interval).await.map_err(step_failure);
             follower.set_damaged(self.is_damaged());
@@ -108,7 +109,8 @@ impl Job<'_> {
                         if !is_reported {
                             self.report(at)?;
                         }
-                        (pause, is_reported) = (RETRY_PAUSE_MIN, true);
+                        backoff.reset();
+                        is_reported = true;
                     }
                     if !once && lag_due <= Instant::now() && self.warn_if_behind(follower).await {
                         (lag_due, is_reported) = (Instant::now() + LAG_MAX, false);
@@ -151,8 +153,8 @@ impl Job<'_> {
                 return Err(failure);
             }
             warn(&format!("trying again after this failure: {}", failure.message));
-            sleep(pause).await;
-            (pause, is_reported) = (RETRY_PAUSE_MAX.min(2 * pause), false);
+            sleep(backoff.next_pause()).await;
+            is_reported = false;
         }
     }
 

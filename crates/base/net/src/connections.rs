@@ -4,6 +4,7 @@ use crate::lifetime::Lifetime;
 use crate::metrics as names;
 use crate::security::{Handshake, Security, security};
 use crate::{AuditKind, Caller, Listener, Policy, Protocol, Role, Stream};
+use isotherm_types::Backoff;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::VecDeque;
 use std::io;
@@ -185,7 +186,7 @@ fn refused() {
 
 /// Waits for a connection. Cancel-safe.
 async fn accept(listener: &mut impl Accept, protocol: Protocol) -> (Stream, SocketAddr) {
-    let mut pause = PAUSE;
+    let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
@@ -199,11 +200,10 @@ async fn accept(listener: &mut impl Accept, protocol: Protocol) -> (Stream, Sock
             // The client closed the connection before it was accepted.
             Err(error) if concerns_one_connection(&error) => {}
             Err(error) => {
-                if pause == PAUSE {
+                if backoff.is_first() {
                     tracing::warn!(%error, "cannot accept connections, retrying");
                 }
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }
     }

@@ -18,7 +18,7 @@ use isotherm_memory::ByteBudget;
 use isotherm_proto::internal::frame::Kind;
 use isotherm_proto::internal::raft_service_client::RaftServiceClient;
 use isotherm_proto::internal::{Frame, Frames, Header};
-use isotherm_types::{NodeId, limits};
+use isotherm_types::{Backoff, NodeId, limits};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -110,7 +110,7 @@ struct Keeper {
 
 impl Keeper {
     async fn run(self) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             let started = Instant::now();
             let error = self.connect_and_read().await;
@@ -118,10 +118,9 @@ impl Keeper {
             self.down_since.lock().get_or_insert_with(Instant::now);
             tracing::debug!(to_node = %self.to, address = self.address, error, "link is down");
             if started.elapsed() > BACKOFF_MAX {
-                backoff = BACKOFF_MIN;
+                backoff.reset();
             }
-            tokio::time::sleep(backoff.mul_f64(fastrand::f64() * 0.5 + 0.75)).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            tokio::time::sleep(Backoff::jitter(backoff.next_pause(), 0.25, fastrand::f64())).await;
         }
     }
 

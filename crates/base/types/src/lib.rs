@@ -5,6 +5,7 @@
 //! one, and it depends on none of them.
 
 pub mod activity;
+mod backoff;
 mod cluster_version;
 mod descriptor;
 mod epoch;
@@ -30,6 +31,7 @@ mod timing;
 mod transaction_size;
 mod value_kind;
 
+pub use backoff::Backoff;
 pub use cluster_version::ClusterVersion;
 pub use descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole, UnknownRole};
 pub use epoch::RangeEpoch;

@@ -1,7 +1,8 @@
 //! History of one range: its expected load, since when it is hot or cold, and which nodes it left.
 
 use crate::{ClusterView, RangeView, Settings};
-use isotherm_types::NodeId;
+use isotherm_types::{Backoff, NodeId};
+use std::time::Duration;
 
 /// Time constant with which the expected load of a range follows its one-second average.
 pub(crate) const SMOOTHING_MS: f64 = 3000.0;
@@ -41,9 +42,9 @@ impl RangeHistory {
     /// Until when nothing is ordered for the range because the last action failed.
     pub fn backoff_until_ms(&self, settings: &Settings) -> u64 {
         let wait = |&(at, _, times): &(u64, String, u32)| {
-            let pause =
-                settings.cooldown_ms.max(100).saturating_mul(1 << times.saturating_sub(1).min(4));
-            at.saturating_add(pause)
+            let first = Duration::from_millis(settings.cooldown_ms.max(100));
+            let pause = Backoff::new(first, 16 * first).pause(times.saturating_sub(1));
+            at.saturating_add(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX))
         };
         self.failed.as_ref().map_or(0, wait)
     }

@@ -1,13 +1,14 @@
 //! Splits for load as trials: what was predicted, what was measured, and when the keys may be split again.
 
 use crate::format::{Gain, Seconds};
-use isotherm_types::{Key, KeyRange, NodeId};
+use isotherm_types::{Backoff, Key, KeyRange, NodeId};
+use std::time::Duration;
 
-/// Pause after the first trial that failed. It doubles with each further one, up to about an hour.
-const BACKOFF_MS: u64 = 60_000;
-const DOUBLINGS_MAX: u32 = 6;
+const PAUSE_MAX: Duration = Duration::from_secs(64 * 60);
+/// Pauses after trials that failed.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), PAUSE_MAX);
 /// A trial is remembered for twice the longest pause.
-const REMEMBERED_MS: u64 = BACKOFF_MS << (DOUBLINGS_MAX + 1);
+const REMEMBERED_MS: u64 = 2 * PAUSE_MAX.as_millis() as u64;
 const TRIALS_MAX: usize = 256;
 
 /// Where a piece of a split belongs.
@@ -77,7 +78,7 @@ impl Trial {
     }
 
     fn backoff_left_ms(&self, now_ms: u64) -> u64 {
-        let pause = BACKOFF_MS << self.failures.saturating_sub(1).min(DOUBLINGS_MAX);
+        let pause = BACKOFF.pause(self.failures.saturating_sub(1)).as_millis() as u64;
         if self.phase == Phase::Failed { pause.saturating_sub(self.age_ms(now_ms)) } else { 0 }
     }
 

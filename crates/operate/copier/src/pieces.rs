@@ -5,7 +5,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use isotherm_backup::Piece;
 use isotherm_client::{BackupPiece, Client, ClientError, ErrorKind};
 use isotherm_task::blocking;
-use isotherm_types::NodeId;
+use isotherm_types::{Backoff, NodeId};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -22,8 +22,7 @@ const GENTLE_AT_ONCE: usize = 2;
 const OWN_AT_ONCE: usize = 4;
 /// How long a piece waits for a busy node, with pauses that grow.
 const BUSY_MAX: Duration = Duration::from_secs(600);
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// The process that hands out the pieces: the command, or the leader of the meta service.
 pub trait Driver: Sync {
@@ -145,7 +144,7 @@ impl<'a> Pieces<'a> {
             plan: self.backup.plan.id().unwrap_or_default(),
             number: number as u32,
         };
-        let (begun, mut pause) = (Instant::now(), PAUSE_MIN);
+        let (begun, mut backoff) = (Instant::now(), BACKOFF);
         loop {
             let mut rows = 0;
             let on_progress = |now: u64| {
@@ -158,8 +157,8 @@ impl<'a> Pieces<'a> {
             if error.kind != ErrorKind::Busy || begun.elapsed() > BUSY_MAX {
                 return Err(error);
             }
-            tokio::time::sleep(pause.max(error.retry_after.unwrap_or_default())).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            tokio::time::sleep(backoff.next_pause().max(error.retry_after.unwrap_or_default()))
+                .await;
         }
     }
 }

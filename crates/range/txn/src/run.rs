@@ -11,7 +11,7 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_rangestate::ops::OpResult;
 use isotherm_rangestate::txn::{Age, Attempt, AttemptId, Position};
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Backoff, Key, Timestamp};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -20,9 +20,8 @@ use tokio::time::{Instant, sleep};
 const TIME_LIMIT_MS: u64 = 10_000;
 /// Time for steps that the response does not wait for. Afterwards the resolvers take over.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause between attempts doubles from the first to the second of these.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(64);
+/// Pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(64));
 
 const REUSED_ID: &str = "the request id was used for a transaction with other operations: nothing was written; \
                          use a new id for each transaction";
@@ -54,7 +53,7 @@ fn with_doubt(error: WireError, is_in_doubt: bool) -> WireError {
 impl<R: Ranges> Run<R> {
     /// Makes attempts until one has an outcome, the time is up, or the `caller` has left.
     pub async fn execute(&self, caller: Caller) {
-        let (mut age, mut pause, mut is_in_doubt) = (None, PAUSE_MIN, false);
+        let (mut age, mut backoff, mut is_in_doubt) = (None, BACKOFF, false);
         let error = loop {
             let now = match self.steps.shared.now(self.deadlines.commit).await {
                 Ok(now) => now,
@@ -81,13 +80,12 @@ impl<R: Ranges> Run<R> {
                     let until = self.deadlines.response;
                     let _ = self.steps.resolve(id, None, prepared, until).await;
                     let why = self.note(setback);
-                    let jittered = pause.mul_f64(0.5 + fastrand::f64());
+                    let jittered = Backoff::jitter(backoff.next_pause(), 0.5, fastrand::f64());
                     if caller.is_closed() || Instant::now() + jittered * 2 >= self.deadlines.commit
                     {
                         break busy(why);
                     }
                     sleep(jittered).await;
-                    pause = (pause * 2).min(PAUSE_MAX);
                     continue;
                 }
             };

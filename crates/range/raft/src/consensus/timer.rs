@@ -12,7 +12,7 @@
 use super::adapter::Adapter;
 use crate::network::LongLease;
 use crate::types::{MetricsReceiver, Raft, TypeConfig};
-use isotherm_types::RaftTiming;
+use isotherm_types::{Backoff, RaftTiming};
 use openraft::RaftState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
@@ -155,7 +155,7 @@ impl Timer {
     async fn watch_leader(&self) -> Result<(), Fatal<TypeConfig>> {
         let (me, schedule) = (self.me, self.schedule);
         let mut timeout = schedule.election_timeout();
-        let mut retry_pause = schedule.heartbeat();
+        let mut campaigns = 0;
         // False after a start, a wake-up or a pause of this process: requests of the leader may be about to arrive.
         // Only one such delay in a row counts, because on an overloaded node every timer is late.
         let (mut is_on_time, mut has_delayed) = (false, false);
@@ -177,7 +177,7 @@ impl Timer {
                 self.long_lease.end().map_or(leaderless_at, |end| end.max(leaderless_at));
             let (now, due) = (Instant::now(), lease_end + LEASE_SKEW + head_start);
             let until = if now < due {
-                (retry_pause, has_delayed) = (schedule.heartbeat(), false);
+                (campaigns, has_delayed) = (0, false);
                 // A leader that is elected meanwhile has a lease that can end before an election timeout does.
                 due.min(now + SILENCE_MIN)
             } else if !is_on_time && !has_delayed {
@@ -185,9 +185,9 @@ impl Timer {
                 now + schedule.stagger() + head_start
             } else {
                 self.raft.trigger().elect(true).await?;
-                let pause = retry_pause;
+                let pause = Backoff::new(schedule.heartbeat(), timeout).pause(campaigns);
                 timeout = schedule.election_timeout();
-                retry_pause = (pause * 2).min(timeout);
+                campaigns = campaigns.saturating_add(1);
                 now + pause
             };
             tokio::time::sleep_until(until).await;

@@ -6,21 +6,20 @@ use super::member::{Group, Leadership};
 use crate::consensus::{Instance, InstanceStatus};
 use crate::metrics as names;
 use isotherm_storage::LogOp;
-use isotherm_types::NodeId;
+use isotherm_types::{Backoff, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// After running this long, a failed instance is replaced with the minimum pause again.
 const SOUND_AFTER: Duration = Duration::from_secs(60);
 
 impl<M: StateMachine> Group<M> {
     pub(super) async fn supervise(self: Arc<Self>) {
         let stop = self.stop.clone();
-        let mut pause = PAUSE_MIN;
+        let mut early_failures = 0;
         while let Some(instance) = self.instance.load_full() {
             let started = Instant::now();
             let Some(reason) = stop.run_until_cancelled(self.watch(&instance)).await else {
@@ -34,10 +33,8 @@ impl<M: StateMachine> Group<M> {
                 reason,
                 "consensus instance failed, building a new one"
             );
-            pause = match started.elapsed() > SOUND_AFTER {
-                true => PAUSE_MIN,
-                false => (pause * 2).min(PAUSE_MAX),
-            };
+            early_failures = if started.elapsed() > SOUND_AFTER { 0 } else { early_failures + 1 };
+            let pause = BACKOFF.pause(early_failures);
             if stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
                 return;
             }

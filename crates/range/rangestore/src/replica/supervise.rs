@@ -5,21 +5,21 @@ use super::{Instance, Replica, finish_install, is_install_error};
 use crate::context::{StoreError, StoreEvent};
 use crate::metrics as names;
 use isotherm_rangestate::state::ReplicaState;
+use isotherm_types::Backoff;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::task::JoinError;
 
 /// Pause before a new instance is built; it doubles with every failure …
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// … until an instance ran for this time.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 
 impl Replica {
     /// Runs until the replica ends.
     pub(super) async fn supervise(self: &Arc<Self>) {
-        let mut pause = PAUSE_MIN;
+        let mut early_failures = 0;
         while !self.is_ending() {
             let Some(instance) = self.instance() else { return };
             let started = Instant::now();
@@ -40,10 +40,8 @@ impl Replica {
                 reason,
                 "consensus instance failed, building a new one"
             );
-            pause = match started.elapsed() > STABLE_AFTER {
-                true => PAUSE_MIN,
-                false => (pause * 2).min(PAUSE_MAX),
-            };
+            early_failures = if started.elapsed() > STABLE_AFTER { 0 } else { early_failures + 1 };
+            let pause = BACKOFF.pause(early_failures);
             if self.until_end(tokio::time::sleep(pause)).await.is_none() {
                 return;
             }

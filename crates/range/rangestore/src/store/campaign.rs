@@ -4,14 +4,13 @@ use super::replica_table::ReplicaTable;
 use crate::context::{StoreContext, StoreMethod};
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
-use isotherm_types::RangeId;
+use isotherm_types::{Backoff, RangeId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
-/// First pause between two checks whether a new range is ready; it doubles each time.
-const CAMPAIGN_PAUSE: Duration = Duration::from_millis(20);
-const CAMPAIGN_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Pauses between the checks whether a new range is ready.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 /// New ranges that campaign concurrently.
 const CAMPAIGNS_AT_ONCE: usize = 64;
 
@@ -49,7 +48,7 @@ impl Campaigner {
         let campaign = async {
             // Limits the concurrent campaigns of thousands of new ranges.
             let Ok(_turn) = self.turns.acquire().await else { return };
-            let (deadline, mut pause) = (Instant::now() + timeout, CAMPAIGN_PAUSE);
+            let (deadline, mut backoff) = (Instant::now() + timeout, BACKOFF);
             while Instant::now() < deadline {
                 // Concurrent requests, so that an unreachable replica does not delay the election.
                 let (mut ready, mut responses) = (1, FuturesUnordered::new());
@@ -67,8 +66,7 @@ impl Campaigner {
                 if ready >= quorum && replica.campaign().await.is_ok() {
                     return;
                 }
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(CAMPAIGN_PAUSE_MAX);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         };
         replica.until_end(campaign).await;

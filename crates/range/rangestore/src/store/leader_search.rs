@@ -8,7 +8,7 @@ use crate::replica::Replica;
 use bytes::Bytes;
 use isotherm_raft::SendError;
 use isotherm_task::guarded;
-use isotherm_types::{NodeId, RangeId};
+use isotherm_types::{Backoff, NodeId, RangeId};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,8 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// The first and the longest pause between two looks at the replica. A transfer takes only milliseconds.
-const POLL_MIN: Duration = Duration::from_millis(2);
-const POLL_MAX: Duration = Duration::from_millis(20);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(20));
 /// Pause between two requests to a leader that does not respond.
 const PROBE_PAUSE: Duration = Duration::from_millis(200);
 /// The same, once no requests are held any more.
@@ -115,10 +114,9 @@ async fn follow_election(replica: &Arc<Replica>) {
             }
         };
         let replaced = async {
-            let mut pause = POLL_MIN;
+            let mut backoff = BACKOFF;
             while known_leader(replica) == leader {
-                sleep(pause).await;
-                pause = (pause * 2).min(POLL_MAX);
+                sleep(backoff.next_pause()).await;
             }
         };
         tokio::select! {

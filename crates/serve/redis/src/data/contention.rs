@@ -7,7 +7,7 @@ use super::database::Database;
 use isotherm_gateway::Authorized;
 use isotherm_gateway::request::Reserve;
 use isotherm_transport::Principal;
-use isotherm_types::Key;
+use isotherm_types::{Backoff, Key};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -18,8 +18,8 @@ const CONFLICTS_MIN: u32 = 2;
 const ROWS_MAX: usize = 4;
 /// What an attempt may take longer than twice the last one, before the writes that were held go on.
 const HOLD_SLACK: Duration = Duration::from_millis(20);
-/// Longest pause after a conflict, in milliseconds.
-const PAUSE_MS_MAX: u64 = 64;
+/// Limits of the random pauses after conflicts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(64));
 
 /// A row has changed between the snapshot of a draft and its commit.
 pub struct Conflict {
@@ -59,7 +59,7 @@ impl Contention {
         }
         let hold = 2 * conflict.took + HOLD_SLACK;
         if self.conflicts < CONFLICTS_MIN || !self.reserve(database, hold).await {
-            let longest = PAUSE_MS_MAX.min(1 << self.conflicts.min(16).saturating_sub(1));
+            let longest = BACKOFF.pause(self.conflicts - 1).as_millis() as u64;
             sleep(Duration::from_millis(fastrand::u64(..=longest))).await;
         }
     }

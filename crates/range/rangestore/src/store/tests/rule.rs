@@ -6,7 +6,7 @@ use crate::replica::{PointRead, elect};
 use crate::testing::{Cluster, put};
 use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_types::request::Write;
-use isotherm_types::{Fault, Key, NodeId, RangeId, WriteId};
+use isotherm_types::{Backoff, Fault, Key, NodeId, RangeId, WriteId};
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -233,21 +233,20 @@ async fn read_with_rebuilt_followers(
     cluster.wait_for("both instances are rebuilt", rebuilt).await;
     let led = || others.iter().copied().find(|node| replica(*node).status().is_leader);
     let deadline = Instant::now() + Duration::from_secs(30);
-    let mut pause = Duration::from_millis(20);
+    let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
     let new = 'elected: loop {
         assert!(Instant::now() < deadline, "no new leader was elected");
         if let Some(instance) = replica(others[0]).instance() {
             elect(&instance).await;
         }
         // Each election ends the previous one: a slow machine needs more time between them.
-        let next = Instant::now() + pause;
+        let next = Instant::now() + backoff.next_pause();
         while Instant::now() < next {
             if let Some(new) = led() {
                 break 'elected new;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        pause = (pause * 2).min(Duration::from_secs(2));
     };
     let request = WriteRequest::new(cluster.write_id(), vec![put("k", "new")]);
     let written = cluster.store(new).write(R, 1, request, Duration::from_millis(300)).await;
