@@ -17,9 +17,9 @@ use crate::shared_lookup::SharedLookup;
 use crate::shared_reads::SharedReads;
 use crate::tracer::TracePart;
 use crate::{ClientError, ClientOptions, ErrorKind};
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{StreamExt, TryFutureExt};
 use isotherm_net::Credentials;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
@@ -29,7 +29,7 @@ use isotherm_proto::internal::{
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::{Retry, WireError};
 use isotherm_transport::{Channel, DOUBTFUL_CLOCK, MetaLink};
-use isotherm_types::{NodeId, SessionId, Timestamp, limits};
+use isotherm_types::{Key, NodeId, SessionId, Timestamp, limits};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -150,11 +150,26 @@ impl Connection {
     ) -> Result<Arc<Route>, ClientError> {
         match self.router.cached(key) {
             Some(route) => Ok(route),
-            None => attempts
-                .within(Box::pin(self.router.locate(key)))
-                .await
-                .map_err(|error| self.with_advice(error)),
+            None => self.look_up(attempts, key).await,
         }
+    }
+
+    fn look_up<'a>(
+        &'a self,
+        attempts: &'a Attempts<'_>,
+        key: &'a [u8],
+    ) -> BoxFuture<'a, Result<Arc<Route>, ClientError>> {
+        Box::pin(attempts.within(self.router.locate(key)).map_err(|error| self.with_advice(error)))
+    }
+
+    /// As [`Self::locate`], for the last keys before `end`.
+    pub fn locate_before<'a>(
+        &'a self,
+        attempts: &'a Attempts<'_>,
+        end: &'a Key,
+    ) -> BoxFuture<'a, Result<Arc<Route>, ClientError>> {
+        let located = attempts.within(self.router.locate_before(end));
+        Box::pin(located.map_err(|error| self.with_advice(error)))
     }
 
     /// Adds what to do to an error, if the meta service does not respond.

@@ -1,4 +1,4 @@
-//! When the next attempt is made: pauses, and the retry budget of a client. `request/write.rs`, `request/read.rs` and
+//! When the next attempt is made: pauses, and the retry budget of a client. `request/write.rs`, `request/leader.rs` and
 //! `request/coordinator.rs` decide whether there is one, by the class of the error (`isotherm_proto::Retry`).
 
 use crate::tracer::{TracePart, Tracer};
@@ -83,6 +83,8 @@ pub(crate) struct Attempts<'a> {
     redirects: u32,
     /// The earliest end of the pauses that `delay` has returned since then.
     pause_end: Option<Instant>,
+    /// Whether `Connection::ask_leader` has made an attempt that may have been executed, and whose response it did not return.
+    pub has_lost_response: bool,
     /// Records where the time goes, if the caller asked for it.
     pub tracer: Option<&'a Tracer>,
 }
@@ -106,6 +108,7 @@ impl<'a> Attempts<'a> {
             backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             redirects: 0,
             pause_end: None,
+            has_lost_response: false,
             tracer: None,
         }
     }

@@ -2,6 +2,7 @@
 
 use super::action::Action;
 use super::bulk::BulkPace;
+use super::leader::Target;
 use super::operation::{Operation, check, write_results};
 use super::types::{ActionResult, RequestId, WriteResult};
 use super::write::{Named, Sent};
@@ -207,17 +208,8 @@ impl Client {
     ) -> Result<Vec<Vec<usize>>, ClientError> {
         let mut groups: HashMap<RangeId, Vec<usize>> = HashMap::new();
         for at in positions {
-            let route = loop {
-                match self.connection.locate(&attempts, writes[*at].key()).await {
-                    Ok(route) => break route,
-                    Err(error) => {
-                        let (error, next) = super::read::retry_routing(error)?;
-                        if !attempts.again(next).await {
-                            return Err(error);
-                        }
-                    }
-                }
-            };
+            let route =
+                self.connection.route_to(Target::Key(writes[*at].key()), &mut attempts).await?;
             groups.entry(route.descriptor.id).or_default().push(*at);
         }
         Ok(groups.into_values().collect())

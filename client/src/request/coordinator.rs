@@ -5,10 +5,11 @@
 //! leader, at the same timestamp. Every key of the span counts exactly once: a response is accepted only for
 //! spans that are still open in its request.
 
+use super::leader::retry_routing;
 use super::partials::{Merged, Read, merge, read_partial};
 use super::protected_timestamp::Keeper;
 use super::query_memory::Memory;
-use super::read::{retry_routing, unexpected_response};
+use super::read::unexpected_response;
 use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::call_error::{CallError, NoResponse};
 use crate::client::Client;

@@ -2,12 +2,12 @@
 //!
 //! A leader leaves the keys to the client that were written since, or that it cannot simply remove. So does an older one, with all keys.
 
+use super::leader::Target;
 use super::protected_timestamp::Keeper;
-use super::read::{retry_read, retry_routing, unexpected_response};
+use super::read::unexpected_response;
 use super::scan::rest;
 use super::{BulkPace, ScanOptions, WriteResult};
 use crate::client::Client;
-use crate::connection::Failed;
 use crate::{ClientError, ErrorKind};
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -134,22 +134,31 @@ impl Delete<'_> {
         mut part: Part,
         counted: &mut DeleteProgress,
     ) -> Result<Option<Part>, ClientError> {
-        let mut is_unknown = false;
-        let page = match self.ask_leader(&part.span, &mut is_unknown).await {
-            // An older node takes the unknown request for an invalid one, or for one that needs all rights.
-            Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
-                self.list(&part.span).await
-            }
-            page => page,
+        let (connection, span) = (&self.client.connection, &part.span);
+        let (at, yields) = (self.at.get(), self.kind == DeleteKind::Flush);
+        let request = || {
+            range_request::Body::DeleteSpan(pb::DeleteSpan { span: Some(span.into()), at, yields })
         };
+        let mut attempts = connection.attempts();
+        // It may be repeated as a read may. A later page finds the keys absent that a lost one has deleted.
+        let page =
+            match connection.ask_leader(Target::FirstPage(span), &mut attempts, &request).await {
+                Ok((_, range_response::Body::Deleted(page))) => Ok(page),
+                Ok(_) => Err(unexpected_response()),
+                // An older node takes the unknown request for an invalid one, or for one that needs all rights.
+                Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
+                    self.list(span).await
+                }
+                Err(error) => Err(error),
+            };
         let page = match page {
-            Err(error) if is_unknown => {
+            Err(error) if attempts.has_lost_response => {
                 counted.unknown = SCAN_PAGE_KEYS_MAX.into();
                 return Err(ClientError { kind: ErrorKind::Indeterminate, ..error });
             }
             page => page?,
         };
-        part.is_touched |= is_unknown;
+        part.is_touched |= attempts.has_lost_response;
         counted.deleted +=
             u64::from(page.removed) + if part.is_touched { page.absent.into() } else { 0 };
         let covered: Option<KeyRange> = page.covered.and_then(|covered| covered.try_into().ok());
@@ -162,51 +171,6 @@ impl Delete<'_> {
             counted.unknown = 0;
         }
         Ok(others.map(|span| Part { span, ..part }))
-    }
-
-    /// Sets `is_unknown` if an attempt had an unknown outcome.
-    async fn ask_leader(
-        &self,
-        span: &KeyRange,
-        is_unknown: &mut bool,
-    ) -> Result<pb::DeletedPage, ClientError> {
-        let (connection, yields) = (&self.client.connection, self.kind == DeleteKind::Flush);
-        let (mut attempts, mut is_rerouted) = (connection.attempts(), false);
-        loop {
-            let (error, next) = match connection.locate(&attempts, span.start()).await {
-                Ok(route) => {
-                    let delete =
-                        pb::DeleteSpan { span: Some(span.into()), at: self.at.get(), yields };
-                    match connection
-                        .attempt(&route, &attempts, range_request::Body::DeleteSpan(delete))
-                        .await
-                    {
-                        Ok(range_response::Body::Deleted(page)) => {
-                            let start = page.covered.as_ref().map(|covered| &covered.start);
-                            if start == Some(span.start())
-                                || std::mem::replace(&mut is_rerouted, true)
-                            {
-                                return Ok(page);
-                            }
-                            // The route was clipped to grants that have changed since. A later page finds these keys absent.
-                            connection.router.forget(route.descriptor.id);
-                            *is_unknown = true;
-                            continue;
-                        }
-                        Ok(_) => return Err(unexpected_response()),
-                        Err(failed) => {
-                            *is_unknown |= matches!(failed, Failed::Unknown(_));
-                            // It may be repeated as a read may.
-                            retry_read(failed)?
-                        }
-                    }
-                }
-                Err(error) => retry_routing(error)?,
-            };
-            if !attempts.again(next).await {
-                return Err(error);
-            }
-        }
     }
 
     /// The page of a node that leaves all keys to the client.

@@ -1,8 +1,9 @@
 //! Requests of the Redis front end. For the client inside of a node; not a stable API.
 
 use super::action::Action;
+use super::leader::Target;
 use super::operation::{check, write_results};
-use super::read::{retry_read, retry_routing, unexpected_response};
+use super::read::unexpected_response;
 use super::transact::TransactOutcome;
 use super::write::{Named, Sent};
 use crate::client::Client;
@@ -58,22 +59,8 @@ impl Client {
             let connection = &*self.connection;
             let mut attempts = Attempts::new(&connection.budget, RESERVE_TIMEOUT);
             let hold_ms = u32::try_from(hold.as_millis()).unwrap_or(u32::MAX);
-            loop {
-                let (error, next) = match connection.locate(&attempts, &key).await {
-                    Ok(route) => {
-                        let body =
-                            range_request::Body::Reserve(Reserve { key: key.clone(), hold_ms });
-                        match connection.attempt(&route, &attempts, body).await {
-                            Ok(_) => return Ok(()),
-                            Err(failed) => retry_read(failed)?,
-                        }
-                    }
-                    Err(error) => retry_routing(error)?,
-                };
-                if !attempts.again(next).await {
-                    return Err(error);
-                }
-            }
+            let request = || range_request::Body::Reserve(Reserve { key: key.clone(), hold_ms });
+            connection.ask_leader(Target::Key(&key), &mut attempts, &request).await.map(drop)
         })
     }
 

@@ -9,6 +9,7 @@ mod delete_span;
 mod expiry;
 mod front_end;
 mod identity;
+mod leader;
 mod operation;
 mod partials;
 mod plans;
@@ -25,7 +26,8 @@ mod transaction;
 mod types;
 mod write;
 
-pub(crate) use read::{retry_read, retry_routing, unexpected_response};
+pub(crate) use leader::Target;
+pub(crate) use read::unexpected_response;
 pub(crate) use scan::{entry_of, rest};
 pub(crate) use sql::{
     COLLECTED_BYTES_MAX, SILENCE_MAX, error_of, is_unknown_method, silent, summary_of, values_of,

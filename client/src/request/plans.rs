@@ -1,9 +1,10 @@
 //! Runs plans for the gateway of a node, which has made them from SQL.
 
 use super::coordinator::{Coordinator, Outcome};
+use super::leader::Target;
 use super::protected_timestamp::Keeper;
 use super::query_memory::{Memory, QueryPool};
-use super::read::{check_at, retry_routing, unexpected_response};
+use super::read::{check_at, unexpected_response};
 use super::types::{ColumnWork, RangeWork};
 use crate::client::Client;
 use crate::{ClientError, ErrorKind};
@@ -112,21 +113,8 @@ impl PlanReader {
 
     async fn within_first_range(&self, span: &KeyRange) -> Result<KeyRange, ClientError> {
         let mut attempts = self.client.attempts();
-        loop {
-            let (error, next) = match self.client.connection.locate(&attempts, span.start()).await {
-                Ok(route) => {
-                    return route
-                        .descriptor
-                        .span
-                        .intersect(span)
-                        .filter(|part| part.start() == span.start())
-                        .ok_or_else(unexpected_response);
-                }
-                Err(error) => retry_routing(error)?,
-            };
-            if !attempts.again(next).await {
-                return Err(error);
-            }
-        }
+        let route = self.client.connection.route_to(Target::FirstPage(span), &mut attempts).await?;
+        let part = route.descriptor.span.intersect(span);
+        part.filter(|part| part.start() == span.start()).ok_or_else(unexpected_response)
     }
 }

@@ -6,7 +6,7 @@
 //! time, the read must end. Correctness does not depend on that: nodes refuse to read at a timestamp whose
 //! history may have been collected.
 
-use super::read::not_applied;
+use super::leader::not_applied;
 use crate::client::Client;
 use crate::connection::Connection;
 use crate::retry::Next;

@@ -1,16 +1,16 @@
 //! Reading one key. Every attempt can be repeated, since a read changes nothing.
 
+use super::leader::Target;
 use super::types::{Entry, Row};
 use crate::client::Client;
-use crate::connection::{Connection, Failed};
+use crate::connection::Connection;
 use crate::if_dropped::IfDropped;
 use crate::limits::check_key;
 use crate::relays::HotRead;
-use crate::retry::{Attempts, Next};
+use crate::retry::Attempts;
 use crate::shared_reads::{Group, Readers, Role};
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
-use isotherm_proto::Retry;
 use isotherm_proto::internal::{PointResult, ReadPoint, range_request, range_response};
 use isotherm_types::{Key, NodeId, Timestamp, ValueKind};
 use std::sync::Arc;
@@ -91,7 +91,7 @@ impl Client {
         // The stages of a shared request would not be those of a traced read.
         let found = if at.is_some() || self.tracer.is_some() {
             let read = ReadPoint { key, at: at.map(Timestamp::get), ..ReadPoint::default() };
-            ask_leader(connection, &read, self.attempts()).await
+            read_at_leader(connection, &read, self.attempts()).await
         } else {
             let deadline = Instant::now() + connection.timeout();
             self.read_shared(key, Readers { count: 1, deadline }).await
@@ -161,7 +161,9 @@ async fn read_newest(
     }
     let mut found = match relayed {
         Some(found) => found,
-        None => ask_leader(connection, &read, connection.attempts_until(readers.deadline)).await?,
+        None => {
+            read_at_leader(connection, &read, connection.attempts_until(readers.deadline)).await?
+        }
     };
     // A node is a relay itself, and always asks the leader.
     if found.demand > 0 && connection.local.get().is_none() {
@@ -191,26 +193,15 @@ async fn ask_relay(
     None
 }
 
-async fn ask_leader(
+async fn read_at_leader(
     connection: &Connection,
     read: &ReadPoint,
     mut attempts: Attempts<'_>,
 ) -> Result<PointResult, ClientError> {
-    loop {
-        let (error, next) = match connection.locate(&attempts, &read.key).await {
-            Ok(route) => {
-                let body = range_request::Body::Read(read.clone());
-                match connection.attempt(&route, &attempts, body).await {
-                    Ok(range_response::Body::Read(found)) => return Ok(found),
-                    Ok(_) => return Err(unexpected_response()),
-                    Err(failed) => retry_read(failed)?,
-                }
-            }
-            Err(error) => retry_routing(error)?,
-        };
-        if !attempts.again(next).await {
-            return Err(error);
-        }
+    let request = || range_request::Body::Read(read.clone());
+    match connection.ask_leader(Target::Key(&read.key), &mut attempts, &request).await? {
+        (_, range_response::Body::Read(found)) => Ok(found),
+        _ => Err(unexpected_response()),
     }
 }
 
@@ -244,37 +235,4 @@ pub(super) fn check_at(at: Option<Timestamp>) -> Result<(), ClientError> {
 
 pub(crate) fn unexpected_response() -> ClientError {
     ClientError::new(ErrorKind::Internal, "a node returned an unexpected response")
-}
-
-/// Decides about a routing error: returns it with the time of the next attempt, or fails if it is final.
-pub(crate) fn retry_routing(error: ClientError) -> Result<(ClientError, Next), ClientError> {
-    match error.kind {
-        ErrorKind::Unreachable | ErrorKind::Unavailable => Ok((error, Next::PAUSE)),
-        _ => Err(error),
-    }
-}
-
-/// Decides about a failed attempt of a read: returns its error with the time of the next attempt, or fails if
-/// the error is final.
-pub(crate) fn retry_read(failed: Failed) -> Result<(ClientError, Next), ClientError> {
-    match failed {
-        Failed::Definite { error, next } => match error.retry() {
-            Retry::Reroute | Retry::Later => Ok((not_applied(error), next)),
-            Retry::SameWriteOnly | Retry::AsNewWrite | Retry::Never => Err(error.into()),
-        },
-        // Unlike a write, a read can be repeated without knowing the outcome.
-        Failed::Unknown(error) => {
-            Ok((ClientError { kind: ErrorKind::Unavailable, ..error }, Next::PAUSE))
-        }
-    }
-}
-
-/// The error to report when the time limit expires after an attempt that was refused and could be repeated.
-pub(super) fn not_applied(error: impl Into<ClientError>) -> ClientError {
-    let error = error.into();
-    let kind = match error.kind {
-        ErrorKind::Busy => ErrorKind::Busy,
-        _ => ErrorKind::Unavailable,
-    };
-    ClientError { kind, ..error }
 }

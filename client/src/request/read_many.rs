@@ -1,6 +1,7 @@
 //! Reading several keys at one timestamp, with one request for each range.
 
-use super::read::{check_at, retry_read, retry_routing, row, unexpected_response};
+use super::leader::{Target, retry_read};
+use super::read::{check_at, row, unexpected_response};
 use super::types::Entry;
 use crate::ClientError;
 use crate::client::Client;
@@ -132,21 +133,19 @@ impl RowReader {
             let connection = self.client.connection.clone();
             let mut attempts = connection.attempts();
             loop {
-                let (error, next) = match connection.locate(&attempts, &self.keys[0]).await {
-                    Ok(route) => match self.ask(route, at, &attempts).await {
-                        None if self.has_next() => return Ok(()),
-                        None => return Err(unexpected_response()),
-                        // An older node takes the unknown request for an invalid one, or for one that needs all rights.
-                        Some(Failed::Definite { error, .. })
-                            if self.keys_per_request > 1
-                                && matches!(error.code(), Code::Invalid | Code::Condition) =>
-                        {
-                            self.keys_per_request = 1;
-                            continue;
-                        }
-                        Some(failed) => retry_read(failed)?,
-                    },
-                    Err(error) => retry_routing(error)?,
+                let route = connection.route_to(Target::Key(&self.keys[0]), &mut attempts).await?;
+                let (error, next) = match self.ask(route, at, &attempts).await {
+                    None if self.has_next() => return Ok(()),
+                    None => return Err(unexpected_response()),
+                    // An older node takes the unknown request for an invalid one, or for one that needs all rights.
+                    Some(Failed::Definite { error, .. })
+                        if self.keys_per_request > 1
+                            && matches!(error.code(), Code::Invalid | Code::Condition) =>
+                    {
+                        self.keys_per_request = 1;
+                        continue;
+                    }
+                    Some(failed) => retry_read(failed)?,
                 };
                 if !attempts.again(next).await {
                     return Err(error);

@@ -4,8 +4,9 @@
 //! change of the leader only the rest is requested again, at the same timestamp. A scan at a given timestamp,
 //! and a scan that takes long, protects the history that it needs (`protected_timestamp.rs`).
 
+use super::leader::Target;
 use super::protected_timestamp::Keeper;
-use super::read::{check_at, retry_read, retry_routing, unexpected_response, value_kind};
+use super::read::{check_at, unexpected_response, value_kind};
 use super::types::{Entry, EntryPage, Row, ScanOptions, ScanPage};
 use crate::ClientError;
 use crate::client::Client;
@@ -103,52 +104,22 @@ impl Scan {
 
     async fn fetch(&self, span: &KeyRange, max_keys: u64) -> Result<PageResult, ClientError> {
         let connection = &self.client.connection;
-        let mut attempts = connection.attempts();
-        let mut is_rerouted = false;
-        loop {
-            let route = if self.options.reverse {
-                attempts.within(connection.router.locate_before(span.end())).await
-            } else {
-                // An empty start is the start of the key space.
-                connection.locate(&attempts, span.start()).await
-            };
-            let (error, next) = match route {
-                Ok(route) => {
-                    let read = ReadPage {
-                        span: Some(span.into()),
-                        at: self.options.at.map_or(0, Timestamp::get),
-                        max_keys: max_keys as u32,
-                        max_bytes: self.options.page_bytes_max,
-                        reverse: self.options.reverse,
-                        keys_only: self.options.keys_only,
-                        ..ReadPage::default()
-                    };
-                    let body = range_request::Body::Scan(read);
-                    match connection.attempt(&route, &attempts, body).await {
-                        Ok(range_response::Body::Scan(page)) => {
-                            let covered =
-                                page.covered.clone().and_then(|covered| covered.try_into().ok());
-                            if is_rerouted
-                                || covered.is_some_and(|covered| {
-                                    rest(span, &covered, self.options.reverse).is_ok()
-                                })
-                            {
-                                return Ok(page);
-                            }
-                            // The route was clipped to grants that have changed since.
-                            connection.router.forget(route.descriptor.id);
-                            is_rerouted = true;
-                            continue;
-                        }
-                        Ok(_) => return Err(unexpected_response()),
-                        Err(failed) => retry_read(failed)?,
-                    }
-                }
-                Err(error) => retry_routing(error)?,
-            };
-            if !attempts.again(next).await {
-                return Err(error);
-            }
+        let ScanOptions { at, page_bytes_max, reverse, keys_only, .. } = self.options;
+        let request = || {
+            range_request::Body::Scan(ReadPage {
+                span: Some(span.into()),
+                at: at.map_or(0, Timestamp::get),
+                max_keys: max_keys as u32,
+                max_bytes: page_bytes_max,
+                reverse,
+                keys_only,
+                ..ReadPage::default()
+            })
+        };
+        let target = if reverse { Target::LastPage(span) } else { Target::FirstPage(span) };
+        match connection.ask_leader(target, &mut connection.attempts(), &request).await? {
+            (_, range_response::Body::Scan(page)) => Ok(page),
+            _ => Err(unexpected_response()),
         }
     }
 

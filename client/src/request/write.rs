@@ -10,8 +10,9 @@
 use super::action::Action;
 use super::bulk::BulkPace;
 use super::identity::Identity;
+use super::leader::{not_applied, retry_routing};
 use super::operation::{Operation, check, write_results};
-use super::read::{not_applied, retry_routing, unexpected_response};
+use super::read::unexpected_response;
 use super::types::{ActionResult, CasOutcome, Deleted, Incremented, RequestId, WriteResult};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};

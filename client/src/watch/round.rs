@@ -4,7 +4,7 @@ use super::memory::RoundMemory;
 use super::quiet::Promise;
 use super::types::{Change, ChangeKind, WatchOptions};
 use crate::connection::Connection;
-use crate::request::{entry_of, rest, retry_read, retry_routing, unexpected_response};
+use crate::request::{Target, entry_of, rest, unexpected_response};
 use crate::{ClientError, ErrorKind};
 use futures::stream::FuturesUnordered;
 use futures::{TryFutureExt, TryStreamExt};
@@ -156,32 +156,11 @@ impl Round<'_> {
             with_previous,
             keys_only,
         };
-        let mut is_rerouted = false;
-        loop {
-            let (error, next) = match connection.locate(&attempts, span.start()).await {
-                Ok(route) => {
-                    let (range, body) =
-                        (route.descriptor.id, range_request::Body::ReadChanges(read.clone()));
-                    match connection.attempt(&route, &attempts, body).await {
-                        Ok(range_response::Body::Changes(page)) => {
-                            match self.page_of(range, &span, page) {
-                                // The route may have been clipped to grants that have changed since.
-                                Err(_) if !std::mem::replace(&mut is_rerouted, true) => {
-                                    connection.router.forget(range);
-                                    continue;
-                                }
-                                page => return page,
-                            }
-                        }
-                        Ok(_) => return Err(unexpected_response()),
-                        Err(failed) => retry_read(failed).map_err(|error| self.explained(error))?,
-                    }
-                }
-                Err(error) => retry_routing(error)?,
-            };
-            if !attempts.again(next).await {
-                return Err(error);
-            }
+        let request = || range_request::Body::ReadChanges(read.clone());
+        match connection.ask_leader(Target::FirstPage(&span), &mut attempts, &request).await {
+            Ok((range, range_response::Body::Changes(page))) => self.page_of(range, &span, page),
+            Ok(_) => Err(unexpected_response()),
+            Err(error) => Err(self.explained(error)),
         }
     }
 
