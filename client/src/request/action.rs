@@ -1,6 +1,6 @@
-//! Actions: the operations of transactions, and writes with a deadline.
+//! Actions: the form in which the client sends all writes, and the operations of transactions.
 
-use crate::limits::check_key;
+use crate::limits::{check_batch, check_key};
 use crate::{ClientError, ErrorKind, SizeLimit};
 use bytes::Bytes;
 use isotherm_proto::internal as pb;
@@ -38,6 +38,18 @@ impl From<Write> for Action {
     fn from(write: Write) -> Self {
         Self::new(write.into())
     }
+}
+
+/// Checks actions before they are sent outside of a transaction.
+pub(super) fn check_writes(writes: &[Action]) -> Result<(), ClientError> {
+    for write in writes {
+        if write.op.needs_transaction() {
+            let message = "a get, a check or an add needs a transaction: use `transact`";
+            return Err(ClientError::new(ErrorKind::Invalid, message));
+        }
+        write.validate()?;
+    }
+    check_batch(writes.len(), writes.iter().map(Action::size_bytes).sum())
 }
 
 /// Rounds up, so that a row never expires early.

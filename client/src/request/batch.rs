@@ -1,9 +1,9 @@
 //! Batches of writes, which are atomic on each range.
 
-use super::action::Action;
+use super::action::{Action, check_writes};
 use super::bulk::BulkPace;
 use super::leader::Target;
-use super::operation::{Operation, check, write_results};
+use super::results::{write_results, written};
 use super::types::{ActionResult, RequestId, WriteResult};
 use super::write::{Named, Sent};
 use crate::client::Client;
@@ -19,7 +19,7 @@ use std::time::Instant;
 const REGROUPS_MAX: usize = 32;
 
 /// The outcome of one write.
-type Outcome<T> = Result<T, ClientError>;
+type Outcome = Result<ActionResult, ClientError>;
 
 /// The atomicity of a batch.
 #[derive(Clone, Copy)]
@@ -70,15 +70,18 @@ impl Client {
         writes: Vec<Write>,
         atomic: Atomic<'a>,
     ) -> BoxFuture<'a, Result<Vec<WriteResult>, ClientError>> {
-        Box::pin(self.all_results(writes, atomic))
+        let actions = writes.into_iter().map(Action::from).collect();
+        Box::pin(async move {
+            self.all_results(actions, atomic).await?.into_iter().map(written).collect()
+        })
     }
 
-    async fn all_results<O: Operation>(
+    async fn all_results(
         &self,
-        writes: Vec<O>,
+        writes: Vec<Action>,
         atomic: Atomic<'_>,
-    ) -> Result<Vec<O::Output>, ClientError> {
-        check(&writes)?;
+    ) -> Result<Vec<ActionResult>, ClientError> {
+        check_writes(&writes)?;
         let mut results = vec![None; writes.len()];
         let done = self.send_rounds(&writes, None, &mut results, atomic).await;
         let applied: Vec<_> = results.into_iter().flatten().flatten().collect();
@@ -98,7 +101,9 @@ impl Client {
         writes: Vec<Write>,
         request: Option<RequestId>,
     ) -> Result<Vec<Result<WriteResult, ClientError>>, ClientError> {
-        self.write_outcomes(writes, request).await
+        let actions = writes.into_iter().map(Action::from).collect();
+        let outcomes = self.execute_batch(actions, request).await?;
+        Ok(outcomes.into_iter().map(|outcome| written(outcome?)).collect())
     }
 
     /// As [`Client::batch_outcomes`], for actions that are neither gets nor guards.
@@ -110,26 +115,18 @@ impl Client {
         Box::pin(self.outcomes(actions, request))
     }
 
-    fn write_outcomes(
+    async fn outcomes(
         &self,
-        writes: Vec<Write>,
+        writes: Vec<Action>,
         request: Option<RequestId>,
-    ) -> BoxFuture<'_, Result<Vec<Result<WriteResult, ClientError>>, ClientError>> {
-        Box::pin(self.outcomes(writes, request))
-    }
-
-    async fn outcomes<O: Operation>(
-        &self,
-        writes: Vec<O>,
-        request: Option<RequestId>,
-    ) -> Result<Vec<Outcome<O::Output>>, ClientError> {
-        check(&writes)?;
+    ) -> Result<Vec<Outcome>, ClientError> {
+        check_writes(&writes)?;
         let mut results = vec![None; writes.len()];
         let done = self.send_rounds(&writes, request, &mut results, Atomic::PerRange).await;
         let Err(error) = done else {
             return Ok(results.into_iter().flatten().collect());
         };
-        let is_definite = |result: &Option<Outcome<O::Output>>| match result {
+        let is_definite = |result: &Option<Outcome>| match result {
             Some(Ok(_)) => false,
             Some(Err(error)) => error.is_definite(),
             None => true,
@@ -150,11 +147,11 @@ impl Client {
     }
 
     /// Groups the writes without a result by range and sends them, until every write has a result.
-    async fn send_rounds<O: Operation>(
+    async fn send_rounds(
         &self,
-        writes: &[O],
+        writes: &[Action],
         request: Option<RequestId>,
-        results: &mut [Option<Outcome<O::Output>>],
+        results: &mut [Option<Outcome>],
         atomic: Atomic<'_>,
     ) -> Result<(), ClientError> {
         let attempts = self.connection.attempts();
@@ -200,9 +197,9 @@ impl Client {
     }
 
     /// Groups the writes at `positions` by range, each group in the given order.
-    async fn group<O: Operation>(
+    async fn group(
         &self,
-        writes: &[O],
+        writes: &[Action],
         positions: &[usize],
         mut attempts: Attempts<'_>,
     ) -> Result<Vec<Vec<usize>>, ClientError> {
@@ -217,15 +214,15 @@ impl Client {
 }
 
 /// A batch that is sent in rounds.
-struct Batch<'a, O: Operation> {
-    writes: &'a [O],
+struct Batch<'a> {
+    writes: &'a [Action],
     request: Option<RequestId>,
     atomic: Atomic<'a>,
     /// The same in all rounds: a write that an earlier round may have applied must keep its identity.
     issued_at: Timestamp,
     deadline: Instant,
     /// The outcome of each write, if it was sent.
-    results: &'a mut [Option<Outcome<O::Output>>],
+    results: &'a mut [Option<Outcome>],
     /// Positions of the writes for the next round.
     left: Vec<usize>,
     /// Most writes to one range in one request.
@@ -233,9 +230,9 @@ struct Batch<'a, O: Operation> {
 }
 
 /// Positions of writes that were sent together, and their outcome.
-type Piece<T> = (Vec<usize>, Result<Sent<Vec<T>>, ClientError>);
+type Piece = (Vec<usize>, Result<Sent<Vec<ActionResult>>, ClientError>);
 
-impl<O: Operation> Batch<'_, O> {
+impl Batch<'_> {
     /// The attempts of one step. Bulk writes are slowed on purpose, so they fail only if they make no progress.
     fn attempts<'c>(&self, client: &'c Client) -> Attempts<'c> {
         match self.atomic {
@@ -245,7 +242,7 @@ impl<O: Operation> Batch<'_, O> {
     }
 
     /// Sends the writes at `positions`, which are in one range, in pieces and in order.
-    async fn send(&self, client: &Client, positions: Vec<usize>) -> Vec<Piece<O::Output>> {
+    async fn send(&self, client: &Client, positions: Vec<usize>) -> Vec<Piece> {
         let mut sent = Vec::new();
         let mut rest = &positions[..];
         while !rest.is_empty() {
@@ -256,13 +253,14 @@ impl<O: Operation> Batch<'_, O> {
             let len = cut_between_keys(self.writes, rest, len.min(self.piece_max));
             let (piece, later) = rest.split_at(len);
             rest = later;
-            let group: Vec<O> = piece.iter().map(|at| self.writes[*at].clone()).collect();
+            let group: Vec<Action> = piece.iter().map(|at| self.writes[*at].clone()).collect();
             let issued_at = self.issued_at;
             let batch = |request| Named::Batch { request, positions: piece, issued_at };
             let named = self.request.map_or(by_client, batch);
             let unknown = piece.iter().any(|at| self.results[*at].is_some());
             let attempts = self.attempts(client);
-            let done = client.send_group(&group, named, unknown, attempts, write_results).await;
+            let done = client.send_group(&group, named, unknown, attempts).await;
+            let done = done.and_then(|sent| sent.read(group.len(), write_results));
             let goes_on = matches!(done, Ok(Sent::Done(_)));
             sent.push((piece.to_vec(), done));
             if !goes_on {
@@ -281,7 +279,7 @@ impl<O: Operation> Batch<'_, O> {
     fn record(
         &mut self,
         positions: Vec<usize>,
-        sent: Result<Sent<Vec<O::Output>>, ClientError>,
+        sent: Result<Sent<Vec<ActionResult>>, ClientError>,
     ) -> Result<(), ClientError> {
         match sent {
             Ok(Sent::Done(done)) => {
@@ -324,7 +322,7 @@ impl<O: Operation> Batch<'_, O> {
 
 /// Moves a cut after `len` of the writes at `positions` back to the start of a run of writes to one key, unless the piece would
 /// be empty. Otherwise an interrupted load could leave a value without the deadline that the next write sets.
-fn cut_between_keys(writes: &[impl Operation], positions: &[usize], len: usize) -> usize {
+fn cut_between_keys(writes: &[Action], positions: &[usize], len: usize) -> usize {
     let Some(next) = positions.get(len) else { return len };
     let is_other = |at: &usize| writes[*at].key() != writes[*next].key();
     positions[..len].iter().rposition(is_other).map_or(len, |last| last + 1)

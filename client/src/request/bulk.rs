@@ -1,6 +1,6 @@
 //! The pace of bulk writes: their requests are small while nodes have other clients.
 
-use super::operation::Operation;
+use super::action::Action;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ impl BulkPace {
     }
 
     /// How many of the writes at `positions` go into the next request; at least one.
-    pub(super) fn piece_len(&self, writes: &[impl Operation], positions: &[usize]) -> usize {
+    pub(super) fn piece_len(&self, writes: &[Action], positions: &[usize]) -> usize {
         if !self.is_contended() {
             return positions.len();
         }

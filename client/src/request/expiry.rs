@@ -1,7 +1,7 @@
 //! Keys that expire. A row is visible at a timestamp only if that is below its deadline.
 
 use super::action::Action;
-use super::operation::unusable;
+use super::results::unusable;
 use super::types::{ActionResult, WriteResult};
 use crate::ClientError;
 use crate::client::Client;

@@ -1,9 +1,9 @@
 //! Requests of the Redis front end. For the client inside of a node; not a stable API.
 
-use super::action::Action;
+use super::action::{Action, check_writes};
 use super::leader::Target;
-use super::operation::{check, write_results};
 use super::read::unexpected_response;
+use super::results::write_results;
 use super::transact::TransactOutcome;
 use super::write::{Named, Sent};
 use crate::client::Client;
@@ -28,20 +28,17 @@ impl Client {
     ) -> BoxFuture<'_, Result<TransactOutcome, ClientError>> {
         Box::pin(async move {
             if !actions.iter().any(|action| action.op.needs_transaction())
-                && check(&actions).is_ok()
+                && check_writes(&actions).is_ok()
             {
-                let read = |actions: &[Action], response| {
+                let read = |count, response| {
                     let range_response::Body::Write(done) = &response else {
                         return Err(unexpected_response());
                     };
                     let ts = Timestamp(done.ts);
-                    Ok(TransactOutcome::Committed {
-                        ts,
-                        results: write_results(actions, response)?,
-                    })
+                    Ok(TransactOutcome::Committed { ts, results: write_results(count, response)? })
                 };
-                let sent = self.send_group(&actions, Named::Together, false, self.attempts(), read);
-                match sent.await? {
+                let sent = self.send_group(&actions, Named::Together, false, self.attempts());
+                match sent.await?.read(actions.len(), read)? {
                     Sent::Done(outcome) => return Ok(outcome),
                     Sent::Part { .. } => return Err(unexpected_response()),
                     Sent::Regroup { .. } => {}

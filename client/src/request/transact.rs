@@ -2,8 +2,8 @@
 //! those of a write.
 
 use super::action::Action;
-use super::operation::results;
 use super::read::unexpected_response;
+use super::results::results;
 use super::types::{ActionResult, RequestId};
 use super::write::{Named, Sent};
 use crate::client::Client;
@@ -157,8 +157,8 @@ impl Client {
             self.check_since(since, &attempts).await?;
         }
         let named = Named::Transaction { request, skip_results };
-        let read = |actions: &[Action], response| outcome(actions, skip_results, response);
-        match self.send_group(&actions, named, false, attempts, read).await? {
+        let read = |_, response| outcome(&actions, skip_results, response);
+        match self.send_group(&actions, named, false, attempts).await?.read(actions.len(), read)? {
             Sent::Done(outcome) => Ok(outcome),
             Sent::Part { .. } | Sent::Regroup { .. } => Err(unexpected_response()),
         }
@@ -190,7 +190,7 @@ fn outcome(
     let results = if skip_results {
         vec![ActionResult::Forgotten; actions.len()]
     } else {
-        results(actions, done.ts, done.results)?
+        results(actions.len(), done.ts, done.results)?
     };
     Ok(TransactOutcome::Committed { ts: Timestamp(done.ts), results })
 }

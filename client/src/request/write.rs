@@ -7,12 +7,12 @@
 //! If the range is split meanwhile, the identity stays with the first key, and is sent with the writes that still share its range.
 //! That range has inherited the results, so it applies at most one attempt. The number of its results tells which one (ADR 0016).
 
-use super::action::Action;
+use super::action::{Action, check_writes};
 use super::bulk::BulkPace;
 use super::identity::Identity;
 use super::leader::{not_applied, retry_routing};
-use super::operation::{Operation, check, write_results};
 use super::read::unexpected_response;
+use super::results::{write_results, written};
 use super::types::{ActionResult, CasOutcome, Deleted, Incremented, RequestId, WriteResult};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};
@@ -22,6 +22,7 @@ use crate::session::Ticket;
 use crate::tracer::TracePart;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
@@ -44,6 +45,25 @@ pub(super) enum Sent<T> {
         /// deduplicated one by one.
         unknown: bool,
     },
+}
+
+impl Sent<range_response::Body> {
+    /// Converts the response to a group of `count` writes. `read` gets the number of those that were evaluated.
+    pub fn read<T>(
+        self,
+        count: usize,
+        read: impl FnOnce(usize, range_response::Body) -> Result<T, ClientError>,
+    ) -> Result<Sent<T>, ClientError> {
+        let converted = match self {
+            Self::Done(done) => read(count, done).map(Sent::Done),
+            Self::Part { indexes, done } => {
+                read(indexes.len(), done).map(|done| Sent::Part { indexes, done })
+            }
+            Self::Regroup { unknown } => Ok(Sent::Regroup { unknown }),
+        };
+        // The writes were applied, even if their results are malformed.
+        converted.map_err(|error| mark_indeterminate(error, true))
+    }
 }
 
 /// The identity with which writes are sent.
@@ -134,7 +154,7 @@ impl Client {
         write: Write,
         request: Option<RequestId>,
     ) -> BoxFuture<'_, Result<WriteResult, ClientError>> {
-        Box::pin(self.write_one(write, request))
+        Box::pin(self.write_one(write.into(), request).map(|result| written(result?)))
     }
 
     /// As [`Client::write_as`], for an action that is neither a get nor a guard.
@@ -155,19 +175,19 @@ impl Client {
         Box::pin(self.write_one(action, request))
     }
 
-    async fn write_one<O: Operation>(
+    async fn write_one(
         &self,
-        write: O,
+        write: Action,
         request: Option<RequestId>,
-    ) -> Result<O::Output, ClientError> {
+    ) -> Result<ActionResult, ClientError> {
         let writes = std::slice::from_ref(&write);
-        check(writes)?;
+        check_writes(writes)?;
         let attempts = self.attempts();
         if let Some(since) = request.and_then(|request| request.since) {
             self.check_since(since, &attempts).await?;
         }
         let named = request.map_or(Named::ByClient, Named::Write);
-        match self.send_group(writes, named, false, attempts, write_results).await? {
+        match self.send_group(writes, named, false, attempts).await?.read(1, write_results)? {
             Sent::Done(mut results) => results.pop().ok_or_else(unexpected_response),
             Sent::Part { .. } | Sent::Regroup { .. } => Err(unexpected_response()),
         }
@@ -210,15 +230,13 @@ impl Client {
 
     /// Sends writes to one range, until an attempt succeeds, is refused for good, or the time limit expires.
     /// `unknown`: an earlier attempt of one of the writes may have been, or may still be, applied.
-    /// `read` converts the response to the writes that were evaluated.
-    pub(super) async fn send_group<O: Operation, T>(
+    pub(super) async fn send_group(
         &self,
-        writes: &[O],
+        writes: &[Action],
         named: Named<'_>,
         unknown: bool,
         mut attempts: Attempts<'_>,
-        read: impl FnOnce(&[O], range_response::Body) -> Result<T, ClientError>,
-    ) -> Result<Sent<T>, ClientError> {
+    ) -> Result<Sent<range_response::Body>, ClientError> {
         let connection = &*self.connection;
         let identity = match named.request() {
             Some(request) => Identity::Request(request),
@@ -255,10 +273,7 @@ impl Client {
                     match connection.attempt(&route, &attempts, request).await {
                         Ok(response) => {
                             sending.observe(&response);
-                            // The writes were applied, even if their results are malformed.
-                            return sending
-                                .finish(response, read)
-                                .map_err(|e| mark_indeterminate(e, true));
+                            return Ok(sending.finish(response));
                         }
                         Err(failed) => sending.retry(failed)?,
                     }
@@ -275,9 +290,9 @@ impl Client {
 }
 
 /// Writes that are being sent to one range, and what their attempts have shown.
-struct RangeWrites<'a, O> {
+struct RangeWrites<'a> {
     connection: &'a Connection,
-    writes: &'a [O],
+    writes: &'a [Action],
     /// The indexes of the writes that were left after each split. Each part has the first write, and is shorter than the one before.
     parts: Vec<Vec<usize>>,
     named: Named<'a>,
@@ -292,7 +307,7 @@ struct RangeWrites<'a, O> {
     unknown: bool,
 }
 
-impl<O: Operation> RangeWrites<'_, O> {
+impl RangeWrites<'_> {
     /// The route of the first key. Gets a newer timestamp first if `issued_at` is too old.
     async fn locate(&self, attempts: &Attempts<'_>) -> Result<Arc<Route>, ClientError> {
         if self.is_expired {
@@ -308,7 +323,7 @@ impl<O: Operation> RangeWrites<'_, O> {
     }
 
     /// The writes of the next attempt, with their indexes.
-    fn current(&self) -> impl Iterator<Item = (usize, &O)> {
+    fn current(&self) -> impl Iterator<Item = (usize, &Action)> {
         let part = self.parts.last();
         let count = part.map_or(self.writes.len(), Vec::len);
         (0..count).map(move |n| part.map_or(n, |part| part[n])).map(|at| (at, &self.writes[at]))
@@ -333,17 +348,12 @@ impl<O: Operation> RangeWrites<'_, O> {
     }
 
     /// The outcome of the attempt that was applied, which can have had more writes than the last one.
-    fn finish<T>(
-        self,
-        response: range_response::Body,
-        read: impl FnOnce(&[O], range_response::Body) -> Result<T, ClientError>,
-    ) -> Result<Sent<T>, ClientError> {
+    fn finish(self, response: range_response::Body) -> Sent<range_response::Body> {
         let was_applied = |part: &Vec<usize>| matches!(&response, range_response::Body::Write(done) if done.results.len() == part.len());
-        let Some(indexes) = self.parts.into_iter().find(was_applied) else {
-            return read(self.writes, response).map(Sent::Done);
-        };
-        let writes: Vec<O> = indexes.iter().map(|at| self.writes[*at].clone()).collect();
-        Ok(Sent::Part { indexes, done: read(&writes, response)? })
+        match self.parts.into_iter().find(was_applied) {
+            Some(indexes) => Sent::Part { indexes, done: response },
+            None => Sent::Done(response),
+        }
     }
 
     /// The request of the next attempt.
@@ -359,7 +369,7 @@ impl<O: Operation> RangeWrites<'_, O> {
             seq: id.seq,
             lowest_outstanding_seq: id.lowest_outstanding_seq,
             issued_at: id.issued_at.get(),
-            ops: self.current().map(|(_, write)| write.to_wire()).collect(),
+            ops: self.current().map(|(_, write)| write.wire_op()).collect(),
             txn: 0,
             bulk: matches!(self.named, Named::Bulk(_)),
         };
