@@ -13,71 +13,6 @@ use std::time::Duration;
 /// Time limit of a request to the meta service.
 const META_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a request to the meta service changes, which decides about repetitions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Effect {
-    /// The request changes nothing.
-    None,
-    /// A repetition of the request changes nothing more.
-    Repeatable,
-    /// A repetition could change more than the caller wants. The request is repeated only if it was certainly
-    /// not executed.
-    Once,
-}
-
-/// Calls a method of the meta leader. Retries when the leader changes or is unavailable, as far as the
-/// [`Effect`] of the request permits it. The default is [`Effect::None`].
-macro_rules! ask_meta {
-    ($self:ident, $method:ident, $request:expr) => {
-        ask_meta!($self, $method, $request, $crate::admin::Effect::None)
-    };
-    ($self:ident, $method:ident, $request:expr, $effect:expr) => {{
-        use isotherm_proto::internal::error::Code;
-        use std::sync::atomic::{AtomicBool, Ordering};
-        use $crate::admin::Effect;
-        use $crate::{ClientError, ErrorKind};
-        let connection = $self.connection;
-        let mut attempts = connection.attempts();
-        let effect: Effect = $effect;
-        let mut open = $crate::admin::open_attempt::OpenAttempt::default();
-        loop {
-            let message = $request;
-            let is_sent = AtomicBool::new(false);
-            let call = |mut leader: isotherm_transport::MetaClient| {
-                is_sent.store(true, Ordering::Relaxed);
-                async move { leader.$method(message).await }
-            };
-            let limit = $crate::admin::META_TIMEOUT.min(attempts.left());
-            let error = match connection.meta.ask(limit, call).await {
-                Ok(response) => match connection.meta.check(response.error.clone()) {
-                    Ok(()) => break Ok(response),
-                    Err(error) if error.code() == Code::NotLeader => error,
-                    Err(error) if error.code() == Code::Unavailable => error,
-                    Err(error) => break Err(open.error(ClientError::from(error))),
-                },
-                // The certificate of this client does not suffice, or the client belongs to another cluster.
-                Err(error) if matches!(error.code(), Code::Condition | Code::Incompatible) => {
-                    break Err(open.error(ClientError::from(error)));
-                }
-                Err(error) => {
-                    if is_sent.load(Ordering::Relaxed) && effect != Effect::None {
-                        open.record(&error.0.message);
-                    }
-                    error
-                }
-            };
-            let is_unknown = open.exists();
-            if (is_unknown && effect == Effect::Once)
-                || !attempts.pause(std::time::Duration::ZERO).await
-            {
-                let kind =
-                    if is_unknown { ErrorKind::Indeterminate } else { ErrorKind::Unreachable };
-                break Err(connection.meta_error(kind, error));
-            }
-        }
-    }};
-}
-
 #[macro_use]
 mod word;
 
@@ -90,6 +25,7 @@ mod indexes;
 mod load;
 mod load_history;
 mod members;
+mod meta_calls;
 mod nodes;
 mod open_attempt;
 mod operations;

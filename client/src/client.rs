@@ -5,6 +5,7 @@ use crate::local_node::LocalNode;
 use crate::retry::{Attempts, Next};
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ClientOptions, ErrorKind, Identity};
+use futures::future::BoxFuture;
 use isotherm_net::Credentials;
 use isotherm_types::{ClusterId, NodeId, Timestamp};
 use std::sync::Arc;
@@ -105,18 +106,26 @@ impl Client {
 
     /// A current timestamp of the cluster.
     pub async fn timestamp(&self) -> Result<Timestamp, ClientError> {
-        let mut attempts = self.connection.attempts();
-        loop {
-            match attempts.within(self.connection.fetch_timestamp()).await {
-                Ok(ts) => return Ok(ts),
-                Err(error) if error.kind == ErrorKind::Condition || error.is_other_cluster() => {
-                    return Err(error);
+        self.timestamp_with_retries().await
+    }
+
+    fn timestamp_with_retries(&self) -> BoxFuture<'_, Result<Timestamp, ClientError>> {
+        Box::pin(async move {
+            let mut attempts = self.connection.attempts();
+            loop {
+                match attempts.within(self.connection.fetch_timestamp()).await {
+                    Ok(ts) => return Ok(ts),
+                    Err(error)
+                        if error.kind == ErrorKind::Condition || error.is_other_cluster() =>
+                    {
+                        return Err(error);
+                    }
+                    Err(error) if !attempts.again(Next::PAUSE).await => {
+                        return Err(self.connection.with_advice(error));
+                    }
+                    Err(_) => {}
                 }
-                Err(error) if !attempts.again(Next::PAUSE).await => {
-                    return Err(self.connection.with_advice(error));
-                }
-                Err(_) => {}
             }
-        }
+        })
     }
 }

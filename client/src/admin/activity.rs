@@ -2,14 +2,10 @@
 
 use super::Admin;
 use crate::ClientError;
-use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
-use isotherm_proto::internal::error::Code;
-use isotherm_transport::MetaClient;
 use isotherm_types::activity::Figures;
 use isotherm_types::{Key, NodeId, RangeId};
 use std::collections::BTreeMap;
-use tonic::{Response, Status};
 
 /// The figures of the nodes over time, and what has happened to the cluster, both in the order of time.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -135,53 +131,13 @@ impl From<pb::Finding> for Finding {
     }
 }
 
-type Called<T> = Result<Response<T>, Status>;
-
-/// Calls that an older leader refuses at once. They would otherwise be repeated until their time limit.
-trait NewCalls {
-    async fn activity_if_known(
-        &mut self,
-        request: pb::ActivityHistoryRequest,
-    ) -> Called<pb::ActivityHistoryResponse>;
-    async fn diagnose_if_known(
-        &mut self,
-        request: pb::DiagnoseRequest,
-    ) -> Called<pb::DiagnoseResponse>;
-}
-
-impl NewCalls for MetaClient {
-    async fn activity_if_known(
-        &mut self,
-        request: pb::ActivityHistoryRequest,
-    ) -> Called<pb::ActivityHistoryResponse> {
-        let refusal = |error| pb::ActivityHistoryResponse { error, ..Default::default() };
-        self.activity_history(request).await.or_else(|status| too_old(status, refusal))
-    }
-
-    async fn diagnose_if_known(
-        &mut self,
-        request: pb::DiagnoseRequest,
-    ) -> Called<pb::DiagnoseResponse> {
-        let refusal = |error| pb::DiagnoseResponse { error, ..Default::default() };
-        self.diagnose(request).await.or_else(|status| too_old(status, refusal))
-    }
-}
-
-fn too_old<T>(status: Status, refusal: impl FnOnce(Option<pb::Error>) -> T) -> Called<T> {
-    if status.code() != tonic::Code::Unimplemented {
-        return Err(status);
-    }
-    let why =
-        "the leader of the meta service has older software, which knows no latencies: upgrade it";
-    Ok(Response::new(refusal(Some(WireError::new(Code::Condition, why).into()))))
-}
-
 impl Admin<'_> {
     /// The figures of the nodes and the events after `after_ms` (in milliseconds since 1970), for at most two days.
     pub async fn activity_history(&self, after_ms: u64) -> Result<ActivityHistory, ClientError> {
         let (mut history, mut after_ms) = (ActivityHistory::default(), after_ms);
         loop {
-            let page = ask_meta!(self, activity_if_known, pb::ActivityHistoryRequest { after_ms })?;
+            let page =
+                self.read_meta().activity_if_known(pb::ActivityHistoryRequest { after_ms }).await?;
             history.columns.extend(page.columns.into_iter().map(ActivityColumn::from));
             history.events.extend(page.events.into_iter().map(ClusterEvent::from));
             match history.columns.last() {
@@ -193,7 +149,7 @@ impl Admin<'_> {
 
     /// What has taken most of the time of requests in the last five seconds, and what to do about it.
     pub async fn diagnose(&self) -> Result<Diagnosis, ClientError> {
-        let response = ask_meta!(self, diagnose_if_known, pb::DiagnoseRequest {})?;
+        let response = self.read_meta().diagnose_if_known(pb::DiagnoseRequest {}).await?;
         Ok(Diagnosis {
             findings: response.findings.into_iter().map(Finding::from).collect(),
             cluster: response.cluster.unwrap_or_default().into(),

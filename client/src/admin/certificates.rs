@@ -3,6 +3,7 @@
 use super::{Admin, META_TIMEOUT, ProcessVersion};
 use crate::call_error::NoResponse;
 use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use isotherm_net::Credentials;
 use isotherm_proto::internal as pb;
@@ -41,23 +42,25 @@ impl Admin<'_> {
     }
 }
 
-async fn reload(
+fn reload(
     process: ProcessVersion,
     credentials: Credentials,
     deadline: Instant,
-) -> ReloadedCertificates {
-    let limit = META_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-    let response =
-        tokio::time::timeout(limit, request_reload(&process.address, &credentials)).await;
-    let response = response.unwrap_or_else(|_| Err(NoResponse::timed_out(&process.address)));
-    let (has_changed, valid_until) = match response {
-        Ok(pb::ReloadCertificatesResponse { changed, refusal, valid_until }) => {
-            let has_changed = if refusal.is_empty() { Ok(changed) } else { Err(refusal) };
-            (has_changed, UNIX_EPOCH.checked_add(Duration::from_secs(valid_until)))
-        }
-        Err(error) => (Err(error.why), None),
-    };
-    ReloadedCertificates { process, has_changed, valid_until }
+) -> BoxFuture<'static, ReloadedCertificates> {
+    Box::pin(async move {
+        let limit = META_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let response =
+            tokio::time::timeout(limit, request_reload(&process.address, &credentials)).await;
+        let response = response.unwrap_or_else(|_| Err(NoResponse::timed_out(&process.address)));
+        let (has_changed, valid_until) = match response {
+            Ok(pb::ReloadCertificatesResponse { changed, refusal, valid_until }) => {
+                let has_changed = if refusal.is_empty() { Ok(changed) } else { Err(refusal) };
+                (has_changed, UNIX_EPOCH.checked_add(Duration::from_secs(valid_until)))
+            }
+            Err(error) => (Err(error.why), None),
+        };
+        ReloadedCertificates { process, has_changed, valid_until }
+    })
 }
 
 async fn request_reload(

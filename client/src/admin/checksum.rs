@@ -4,6 +4,7 @@ use super::ranges::present;
 use super::{Admin, META_TIMEOUT, in_turn};
 use crate::ClientError;
 use crate::call_error::CallError;
+use futures::future::BoxFuture;
 use isotherm_proto::internal as pb;
 use isotherm_types::limits::ADMIN_RESPONSE_TIMEOUT;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId, ReplicaId};
@@ -30,31 +31,40 @@ pub struct ReplicaChecksum {
 impl Admin<'_> {
     /// The checksums of all replicas of a range at the same applied index.
     pub async fn checksum(&self, range: RangeId) -> Result<Vec<ReplicaChecksum>, ClientError> {
-        let deadline = Instant::now() + self.connection.timeout();
-        let (applied_index, descriptor) = self.order_checksum(range).await?;
-        let sums = descriptor.replicas.iter().map(|replica| async move {
-            let mut sum = ReplicaChecksum {
-                node: replica.node,
-                replica: replica.id,
-                applied_index,
-                checksum: Err("the replica has not applied the index yet".to_owned()),
-                rows: 0,
-            };
-            while Instant::now() < deadline {
-                let left = deadline.saturating_duration_since(Instant::now());
-                match self.read_checksum(replica.node, range, applied_index, left).await {
-                    Ok(pb::ReadChecksumResponse { checksum: Some(hash), rows }) => {
-                        (sum.checksum, sum.rows) = (Ok(hash), rows);
-                        break;
+        self.collect_checksums(range).await
+    }
+
+    fn collect_checksums(
+        &self,
+        range: RangeId,
+    ) -> BoxFuture<'_, Result<Vec<ReplicaChecksum>, ClientError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.connection.timeout();
+            let (applied_index, descriptor) = self.order_checksum(range).await?;
+            let sums = descriptor.replicas.iter().map(|replica| async move {
+                let mut sum = ReplicaChecksum {
+                    node: replica.node,
+                    replica: replica.id,
+                    applied_index,
+                    checksum: Err("the replica has not applied the index yet".to_owned()),
+                    rows: 0,
+                };
+                while Instant::now() < deadline {
+                    let left = deadline.saturating_duration_since(Instant::now());
+                    match self.read_checksum(replica.node, range, applied_index, left).await {
+                        Ok(pb::ReadChecksumResponse { checksum: Some(hash), rows }) => {
+                            (sum.checksum, sum.rows) = (Ok(hash), rows);
+                            break;
+                        }
+                        Ok(_) => {}
+                        Err(error) => sum.checksum = Err(error.message),
                     }
-                    Ok(_) => {}
-                    Err(error) => sum.checksum = Err(error.message),
+                    tokio::time::sleep(POLL).await;
                 }
-                tokio::time::sleep(POLL).await;
-            }
-            sum
-        });
-        Ok(futures::future::join_all(sums).await)
+                sum
+            });
+            Ok(futures::future::join_all(sums).await)
+        })
     }
 
     async fn order_checksum(&self, range: RangeId) -> Result<(u64, RangeDescriptor), ClientError> {

@@ -53,7 +53,7 @@ impl Admin<'_> {
 
     /// Like [`Self::hot_with_waits`], and the keys whose reads are shared through all nodes.
     pub async fn hot_report(&self, limit: u32) -> Result<HotReport, ClientError> {
-        let response = ask_meta!(self, hot, pb::HotRequest { limit })?;
+        let response = self.read_meta().hot(pb::HotRequest { limit }).await?;
         let keys = |range: &pb::HotRange| hot_keys_of(RangeId(range.range_id), range.load.as_ref());
         let hot_keys = response.ranges.iter().flat_map(keys).collect();
         let hot = response.ranges.into_iter().map(|range| HotRange {

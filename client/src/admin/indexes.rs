@@ -2,6 +2,7 @@
 
 use super::{Admin, META_TIMEOUT, NodeState, NodeStatus};
 use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
 use isotherm_index::IndexDefinition;
 use isotherm_proto::internal as pb;
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId};
@@ -83,6 +84,9 @@ impl RangeIndex {
     }
 }
 
+/// A node, and its replicas that lead their range.
+type LedReplicas = (NodeId, Vec<pb::ReplicaInfo>);
+
 impl Admin<'_> {
     /// The state of each of the `indexes` in every range that it covers, by range, from the leaders of the ranges.
     /// Ranges whose leader does not respond are missing.
@@ -133,15 +137,18 @@ impl Admin<'_> {
     }
 
     /// The replicas that lead their range, for each node that responds.
-    async fn leaders(&self) -> Result<Vec<(NodeId, Vec<pb::ReplicaInfo>)>, ClientError> {
-        let nodes = self.nodes().await?;
-        let is_up = |node: &&NodeStatus| matches!(node.state, NodeState::Up | NodeState::ReadOnly);
-        let replicas = nodes.iter().filter(is_up).map(|node| self.led_replicas(node.id));
-        Ok(futures::future::join_all(replicas).await.into_iter().flatten().collect())
+    fn leaders(&self) -> BoxFuture<'_, Result<Vec<LedReplicas>, ClientError>> {
+        Box::pin(async move {
+            let nodes = self.nodes().await?;
+            let is_up =
+                |node: &&NodeStatus| matches!(node.state, NodeState::Up | NodeState::ReadOnly);
+            let replicas = nodes.iter().filter(is_up).map(|node| self.led_replicas(node.id));
+            Ok(futures::future::join_all(replicas).await.into_iter().flatten().collect())
+        })
     }
 
     /// The replicas of `node` that lead their range. `None` if it does not respond.
-    async fn led_replicas(&self, node: NodeId) -> Option<(NodeId, Vec<pb::ReplicaInfo>)> {
+    async fn led_replicas(&self, node: NodeId) -> Option<LedReplicas> {
         let (mut led, mut after) = (Vec::new(), 0);
         loop {
             let mut rpc = self.connection.rpc(node).await.ok()?;

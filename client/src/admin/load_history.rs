@@ -89,7 +89,7 @@ impl Admin<'_> {
     pub async fn load_history(&self, after_ms: u64) -> Result<LoadHistory, ClientError> {
         let (mut history, mut after_ms) = (LoadHistory::default(), after_ms);
         loop {
-            let page = ask_meta!(self, load_history, pb::LoadHistoryRequest { after_ms })?;
+            let page = self.read_meta().load_history(pb::LoadHistoryRequest { after_ms }).await?;
             history.columns.extend(page.columns.into_iter().map(LoadColumn::from));
             history.events.extend(page.events.into_iter().map(LoadEvent::from));
             match history.columns.last() {

@@ -2,6 +2,7 @@
 
 use super::{Admin, META_TIMEOUT};
 use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
@@ -110,38 +111,43 @@ impl Admin<'_> {
     }
 
     /// Sends `order`, or else asks for the list. Both can be repeated, also after an unknown outcome.
-    async fn ask_members(
+    fn ask_members(
         &self,
         order: Option<pb::OrderMembersRequest>,
-    ) -> Result<pb::ListMembersResponse, ClientError> {
-        let (link, mut attempts) = (&self.connection.meta, self.connection.attempts());
-        let is_ordered = AtomicBool::new(false);
-        loop {
-            let call = |_: isotherm_transport::MetaClient| {
-                is_ordered.store(order.is_some(), Ordering::Relaxed);
-                self.call_members(order.clone())
-            };
-            let asked = link.ask(META_TIMEOUT.min(attempts.left()), call).await;
-            let error =
-                match asked.and_then(|mut list| link.check(list.error.take()).map(|()| list)) {
-                    Ok(list) => {
-                        link.learn_members(list.table.clone().unwrap_or_default());
-                        return Ok(list);
-                    }
-                    Err(error) => error,
+    ) -> BoxFuture<'_, Result<pb::ListMembersResponse, ClientError>> {
+        Box::pin(async move {
+            let (link, mut attempts) = (&self.connection.meta, self.connection.attempts());
+            let is_ordered = AtomicBool::new(false);
+            loop {
+                let call = |_: isotherm_transport::MetaClient| {
+                    is_ordered.store(order.is_some(), Ordering::Relaxed);
+                    self.call_members(order.clone())
                 };
-            if !matches!(error.code(), Code::NotLeader | Code::Unavailable | Code::Indeterminate) {
-                return Err(error.into());
+                let asked = link.ask(META_TIMEOUT.min(attempts.left()), call).await;
+                let error =
+                    match asked.and_then(|mut list| link.check(list.error.take()).map(|()| list)) {
+                        Ok(list) => {
+                            link.learn_members(list.table.clone().unwrap_or_default());
+                            return Ok(list);
+                        }
+                        Err(error) => error,
+                    };
+                if !matches!(
+                    error.code(),
+                    Code::NotLeader | Code::Unavailable | Code::Indeterminate
+                ) {
+                    return Err(error.into());
+                }
+                if !attempts.pause(Duration::ZERO).await {
+                    let kind = if is_ordered.load(Ordering::Relaxed) {
+                        ErrorKind::Indeterminate
+                    } else {
+                        ErrorKind::Unreachable
+                    };
+                    return Err(ClientError { kind, ..error.into() });
+                }
             }
-            if !attempts.pause(Duration::ZERO).await {
-                let kind = if is_ordered.load(Ordering::Relaxed) {
-                    ErrorKind::Indeterminate
-                } else {
-                    ErrorKind::Unreachable
-                };
-                return Err(ClientError { kind, ..error.into() });
-            }
-        }
+        })
     }
 
     async fn call_members(

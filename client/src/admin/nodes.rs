@@ -1,6 +1,7 @@
 //! The nodes of a cluster, and what the operator wants them to do.
 
 use super::Admin;
+use super::meta_calls::Effect;
 use crate::ClientError;
 use isotherm_proto::internal as pb;
 use isotherm_types::NodeId;
@@ -96,7 +97,7 @@ impl From<pb::NodeStatus> for NodeStatus {
 impl Admin<'_> {
     /// Every node.
     pub async fn nodes(&self) -> Result<Vec<NodeStatus>, ClientError> {
-        let nodes = ask_meta!(self, list_nodes, pb::ListNodesRequest {})?.nodes;
+        let nodes = self.read_meta().list_nodes(pb::ListNodesRequest {}).await?.nodes;
         Ok(nodes.into_iter().map(NodeStatus::from).collect())
     }
 
@@ -104,7 +105,7 @@ impl Admin<'_> {
     /// [`crate::ErrorKind::Invalid`] for an intent that only the cluster sets.
     pub async fn set_intent(&self, node: NodeId, intent: NodeIntent) -> Result<(), ClientError> {
         let request = pb::SetIntentRequest { node_id: node.get(), intent: intent.to_string() };
-        ask_meta!(self, set_intent, request.clone(), Effect::Repeatable).map(drop)
+        self.change_meta(Effect::Repeatable).set_intent(request).await.map(drop)
     }
 
     /// Runs the checks of [`Self::set_intent`] for [`NodeIntent::Decommissioning`], and changes nothing. Fails with
@@ -114,7 +115,7 @@ impl Admin<'_> {
         // An older leader refuses a word that it does not know. It would ignore a new field, and decommission the node.
         let intent = "check-decommissioning".to_owned();
         let request = pb::SetIntentRequest { node_id: node.get(), intent };
-        let checked: Result<_, ClientError> = ask_meta!(self, set_intent, request.clone());
+        let checked = self.read_meta().set_intent(request).await;
         match checked {
             Ok(_) => Ok(()),
             Err(error) if error.kind == crate::ErrorKind::Invalid => {

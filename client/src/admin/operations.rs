@@ -1,6 +1,7 @@
 //! Operations of several steps that the meta service executes: moves of replicas, and merges.
 
 use super::Admin;
+use super::meta_calls::Effect;
 use crate::{ClientError, ErrorKind};
 use isotherm_proto::internal as pb;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
@@ -118,7 +119,7 @@ impl Admin<'_> {
             to_node: to.get(),
             limit_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
         };
-        let response = ask_meta!(self, move_range, request, Effect::Once)?;
+        let response = self.change_meta(Effect::Once).move_range(request).await?;
         response.operation.map(Operation::from).ok_or_else(missing)
     }
 
@@ -134,26 +135,27 @@ impl Admin<'_> {
             range_id: range.get(),
             limit_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
         };
-        let response = ask_meta!(self, merge_ranges, request, Effect::Once)?;
+        let response = self.change_meta(Effect::Once).merge_ranges(request).await?;
         response.operation.map(Operation::from).ok_or_else(missing)
     }
 
     /// Recent operations, the newest first.
     pub async fn operations(&self) -> Result<Vec<Operation>, ClientError> {
-        let response = ask_meta!(self, list_operations, pb::ListOperationsRequest { id: 0 })?;
+        let response =
+            self.read_meta().list_operations(pb::ListOperationsRequest { id: 0 }).await?;
         Ok(response.operations.into_iter().map(Operation::from).collect())
     }
 
     /// The operation `id`.
     pub async fn operation(&self, id: u64) -> Result<Operation, ClientError> {
-        let response = ask_meta!(self, list_operations, pb::ListOperationsRequest { id })?;
+        let response = self.read_meta().list_operations(pb::ListOperationsRequest { id }).await?;
         response.operations.into_iter().next().map(Operation::from).ok_or_else(missing)
     }
 
     /// Cancels an operation, which is then rolled back. If that is no longer possible, it is completed.
     pub async fn cancel_operation(&self, id: u64) -> Result<Operation, ClientError> {
         let request = pb::CancelOperationRequest { id };
-        let response = ask_meta!(self, cancel_operation, request, Effect::Repeatable)?;
+        let response = self.change_meta(Effect::Repeatable).cancel_operation(request).await?;
         response.operation.map(Operation::from).ok_or_else(missing)
     }
 

@@ -75,7 +75,7 @@ impl Admin<'_> {
                 range_id: 0,
                 cluster_id: self.connection.router.cluster(),
             };
-            let page = ask_meta!(self, get_ranges, request.clone())?.ranges;
+            let page = self.read_meta().get_ranges(request.clone()).await?.ranges;
             let is_empty = page.is_empty();
             for range in page {
                 found.push(range.try_into()?);
@@ -97,7 +97,7 @@ impl Admin<'_> {
             range_id: id.get(),
             cluster_id: self.connection.router.cluster(),
         };
-        let found = ask_meta!(self, get_ranges, request.clone())?.ranges.into_iter().next();
+        let found = self.read_meta().get_ranges(request).await?.ranges.into_iter().next();
         let none = || ClientError::new(ErrorKind::NotFound, format!("there is no range {id}"));
         found.ok_or_else(none)?.try_into()
     }

@@ -80,7 +80,7 @@ impl Admin<'_> {
         range: RangeId,
     ) -> Result<(Explanation, Vec<HotKey>), ClientError> {
         let request = pb::ExplainRangeRequest { range_id: range.get() };
-        let response = ask_meta!(self, explain_range, request)?;
+        let response = self.read_meta().explain_range(request).await?;
         let hot_keys = hot_keys_of(range, response.load.as_ref());
         let explanation = Explanation {
             decisions: response.decisions.into_iter().map(Decision::from).collect(),

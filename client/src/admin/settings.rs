@@ -1,6 +1,7 @@
 //! The settings of a cluster.
 
 use super::Admin;
+use super::meta_calls::Effect;
 use crate::ClientError;
 use isotherm_net::{Token, User};
 use isotherm_proto::internal as pb;
@@ -31,7 +32,7 @@ impl Admin<'_> {
     /// The settings that differ from their default or were set to it. Any value of `split.hot_cores` has an effect.
     pub async fn explicit_settings(&self) -> Result<Vec<Setting>, ClientError> {
         let request = pb::GetSettingsRequest { name: String::new(), without_users: false };
-        let mut settings = ask_meta!(self, get_settings, request.clone())?.settings;
+        let mut settings = self.read_meta().get_settings(request).await?.settings;
         settings.retain(|s| s.is_set_to_default || s.value != s.default_value);
         Ok(settings.into_iter().map(setting).collect())
     }
@@ -48,14 +49,14 @@ impl Admin<'_> {
     /// The value of one setting, if there is one with this name, and whether the cluster has the catalog.
     pub(super) async fn look_up(&self, name: &str) -> Result<(Option<String>, bool), ClientError> {
         let request = pb::GetSettingsRequest { name: name.to_owned(), without_users: false };
-        let response = ask_meta!(self, get_settings, request.clone())?;
+        let response = self.read_meta().get_settings(request).await?;
         let found = response.settings.into_iter().find(|setting| setting.name == name);
         Ok((found.map(|setting| setting.value), response.has_catalog))
     }
 
     async fn list_settings(&self, without_users: bool) -> Result<Vec<Setting>, ClientError> {
         let request = pb::GetSettingsRequest { name: String::new(), without_users };
-        let settings = ask_meta!(self, get_settings, request.clone())?.settings;
+        let settings = self.read_meta().get_settings(request).await?.settings;
         Ok(settings.into_iter().map(setting).collect())
     }
 
@@ -63,7 +64,7 @@ impl Admin<'_> {
     pub async fn set_setting(&self, name: &str, value: &str) -> Result<(), ClientError> {
         let (name, value) = (name.to_owned(), value.to_owned());
         let request = pb::SetSettingRequest { name, value, expected: None };
-        ask_meta!(self, set_setting, request.clone(), Effect::Repeatable).map(drop)
+        self.change_meta(Effect::Repeatable).set_setting(request).await.map(drop)
     }
 
     /// Changes a setting that has the value `expected`. Fails with [`crate::ErrorKind::Condition`] if it has
@@ -76,6 +77,6 @@ impl Admin<'_> {
     ) -> Result<(), ClientError> {
         let (name, value) = (name.to_owned(), value.to_owned());
         let request = pb::SetSettingRequest { name, value, expected: Some(expected.to_owned()) };
-        ask_meta!(self, set_setting, request.clone(), Effect::Once).map(drop)
+        self.change_meta(Effect::Once).set_setting(request).await.map(drop)
     }
 }

@@ -6,6 +6,7 @@ use crate::call_error::{CallError, NoResponse};
 use crate::retry::Attempts;
 use crate::route::Route;
 use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::{ConvertError, WireError};
@@ -24,55 +25,57 @@ impl Admin<'_> {
         split.map_err(|error| open.error(error))
     }
 
-    async fn split_with_retries(
-        &self,
+    fn split_with_retries<'a>(
+        &'a self,
         key: Key,
-        open: &mut OpenAttempt,
-    ) -> Result<Vec<RangeDescriptor>, ClientError> {
-        crate::limits::check_key(&key)?;
-        let connection = self.connection;
-        let mut attempts = connection.attempts();
-        loop {
-            let error = match connection.locate(&attempts, &key).await {
-                Ok(route) => {
-                    if *route.descriptor.span.start() == key {
-                        if open.exists() {
-                            let before = connection.router.locate_before(&key);
-                            let parent = attempts.within(before).await?;
-                            let pair = [&parent, &route].map(|r| r.descriptor.clone());
-                            return Ok(pair.to_vec());
-                        }
-                        let message = "a range begins at this key already";
-                        return Err(ClientError::new(ErrorKind::Condition, message));
-                    }
-                    let node = route.target();
-                    let request = pb::SplitRangeRequest {
-                        range_id: route.descriptor.id.get(),
-                        epoch: Some(route.descriptor.epoch.into()),
-                        keys: vec![key.clone()],
-                    };
-                    match self.split_once(node, request, attempts.left()).await {
-                        Ok(descriptors) => {
-                            for descriptor in &descriptors {
-                                connection.router.learn(descriptor.clone(), node);
+        open: &'a mut OpenAttempt,
+    ) -> BoxFuture<'a, Result<Vec<RangeDescriptor>, ClientError>> {
+        Box::pin(async move {
+            crate::limits::check_key(&key)?;
+            let connection = self.connection;
+            let mut attempts = connection.attempts();
+            loop {
+                let error = match connection.locate(&attempts, &key).await {
+                    Ok(route) => {
+                        if *route.descriptor.span.start() == key {
+                            if open.exists() {
+                                let before = connection.router.locate_before(&key);
+                                let parent = attempts.within(before).await?;
+                                let pair = [&parent, &route].map(|r| r.descriptor.clone());
+                                return Ok(pair.to_vec());
                             }
-                            return Ok(descriptors);
+                            let message = "a range begins at this key already";
+                            return Err(ClientError::new(ErrorKind::Condition, message));
                         }
-                        Err(error) => {
-                            // The next attempt shows whether the split was done: then its epoch is refused.
-                            if error.code() == Code::Indeterminate {
-                                open.record(error.message());
+                        let node = route.target();
+                        let request = pb::SplitRangeRequest {
+                            range_id: route.descriptor.id.get(),
+                            epoch: Some(route.descriptor.epoch.into()),
+                            keys: vec![key.clone()],
+                        };
+                        match self.split_once(node, request, attempts.left()).await {
+                            Ok(descriptors) => {
+                                for descriptor in &descriptors {
+                                    connection.router.learn(descriptor.clone(), node);
+                                }
+                                return Ok(descriptors);
                             }
-                            self.learn_from_split(&route, node, error)?
+                            Err(error) => {
+                                // The next attempt shows whether the split was done: then its epoch is refused.
+                                if error.code() == Code::Indeterminate {
+                                    open.record(error.message());
+                                }
+                                self.learn_from_split(&route, node, error)?
+                            }
                         }
                     }
+                    Err(error) => error,
+                };
+                if !attempts.pause(Duration::ZERO).await {
+                    return Err(error);
                 }
-                Err(error) => error,
-            };
-            if !attempts.pause(Duration::ZERO).await {
-                return Err(error);
             }
-        }
+        })
     }
 
     /// Splits ranges so that one begins at each of `keys`. Where one does already, nothing changes, so the call can be
@@ -85,70 +88,72 @@ impl Admin<'_> {
         split.map_err(|error| open.error(error))
     }
 
-    async fn split_at_with_retries(
-        &self,
+    fn split_at_with_retries<'a>(
+        &'a self,
         mut keys: Vec<Key>,
-        open: &mut OpenAttempt,
-    ) -> Result<bool, ClientError> {
-        keys.iter().try_for_each(|key| crate::limits::check_key(key))?;
-        keys.sort_unstable();
-        keys.dedup();
-        let connection = self.connection;
-        let mut attempts = connection.attempts();
-        let mut is_changed = false;
-        loop {
-            let mut splits: Vec<(Arc<Route>, Vec<Key>)> = Vec::new();
-            for key in &keys {
-                let route = self.route_after_splits(&mut attempts, key).await?;
-                if *route.descriptor.span.start() == *key {
-                    continue;
-                }
-                match splits.last_mut() {
-                    Some((last, keys)) if last.descriptor.id == route.descriptor.id => {
-                        keys.push(key.clone());
+        open: &'a mut OpenAttempt,
+    ) -> BoxFuture<'a, Result<bool, ClientError>> {
+        Box::pin(async move {
+            keys.iter().try_for_each(|key| crate::limits::check_key(key))?;
+            keys.sort_unstable();
+            keys.dedup();
+            let connection = self.connection;
+            let mut attempts = connection.attempts();
+            let mut is_changed = false;
+            loop {
+                let mut splits: Vec<(Arc<Route>, Vec<Key>)> = Vec::new();
+                for key in &keys {
+                    let route = self.route_after_splits(&mut attempts, key).await?;
+                    if *route.descriptor.span.start() == *key {
+                        continue;
                     }
-                    _ => splits.push((route, vec![key.clone()])),
-                }
-            }
-            if splits.is_empty() {
-                return Ok(is_changed);
-            }
-            is_changed = true;
-            let left = attempts.left();
-            let requests = splits.iter().map(|(route, keys)| {
-                let request = pb::SplitRangeRequest {
-                    range_id: route.descriptor.id.get(),
-                    epoch: Some(route.descriptor.epoch.into()),
-                    keys: keys.iter().take(SPLIT_KEYS_MAX).cloned().collect(),
-                };
-                let node = route.target();
-                async move { (node, self.split_once(node, request, left).await) }
-            });
-            let mut failed = None;
-            let done = futures::future::join_all(requests).await;
-            // First, because the refusal of one range ends the call.
-            for error in done.iter().filter_map(|(_, done)| done.as_ref().err()) {
-                if error.code() == Code::Indeterminate {
-                    open.record(error.message());
-                }
-            }
-            for ((route, _), (node, done)) in splits.iter().zip(done) {
-                match done {
-                    Ok(pieces) => {
-                        for piece in pieces {
-                            connection.router.learn(piece, node);
+                    match splits.last_mut() {
+                        Some((last, keys)) if last.descriptor.id == route.descriptor.id => {
+                            keys.push(key.clone());
                         }
-                        attempts = connection.attempts();
+                        _ => splits.push((route, vec![key.clone()])),
                     }
-                    Err(error) => failed = Some(self.learn_from_split(route, node, error)?),
+                }
+                if splits.is_empty() {
+                    return Ok(is_changed);
+                }
+                is_changed = true;
+                let left = attempts.left();
+                let requests = splits.iter().map(|(route, keys)| {
+                    let request = pb::SplitRangeRequest {
+                        range_id: route.descriptor.id.get(),
+                        epoch: Some(route.descriptor.epoch.into()),
+                        keys: keys.iter().take(SPLIT_KEYS_MAX).cloned().collect(),
+                    };
+                    let node = route.target();
+                    async move { (node, self.split_once(node, request, left).await) }
+                });
+                let mut failed = None;
+                let done = futures::future::join_all(requests).await;
+                // First, because the refusal of one range ends the call.
+                for error in done.iter().filter_map(|(_, done)| done.as_ref().err()) {
+                    if error.code() == Code::Indeterminate {
+                        open.record(error.message());
+                    }
+                }
+                for ((route, _), (node, done)) in splits.iter().zip(done) {
+                    match done {
+                        Ok(pieces) => {
+                            for piece in pieces {
+                                connection.router.learn(piece, node);
+                            }
+                            attempts = connection.attempts();
+                        }
+                        Err(error) => failed = Some(self.learn_from_split(route, node, error)?),
+                    }
+                }
+                if let Some(error) = failed
+                    && !attempts.pause(Duration::ZERO).await
+                {
+                    return Err(error);
                 }
             }
-            if let Some(error) = failed
-                && !attempts.pause(Duration::ZERO).await
-            {
-                return Err(error);
-            }
-        }
+        })
     }
 
     /// The route of `key`. Waits while the map of the meta service lacks the newest ranges.

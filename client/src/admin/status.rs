@@ -105,12 +105,12 @@ impl Admin<'_> {
     /// only nodes count that are heard of after the question. It reserves nothing: stop one node at a time.
     pub async fn stop_obstacle(&self, node: NodeId) -> Result<Option<String>, ClientError> {
         let request = pb::CanStopRequest { id: node.get(), is_member: false };
-        Ok(ask_meta!(self, can_stop, request)?.obstacle)
+        Ok(self.read_meta().can_stop(request).await?.obstacle)
     }
 
     /// The state of the cluster, and how many failures it survives now.
     pub async fn health(&self) -> Result<ClusterHealth, ClientError> {
-        let status = ask_meta!(self, status, pb::StatusRequest {})?;
+        let status = self.read_meta().status(pb::StatusRequest {}).await?;
         let member = |m: pb::Member| Member { id: NodeId(m.id), address: m.address };
         let count = status.redundancy.as_ref().and_then(|r| r.replica_count.as_ref());
         let replicas = count.map(|count| ReplicaCount {

@@ -1,6 +1,7 @@
 //! Upgrades: the cluster version in use, and the versions that the processes support.
 
 use super::Admin;
+use super::meta_calls::Effect;
 use crate::ClientError;
 use isotherm_proto::internal as pb;
 use isotherm_types::{ClusterVersion, NodeId};
@@ -48,7 +49,7 @@ pub struct UpgradeStatus {
 impl Admin<'_> {
     /// The progress of an upgrade.
     pub async fn upgrade_status(&self) -> Result<UpgradeStatus, ClientError> {
-        let response = ask_meta!(self, upgrade_status, pb::UpgradeStatusRequest {})?;
+        let response = self.read_meta().upgrade_status(pb::UpgradeStatusRequest {}).await?;
         let process = |p: pb::ProcessVersion| ProcessVersion {
             kind: p.kind.into(),
             id: NodeId(p.id),
@@ -69,7 +70,7 @@ impl Admin<'_> {
     /// Returns the new version. Fails with `Condition` if the supported version of a process is unknown.
     pub async fn finalize_upgrade(&self) -> Result<ClusterVersion, ClientError> {
         let request = pb::FinalizeUpgradeRequest {};
-        let response = ask_meta!(self, finalize_upgrade, request, Effect::Repeatable)?;
+        let response = self.change_meta(Effect::Repeatable).finalize_upgrade(request).await?;
         Ok(ClusterVersion::from_wire(response.cluster_version))
     }
 }

@@ -1,6 +1,7 @@
 //! Users of a cluster with certificates, and their tokens.
 
 use super::Admin;
+use super::meta_calls::Effect;
 use crate::{ClientError, ErrorKind};
 use isotherm_net::{Grant, Peer, Right, Role, Token, TokenDigest, User as UserSetting};
 use isotherm_proto::internal as pb;
@@ -129,7 +130,7 @@ impl Admin<'_> {
         };
         let change = Some(if is_given { Change::Grant(right) } else { Change::Revoke(right) });
         let request = pb::ChangeUserRequest { user: user.to_owned(), change };
-        ask_meta!(self, change_user, request.clone(), Effect::Once).map(drop)
+        self.change_meta(Effect::Once).change_user(request).await.map(drop)
     }
 
     /// Drops a user and revokes all of its tokens. Fails with [`ErrorKind::NotFound`] if there is none.
@@ -141,7 +142,7 @@ impl Admin<'_> {
         if has_catalog {
             let request =
                 pb::ChangeUserRequest { user: name.to_owned(), change: Some(Change::Drop(true)) };
-            return ask_meta!(self, change_user, request.clone(), Effect::Repeatable).map(drop);
+            return self.change_meta(Effect::Repeatable).change_user(request).await.map(drop);
         }
         for token in self.tokens().await?.into_iter().filter(|token| token.user == name) {
             self.revoke_token(&token.id).await?;

@@ -111,17 +111,27 @@ impl Client {
         options: AggregateOptions,
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<(Aggregated, Vec<ColumnWork>), ClientError> {
-        let (sum, query) = self.coordinate(options, &mut Memory::Unlimited, &mut progress).await?;
-        let partial = sum.partial.into_totals();
-        let response = match partial.is_small() {
-            true => partial.finish(&query),
-            false => off_thread(move || partial.finish(&query)).await?,
-        };
-        self.mark(TracePart::Result);
-        Ok((
-            Aggregated { at: sum.at, response, work: sum.work, repeated: sum.repeated },
-            sum.columns,
-        ))
+        self.totals(options, &mut progress).await
+    }
+
+    fn totals<'a>(
+        &'a self,
+        options: AggregateOptions,
+        progress: &'a mut (dyn FnMut(AggregateProgress) + Send),
+    ) -> BoxFuture<'a, Result<(Aggregated, Vec<ColumnWork>), ClientError>> {
+        Box::pin(async move {
+            let (sum, query) = self.coordinate(options, &mut Memory::Unlimited, progress).await?;
+            let partial = sum.partial.into_totals();
+            let response = match partial.is_small() {
+                true => partial.finish(&query),
+                false => off_thread(move || partial.finish(&query)).await?,
+            };
+            self.mark(TracePart::Result);
+            Ok((
+                Aggregated { at: sum.at, response, work: sum.work, repeated: sum.repeated },
+                sum.columns,
+            ))
+        })
     }
 
     /// The same within a memory budget that several aggregates share: `memory` has one permit per byte. Fails
@@ -147,18 +157,21 @@ impl Client {
         self.groups_within(options, Memory::of(pool, 1), &mut progress).await
     }
 
-    async fn groups_within(
-        &self,
+    fn groups_within<'a>(
+        &'a self,
         options: AggregateOptions,
         mut memory: Memory,
-        progress: &mut (dyn FnMut(AggregateProgress) + Send),
-    ) -> Result<AggregatedGroups, ClientError> {
-        let (sum, query) = self.coordinate(options, &mut memory, progress).await?;
-        let (ranges, rows_read) = (ranges(&sum.work), sum.work.iter().map(|work| work.rows).sum());
-        let partial = sum.partial.into_totals();
-        let groups = off_thread(move || partial.finish_by_group(&query)).await?;
-        let (rows, skipped) = (groups.rows, groups.skipped);
-        Ok(AggregatedGroups { at: sum.at, ranges, rows, skipped, rows_read, groups, memory })
+        progress: &'a mut (dyn FnMut(AggregateProgress) + Send),
+    ) -> BoxFuture<'a, Result<AggregatedGroups, ClientError>> {
+        Box::pin(async move {
+            let (sum, query) = self.coordinate(options, &mut memory, progress).await?;
+            let (ranges, rows_read) =
+                (ranges(&sum.work), sum.work.iter().map(|work| work.rows).sum());
+            let partial = sum.partial.into_totals();
+            let groups = off_thread(move || partial.finish_by_group(&query)).await?;
+            let (rows, skipped) = (groups.rows, groups.skipped);
+            Ok(AggregatedGroups { at: sum.at, ranges, rows, skipped, rows_read, groups, memory })
+        })
     }
 
     /// A timestamp for a read of `span`. A new client looks up the routes while it waits.

@@ -11,6 +11,7 @@ use crate::client::Client;
 use crate::connection::Connection;
 use crate::retry::Next;
 use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{HoldSnapshotRequest, ReleaseSnapshotRequest};
@@ -211,17 +212,19 @@ fn is_final(error: &WireError) -> bool {
 }
 
 /// One attempt to register (`id` 0) or to renew. Returns the id, and the lifetime from before the call.
-async fn register(
+fn register(
     connection: &Connection,
     id: u64,
     at: Timestamp,
     limit: Duration,
-) -> Result<(u64, Duration), WireError> {
-    let request = HoldSnapshotRequest { id, at: at.get() };
-    let call = |mut leader: MetaClient| async move { leader.hold_snapshot(request).await };
-    let response = connection.meta.ask(limit.min(ATTEMPT_TIMEOUT), call).await?;
-    connection.meta.check(response.error)?;
-    Ok((response.id, Duration::from_millis(response.lifetime_ms)))
+) -> BoxFuture<'_, Result<(u64, Duration), WireError>> {
+    Box::pin(async move {
+        let request = HoldSnapshotRequest { id, at: at.get() };
+        let call = |mut leader: MetaClient| async move { leader.hold_snapshot(request).await };
+        let response = connection.meta.ask(limit.min(ATTEMPT_TIMEOUT), call).await?;
+        connection.meta.check(response.error)?;
+        Ok((response.id, Duration::from_millis(response.lifetime_ms)))
+    })
 }
 
 /// Renews until it is aborted or the registration is lost.
@@ -253,12 +256,14 @@ async fn renew(
     }
 }
 
-async fn release(connection: Arc<Connection>, id: u64) {
-    let released = async {
-        if let Ok(mut leader) = connection.meta.leader().await {
-            // An error is harmless: the lifetime of the registration expires.
-            let _ = leader.release_snapshot(ReleaseSnapshotRequest { id }).await;
-        }
-    };
-    let _ = tokio::time::timeout(RELEASE_TIMEOUT, released).await;
+fn release(connection: Arc<Connection>, id: u64) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let released = async {
+            if let Ok(mut leader) = connection.meta.leader().await {
+                // An error is harmless: the lifetime of the registration expires.
+                let _ = leader.release_snapshot(ReleaseSnapshotRequest { id }).await;
+            }
+        };
+        let _ = tokio::time::timeout(RELEASE_TIMEOUT, released).await;
+    })
 }

@@ -1,0 +1,203 @@
+//! Administrative calls of the meta leader, and their retries.
+//!
+//! Each call is an ordinary function that returns a boxed future. The body of an `async fn` would be compiled again, with all of
+//! its gRPC code, in every crate that awaits it.
+
+use super::open_attempt::OpenAttempt;
+use super::{Admin, META_TIMEOUT};
+use crate::connection::Connection;
+use crate::{ClientError, ErrorKind};
+use futures::future::BoxFuture;
+use isotherm_proto::WireError;
+use isotherm_proto::internal::error::Code;
+use isotherm_proto::internal::{self as pb, RecoveryName, RecoveryState};
+use isotherm_transport::{MetaClient, MetaLink};
+use parking_lot::Mutex;
+use std::time::Duration;
+use tonic::{Response, Status};
+
+/// What a request to the meta service changes, which decides about repetitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// The request changes nothing.
+    None,
+    /// A repetition of the request changes nothing more.
+    Repeatable,
+    /// A repetition could change more than the caller wants. The request is repeated only if it was certainly
+    /// not executed.
+    Once,
+}
+
+/// One call of the meta leader.
+pub(super) struct MetaCall<'a> {
+    connection: &'a Connection,
+    effect: Effect,
+}
+
+/// One attempt, which returns the error in its response.
+type Attempt<'a> = BoxFuture<'a, Result<Response<Option<pb::Error>>, Status>>;
+
+impl Admin<'_> {
+    pub(super) fn read_meta(&self) -> MetaCall<'_> {
+        self.change_meta(Effect::None)
+    }
+
+    pub(super) fn change_meta(&self, effect: Effect) -> MetaCall<'_> {
+        MetaCall { connection: self.connection, effect }
+    }
+}
+
+impl MetaCall<'_> {
+    /// Retries when the leader changes or is unavailable, as far as the [`Effect`] of the request permits it.
+    async fn ask<'a>(
+        self,
+        attempt: &(dyn Fn(MetaClient) -> Attempt<'a> + Sync),
+    ) -> Result<(), ClientError> {
+        let Self { connection, effect } = self;
+        let (mut attempts, mut open) = (connection.attempts(), OpenAttempt::default());
+        loop {
+            let mut is_sent = false;
+            let call = |leader| {
+                is_sent = true;
+                attempt(leader)
+            };
+            let asked = connection.meta.ask(META_TIMEOUT.min(attempts.left()), call).await;
+            let error = match asked {
+                Ok(error) => match connection.meta.check(error) {
+                    Ok(()) => return Ok(()),
+                    Err(error) if matches!(error.code(), Code::NotLeader | Code::Unavailable) => {
+                        error
+                    }
+                    Err(error) => return Err(open.error(error.into())),
+                },
+                // The certificate of this client does not suffice, or the client belongs to another cluster.
+                Err(error) if matches!(error.code(), Code::Condition | Code::Incompatible) => {
+                    return Err(open.error(error.into()));
+                }
+                Err(error) => {
+                    if is_sent && effect != Effect::None {
+                        open.record(&error.0.message);
+                    }
+                    error
+                }
+            };
+            let is_unknown = open.exists();
+            if (is_unknown && effect == Effect::Once) || !attempts.pause(Duration::ZERO).await {
+                let kind =
+                    if is_unknown { ErrorKind::Indeterminate } else { ErrorKind::Unreachable };
+                return Err(connection.meta_error(kind, error));
+            }
+        }
+    }
+}
+
+/// Gives [`MetaCall`] these methods of [`MetaClient`].
+macro_rules! meta_calls {
+    ($($method:ident($request:ty) -> $response:ty;)*) => {
+        impl<'a> MetaCall<'a> {$(
+            pub fn $method(self, request: $request) -> BoxFuture<'a, Result<$response, ClientError>> {
+                Box::pin(async move {
+                    // The response bypasses `ask`, so that all calls share its code.
+                    let last = Mutex::new(<$response>::default());
+                    let (request, slot) = (&request, &last);
+                    self.ask(&move |mut leader| {
+                        Box::pin(async move {
+                            let mut response = leader.$method(Clone::clone(request)).await?.into_inner();
+                            let error = response.error.take();
+                            *slot.lock() = response;
+                            Ok(Response::new(error))
+                        })
+                    })
+                    .await?;
+                    Ok(last.into_inner())
+                })
+            }
+        )*}
+    };
+}
+
+meta_calls! {
+    activity_if_known(pb::ActivityHistoryRequest) -> pb::ActivityHistoryResponse;
+    can_stop(pb::CanStopRequest) -> pb::CanStopResponse;
+    cancel_operation(pb::CancelOperationRequest) -> pb::CancelOperationResponse;
+    change_user(pb::ChangeUserRequest) -> pb::ChangeUserResponse;
+    diagnose_if_known(pb::DiagnoseRequest) -> pb::DiagnoseResponse;
+    explain_range(pb::ExplainRangeRequest) -> pb::ExplainRangeResponse;
+    finalize_upgrade(pb::FinalizeUpgradeRequest) -> pb::FinalizeUpgradeResponse;
+    get_ranges(pb::GetRangesRequest) -> pb::GetRangesResponse;
+    get_recovery(&'a MetaLink) -> pb::RecoveryState;
+    get_settings(pb::GetSettingsRequest) -> pb::GetSettingsResponse;
+    hot(pb::HotRequest) -> pb::HotResponse;
+    list_nodes(pb::ListNodesRequest) -> pb::ListNodesResponse;
+    list_operations(pb::ListOperationsRequest) -> pb::ListOperationsResponse;
+    load_history(pb::LoadHistoryRequest) -> pb::LoadHistoryResponse;
+    merge_ranges(pb::MergeRangesRequest) -> pb::MergeRangesResponse;
+    move_range(pb::MoveRangeRequest) -> pb::MoveRangeResponse;
+    set_intent(pb::SetIntentRequest) -> pb::SetIntentResponse;
+    set_setting(pb::SetSettingRequest) -> pb::SetSettingResponse;
+    status(pb::StatusRequest) -> pb::StatusResponse;
+    upgrade_status(pb::UpgradeStatusRequest) -> pb::UpgradeStatusResponse;
+}
+
+/// Calls that an older leader refuses at once. They would otherwise be repeated until their time limit.
+trait NewCalls {
+    async fn activity_if_known(
+        &mut self,
+        request: pb::ActivityHistoryRequest,
+    ) -> Called<pb::ActivityHistoryResponse>;
+    async fn diagnose_if_known(
+        &mut self,
+        request: pb::DiagnoseRequest,
+    ) -> Called<pb::DiagnoseResponse>;
+}
+
+impl NewCalls for MetaClient {
+    async fn activity_if_known(
+        &mut self,
+        request: pb::ActivityHistoryRequest,
+    ) -> Called<pb::ActivityHistoryResponse> {
+        let refusal = |error| pb::ActivityHistoryResponse { error, ..Default::default() };
+        self.activity_history(request).await.or_else(|status| too_old(status, refusal))
+    }
+
+    async fn diagnose_if_known(
+        &mut self,
+        request: pb::DiagnoseRequest,
+    ) -> Called<pb::DiagnoseResponse> {
+        let refusal = |error| pb::DiagnoseResponse { error, ..Default::default() };
+        self.diagnose(request).await.or_else(|status| too_old(status, refusal))
+    }
+}
+
+type Called<T> = Result<Response<T>, Status>;
+
+fn too_old<T>(status: Status, refusal: impl FnOnce(Option<pb::Error>) -> T) -> Called<T> {
+    if status.code() != tonic::Code::Unimplemented {
+        return Err(status);
+    }
+    let why =
+        "the leader of the meta service has older software, which knows no latencies: upgrade it";
+    Ok(Response::new(refusal(Some(WireError::new(Code::Condition, why).into()))))
+}
+
+/// Lets `meta_calls!` call a method of the leader's service for recoveries.
+trait GetRecovery {
+    async fn get_recovery(&mut self, link: &MetaLink) -> Result<Response<RecoveryState>, Status>;
+}
+
+impl GetRecovery for MetaClient {
+    async fn get_recovery(&mut self, link: &MetaLink) -> Result<Response<RecoveryState>, Status> {
+        let mut leader =
+            link.recovery().ok_or_else(|| Status::unavailable("the leader has changed"))?;
+        let response =
+            leader.get_recovery(RecoveryName { cluster_id: link.cluster(), plan: 0 }).await;
+        // Older software and older cluster versions have no recoveries.
+        let is_older = match &response {
+            Ok(state) => {
+                state.get_ref().error.as_ref().is_some_and(|error| error.code() == Code::Condition)
+            }
+            Err(status) => crate::request::is_unknown_method(status),
+        };
+        if is_older { Ok(Response::new(RecoveryState::default())) } else { response }
+    }
+}
