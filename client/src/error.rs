@@ -99,9 +99,18 @@ impl ClientError {
 
     /// Whether the cluster at the addresses is another one than that which this client has used so far. No retry helps then.
     pub fn is_other_cluster(&self) -> bool {
-        let wire = self.source.as_deref().and_then(|source| source.downcast_ref::<WireError>());
         self.kind == ErrorKind::Internal
-            && wire.is_some_and(|wire| wire.code() == Code::Incompatible)
+            && self.wire().is_some_and(|wire| wire.code() == Code::Incompatible)
+    }
+
+    /// Whether a write or a transaction was refused because it needs a newer cluster version, which `isotherm upgrade finalize`
+    /// sets. The kind is then [`ErrorKind::Condition`].
+    pub fn needs_upgrade(&self) -> bool {
+        self.kind == ErrorKind::Condition && self.wire().is_some_and(WireError::needs_upgrade)
+    }
+
+    fn wire(&self) -> Option<&WireError> {
+        self.source.as_deref()?.downcast_ref()
     }
 
     /// Whether the operation was certainly not applied, and will not be.

@@ -4,9 +4,7 @@ use super::client;
 use crate::args::Global;
 use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
 use crate::output::{self, Format};
-use isotherm_client::{
-    Action, ActionResult, Client, ClientError, ErrorKind, Ttl, Write, WriteResult,
-};
+use isotherm_client::{Action, ActionResult, Client, ClientError, Ttl, Write, WriteResult};
 use isotherm_types::Timestamp;
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
@@ -63,7 +61,7 @@ pub async fn write_with_ttl(
 
 /// Before an upgrade is finalized, the exit code is that for an old node, and not that of a failed guard or comparison.
 pub fn write_failure(error: ClientError) -> Failure {
-    if error.kind == ErrorKind::Condition && error.message.contains("upgrade finalize") {
+    if error.needs_upgrade() {
         return Failure::usage(error.message);
     }
     error.into()

@@ -4,7 +4,7 @@ use crate::scripted::{Reply, Scripted, error, found, range};
 use isotherm_client::{ClientError, ErrorKind, SizeLimit, Write};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
-use isotherm_proto::internal::error::Code;
+use isotherm_proto::internal::error::{Code, Reason};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use isotherm_types::{NodeId, Timestamp};
 use std::error::Error;
@@ -34,6 +34,23 @@ async fn refused_request_has_the_leader_that_the_node_named() {
     ] {
         assert_eq!((refused.kind, refused.leader), (ErrorKind::Unavailable, Some(NodeId(2))));
         assert_eq!(source_code(&refused), Some(Code::NotLeader));
+    }
+}
+
+#[tokio::test]
+async fn need_for_an_upgrade_is_known_by_its_reason_or_by_the_words_of_an_older_node() {
+    for (reason, message, needs_upgrade) in [
+        (Reason::NeedsUpgrade, "too early", true),
+        (Reason::Other, "no right to the key `upgrade finalize`", false),
+        (Reason::Unspecified, "finish the upgrade with `isotherm upgrade finalize`", true),
+        (Reason::Unspecified, "no right to the key", false),
+    ] {
+        let mut refusal = pb::Error::from(WireError::new(Code::Condition, message));
+        refusal.set_reason(reason);
+        let cluster = refusing(refusal).await;
+        let refused = cluster.client.put("k", "v").await.unwrap_err();
+        assert_eq!(refused.kind, ErrorKind::Condition, "{message}");
+        assert_eq!(refused.needs_upgrade(), needs_upgrade, "{message}");
     }
 }
 

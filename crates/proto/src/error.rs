@@ -2,7 +2,7 @@
 
 use crate::internal as pb;
 use isotherm_types::limits::{self, ERROR_DESCRIPTORS_MAX};
-use pb::error::Code;
+use pb::error::{Code, Reason};
 use prost::Message;
 use thiserror::Error;
 
@@ -56,6 +56,18 @@ impl WireError {
     /// The error code. An unknown one is reported as `Unspecified`.
     pub fn code(&self) -> Code {
         self.0.code()
+    }
+
+    /// Whether the request needs a newer cluster version.
+    pub fn needs_upgrade(&self) -> bool {
+        match self.0.reason() {
+            Reason::NeedsUpgrade => true,
+            Reason::Other => false,
+            // Older nodes send only these words. Older commands look for them, so messages must keep them.
+            Reason::Unspecified => {
+                self.code() == Code::Condition && self.0.message.contains("upgrade finalize")
+            }
+        }
     }
 
     /// How the caller may retry.

@@ -385,7 +385,7 @@ pub(super) fn wire_error(error: RangeError) -> WireError {
         }
         RangeError::TsTooNew => Code::TsTooNew,
         RangeError::Unavailable(_) => Code::Unavailable,
-        RangeError::Condition(_) => Code::Condition,
+        RangeError::Condition(_) | RangeError::NeedsUpgrade(_) => Code::Condition,
         RangeError::Internal(_) => Code::Internal,
     };
     let mut wire = WireError::new(code, error.to_string());
@@ -394,6 +394,8 @@ pub(super) fn wire_error(error: RangeError) -> WireError {
         RangeError::EpochMismatch { current } => {
             wire.0.descriptors = current.iter().map(Into::into).collect();
         }
+        RangeError::NeedsUpgrade(_) => wire.0.set_reason(pb::error::Reason::NeedsUpgrade),
+        RangeError::Condition(_) => wire.0.set_reason(pb::error::Reason::Other),
         RangeError::Busy { retry_after } => wire.0.retry_after_ms = millis(retry_after),
         RangeError::NoTimestamps => wire.0.retry_after_ms = millis(NO_TIMESTAMPS_PAUSE),
         RangeError::Waiting(_) => wire.0.retry_after_ms = millis(WAITING_PAUSE),

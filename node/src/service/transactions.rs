@@ -95,7 +95,7 @@ fn check_bulk(ops: &[Op], version: ClusterVersion) -> Result<(), RangeError> {
         return Ok(());
     }
     transaction_size(ops).check(false).map_err(|why| {
-        RangeError::Condition(format!(
+        RangeError::NeedsUpgrade(format!(
             "{why} until the upgrade is finished with `isotherm upgrade finalize`"
         ))
     })

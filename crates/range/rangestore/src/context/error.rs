@@ -89,6 +89,9 @@ pub enum RangeError {
     /// A precondition of an admin request does not hold.
     #[error("{0}")]
     Condition(String),
+    /// The request needs a newer cluster version.
+    #[error("{0}")]
+    NeedsUpgrade(String),
     /// An internal error of this node.
     #[error("internal: {0}")]
     Internal(String),

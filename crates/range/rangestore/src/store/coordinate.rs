@@ -31,7 +31,7 @@ impl Store {
         let needed = ClusterVersion::TRANSACTIONS;
         let current = self.cluster_version().max(replica.version());
         if current < needed {
-            return Err(RangeError::Condition(format!(
+            return Err(RangeError::NeedsUpgrade(format!(
                 "a transaction needs cluster version {needed}, and the cluster is at {current}: finish the \
                  upgrade with `isotherm upgrade finalize`"
             )));

@@ -330,7 +330,7 @@ impl Proposer {
         if since <= self.replica.ctx.cluster_version() {
             return RangeError::Busy { retry_after: RAISE_RETRY_AFTER };
         }
-        RangeError::Condition(format!(
+        RangeError::NeedsUpgrade(format!(
             "this needs cluster version {since}, and the range is at {rules}: finish the upgrade with \
              `isotherm upgrade finalize`"
         ))

@@ -186,7 +186,7 @@ async fn numbered_writes_are_refused_by_older_range_version() {
     let request = WriteRequest::new(id, part(&["a"], &[0]));
     let refused = cluster.store(leader).write(R, 1, request, Duration::from_secs(20)).await;
     let why = refused.unwrap_err();
-    assert!(matches!(&why, RangeError::Condition(why) if why.contains("finalize")), "{why}");
+    assert!(matches!(&why, RangeError::NeedsUpgrade(why) if why.contains("finalize")), "{why}");
     assert_eq!(cluster.get("a").await, None);
     cluster.stop().await;
 }

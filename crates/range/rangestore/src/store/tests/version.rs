@@ -174,7 +174,7 @@ async fn conditional_removal_is_refused_by_older_range_version() {
         let taken = attempt(&cluster, cluster.write_id(), vec![put(&format!("n{i:02}"), "v")]);
         let (refused, taken) = tokio::join!(refused, taken);
         let why = refused.unwrap_err();
-        assert!(matches!(&why, RangeError::Condition(why) if why.contains("finalize")), "{why}");
+        assert!(matches!(&why, RangeError::NeedsUpgrade(why) if why.contains("finalize")), "{why}");
         assert_eq!(taken.unwrap(), [OpResult::Put]);
     }
     // The cluster version supports the operation, but the range was not raised yet: the error says to try
@@ -204,7 +204,7 @@ async fn bounded_increment_is_refused_by_older_range_version() {
     cluster.write_as(cluster.write_id(), on_n(ValueOp::Incr(1))).await;
     let request = WriteRequest::new(cluster.write_id(), add.clone());
     let why = cluster.store(1).write(R, 1, request, Duration::from_secs(20)).await.unwrap_err();
-    assert!(matches!(&why, RangeError::Condition(why) if why.contains("finalize")), "{why}");
+    assert!(matches!(&why, RangeError::NeedsUpgrade(why) if why.contains("finalize")), "{why}");
     cluster.raise_version(ClusterVersion::BOUNDED_INCREMENTS).await;
     let results = cluster.write_as(cluster.write_id(), add).await.results;
     assert_eq!(results, [OpResult::Value(Box::new(ValueResult::Integer(3)))]);
