@@ -3,14 +3,16 @@
 use crate::Result;
 use isotherm_backup::Recovery;
 use isotherm_client::{Client, ClientError, ErrorKind};
-use isotherm_types::Timestamp;
 use isotherm_types::settings::{HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED};
+use isotherm_types::{Timestamp, fault};
 
 /// The last recovery of ranges, for a backup as of `at`. Fails if it was later.
 pub(crate) async fn last_recovery(client: &Client, at: Timestamp) -> Result<Option<Recovery>> {
     let recovery = read_recovery(client).await?;
     // Older nodes answer for a time before a recovery, although they may lack its rows.
-    if let Some(later) = recovery.filter(|recovery| recovery.at > at.get()) {
+    if let Some(later) = recovery.filter(|recovery| recovery.at > at.get())
+        && !fault!(ReadBeforeRecovery)
+    {
         let why = format!(
             "a recovery at timestamp {} may have lost rows of this backup: make a new one",
             later.at
