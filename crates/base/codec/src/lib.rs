@@ -6,6 +6,10 @@
 //! Only listed types can be encoded: every crate lists its types with [`records!`], each
 //! with its largest size, and `docs/sizes.md` has a row for each.
 
+mod bounded;
+
+pub use bounded::decode_prefix;
+
 use bincode::config::{Configuration, standard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -142,7 +146,8 @@ pub fn decode<T: Record<Of> + DeserializeOwned, Of>(bytes: &[u8]) -> Result<T, D
         };
         return Err(DecodeError::new(what, why));
     };
-    let (value, used) = decode_limited(rest).map_err(|e| DecodeError::new(what, e.to_string()))?;
+    let (value, used) =
+        decode_prefix(rest, usize::MAX).map_err(|e| DecodeError::new(what, e.to_string()))?;
     if used != rest.len() {
         let why = format!("{} bytes are left over", rest.len() - used);
         return Err(DecodeError::new(what, why));
@@ -152,24 +157,8 @@ pub fn decode<T: Record<Of> + DeserializeOwned, Of>(bytes: &[u8]) -> Result<T, D
 
 /// Decodes the first fields of a record as the tuple `T`, without reading or checking the rest.
 pub fn peek<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let (fields, _) = decode_limited(bytes.strip_prefix(&[VERSION])?).ok()?;
+    let (fields, _) = decode_prefix(bytes.strip_prefix(&[VERSION])?, usize::MAX).ok()?;
     Some(fields)
-}
-
-/// Decodes a value and returns the number of bytes that it has. Refuses lengths far beyond the input: bincode
-/// allocates texts and byte strings before it reads them, so one damaged length would end the process.
-///
-/// bincode's limit is a constant, hence the steps, and counts numbers with their full size, which is up to 16
-/// times the encoded one. The second step covers all messages, the last one the state of the meta service.
-fn decode_limited<T: DeserializeOwned>(
-    bytes: &[u8],
-) -> Result<(T, usize), bincode::error::DecodeError> {
-    use bincode::serde::decode_from_slice;
-    match bytes.len() {
-        0..=0x1_0000 => decode_from_slice(bytes, config().with_limit::<0x10_0000>()),
-        0x1_0001..=0x100_0000 => decode_from_slice(bytes, config().with_limit::<0x1000_0000>()),
-        _ => decode_from_slice(bytes, config().with_limit::<0x10_0000_0000>()),
-    }
 }
 
 #[cfg(test)]
@@ -234,7 +223,7 @@ mod tests {
 
     #[test]
     fn length_beyond_the_input_is_refused_without_allocating_it() {
-        for length in [1 << 40, u64::MAX] {
+        for length in [1 << 16, 1 << 40, u64::MAX] {
             let bytes = [&[VERSION, 253][..], &length.to_le_bytes()].concat();
             let refused = decode::<String, Tests>(&bytes).unwrap_err();
             assert_eq!(refused.why, "LimitExceeded", "{length}");

@@ -2,6 +2,7 @@
 
 use crate::numbers::{Needs, Numbers, Wide};
 use crate::{AggregateError, Digest, Query, Result, Rules};
+use isotherm_codec::decode_prefix;
 use isotherm_plan::sink::{COUNT_MAX, Distinct, MEMORY_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -242,13 +243,11 @@ impl Partial {
         if u32::from(format) != wanted {
             return Err(bad(format!("unknown format {format}")));
         }
-        let config = bincode::config::standard().with_limit::<MEMORY_MAX>();
         let (mut groups, mut read): (Vec<Group>, _) =
-            bincode::serde::decode_from_slice(rest, config).map_err(|e| bad(e.to_string()))?;
+            decode_prefix(rest, MEMORY_MAX).map_err(|e| bad(e.to_string()))?;
         if query.rules >= Rules::Second {
             let (wide, more): (Vec<(usize, Wide)>, _) =
-                bincode::serde::decode_from_slice(&rest[read..], config)
-                    .map_err(|e| bad(e.to_string()))?;
+                decode_prefix(&rest[read..], MEMORY_MAX).map_err(|e| bad(e.to_string()))?;
             read += more;
             for (at, wide) in wide {
                 let numbers = groups.get_mut(at).and_then(|group| group.numbers.as_mut());

@@ -4,6 +4,7 @@ use crate::batch::{BatchBuilder, Extractor, Field};
 use crate::error::{PlanError, Result, require};
 use crate::expr::{Expr, ExprId, Program};
 use crate::sink::{Aggregate, Function, MEMORY_MAX, Ranking};
+use isotherm_codec::decode_prefix;
 use isotherm_types::limits::{PLAN_BYTES_MAX, SQL_COLUMNS_MAX};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -58,9 +59,7 @@ pub(crate) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let [FORMAT..=FORMAT_MAX, rest @ ..] = bytes else { return Err(PlanError::TooNew) };
-    let config = bincode::config::standard().with_limit::<MEMORY_MAX>();
-    let (value, read) =
-        bincode::serde::decode_from_slice(rest, config).map_err(PlanError::malformed)?;
+    let (value, read) = decode_prefix(rest, MEMORY_MAX).map_err(PlanError::malformed)?;
     require(read == rest.len(), "bytes follow its end").map(|()| value)
 }
 

@@ -17,8 +17,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-net", &["types"]),
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
     // messages follow from them.
-    ("isotherm-plan", &["types", "values"]),
-    ("isotherm-aggregate", &["plan", "types", "values"]),
+    ("isotherm-plan", &["codec", "types", "values"]),
+    ("isotherm-aggregate", &["codec", "plan", "types", "values"]),
     // Only the gateway imports it, so that programs link no parser.
     ("isotherm-sql", &["plan", "types"]),
     // Reads rows through a trait, which the range store implements.
