@@ -35,6 +35,8 @@ POSTGRES := --features isotherm-benches/postgres
 SECONDS ?= 60
 SEEDS ?= 500
 FROM ?= 1
+# The same commit gives the same result. `make fuzz`, or another number here, tries new inputs.
+export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: deps tools network env build binary dist dist-binary faults console demo test check tidy advisories fix bench bench-hotspot bench-append bench-index compare simulate-scheduler jepsen seeds abuse api-pages negative-controls fuzz clean
 
