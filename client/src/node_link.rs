@@ -118,7 +118,7 @@ impl NodeLink {
         let (requests, queue) = queue(ByteBudget::new(QUEUE_BYTES_MAX));
         let (waiting, is_down) = (Arc::<Waiting>::default(), Arc::<AtomicBool>::default());
         let (to, table, down) = (address.clone(), waiting.clone(), is_down.clone());
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             let why = run(&to, cluster, via, queue, &table).await;
             // In this order: a request that is entered after `fail_all` sees `is_down`.
             down.store(true, Ordering::SeqCst);

@@ -55,7 +55,7 @@ pub fn attach(dir: &Arc<DataDir>, link: &MetaLink, seeds: &mut Vec<String>) {
         link.note_node(peer.node, &peer.address);
     }
     let keeping = keep(Arc::downgrade(dir), link.watch_members(), seeds.clone());
-    tokio::spawn(isotherm_task::guarded("stored meta members", keeping));
+    isotherm_task::spawn(isotherm_task::guarded("stored meta members", keeping));
     for member in link.members().members {
         if !seeds.contains(&member.address) {
             seeds.push(member.address);

@@ -83,7 +83,7 @@ impl Oracle {
         };
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
-        tokio::spawn(isotherm_task::until("timestamps", stop, run));
+        isotherm_task::spawn(isotherm_task::until("timestamps", stop, run));
         Self { meta, waiting, notice, is_down, down_since }
     }
 }

@@ -15,12 +15,12 @@ use futures::future::BoxFuture;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{HoldSnapshotRequest, ReleaseSnapshotRequest};
+use isotherm_task::JoinHandle;
 use isotherm_transport::MetaClient;
 use isotherm_types::Timestamp;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -70,7 +70,8 @@ impl Client {
             }
         };
         let validity = Arc::new(Mutex::new(Validity { until, lost: None }));
-        let renewal = tokio::spawn(renew(connection.clone(), id, at, lifetime, validity.clone()));
+        let renewal =
+            isotherm_task::spawn(renew(connection.clone(), id, at, lifetime, validity.clone()));
         Ok(ProtectedTimestamp { connection, id, at, validity, renewal, is_registered: true })
     }
 }

@@ -111,7 +111,7 @@ impl Client {
             Role::Shared(outcome, group) => {
                 if let Some(group) = group {
                     // In a task, because the request must go on when the reader that began it is gone.
-                    tokio::spawn(send_group(connection.clone(), group));
+                    isotherm_task::spawn(send_group(connection.clone(), group));
                 }
                 outcome
             }

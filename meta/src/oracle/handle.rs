@@ -9,14 +9,13 @@ use super::rounds::{self, Request};
 use super::shared::Shared;
 use crate::state::{LeaderId, MetaState};
 use isotherm_raft::Group;
-use isotherm_task::until;
+use isotherm_task::{TaskTracker, until};
 use isotherm_types::{FaultSet, NodeId, Timestamp};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// Maximum timestamps per request.
 pub const COUNT_MAX: u32 = 10_000;

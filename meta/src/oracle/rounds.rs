@@ -7,13 +7,12 @@ use super::shared::Shared;
 use crate::metrics as names;
 use crate::state::LeaderId;
 use isotherm_raft::GroupError;
-use isotherm_task::guarded;
+use isotherm_task::{TaskTracker, guarded};
 use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// Maximum rounds in flight. With two, a request waits one and a half round trips on average, and rounds
 /// do not pile up.

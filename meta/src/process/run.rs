@@ -20,7 +20,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_raft_transport::{Inbox, Outbox};
 use isotherm_storage::{DataDir, Identity, LogEngine};
-use isotherm_task::{guarded, until};
+use isotherm_task::{JoinHandle, TaskTracker, guarded, until};
 use isotherm_telemetry::{FileLimit, Health, MetricsHandle, notify_service_manager, serve_http};
 use isotherm_transport::{Incarnations, Listener, Peers, PeersOptions, bind, raft_server, serve};
 use isotherm_types::{ClusterId, Incarnation, RaftTiming};
@@ -29,9 +29,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
 
 /// Entries between two snapshots of the state.
@@ -192,13 +190,13 @@ impl Member {
             console.map_err(|e| MetaError::Server { what: "console", why: e.to_string() })?;
         let connections_max = FileLimit::now().connections_max();
         let served = serve(grpc, self.routes()?, connections_max, self.servers.clone());
-        let mut grpc = tokio::spawn(served);
+        let mut grpc = isotherm_task::spawn(served);
         let health = Arc::new(MemberHealth(self.parts.meta.clone()));
         let notifier = notify_service_manager(health.clone(), self.work.clone());
-        let notifier = tokio::spawn(until("service manager", self.work.clone(), notifier));
+        let notifier = isotherm_task::spawn(until("service manager", self.work.clone(), notifier));
         let servers = self.servers.clone();
         let metrics = MetricsHandle::install();
-        let mut http = tokio::spawn(serve_http(http, health, metrics, console, servers));
+        let mut http = isotherm_task::spawn(serve_http(http, health, metrics, console, servers));
         let removed =
             follow_members(&self.parts.meta, &*self.parts.members, &self.peers, self.dir.path());
         let ended = tokio::select! {

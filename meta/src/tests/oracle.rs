@@ -71,7 +71,7 @@ async fn concurrent_requests_never_get_the_same_timestamp() {
     let tasks: Vec<_> = (0..16)
         .map(|_| {
             let members = members.clone();
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 let mut received = Vec::new();
                 for _ in 0..50 {
                     let (_, first) = request_any(&members, None, 3).await;
@@ -132,7 +132,7 @@ async fn responses_of_a_paused_leader(
     faults.set(Fault::TsoSkipConfirm, without_rounds.into());
     faults.set(Fault::TsoPauseAfterConfirmMs, 2_000);
     let asking = old.clone();
-    let covered = tokio::spawn(async move { asking.timestamps(1).await });
+    let covered = isotherm_task::spawn(async move { asking.timestamps(1).await });
     // Its round is over by then, because no member was isolated.
     tokio::time::sleep(Duration::from_millis(500)).await;
     net.isolate(members[leader].id(), true);

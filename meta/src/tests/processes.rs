@@ -4,11 +4,11 @@
 use crate::{BootstrapConfig, MetaConfig, MetaError, run};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
+use isotherm_task::JoinHandle;
 use isotherm_transport::{Channel, channel};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 type Client = MetaServiceClient<Channel>;
@@ -42,7 +42,7 @@ struct Running {
 impl Running {
     fn start(config: MetaConfig) -> Self {
         let stop = CancellationToken::new();
-        let ended = tokio::spawn(run(config, stop.clone()));
+        let ended = isotherm_task::spawn(run(config, stop.clone()));
         Self { stop, ended }
     }
 

@@ -10,6 +10,7 @@ use crate::state::{Founding, MetaState};
 use isotherm_local_net::Net;
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_storage::{LogEngine, LogOptions, RocksLog};
+use isotherm_task::TaskTracker;
 use isotherm_transport::{Incarnations, Peers, PeersOptions};
 use isotherm_types::{NodeId, RaftTiming};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -17,7 +18,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

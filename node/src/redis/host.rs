@@ -110,7 +110,7 @@ impl NodeHost {
         if probed_at.elapsed() >= PROBE_INTERVAL {
             *probed_at = Instant::now();
             let (client, key) = (self.client.clone(), Bytes::copy_from_slice(key));
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 let _ = client.get(key).await;
             });
         }

@@ -2,7 +2,7 @@
 
 use super::front_end::FrontEnd;
 use isotherm_net::{Accept, Connection, Connections, Listener, Protocol, Stream};
-use isotherm_task::until;
+use isotherm_task::{JoinHandle, until};
 use isotherm_telemetry::FileLimit;
 use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use std::convert::Infallible;
@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// For this time clients wait in the backlog, so that those of a quick start see no error.
@@ -38,7 +37,7 @@ impl Port {
     ) -> Self {
         let stop = stop.child_token();
         let served = serve(front_end, meta, listener, stop.clone());
-        Self { task: tokio::spawn(until("Redis server", stop.clone(), served)), stop }
+        Self { task: isotherm_task::spawn(until("Redis server", stop.clone(), served)), stop }
     }
 
     /// Closes the port, and waits for the replies to running commands. Clients would send those again otherwise.
@@ -87,7 +86,7 @@ async fn refuse_all(
     loop {
         let (connection, _) = connections.next().await;
         let why = if meta.waits_for_clock() { DOUBTFUL_CLOCK } else { STARTING };
-        tokio::spawn(tokio::time::timeout(LINGER, refuse(connection, why)));
+        isotherm_task::spawn(tokio::time::timeout(LINGER, refuse(connection, why)));
     }
 }
 

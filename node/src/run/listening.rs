@@ -90,7 +90,7 @@ impl Listening {
         };
         let reporting = report(heartbeat, self.registrar, registered, servers.clone());
         // Not `until`: the task may end early, when the meta service refuses the node.
-        let reporting = tokio::spawn(guarded("heartbeats", reporting));
+        let reporting = isotherm_task::spawn(guarded("heartbeats", reporting));
         Ok(Running {
             reporting,
             store,
@@ -103,14 +103,14 @@ impl Listening {
 
 /// Starts the task that transfers leaderships away while this node refuses writes.
 fn start_evacuation(store: Arc<Store>, stop: CancellationToken) {
-    tokio::spawn(until("evacuation", stop.clone(), async move {
+    isotherm_task::spawn(until("evacuation", stop.clone(), async move {
         stop.run_until_cancelled(store.admin().evacuate_while_writes_are_refused()).await
     }));
 }
 
 /// Starts the task that asks the other nodes after each pause. Their refusal ends the node, and the task.
 fn watch_pauses(store: Arc<Store>, peers: Peers, stop: CancellationToken) {
-    tokio::spawn(guarded("pause watch", async move {
+    isotherm_task::spawn(guarded("pause watch", async move {
         let ask =
             || async { if peers.is_excluded(PEERS_TIMEOUT).await { Err(()) } else { Ok(()) } };
         stop.run_until_cancelled(store.pause_gate().watch(ask)).await
@@ -122,9 +122,9 @@ fn watch_disk(process: &Process, store: &Arc<Store>) -> Arc<Disk> {
     let (disk, stop) = (Arc::new(Disk::default()), &process.servers);
     let (dir, reserve) = (process.dir.clone(), process.disk_plan.reserve);
     let watch = disk::watch(disk.clone(), store.clone(), dir, reserve, stop.clone());
-    tokio::spawn(until("disk watch", stop.clone(), watch));
+    isotherm_task::spawn(until("disk watch", stop.clone(), watch));
     let (store, stop) = (store.clone(), stop.clone());
-    tokio::spawn(until("reports of disk shortages", stop.clone(), async move {
+    isotherm_task::spawn(until("reports of disk shortages", stop.clone(), async move {
         stop.run_until_cancelled(store.admin().report_disk_shortages()).await
     }));
     disk

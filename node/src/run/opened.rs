@@ -70,11 +70,11 @@ impl Opened {
             Arc::new(NodeHealth::new(meta.clone(), dir.identity().map(|identity| identity.node)));
         let servers = CancellationToken::new();
         let notifying = notify_service_manager(health.clone(), stop.clone());
-        let notifier = tokio::spawn(until("service manager", stop.clone(), notifying));
+        let notifier = isotherm_task::spawn(until("service manager", stop.clone(), notifying));
         let console = isotherm_console::routes(config.meta.clone(), "");
         let console = console.map_err(|e| NodeError::Config(e.to_string()))?;
         let http = serve_http(http, health.clone(), metrics, console, servers.clone());
-        tokio::spawn(until("HTTP server", servers.clone(), http));
+        isotherm_task::spawn(until("HTTP server", servers.clone(), http));
         damage::check_quorums(&dir, &config.meta, stop).await?;
         // Reading the log may take long: health checks get responses meanwhile.
         let log = open_log(&config, &dir, disk_plan).await;

@@ -4,9 +4,9 @@ use super::health::NodeHealth;
 use crate::NodeConfig;
 use crate::disk::DiskPlan;
 use isotherm_storage::{DataDir, RocksLog};
+use isotherm_task::JoinHandle;
 use isotherm_transport::MetaLink;
 use std::sync::Arc;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// What a node has from the first stage to the last one. The fields are dropped in this order: the log is

@@ -8,11 +8,11 @@ use crate::damage;
 use crate::redis::Port;
 use isotherm_rangestore::Store;
 use isotherm_storage::{LogEngine, RocksLog};
+use isotherm_task::JoinHandle;
 use isotherm_transport::exclusion_of;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Time limit for the transfer of all leaderships at shutdown.

@@ -2,9 +2,9 @@
 
 use super::services::Services;
 use crate::NodeError;
+use isotherm_task::JoinHandle;
 use isotherm_telemetry::FileLimit;
 use isotherm_transport::{Dispatch, Listener, serve};
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// The running gRPC server.
@@ -27,7 +27,7 @@ impl Server {
         let connections_max = FileLimit::now().connections_max();
         let served = serve(listener, routes, connections_max, stop);
         let when_ended = ended.clone();
-        let task = tokio::spawn(async move {
+        let task = isotherm_task::spawn(async move {
             let served = served.await;
             when_ended.cancel();
             served

@@ -243,7 +243,7 @@ mod tests {
         let (sender, mut received) = response_channel(limits);
         let sink = AggregateSink::new(sender, &query, Principal::default(), Arc::default());
         let (completed, mut waiting) = mpsc::channel(4);
-        let sending = tokio::spawn(async move {
+        let sending = isotherm_task::spawn(async move {
             let send = async {
                 while let Some(results) = waiting.recv().await {
                     assert!(sink.send(results).await);

@@ -63,7 +63,7 @@ impl PieceCopies {
         let slot = self.slots.clone().try_acquire_owned();
         let slot = slot.map_err(|_| status(RangeError::Busy { retry_after: BUSY_PAUSE }))?;
         let (client, page_bytes, last) = (self.client.clone(), self.page_bytes, self.last.clone());
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             let copied = copy(client, page_bytes, &last, request, &responses).await;
             // Before the response, after which the caller may ask for the next piece.
             drop(slot);

@@ -47,7 +47,7 @@ impl RangeRpc {
         let ready = self.ready()?;
         let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
-        tokio::spawn(range_stream::serve(Served::new(ready, sender), requests, outbound));
+        isotherm_task::spawn(range_stream::serve(Served::new(ready, sender), requests, outbound));
         Ok(responses)
     }
 }
@@ -106,7 +106,7 @@ impl RangeService for RangeRpc {
             ready.queries.clone(),
             AggregateSink::new(outbound, &query, sender, ready.requests.clone()),
         );
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             queries.run(query, &sink).await;
             sink.note_end();
         });

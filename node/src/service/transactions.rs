@@ -41,9 +41,11 @@ impl Transactions {
             Abandoned { undecided, committed, aborted }
         };
         let own = transactions.clone();
-        tokio::spawn(isotherm_task::until("resolver of transactions", stop.clone(), async move {
-            stop.run_until_cancelled(own.coordinator.run_resolver(find)).await
-        }));
+        isotherm_task::spawn(isotherm_task::until(
+            "resolver of transactions",
+            stop.clone(),
+            async move { stop.run_until_cancelled(own.coordinator.run_resolver(find)).await },
+        ));
         transactions
     }
 

@@ -1,11 +1,12 @@
 //! Work that blocks its thread: disk I/O, and long computations.
 
+use crate::spawn::{AnyOutput, JoinHandle};
 use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::task::{JoinError, JoinHandle};
+use tokio::task::JoinError;
 use tokio::time::sleep;
 
 static SIMULATED: AtomicBool = AtomicBool::new(false);
@@ -82,22 +83,20 @@ pub fn pause_thread(duration: Duration) {
 ///
 /// `work` must not wait for a task, because in a simulation no task runs meanwhile.
 pub fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Blocking<T> {
-    // Boxed, because the runtime's functions for tasks are compiled again for every type of work.
-    start(Box::new(work))
-}
-
-fn start<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> Blocking<T> {
     let work = move || {
         let _in_work = InWork::enter();
         work()
     };
-    Blocking(if !is_simulated() {
-        State::Running(tokio::task::spawn_blocking(work))
-    } else if WORK_MAX_US.load(Ordering::Relaxed) > 0 {
-        State::Running(tokio::spawn(simulated(work)))
-    } else {
+    Blocking(if is_simulated() && WORK_MAX_US.load(Ordering::Relaxed) == 0 {
         State::Done(Some(work()))
+    } else {
+        // Boxed, because the runtime's functions for tasks are compiled again for every type of work and of result.
+        State::Running(JoinHandle::new(start(Box::new(|| Box::new(work())))))
     })
+}
+
+fn start(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> tokio::task::JoinHandle<AnyOutput> {
+    if is_simulated() { tokio::spawn(simulated(work)) } else { tokio::task::spawn_blocking(work) }
 }
 
 /// The result of [`blocking`] work, as a future.
@@ -113,7 +112,7 @@ enum State<T> {
 // No field is ever pinned.
 impl<T> Unpin for Blocking<T> {}
 
-impl<T> Future for Blocking<T> {
+impl<T: 'static> Future for Blocking<T> {
     type Output = Result<T, JoinError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {

@@ -12,13 +12,15 @@
 //! The process ends with `abort`, as after a failed write of the log: no destructor runs, and data that was
 //! not synced can be lost as after a power failure. Before that, it logs an ERROR with the name of the task.
 //!
-//! Work that blocks runs in [`blocking()`], which a simulation can replace.
+//! Tasks begin with [`spawn()`]. Work that blocks runs in [`blocking()`], which a simulation can replace.
 
 mod blocking;
 mod pause_gate;
+mod spawn;
 
 pub use blocking::{Blocking, blocking, is_simulated, may_block, pause_thread, simulate};
 pub use pause_gate::PauseGate;
+pub use spawn::{AbortOnDropHandle, JoinHandle, TaskTracker, spawn};
 
 use futures::FutureExt;
 use std::any::Any;

@@ -74,7 +74,7 @@ pub async fn serve_http(
 ) -> io::Result<()> {
     let upkeep = metrics.clone();
     let until = stop.clone();
-    tokio::spawn(isotherm_task::until("upkeep of metrics", stop.clone(), async move {
+    isotherm_task::spawn(isotherm_task::until("upkeep of metrics", stop.clone(), async move {
         while until.run_until_cancelled(tokio::time::sleep(UPKEEP_INTERVAL)).await.is_some() {
             upkeep.upkeep();
         }
@@ -150,7 +150,7 @@ mod tests {
         let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let metrics = MetricsHandle::install();
-        tokio::spawn(serve_http(
+        isotherm_task::spawn(serve_http(
             listener,
             Arc::new(Half),
             metrics,
@@ -176,7 +176,7 @@ mod tests {
         let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let metrics = MetricsHandle::install();
-        tokio::spawn(serve_http(
+        isotherm_task::spawn(serve_http(
             listener,
             Arc::new(Half),
             metrics,

@@ -162,7 +162,7 @@ impl Reader {
             (Kind::Stream, Some(header)) => {
                 let inbound = self.sessions.open_stream(session);
                 let outbound = StreamSender::new(self.frames.clone(), session);
-                tokio::spawn(self.handler.stream(header, inbound, outbound));
+                isotherm_task::spawn(self.handler.stream(header, inbound, outbound));
             }
             (Kind::Call, None) => {
                 let _ = self.frames.try_send(refusal(session, "a call without a header"), 0);
@@ -193,7 +193,7 @@ impl Reader {
             // The response is dropped if the link is closed.
             let _ = frames.send(reply, bytes).await;
         };
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             let Some(deadline) = deadline else { return call.await };
             if tokio::time::timeout(deadline, call).await.is_err() {
                 metrics::counter!(names::LINK_CALLS_LATE).increment(1);
@@ -229,7 +229,7 @@ impl RaftService for Acceptor {
         let taken = taken.try_for_each(|frame| reader.take(frame, true));
         taken.map_err(Status::failed_precondition)?;
         let until = self.stop.clone();
-        tokio::spawn(async move { until.run_until_cancelled(reader.run(inbound)).await });
+        isotherm_task::spawn(async move { until.run_until_cancelled(reader.run(inbound)).await });
         let frames = outbound(queue).map(Ok).take_until(self.stop.clone().cancelled_owned());
         Ok(Response::new(Box::pin(frames)))
     }
@@ -250,7 +250,7 @@ impl RaftService for Acceptor {
         // Runs in its own task: this future is dropped when the caller gives up, but an installation must not
         // be interrupted.
         let installing = self.handler.snapshot(header, payloads.boxed());
-        match tokio::spawn(installing).await {
+        match isotherm_task::spawn(installing).await {
             Ok(Ok(payload)) => {
                 from.check().map_err(Status::failed_precondition)?;
                 let from_incarnation = self.incarnations.own().get();

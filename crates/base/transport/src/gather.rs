@@ -107,12 +107,12 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn items_of_all_ready_tasks_share_a_message() {
         let (items, queued) = queue(ByteBudget::new(1 << 20));
-        let received = tokio::spawn(async move { Box::pin(gather(queued)).next().await });
+        let received = isotherm_task::spawn(async move { Box::pin(gather(queued)).next().await });
         let add = move |n: u32| {
             let items = items.clone();
-            tokio::spawn(async move { items.push(n, 1) })
+            isotherm_task::spawn(async move { items.push(n, 1) })
         };
-        let added = tokio::spawn(async move { join_all((0..10).map(add)).await });
+        let added = isotherm_task::spawn(async move { join_all((0..10).map(add)).await });
         let message = received.await.expect("it does not panic");
         assert_eq!(message.map(|items| items.len()), Some(10));
         assert_eq!(added.await.expect("it does not panic").len(), 10);

@@ -27,14 +27,14 @@ async fn slow_proxy(server: SocketAddr, pause: Duration) -> SocketAddr {
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let listener = socket.listen(16).unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
+    isotherm_task::spawn(async move {
         while let Ok((there, _)) = listener.accept().await {
             let here = TcpStream::connect(server).await.unwrap();
             here.set_nodelay(true).unwrap();
             let ((mut sent, mut back), (mut responses, mut on)) =
                 (there.into_split(), here.into_split());
-            tokio::spawn(async move { tokio::io::copy(&mut responses, &mut back).await });
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move { tokio::io::copy(&mut responses, &mut back).await });
+            isotherm_task::spawn(async move {
                 let mut chunk = vec![0; 16 << 10];
                 while let Ok(n @ 1..) = sent.read(&mut chunk).await {
                     tokio::time::sleep(pause).await;
@@ -68,7 +68,7 @@ async fn calls_do_not_wait_behind_stream_frames() {
             }
         }
     });
-    let sending = tokio::spawn(join_all(sending));
+    let sending = isotherm_task::spawn(join_all(sending));
     tokio::time::sleep(SECOND / 2).await;
     for _ in 0..5 {
         let started = Instant::now();
@@ -87,7 +87,7 @@ async fn send_queue_of_a_link_is_limited_in_bytes() {
     let peers = peers(7, slow_proxy(address, SECOND).await);
     let sent = Arc::<AtomicU64>::default();
     let (counted, sender) = (sent.clone(), peers.clone());
-    tokio::spawn(async move {
+    isotherm_task::spawn(async move {
         let (mut sender, _receiver) = loop {
             match sender.open_stream(TO, discarded()).await {
                 Ok(opened) => break opened,

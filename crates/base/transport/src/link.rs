@@ -84,7 +84,7 @@ impl Connection {
         let keeper = Keeper { options, to, address, up, down_since: since, logged_refusal };
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(keeper.run()).await };
-        tokio::spawn(isotherm_task::until("link to a peer", stop.clone(), run));
+        isotherm_task::spawn(isotherm_task::until("link to a peer", stop.clone(), run));
         Self { started: Instant::now(), link, down_since, stop }
     }
 }

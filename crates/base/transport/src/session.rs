@@ -223,7 +223,7 @@ impl Sessions {
                 {
                     metrics::counter!(names::LINK_STREAMS_BROKEN).increment(1);
                     tracing::debug!(session = frame.session, why, "stream ended with an error");
-                    tokio::spawn(async move {
+                    isotherm_task::spawn(async move {
                         let _ = inbound.send((Err(TransportError::Broken(why)), None)).await;
                     });
                 }
@@ -248,7 +248,7 @@ impl Sessions {
                     if let Err(mpsc::error::TrySendError::Full(error)) =
                         inbound.try_send((Err(error), None))
                     {
-                        tokio::spawn(async move {
+                        isotherm_task::spawn(async move {
                             let _ = inbound.send(error).await;
                         });
                     }

@@ -113,7 +113,7 @@ async fn serve_echo(
     let handler = Arc::new(Echo { hanging: hanging.clone() });
     let service = raft_server(handler, cluster, NodeId(2), incarnations, stop.clone());
     let served = serve(listener, Routes::new(service), 1000, stop.clone());
-    tokio::spawn(async move { served.await.unwrap() });
+    isotherm_task::spawn(async move { served.await.unwrap() });
     (address, stop, hanging)
 }
 
@@ -148,7 +148,7 @@ async fn a_stream_keeps_its_order_and_ends_on_both_sides() {
     let (address, _stop) = server("127.0.0.1:0").await;
     let peers = peers(7, address);
     let (mut sender, mut receiver) = peers.open_stream(NodeId(2), Header::default()).await.unwrap();
-    let send = tokio::spawn(async move {
+    let send = isotherm_task::spawn(async move {
         for n in 0..5000u32 {
             sender.send(Bytes::from(n.to_be_bytes().to_vec())).await.unwrap();
             if n % 100 == 0 {

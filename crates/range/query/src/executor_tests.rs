@@ -132,7 +132,7 @@ impl RowSource for Memory {
         let (rows, is_visible, time) = (0..self.rows, self.is_visible, self.slice_time);
         let (done, result) = oneshot::channel();
         let ended = self.ended.clone();
-        tokio::task::spawn_blocking(move || {
+        isotherm_task::blocking(move || {
             let is_abandoned = || done.is_closed();
             let mut budget = SliceBudget::new(time, &is_abandoned);
             let stored = Numbered { rows, is_visible, examined: Cell::new(0) };

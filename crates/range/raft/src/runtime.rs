@@ -11,7 +11,7 @@ pub struct RaftRuntime(TokioRuntime);
 
 impl AsyncRuntime for RaftRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
-    type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
+    type JoinHandle<T: OptionalSend + 'static> = isotherm_task::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = RaftInstant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
@@ -28,7 +28,7 @@ impl AsyncRuntime for RaftRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        isotherm_task::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

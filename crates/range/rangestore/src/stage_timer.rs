@@ -135,7 +135,7 @@ mod tests {
         for is_synced_first in [true, false] {
             let (timer, (flushes, flushed)) = (StageTimer::start(), watch::channel(6));
             let (commit, committed) = oneshot::channel();
-            let timing = tokio::spawn(time_commit(vec![timer.clone()], flushed, committed));
+            let timing = isotherm_task::spawn(time_commit(vec![timer.clone()], flushed, committed));
             if is_synced_first {
                 flushes.send_replace(8);
                 tokio::task::yield_now().await;

@@ -254,7 +254,7 @@ impl Gateway {
         let scan = self.client.scan(options);
         let (pages, stream) = response_channel(self.stream_limits());
         // The task owns the scan, and with it the protected timestamp.
-        tokio::spawn(async move { send_pages(scan, reverse, &pages).await });
+        isotherm_task::spawn(async move { send_pages(scan, reverse, &pages).await });
         Ok(stream)
     }
 
@@ -269,7 +269,9 @@ impl Gateway {
         check_query(&options)?;
         let (client, memory) = (self.client.clone(), self.pools.queries.clone());
         let (messages, stream) = response_channel(self.stream_limits());
-        tokio::spawn(async move { send_aggregate(client, options, &memory, &messages).await });
+        isotherm_task::spawn(
+            async move { send_aggregate(client, options, &memory, &messages).await },
+        );
         Ok(stream)
     }
 

@@ -9,6 +9,7 @@ use crate::watches::WatchSender;
 use futures::future::BoxFuture;
 use isotherm_client::{ClientError, ErrorKind, Refresh};
 use isotherm_memory::{ByteBudget, Charge, Pool};
+use isotherm_task::AbortOnDropHandle;
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -16,7 +17,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
 
 /// Largest result of a live total.
 const RESULT_BYTES_MAX: usize = 8 << 20;
@@ -99,7 +99,7 @@ impl<M: StreamMessage + Clone + Default + PartialEq + Sync> LiveTotals<M> {
         let (sender, stream) = WatchSender::<M>::open(&gateway.watches, gateway.stream_limits())?;
         let (totals, gateway) = (self.clone(), gateway.clone());
         // It ends when the stream is dropped.
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             let follow = async {
                 let began = Instant::now();
                 let first = Arc::new(first.await?);
@@ -137,8 +137,12 @@ impl<M: StreamMessage + Clone + Default + PartialEq + Sync> LiveTotals<M> {
             return shared;
         }
         let (results, latest) = watch::channel(None);
-        let task =
-            tokio::spawn(repeat(Refresh::new(gateway.client.clone()), first, compute, results));
+        let task = isotherm_task::spawn(repeat(
+            Refresh::new(gateway.client.clone()),
+            first,
+            compute,
+            results,
+        ));
         let shared = Arc::new(Shared { latest, _task: AbortOnDropHandle::new(task) });
         loops.insert(name, Arc::downgrade(&shared));
         shared

@@ -10,6 +10,7 @@ use crate::metrics as names;
 use crate::pools::{self, wait_for};
 use futures::Stream;
 use isotherm_memory::{ByteBudget, BytesHeld, Pool};
+use isotherm_task::AbortOnDropHandle;
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +19,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
-use tokio_util::task::AbortOnDropHandle;
 
 /// A stream whose next message was not read for this time gives its memory to a request that lacks it.
 const UNREAD_MAX: Duration = Duration::from_secs(1);
@@ -157,7 +157,9 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
             None => None,
             Some(memory) => {
                 let guard = || Queue::give_way(Arc::downgrade(&self.queue), memory.clone());
-                self.queue.guard.get_or_init(|| AbortOnDropHandle::new(tokio::spawn(guard())));
+                self.queue
+                    .guard
+                    .get_or_init(|| AbortOnDropHandle::new(isotherm_task::spawn(guard())));
                 match wait_for(Pool::Streams, memory.acquire(bytes)).await {
                     Ok(held) => Some(held),
                     Err(error) => {
@@ -336,7 +338,7 @@ mod tests {
             assert!(sender.send("small", 25).await);
         }
         // It fits only after all four were read, which takes longer than `IDLE`.
-        let sending = tokio::spawn(async move { sender.send("large", 100).await });
+        let sending = isotherm_task::spawn(async move { sender.send("large", 100).await });
         for _ in 0..4 {
             tokio::time::sleep(IDLE * 2 / 3).await;
             assert_eq!(responses.next().await.unwrap().unwrap(), "small");
@@ -350,7 +352,7 @@ mod tests {
     async fn disconnect_of_the_client_ends_the_stream_at_once() {
         let (sender, responses) = response_channel::<_, GatewayError>(limits());
         assert!(sender.send("a", 100).await);
-        let sending = tokio::spawn(async move { sender.send("b", 100).await });
+        let sending = isotherm_task::spawn(async move { sender.send("b", 100).await });
         drop(responses);
         assert!(!timeout(IDLE / 2, sending).await.unwrap().unwrap());
     }

@@ -176,7 +176,7 @@ impl PeerSender for LocalSender {
             let (receiver, gone) = net.find(from, to)?;
             let (sink, there) = pipe(net.clone(), (from, to), header.range, gone.clone());
             let (responses, source) = pipe(net, (to, from), header.range, gone);
-            tokio::spawn(receiver.stream(from, header, there, responses));
+            isotherm_task::spawn(receiver.stream(from, header, there, responses));
             Ok((sink, source))
         })
     }
@@ -215,7 +215,7 @@ fn pipe(
 ) -> (FrameSink, FrameSource) {
     let (sink, mut taken) = mpsc::channel::<Bytes>(64);
     let (given, source) = mpsc::channel(64);
-    tokio::spawn(async move {
+    isotherm_task::spawn(async move {
         loop {
             tokio::select! {
                 frame = taken.recv() => {

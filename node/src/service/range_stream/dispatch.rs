@@ -25,11 +25,11 @@ use isotherm_proto::internal::{
 use isotherm_rangestore::{
     HeldRequests, Op, Progress, RangeError, Stage, StageTimer, WriteOutcome, WriteRequest,
 };
+use isotherm_task::AbortOnDropHandle;
 use isotherm_txn::Transaction;
 use isotherm_types::RangeId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio_util::task::AbortOnDropHandle;
 
 /// Most operations of one stream in progress; more are refused as busy.
 const OPERATIONS_MAX: usize = 8192;
@@ -139,7 +139,7 @@ fn waiting_write(
     let done = outcome.map(move |outcome| {
         context.account(id, outcome.map(write_body), RangeError::Indeterminate)
     });
-    joined(id, AbortOnDropHandle::new(tokio::spawn(done))).boxed()
+    joined(id, AbortOnDropHandle::new(isotherm_task::spawn(done))).boxed()
 }
 
 /// The operation of a transaction that this node is to coordinate.

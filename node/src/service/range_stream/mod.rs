@@ -37,6 +37,7 @@ use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
 use isotherm_rangestore::{RangeError, Store};
+use isotherm_task::AbortOnDropHandle;
 use isotherm_transport::{Coalescer, Principal};
 use isotherm_types::ClusterId;
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
@@ -45,7 +46,6 @@ use prost::Message;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 /// Approximate memory of an operation, in addition to its request.
@@ -223,7 +223,7 @@ async fn spawned(
     id: u64,
     operation: impl Future<Output = Completed> + Send + 'static,
 ) -> Completed {
-    joined(id, AbortOnDropHandle::new(tokio::spawn(operation))).await
+    joined(id, AbortOnDropHandle::new(isotherm_task::spawn(operation))).await
 }
 
 async fn joined(id: u64, task: AbortOnDropHandle<Completed>) -> Completed {

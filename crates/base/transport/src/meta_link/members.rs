@@ -79,7 +79,7 @@ impl MetaLink {
         {
             let Ok(channel) = channel_as(address, &self.credentials) else { continue };
             let known = self.members.clone();
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 let mut node = KnownMembersServiceClient::new(channel);
                 let asked =
                     timeout(MEMBERS_TIMEOUT, node.known_members(KnownMembersRequest {})).await;

@@ -7,7 +7,7 @@ use crate::disk_probe::DiskProbe;
 use crate::sender::PeerSender;
 use arc_swap::ArcSwapOption;
 use isotherm_storage::{LogEngine, ReplicaKey};
-use isotherm_task::PauseGate;
+use isotherm_task::{PauseGate, TaskTracker};
 use isotherm_types::{NodeId, RaftTiming, RangeId, ReplicaId};
 use parking_lot::RwLock;
 use std::sync::Arc;
@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// Settings of one member.
 #[derive(Debug, Clone, Copy)]

@@ -137,7 +137,9 @@ mod tests {
         let mut busy = Vec::new();
         for _ in 0..pool.threads() {
             let (pool, gate) = (pool.clone(), gate.clone());
-            busy.push(tokio::spawn(async move { pool.run(move |_| gate.recv().is_err()).await }));
+            busy.push(isotherm_task::spawn(async move {
+                pool.run(move |_| gate.recv().is_err()).await
+            }));
         }
         while !pool.slices.is_empty() || busy.len() < pool.threads() {
             tokio::task::yield_now().await;

@@ -11,6 +11,7 @@ use isotherm_raft::PeerSender;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
 use isotherm_storage::{DataEngine, LogEngine, StorageError};
+use isotherm_task::TaskTracker;
 use isotherm_types::activity::TimedMeter;
 use isotherm_types::{ClusterVersion, Fault, NodeId, RaftTiming};
 use parking_lot::RwLock;
@@ -19,7 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// Most blocking threads that apply large entries, or wait in a write stall.
 const APPLY_THREADS: usize = 32;

@@ -8,7 +8,7 @@ use isotherm_proto::ConvertError;
 use isotherm_proto::internal as pb;
 use isotherm_raft::PeerSender;
 use isotherm_raft::types::CommittedLeaderId;
-use isotherm_task::guarded;
+use isotherm_task::{TaskTracker, guarded};
 use isotherm_types::limits::VOTE_CHECKS_MAX;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
 use parking_lot::Mutex;
@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 

@@ -115,6 +115,9 @@ mod tests {
     async fn only_blocking_work_may_block_on_the_lock() {
         let block = || *StateLock::new(7).blocking_lock();
         assert_eq!(isotherm_task::blocking(block).await.ok(), Some(7));
-        assert_eq!(tokio::spawn(async move { block() }).await.is_err(), cfg!(debug_assertions));
+        assert_eq!(
+            isotherm_task::spawn(async move { block() }).await.is_err(),
+            cfg!(debug_assertions)
+        );
     }
 }

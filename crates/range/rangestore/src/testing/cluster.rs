@@ -168,7 +168,7 @@ impl Cluster {
         let Node { store, log, .. } = self.nodes.remove(&node).unwrap();
         store.shutdown().await;
         drop(store);
-        tokio::task::spawn_blocking(move || log.close()).await.unwrap();
+        isotherm_task::blocking(move || log.close()).await.unwrap();
     }
 
     /// Stops one store as if its process had been killed: only data in files survives.

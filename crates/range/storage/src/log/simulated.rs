@@ -25,7 +25,7 @@ impl SimulatedWriter {
         let submitted = Arc::new(Notify::new());
         let this = Arc::new(Self { writer: Mutex::new(writer), submitted: submitted.clone() });
         let task = write_all(Arc::downgrade(&this), submitted);
-        tokio::spawn(isotherm_task::guarded("log writer", task));
+        isotherm_task::spawn(isotherm_task::guarded("log writer", task));
         this
     }
 

@@ -27,7 +27,7 @@ pub(super) fn start(
     sender: Principal,
 ) -> ResponseStream<pb::QueryResponse, Status> {
     let (responses, stream) = response_channel(gateway.stream_limits());
-    tokio::spawn(async move {
+    isotherm_task::spawn(async move {
         let sent = tokio::select! {
             sent = send_all(&gateway, request, &sender, &responses) => sent,
             () = keep_alive(&responses) => Ok(()),

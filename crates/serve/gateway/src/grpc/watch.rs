@@ -59,7 +59,7 @@ pub(super) fn start(
     let (sender, stream) = WatchSender::open(&gateway.watches, gateway.stream_limits())?;
     let (pool, message_bytes) = (&gateway.pools.watches, gateway.pools.message_bytes(STREAMS_MAX));
     let watch = gateway.client.watch(options.into_inner()).within(pool, message_bytes);
-    tokio::spawn(async move {
+    isotherm_task::spawn(async move {
         tokio::select! {
         () = send_all(watch, &sender) => {}
         () = sender.responses.closed() => {} }

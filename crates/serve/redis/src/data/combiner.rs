@@ -100,7 +100,7 @@ impl<Q: Send + 'static, R: Send + 'static> Combiner<Q, R> {
             Turn::Joined(response, start) => {
                 if let Some(start) = start {
                     // In a task, because it must go on when the connection that began it is gone.
-                    tokio::spawn(Self::run_gathered(start, execute));
+                    isotherm_task::spawn(Self::run_gathered(start, execute));
                 }
                 response.await.ok()
             }

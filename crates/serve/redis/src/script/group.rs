@@ -176,7 +176,10 @@ impl Groups {
             }
         }
         // In a task, because the group must go on when the client that started it is gone.
-        tokio::spawn(isotherm_task::guarded("scripts of a key", self.clone().serve(key, job)));
+        isotherm_task::spawn(isotherm_task::guarded(
+            "scripts of a key",
+            self.clone().serve(key, job),
+        ));
     }
 
     async fn serve(self: Arc<Self>, key: Option<QueueKey>, first: Job) {

@@ -6,9 +6,9 @@ use super::memory::BufferBudget;
 use super::pipeline::Pipeline;
 use crate::resp::{Reply, Version};
 use isotherm_memory::ByteBudget;
+use isotherm_task::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 /// Stall timeouts: one that a test waits for, and one that it never reaches.
@@ -28,7 +28,7 @@ async fn connect(
     let (mut client, server) = duplex(16 << 10);
     let mut pipeline = Pipeline::new(server, budget.account());
     pipeline.stall_timeout = stall_timeout;
-    let server = tokio::spawn(async move {
+    let server = isotherm_task::spawn(async move {
         let mut is_authenticated = false;
         loop {
             if let Err(end) = pipeline.ready(is_authenticated).await {

@@ -66,7 +66,7 @@ impl Keyspace {
         drop(state);
         let (shared, end) = (self.0.clone(), ended.clone());
         // A task, so that the count outlasts the wait and the connection.
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             for (prefix, keys, expiring) in count.await {
                 shared.lock().known.insert(prefix, (now, keys, expiring));
             }

@@ -190,7 +190,7 @@ mod tests {
             (Arc::new(InflightEntries::default()), Arc::new(AtomicUsize::new(0)));
         let wait = || {
             let (entries, queued) = (entries.clone(), queued.clone());
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 entries.may_begin(0, || queued.load(Ordering::SeqCst), 64, 2).await;
             })
         };

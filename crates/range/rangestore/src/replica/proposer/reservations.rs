@@ -55,7 +55,7 @@ impl Reservations {
             (reserved.end, reserved.needs_rest) = (Some(end), needs_rest.clone());
         }
         metrics::counter!(names::KEY_RESERVATIONS).increment(1);
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             let _ = tokio::time::timeout(hold.min(HOLD_MAX), ended).await;
             if needs_rest.load(Ordering::Relaxed) {
                 let _shared = alone.downgrade();

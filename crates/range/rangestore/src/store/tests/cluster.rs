@@ -345,7 +345,7 @@ async fn increments_apply_once_when_instances_are_rebuilt() {
     let writers: Vec<_> = (0..4)
         .map(|_| {
             let (cluster, stop) = (cluster.clone(), stop.clone());
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 let mut acknowledged = 0;
                 while !stop.load(Ordering::Relaxed) {
                     cluster.write(vec![incr("n", 1)]).await;

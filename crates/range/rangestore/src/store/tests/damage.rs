@@ -176,7 +176,7 @@ async fn failed_compaction_is_reported_as_node_damage() {
     let store = cluster.store(node).clone();
     assert_eq!(*store.damage().borrow(), None);
     let data = store.ctx.data.clone();
-    tokio::task::spawn_blocking(move || data.collect_tombstones(&KeyRange::all())).await.unwrap();
+    isotherm_task::blocking(move || data.collect_tombstones(&KeyRange::all())).await.unwrap();
     // One of the next writes gets the error.
     let mut n = 0;
     while store.damage().borrow().is_none() {

@@ -5,11 +5,11 @@ use crate::testing::{Cluster, attempt, prepare, put};
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_rangestate::ops::{Op, Put};
 use isotherm_rangestate::txn::TxnStep;
+use isotherm_task::JoinHandle;
 use isotherm_types::request::Write;
 use isotherm_types::{ClusterVersion, Expiry, KeyRange, RangeId, Timestamp};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::task::JoinHandle;
 
 const R: RangeId = RangeId(1);
 const RESERVE: u64 = 1 << 20;
@@ -38,7 +38,7 @@ async fn start() -> Cluster {
 fn report_shortage(cluster: &Cluster, node: u64, room: DiskRoom) -> JoinHandle<()> {
     let store = cluster.store(node).clone();
     store.set_disk_room(room);
-    tokio::spawn(async move { store.admin().report_disk_shortages().await })
+    isotherm_task::spawn(async move { store.admin().report_disk_shortages().await })
 }
 
 /// Whether node 1 accepts `request`. `Busy` is no answer yet: an earlier write or a collection still holds its reservation.

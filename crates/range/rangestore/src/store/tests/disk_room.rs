@@ -47,7 +47,9 @@ async fn leader_with_full_disk_hands_over_to_a_node_with_space_and_redirects_to_
     }
     let store = cluster.store(leader).clone();
     let evacuation =
-        tokio::spawn(async move { store.admin().evacuate_while_writes_are_refused().await });
+        isotherm_task::spawn(
+            async move { store.admin().evacuate_while_writes_are_refused().await },
+        );
     let replica = |node: u64| cluster.store(node).replica(R).unwrap();
     let follows = || replica(leader).instance().unwrap().leader() == Some(replica(spare).id);
     cluster.wait_for("the node with free space leads", follows).await;

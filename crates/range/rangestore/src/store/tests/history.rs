@@ -66,13 +66,13 @@ async fn collect(store: &Arc<Store>) {
         data.collect_history(&KeyRange::all());
         data.collect_tombstones(&KeyRange::all());
     };
-    tokio::task::spawn_blocking(collect).await.unwrap();
+    isotherm_task::blocking(collect).await.unwrap();
 }
 
 async fn survey(store: &Arc<Store>) -> Garbage {
     store.write_rows();
     let data = store.ctx.data.clone();
-    tokio::task::spawn_blocking(move || data.survey(&KeyRange::all()).unwrap().0).await.unwrap()
+    isotherm_task::blocking(move || data.survey(&KeyRange::all()).unwrap().0).await.unwrap()
 }
 
 async fn wait_until(store: &Arc<Store>, what: &str, condition: impl Fn(Garbage) -> bool) {

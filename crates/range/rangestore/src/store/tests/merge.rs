@@ -70,7 +70,7 @@ async fn merge_during_writes_keeps_data_and_results() {
         .into_iter()
         .map(|key| {
             let (cluster, stop) = (cluster.clone(), stop.clone());
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 let mut done = 0;
                 while !stop.load(Ordering::Relaxed) {
                     cluster.write(vec![incr(key)]).await;
@@ -315,7 +315,9 @@ async fn without_fence_late_absorb_takes_effect() {
     let leader = cluster.leader(L).await;
     let store = cluster.store(leader).clone();
     let late =
-        tokio::spawn(async move { store.admin().absorb(m.left, m.left_epoch, m.right).await });
+        isotherm_task::spawn(
+            async move { store.admin().absorb(m.left, m.left_epoch, m.right).await },
+        );
     tokio::time::sleep(Duration::from_millis(200)).await;
     assert!(!cluster.fence(&m).await);
     drop(gate);

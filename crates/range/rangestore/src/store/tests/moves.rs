@@ -21,7 +21,7 @@ fn incr(key: String) -> Write {
 /// Tasks that increment counters and count the acknowledged increments.
 struct Writers {
     stop: Arc<AtomicBool>,
-    writers: Vec<tokio::task::JoinHandle<u64>>,
+    writers: Vec<isotherm_task::JoinHandle<u64>>,
 }
 
 impl Writers {
@@ -29,7 +29,7 @@ impl Writers {
         let stop = Arc::new(AtomicBool::new(false));
         let writer = |n: u64| {
             let (cluster, stop) = (cluster.clone(), stop.clone());
-            tokio::spawn(async move {
+            isotherm_task::spawn(async move {
                 let mut acknowledged = 0;
                 while !stop.load(Ordering::Relaxed) {
                     cluster.write(vec![incr(format!("n{n}"))]).await;
@@ -193,7 +193,7 @@ async fn next_leader_completes_joint_configuration() {
     store.ctx.faults.set(Fault::StallJointMs, 60_000);
     let change = {
         let store = store.clone();
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             let deadline = Instant::now() + Duration::from_secs(20);
             loop {
                 let epoch = store.replica(R).unwrap().descriptor().epoch;

@@ -113,7 +113,7 @@ async fn concurrent_attempts_apply_each_numbered_write_once() {
         let id = batch_id(&cluster, round).await;
         let attempts = [&[0, 1][..], &[1, 2], &[0, 2], &[0, 1, 2]].map(|positions| {
             let cluster = cluster.clone();
-            tokio::spawn(async move { cluster.write_as(id, part(&keys, positions)).await })
+            isotherm_task::spawn(async move { cluster.write_as(id, part(&keys, positions)).await })
         });
         for attempt in attempts {
             let done = attempt.await.unwrap();

@@ -39,7 +39,7 @@ async fn read_waits_for_write_with_earlier_timestamp() {
     let write = {
         let (store, id) = (store.clone(), cluster.write_id());
         let request = WriteRequest::new(id, vec![put("k", "after")]);
-        tokio::spawn(async move {
+        isotherm_task::spawn(async move {
             store.write(range.id, version, request, Duration::from_secs(20)).await
         })
     };
@@ -97,12 +97,12 @@ async fn oracle_outage_refuses_writes_but_not_reads() {
     };
     let gate = cluster.oracle.gate.clone().write_owned().await;
     // One batch started before the outage, and one is queued behind it.
-    let begun = tokio::spawn(write("begun"));
+    let begun = isotherm_task::spawn(write("begun"));
     let replica = store.replica(range.id).unwrap();
     while replica.has_no_pending_writes() {
         tokio::task::yield_now().await;
     }
-    let queued = tokio::spawn(write("queued"));
+    let queued = isotherm_task::spawn(write("queued"));
     cluster.oracle.is_down.store(true, Ordering::SeqCst);
     assert!(matches!(begun.await.unwrap(), Err(RangeError::Unavailable(_))));
     assert_eq!(queued.await.unwrap(), Err(RangeError::NoTimestamps));
@@ -171,13 +171,13 @@ async fn read_at_a_timestamp_of_its_own_time_is_repeatable() {
         let now = cluster.oracle.timestamp().await.unwrap();
         let at = Timestamp::from_physical_ms(now.physical_ms() + 2);
         let gate = cluster.oracle.gate.clone().write_owned().await;
-        let earlier = tokio::spawn(write("a", round.to_string()));
+        let earlier = isotherm_task::spawn(write("a", round.to_string()));
         while replica.has_no_pending_writes() {
             tokio::task::yield_now().await;
         }
         // The first key keeps the read waiting until the other write may have begun.
-        let first = tokio::spawn(read(vec![("a", now), ("k", at)]));
-        let later = tokio::spawn(write("k", round.to_string()));
+        let first = isotherm_task::spawn(read(vec![("a", now), ("k", at)]));
+        let later = isotherm_task::spawn(write("k", round.to_string()));
         tokio::task::yield_now().await;
         drop(gate);
         let first = first.await.unwrap();

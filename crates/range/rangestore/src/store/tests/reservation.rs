@@ -60,7 +60,7 @@ async fn reservation_holds_only_the_writes_of_its_key_until_a_step_checks_it() {
         let read = cluster.read("k", None).await.unwrap();
         let mut group = start_puts(&cluster, &["k", "other"]).await;
         let is_held = matches!(group[..], [Progress::Waiting(_), Progress::Done(Ok(_))]);
-        let held = tokio::spawn(group.remove(0).finish());
+        let held = isotherm_task::spawn(group.remove(0).finish());
         let reply = commit_if_unchanged(&cluster, number, read.ts).await;
         let later = start_puts(&cluster, &["k"]).await;
         let is_in_time = began.elapsed() < HOLD_MAX;

@@ -73,7 +73,9 @@ async fn write_with_old_timestamp(without_check: bool) -> (Option<String>, Optio
     let write = {
         let (store, id) = (store.clone(), cluster.write_id());
         let request = WriteRequest::new(id, vec![put("k", "late")]);
-        tokio::spawn(async move { store.write(R, 1, request, Duration::from_secs(30)).await })
+        isotherm_task::spawn(
+            async move { store.write(R, 1, request, Duration::from_secs(30)).await },
+        )
     };
     let replica = store.replica(R).unwrap();
     while replica.has_no_pending_writes() {
@@ -146,7 +148,7 @@ async fn read_during_stalled_split(
     faults.set(Fault::SkipReadConfirmation, without_read_index.into());
     faults.set(Fault::StallSplitMs, 60_000);
     let splitting = store.clone();
-    let split = tokio::spawn(async move {
+    let split = isotherm_task::spawn(async move {
         splitting.admin().split(R, range.epoch, vec![Key::from_static(b"m")], vec![CHILD]).await
     });
     let leads = |node: &u64| {
@@ -227,7 +229,7 @@ async fn read_with_rebuilt_followers(
     cluster.net.isolate(NodeId(old), true);
     for node in &others {
         let instance = replica(*node).instance().unwrap();
-        tokio::spawn(async move { instance.shutdown().await });
+        isotherm_task::spawn(async move { instance.shutdown().await });
     }
     let rebuilt = || others.iter().zip(&before).all(|(node, before)| generation(*node) > *before);
     cluster.wait_for("both instances are rebuilt", rebuilt).await;
@@ -294,14 +296,16 @@ async fn write_with_stalled_worker(
     let write = {
         let (store, id) = (store.clone(), cluster.write_id());
         let request = WriteRequest::new(id, vec![incr("n")]);
-        tokio::spawn(async move { store.write(R, 1, request, Duration::from_secs(60)).await })
+        isotherm_task::spawn(
+            async move { store.write(R, 1, request, Duration::from_secs(60)).await },
+        )
     };
     let others: Vec<_> = cluster.stores().filter(|(_, s)| s.ctx.node != store.ctx.node).collect();
     let applied = |s: &crate::store::Store| s.replica(R).map_or(0, |r| r.applied_index());
     let committed = || others.iter().any(|(_, other)| applied(other) > before);
     cluster.wait_for("the increment is committed", committed).await;
     let failing = old.clone();
-    tokio::spawn(async move { failing.shutdown().await });
+    isotherm_task::spawn(async move { failing.shutdown().await });
     let rebuilt = || {
         let instance = replica.instance();
         instance.is_some_and(|i| i.generation > old.generation) && replica.applied_index() > before

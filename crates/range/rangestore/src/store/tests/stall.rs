@@ -67,7 +67,7 @@ async fn stall_all(cluster: &Cluster, delay: impl Fn(u64) -> Duration) {
     let logs: Vec<_> = (1..=3).map(|node| cluster.store(node).ctx.log.clone()).collect();
     (1..=3).for_each(|node| cluster.set_sync_delay(node, delay(node)));
     let stalled = logs.iter().cloned().map(|log| {
-        tokio::task::spawn_blocking(move || log.put_node_state("of-a-test", Vec::new()).unwrap())
+        isotherm_task::blocking(move || log.put_node_state("of-a-test", Vec::new()).unwrap())
     });
     let stalled: Vec<_> = stalled.collect();
     let has_begun = || logs.iter().all(|log| log.waiting() > Duration::from_millis(500));

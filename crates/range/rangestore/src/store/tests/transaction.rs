@@ -93,7 +93,7 @@ async fn read_waits_for_a_committed_transaction_but_not_for_later_ones() {
     assert_eq!(cluster.get("k").await.unwrap(), "10", "the control misses the commit");
     store.ctx.faults.set(Fault::ReadIgnoresIntents, 0);
     let began = std::time::Instant::now();
-    let read = tokio::spawn(start_read(&cluster).await.finish());
+    let read = isotherm_task::spawn(start_read(&cluster).await.finish());
     let has_waited = || store.transaction_waits()[0].waiting_reads == 1 || read.is_finished();
     cluster.wait_for("the read waits", has_waited).await;
     start_writes(&cluster, vec![prepare(2, debit(1)), resolve(1, commit)]).await;

@@ -381,7 +381,7 @@ async fn write_across_an_inherited_split(
     let request = WriteRequest::new(cluster.write_id(), vec![put("z", "new")]);
     let write = {
         let new = new.clone();
-        tokio::spawn(async move { new.write(R, 1, request, Duration::from_secs(20)).await })
+        isotherm_task::spawn(async move { new.write(R, 1, request, Duration::from_secs(20)).await })
     };
     cluster.wait_for("the write has its timestamp", || !replica.has_no_pending_writes()).await;
     assert_eq!(replica.descriptor().epoch.version, 1, "the split was applied too early");
