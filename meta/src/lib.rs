@@ -74,4 +74,4 @@ use isotherm_types::metrics;
 pub use config::{BootstrapConfig, MetaConfig};
 pub use error::MetaError;
 pub use oracle::WAITS_FOR_CLOCK;
-pub use process::{run, successors_of_removed};
+pub use process::{ConsoleRoutes, run, successors_of_removed};

@@ -118,8 +118,9 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         disk_reserve_bytes: args.disk_reserve_bytes,
         disk_stall_limit_ms: args.disk_stall_limit.map(|d| d.as_millis() as u64),
     };
-    let ended =
-        serve(args.security, &own, &data_dir, |stop| isotherm_meta::run(config, stop)).await?;
+    let console = |members| isotherm_console::routes(members, "").map_err(|e| e.to_string());
+    let run = |stop| isotherm_meta::run(config, console, stop);
+    let ended = serve(args.security, &own, &data_dir, run).await?;
     ended.map_err(|error| {
         let code = match &error {
             isotherm_meta::MetaError::Config { .. }

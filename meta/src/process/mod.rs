@@ -36,5 +36,5 @@ pub(crate) use generation_watch::compare_after_pause;
 pub(crate) use leader::Leader;
 pub(crate) use removal::clear_removal;
 pub use removal::successors_of_removed;
-pub use run::run;
+pub use run::{ConsoleRoutes, run};
 pub(crate) use storage::close_log;

@@ -16,6 +16,7 @@ use crate::oracle::Oracle;
 use crate::parts::{Connections, Parts};
 use crate::service::{GrpcMembers, GrpcNodes, Service, routes};
 use crate::state::{Founding, MetaState};
+use axum::Router;
 use futures::future::{BoxFuture, OptionFuture};
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_raft_transport::{Inbox, Outbox};
@@ -38,10 +39,15 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 const IDENTITY_POLL: Duration = Duration::from_millis(100);
 
+/// Makes the routes of the console from the addresses of the members: those for users, and those for administrators. The
+/// caller provides it, so that this crate does not depend on the gateway and on SQL.
+pub type ConsoleRoutes = fn(Vec<String>) -> Result<(Router, Router), String>;
+
 /// Runs one member until `stop`, and returns after a clean shutdown. Boxed, so that crates which await it do not compile all
 /// of it again.
 pub fn run(
     config: MetaConfig,
+    console: ConsoleRoutes,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), MetaError>> {
     Box::pin(async move {
@@ -52,7 +58,7 @@ pub fn run(
         // The ports are bound first, so that a port in use is reported before the group starts.
         let (grpc, http) = (listen(config.listen)?, listen(config.http_addr())?);
         let (member, joining) = Member::open(&config).await?;
-        let ended = member.serve(grpc, http, joining, stop).await;
+        let ended = member.serve(grpc, http, console, joining, stop).await;
         member.close().await;
         tracing::info!(member = config.id, "meta member stopped");
         ended
@@ -180,14 +186,14 @@ impl Member {
         &self,
         grpc: Listener,
         http: Listener,
+        console: ConsoleRoutes,
         joining: Joining,
         stop: CancellationToken,
     ) -> Result<(), MetaError> {
         generation_watch::check_at_start(&self.parts).await?;
         let members = self.parts.meta.member_table().addresses.into_values();
-        let console = isotherm_console::routes(members.collect(), "");
         let console =
-            console.map_err(|e| MetaError::Server { what: "console", why: e.to_string() })?;
+            console(members.collect()).map_err(|why| MetaError::Server { what: "console", why })?;
         let connections_max = FileLimit::now().connections_max();
         let served = serve(grpc, self.routes()?, connections_max, self.servers.clone());
         let mut grpc = isotherm_task::spawn(served);

@@ -1,7 +1,7 @@
 //! Members with servers, as their clients see them.
 #![allow(clippy::unwrap_used)]
 
-use crate::{BootstrapConfig, MetaConfig, MetaError, run};
+use crate::{BootstrapConfig, ConsoleRoutes, MetaConfig, MetaError, run};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_task::JoinHandle;
@@ -10,6 +10,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
+
+const NO_CONSOLE: ConsoleRoutes = |_| Ok(Default::default());
 
 type Client = MetaServiceClient<Channel>;
 
@@ -42,7 +44,7 @@ struct Running {
 impl Running {
     fn start(config: MetaConfig) -> Self {
         let stop = CancellationToken::new();
-        let ended = isotherm_task::spawn(run(config, stop.clone()));
+        let ended = isotherm_task::spawn(run(config, NO_CONSOLE, stop.clone()));
         Self { stop, ended }
     }
 
@@ -147,7 +149,7 @@ async fn port_in_use_and_directory_of_another_member_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let ports = [taken.local_addr().unwrap().port()];
-    let refused = run(config(1, &ports, dir.path()), CancellationToken::new()).await;
+    let refused = run(config(1, &ports, dir.path()), NO_CONSOLE, CancellationToken::new()).await;
     let text = refused.unwrap_err().to_string();
     assert!(text.contains(&format!("127.0.0.1:{}", ports[0])), "{text}");
     drop(taken);
@@ -157,7 +159,7 @@ async fn port_in_use_and_directory_of_another_member_are_refused() {
     let mut other = config(1, &ports, dir.path());
     other.id = 2;
     other.peers = vec![(2, other.peers[0].1.clone())];
-    let refused = run(other, CancellationToken::new()).await.unwrap_err();
+    let refused = run(other, NO_CONSOLE, CancellationToken::new()).await.unwrap_err();
     assert!(matches!(refused, MetaError::OtherMember { .. }), "{refused}");
 }
 

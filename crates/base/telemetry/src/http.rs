@@ -64,8 +64,18 @@ fn render(metrics: &MetricsHandle) -> String {
 }
 
 /// Serves HTTP requests until `stop` is cancelled. The routes of the console are `for_users` with any rights, or
-/// `for_administrators` only.
-pub async fn serve_http(
+/// `for_administrators` only. Boxed, so that the server is compiled only in this crate.
+pub fn serve_http(
+    listener: Listener,
+    health: Arc<dyn Health>,
+    metrics: MetricsHandle,
+    console: (Router, Router),
+    stop: CancellationToken,
+) -> BoxFuture<'static, io::Result<()>> {
+    Box::pin(serve(listener, health, metrics, console, stop))
+}
+
+async fn serve(
     listener: Listener,
     health: Arc<dyn Health>,
     metrics: MetricsHandle,

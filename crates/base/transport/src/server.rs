@@ -4,6 +4,7 @@ use crate::channel::{CONNECTION_WINDOW_BYTES, KEEPALIVE_INTERVAL, STREAM_WINDOW_
 use crate::coalesced_writes::CoalescedWrites;
 use crate::dispatch::Dispatch;
 use crate::rights::Guarded;
+use futures::future::BoxFuture;
 use futures::stream;
 use isotherm_net::{Connections, Listener, Protocol};
 use std::io;
@@ -34,7 +35,17 @@ pub async fn serve(
     connections_max: usize,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
-    let service = Guarded::<Dispatch>::new(routes.into());
+    serve_dispatch(listener, routes.into(), connections_max, stop).await
+}
+
+/// Boxed, so that the server is compiled only in this crate.
+fn serve_dispatch(
+    listener: Listener,
+    routes: Dispatch,
+    connections_max: usize,
+    stop: CancellationToken,
+) -> BoxFuture<'static, Result<(), tonic::transport::Error>> {
+    let service = Guarded::new(routes);
     let connections = Connections::new(listener, connections_max, Protocol::Grpc);
     let incoming = stream::unfold(connections, |mut connections| async move {
         let (connection, _) = connections.next().await;
@@ -50,10 +61,12 @@ pub async fn serve(
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .max_concurrent_streams(STREAMS_MAX)
         .serve_with_incoming_shutdown(service, incoming, stop.clone().cancelled_owned());
-    tokio::select! {
-        served = server => served,
-        () = grace_after(stop) => Ok(()),
-    }
+    Box::pin(async move {
+        tokio::select! {
+            served = server => served,
+            () = grace_after(stop) => Ok(()),
+        }
+    })
 }
 
 async fn grace_after(stop: CancellationToken) {

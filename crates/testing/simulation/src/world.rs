@@ -154,8 +154,9 @@ impl Program {
 
     async fn run(self) -> String {
         let stop = CancellationToken::new();
+        let no_console = |_| Ok(Default::default());
         match self {
-            Self::Meta(config) => match isotherm_meta::run(config, stop).await {
+            Self::Meta(config) => match isotherm_meta::run(config, no_console, stop).await {
                 Ok(()) => "it ended".to_owned(),
                 Err(error) => error.to_string(),
             },

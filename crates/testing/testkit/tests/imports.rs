@@ -141,7 +141,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "raft-transport",
             "codec",
-            "console",
             "copier",
             "index",
             "net",

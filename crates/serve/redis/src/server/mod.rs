@@ -20,6 +20,7 @@ use crate::host::{Host, Topic};
 use crate::metrics as names;
 use crate::session::Shared;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use isotherm_gateway::Gateway;
 use isotherm_net::{Connections, Listener, Protocol};
 use memory::BufferBudget;
@@ -46,8 +47,18 @@ impl RedisServer {
     }
 
     /// Serves at most `connections_max` clients at a time until `stop` is cancelled. Then it finishes the running
-    /// commands and sends their replies. Dropping the future closes all connections at once.
-    pub async fn serve(&self, listener: Listener, connections_max: usize, stop: CancellationToken) {
+    /// commands and sends their replies. Dropping the future closes all connections at once. Boxed, so that the
+    /// commands are compiled in this crate.
+    pub fn serve(
+        &self,
+        listener: Listener,
+        connections_max: usize,
+        stop: CancellationToken,
+    ) -> BoxFuture<'_, ()> {
+        Box::pin(self.accept(listener, connections_max, stop))
+    }
+
+    async fn accept(&self, listener: Listener, connections_max: usize, stop: CancellationToken) {
         let mut connections = Connections::new(listener, connections_max, Protocol::Redis);
         let mut tasks = JoinSet::new();
         let open = metrics::gauge!(names::CONNECTIONS);
