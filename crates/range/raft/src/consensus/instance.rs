@@ -9,6 +9,7 @@ use crate::log_store::{LogStore, LogView};
 use crate::network::{Factory, LongLease, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use futures::future::BoxFuture;
+use isotherm_task::AbortOnDropHandle;
 use isotherm_types::ReplicaId;
 use openraft::metrics::RaftServerMetrics;
 use std::mem;
@@ -16,7 +17,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
 
 /// An instance that does not end within this time is left to itself. Its work is refused.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -89,7 +89,7 @@ impl Instance {
                 schedule,
             };
             let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
-            let timer = AbortOnDropHandle::new(tokio::spawn(timer));
+            let timer = AbortOnDropHandle::new(isotherm_task::spawn(timer));
             Ok(Self {
                 generation,
                 log: view,
@@ -218,7 +218,7 @@ impl Instance {
     pub(crate) fn end(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.timer.abort();
-            if let Err(error) = self.raft.shutdown().await {
+            if let Err(error) = self.raft.try_shutdown().await {
                 tracing::warn!(error = %error, "consensus instance did not stop cleanly");
             }
         })
