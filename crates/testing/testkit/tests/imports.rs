@@ -177,7 +177,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("isotherm-testkit", &["client", "net", "node", "meta", "types"]),
     // The tests of all other crates use it.
-    ("isotherm-local-net", &["raft", "types"]),
+    ("isotherm-local-net", &["raft", "task", "types"]),
     ("isotherm-fuzz", &["codec"]),
     ("isotherm-compat", &["codec"]),
     ("isotherm-jepsen", &["backup", "client", "copier", "testkit", "types"]),
