@@ -25,6 +25,12 @@ impl LogView {
         self.shared.flushed.subscribe()
     }
 
+    /// Whether entries wait for their sync.
+    pub fn has_unflushed(&self) -> bool {
+        let last = self.shared.state.lock().last;
+        last.is_some_and(|last| last.index > *self.shared.flushed.borrow())
+    }
+
     /// Whether a part of the log could not be read.
     pub fn is_damaged(&self) -> bool {
         self.shared.is_damaged.load(Ordering::Acquire)

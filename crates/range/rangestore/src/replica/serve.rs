@@ -42,7 +42,17 @@ impl Replica {
         let has_disk_space = |entries: &[Entry]| self.has_space_for(entries);
         let response = instance.serve_call(method, payload, gate, &has_disk_space).await;
         self.appended();
+        // Only now, so that the heartbeat still prevents an election: the disks of all replicas may stall together.
+        if method == Method::AppendEntries && self.is_stalled(instance) {
+            return Err("the disk of this process does not respond".into());
+        }
         response
+    }
+
+    /// Whether entries wait for a disk that does not respond. openraft still acknowledges requests without entries, so the
+    /// leader would count on a follower that cannot help it to commit.
+    fn is_stalled(&self, instance: &Instance) -> bool {
+        self.ctx.log.waiting() >= self.ctx.tuning.stall_after && instance.log.has_unflushed()
     }
 
     /// Serves a replication stream until it ends, or until entries arrive without disk space for them.
@@ -52,6 +62,9 @@ impl Replica {
         source: FrameSource,
         sink: FrameSink,
     ) {
+        if self.is_stalled(instance) {
+            return;
+        }
         let appended = || self.appended();
         let follower = Arc::clone(self);
         let has_disk_space = move |entries: &[Entry]| follower.has_space_for(entries);

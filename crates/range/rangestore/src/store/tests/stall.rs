@@ -62,6 +62,26 @@ async fn leader_with_stalled_disk_is_replaced() {
     cluster.stop().await;
 }
 
+/// Otherwise an operator is told that the other follower may stop.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_with_stalled_disk_is_not_live() {
+    let cluster = Cluster::start(3, tuning()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.write(vec![put("a", "1")]).await;
+    let leader = cluster.leader(R).await;
+    let follower = leader % 3 + 1;
+    let replica = |node: u64| cluster.store(node).replica(R).unwrap();
+    let is_live = || replica(leader).status().live_replicas.contains(&replica(follower).id);
+    let has_all = || replica(follower).applied_index() == replica(leader).applied_index();
+    cluster.wait_for("the follower is up to date", || is_live() && has_all()).await;
+    cluster.set_sync_delay(follower, HANGS / 2);
+    cluster.write(vec![put("b", "2")]).await;
+    cluster.wait_for("the follower is not live", || !is_live()).await;
+    cluster.set_sync_delay(follower, Duration::ZERO);
+    cluster.wait_for("the follower is back", || is_live() && has_all()).await;
+    cluster.stop().await;
+}
+
 /// Delays the next sync of every node by its `delay`, at the same time. Returns when all syncs are done.
 async fn stall_all(cluster: &Cluster, delay: impl Fn(u64) -> Duration) {
     let logs: Vec<_> = (1..=3).map(|node| cluster.store(node).ctx.log.clone()).collect();
