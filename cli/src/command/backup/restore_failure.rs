@@ -144,7 +144,9 @@ pub fn of_run(error: RunError, chosen: &Place, with_settings: bool) -> Failure {
         Stage::Writing { removed } => {
             let removed =
                 removed.map_or_else(String::new, |rows| format!("{rows} rows were removed. "));
-            format!("{removed}The restore of {chosen} is not complete: complete it with --resume.")
+            format!(
+                "{removed}The restore of {chosen} is not complete: complete it with --resume, and without --overwrite."
+            )
         }
         Stage::Comparing => {
             if with_settings {
