@@ -23,6 +23,8 @@ DIST_BIN = $(CARGO_TARGET_DIR)/$(HOST)/dist/isotherm
 PROFILE = $(ISOTHERM_CACHE)/profile-$(shell rustc -V | cat - Cargo.toml Cargo.lock | sha256sum | cut -c1-12).profdata
 FAULTS_BIN := $(CARGO_TARGET_DIR)/release/examples/isotherm-faults
 CARGO := cargo
+# The compiler runs faster on huge pages. Tests do without them, because the setting also applies to the product.
+COMPILE := MALLOC_CONF=thp:always,metadata_thp:always $(CARGO)
 ALL := --release --workspace
 CHECKED := --profile quick --workspace
 TESTS := --cargo-profile quick --workspace
@@ -46,7 +48,7 @@ deps: ## Setup: install the compilers and build RocksDB
 	@scripts/rocksdb.sh
 
 # The same for the targets that use the profile `quick`. They must all link one library, or cargo would compile again.
-QUICK_TARGETS := env check check-rust check-rustdoc fix quick test test-long test-binary test-upgrade test-redis api-pages book-commands negative-controls bring-back
+QUICK_TARGETS := env demo check check-rust check-rustdoc fix quick test test-long test-binary test-upgrade test-redis api-pages book-commands negative-controls bring-back
 QUICK_ROCKSDB := $(shell scripts/rocksdb-prebuilt.sh --dir)
 $(QUICK_TARGETS): export ROCKSDB_LIB_DIR := $(QUICK_ROCKSDB)
 $(QUICK_TARGETS): test-deps
@@ -81,24 +83,24 @@ env: ## Setup: print the environment for calling cargo
 	@echo 'export PATH=$(shell scripts/deps.sh --dir tools):"$$PATH"'
 
 build: deps ## Build: build all programs
-	$(CARGO) build $(ALL) --bins
+	$(COMPILE) build $(ALL) --bins
 
 # Builds the product, and the same program with switches that break invariants on purpose.
 faults: deps ## Build: build the product with fault switches
-	$(CARGO) build $(ALL) --bin isotherm --example isotherm-faults
+	$(COMPILE) build $(ALL) --bin isotherm --example isotherm-faults
 
 # Builds a binary that tokio-console can observe, in a target directory of its own: its flags apply to every
 # crate. Tasks are visible only with debug assertions, because releases leave out everything below DEBUG.
 console: deps ## Build: build for tokio-console
 	RUSTFLAGS="--cfg tokio_unstable -C debug-assertions=on" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/console \
-	  $(CARGO) build --release -p isotherm --features console
+	  $(COMPILE) build --release -p isotherm --features console
 
 # Builds what is measured and packaged: optimized as a whole, and by how often a cluster under load runs each part. That is
 # recorded the first time, which takes as long as the build. `make record-profile` does it again, after large changes.
 dist: deps ## Build: build the optimized binary
 	@[ -f $(PROFILE) ] || scripts/record-profile.sh $(PROFILE)
 	RUSTFLAGS="$$([ ! -f $(PROFILE) ] || echo -Cprofile-use=$(PROFILE))" CARGO_INCREMENTAL=0 \
-	  $(CARGO) build --profile dist --workspace $(POSTGRES) $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
+	  $(COMPILE) build --profile dist --workspace $(POSTGRES) $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST)
 	@[ ! -f $(PROFILE) ] || scripts/check-profile.sh $(PROFILE) $(DIST_BIN)
 	@scripts/record-build.sh $(DIST_BIN) "dist, $$([ -f $(PROFILE) ] && echo with || echo without) the recorded profile"
 
@@ -127,9 +129,10 @@ dist-binary:
 
 # Builds only the product, and not the tools and tests beside it.
 binary: deps ## Build: build only the product
-	$(CARGO) build $(ALL) --bin isotherm
+	$(COMPILE) build $(ALL) --bin isotherm
 
-demo: test-binary ## Test: run a real cluster, kill a node, verify every key
+demo: ## Test: run a real cluster, kill a node, verify every key
+	$(COMPILE) build $(CHECKED) --bin isotherm
 	@scripts/deps.sh redis || scripts/skip.sh "redis-cli could not be installed"
 	@echo "The demo runs the build of the tests, which is slower than that of 'make dist'."
 	@BIN=$(TEST_BIN) scripts/demo.sh
@@ -175,7 +178,7 @@ test-harness: ## Test: unit tests of the benchmark harness
 .PHONY: test-binary
 test test-long: MORE_TARGETS = --tests
 test-binary:
-	$(CARGO) build $(CHECKED) --bin isotherm --examples $(MORE_TARGETS)
+	$(COMPILE) build $(CHECKED) --bin isotherm --examples $(MORE_TARGETS)
 
 # Leaves out the tests that wait for elections and timeouts in real time (.config/nextest.toml).
 .PHONY: quick
@@ -188,11 +191,11 @@ check: check-rust check-rustdoc ## Check: format, lints, documentation, licences
 
 check-rustdoc: ## Check: only the links in comments
 	RUSTDOC="$(CURDIR)/scripts/rustdoc.sh" RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
-	  $(CARGO) doc $(CHECKED) $(POSTGRES) --no-deps --document-private-items --quiet
+	  $(COMPILE) doc $(CHECKED) $(POSTGRES) --no-deps --document-private-items --quiet
 
 check-rust: tools ## Check: only the format, lints and licences of the Rust code
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy $(CHECKED) $(POSTGRES) --all-targets -- -D warnings
+	$(COMPILE) clippy $(CHECKED) $(POSTGRES) --all-targets -- -D warnings
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
 	  $(CARGO) deny $(POSTGRES) --log-level error check bans licenses sources; \
 	else \
@@ -223,7 +226,7 @@ advisories: tools ## Check: known vulnerabilities of dependencies
 fix: tools ## Check: format the code and apply lints
 	$(CARGO) fmt --all
 	taplo fmt --config .config/taplo.toml
-	$(CARGO) clippy $(CHECKED) $(POSTGRES) --all-targets --fix --allow-dirty --allow-staged
+	$(COMPILE) clippy $(CHECKED) $(POSTGRES) --all-targets --fix --allow-dirty --allow-staged
 
 # The benchmarks write benches/results/ and the pages of figures (benches/README.md). BASELINE is an older binary.
 BENCH = BIN=$(DIST_BIN) benches/run

@@ -18,7 +18,7 @@ fi
 scripts/deps.sh redis load-libraries || true
 # With the settings of the final build: cargo hashes them into the name of every function, and the compiler silently ignores
 # the counts of names that it does not know.
-CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
+MALLOC_CONF=thp:always,metadata_thp:always CARGO_INCREMENTAL=0 RUSTFLAGS="-Cprofile-generate" \
     cargo build --profile dist --workspace --features isotherm-benches/postgres --bin isotherm --target "$HOST" --target-dir "$TARGET"
 
 trap 'echo "No profile was recorded. The build in $TARGET is kept, so the same command continues with the load." >&2' ERR
