@@ -108,13 +108,22 @@ async fn serve(
                 .route_layer(from_fn(only_known)),
         )
         .with_state(shared)
-        .merge(for_users.route_layer(from_fn_with_state(Role::Client, only_role)))
-        .merge(for_administrators.route_layer(from_fn_with_state(Role::Admin, only_role)))
+        .merge(restrict(for_users, Role::Client))
+        .merge(restrict(for_administrators, Role::Admin))
         .into_make_service_with_connect_info::<Caller>();
     let server = axum::serve(Incoming::new(listener, CONNECTIONS_MAX), routes);
     match stop.run_until_cancelled(async move { server.await }).await {
         Some(served) => served,
         None => Ok(()),
+    }
+}
+
+fn restrict(routes: Router, role: Role) -> Router {
+    // axum panics at a layer without routes, and a simulated meta member has no console.
+    if routes.has_routes() {
+        routes.route_layer(from_fn_with_state(role, only_role))
+    } else {
+        routes
     }
 }
 
