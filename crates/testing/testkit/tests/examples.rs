@@ -46,6 +46,9 @@ async fn every_example_prints_what_its_documentation_shows() {
     let mut names = Vec::new();
     for entry in fs::read_dir(Path::new(&package).join("../../../client/examples")).unwrap() {
         let path = entry.unwrap().path();
+        if path.extension().is_none_or(|extension| extension != "rs") {
+            continue;
+        }
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         let source = fs::read_to_string(&path).unwrap();
         let output = Command::new(program(&name))

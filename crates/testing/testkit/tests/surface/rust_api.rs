@@ -312,6 +312,9 @@ fn examples_need_only_the_client_and_tokio() {
     assert!(others.iter().any(|name| name == "isotherm_types"), "{others:?}");
     for entry in std::fs::read_dir(root().join("client/examples")).unwrap() {
         let path = entry.unwrap().path();
+        if path.extension().is_none_or(|extension| extension != "rs") {
+            continue;
+        }
         let source = std::fs::read_to_string(&path).unwrap();
         for name in &others {
             assert!(!source.contains(&format!("{name}::")), "{} uses {name}", path.display());
