@@ -197,7 +197,10 @@ def headline_cell(result: Result, label: str, variant: str, reference: str) -> s
         return f"not measured: {variant}"
     ranges = spread(series.values("ranges afterwards"))
     label = label.format(ranges=f"{ranges} range{'' if ranges == '1' else 's'}")
-    return f"**{number(median(ratio))}×** {label} ({number(median(series.values()))}{measure_of(series)[1]})"
+    quantity, unit = measure_of(series)
+    # A bare factor reads as a gain, but more time is a loss.
+    factor = f"{number(median(ratio))}×" + ("" if quantity == "rate" else " as long")
+    return f"**{factor}** {label} ({number(median(series.values()))}{unit})"
 
 
 def headline(result: Result, load: str, base: str, cases: Sequence[tuple[str, str, str]]) -> dict[str, str]:

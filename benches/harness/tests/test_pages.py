@@ -103,7 +103,7 @@ class PagesTest(unittest.TestCase):
         series = [Series(f"GET, pipelines of 16: {name}", rounds=[{CPU: time}]) for name, time in times.items()]
         results.write(replace(self.result, benchmark="redis-pipelines", series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
-        self.assertIn("| CPU time of Redis without replicas | **10×** for `GET` (20 µs) |", self.readme.read_text())
+        self.assertIn("| CPU time of Redis without replicas | **10× as long** for `GET` (20 µs) |", self.readme.read_text())
 
     def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
         text = self.readme.read_text()
