@@ -1,7 +1,7 @@
 #!/bin/sh
 # Compiles RocksDB's static library once for all target directories, profiles and clones of this user.
 #
-#   scripts/rocksdb.sh          builds the library if it is missing (about 5 minutes on two cores)
+#   scripts/rocksdb.sh          builds the library if it is missing (about 10 minutes on two cores)
 #   scripts/rocksdb.sh --dir    prints the directory of the library, and builds nothing
 #
 # The name of the directory contains a hash of everything that the machine code depends on: the crate's
