@@ -17,7 +17,9 @@ pub(super) fn timed_out(replica: &Replica) -> RangeError {
     if replica.has_waiting_reads() {
         Wait::Transaction.error()
     } else {
-        RangeError::unconfirmed_read()
+        // The timeout also covers the scan threads, which give way to all other work on the machine.
+        let why = "no quorum confirmed the read in time, or the node is too busy to scan the rows";
+        RangeError::Unavailable(why.into())
     }
 }
 
