@@ -5,7 +5,8 @@ client, which sends batches to the leaders. "Isotherm, unary" is one `isotherm.v
 connections as for etcd, and is the like-for-like figure. Isotherm reads by the leader's lease, which relies on bounded
 clock drift; etcd confirms reads with a quorum. A single gRPC client uses another server in each round.
 
-Isotherm has its default settings. The sums run first and without writers, and come from cached columns. For the next 15
+Isotherm has its default settings, unless a variant names its ranges.
+The sums run first and without writers, and come from cached columns. For the next 15
 minutes the scheduler [keeps the leaders](../docs/book/programming/columns.md#leaders-stay-in-place) of those columns,
 instead of merging all ranges for the puts. That time can end during the last loads, as the number of ranges shows.
 `merging` measures puts without earlier sums, and `totals` measures scans.

@@ -5,19 +5,35 @@ use crate::load::Workload;
 use crate::servers::Servers;
 use crate::system::System;
 use crate::unary::Unary;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use isotherm_client::aggregate::{Figure, QueryText};
 use isotherm_client::{AggregateOptions, Client, ClientOptions, KeyRange, Write};
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// Number of nodes, and of members of the meta service.
 const MEMBERS: u16 = 3;
 /// Where `isotherm up` puts the first node, above its base port.
 const NODE_PORTS: u16 = 10;
 
+const SPREAD_RANGES: usize = 8;
+/// A replica that is behind cannot take the leadership yet.
+const TRANSFER_PAUSE: Duration = Duration::from_millis(200);
+const TRANSFER_MAX: Duration = Duration::from_secs(60);
+
+/// Who places the ranges.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Layout {
+    /// The scheduler, which may merge them all.
+    Default,
+    /// Fixed ranges with leaders on all nodes. Only puts are measured, because their cost depends on that.
+    Spread,
+}
+
 pub struct Isotherm {
+    layout: Layout,
     name: &'static str,
     port: u16,
     servers: Arc<Servers>,
@@ -25,23 +41,48 @@ pub struct Isotherm {
 }
 
 impl Isotherm {
-    pub fn start(name: &'static str, binary: &Path, dir: &Path, port: u16) -> anyhow::Result<Self> {
+    pub fn start(
+        name: &'static str,
+        layout: Layout,
+        binary: &Path,
+        dir: &Path,
+        port: u16,
+    ) -> anyhow::Result<Self> {
         let servers = Arc::new(Servers::new(dir));
         let members = MEMBERS.to_string();
         let mut up = Command::new(binary);
         up.args(["up", "--nodes", &members, "--meta-nodes", &members]);
+        if layout == Layout::Spread {
+            up.args(["--ranges", &SPREAD_RANGES.to_string()]);
+        }
         up.args(["--base-port", &port.to_string(), "--dir"]);
         servers.start(up.arg(dir.join("cluster")))?;
         let meta = (0..MEMBERS).map(|member| format!("127.0.0.1:{}", port + member)).collect();
         let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() })?;
-        Ok(Self { name, port, servers, client })
+        Ok(Self { layout, name, port, servers, client })
+    }
+
+    async fn spread_leaders(&self) -> anyhow::Result<()> {
+        let admin = self.client.admin();
+        let ranges = admin.ranges(&KeyRange::all()).await?;
+        ensure!(ranges.len() == SPREAD_RANGES, "the cluster has {} ranges", ranges.len());
+        for (number, range) in ranges.iter().enumerate() {
+            let mut nodes: Vec<_> =
+                range.descriptor.replicas.iter().map(|replica| replica.node).collect();
+            nodes.sort_unstable();
+            let leader = nodes[number % nodes.len()];
+            if range.leader != Some(leader) {
+                admin.transfer_leader(range.descriptor.id, leader).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The same cluster through its public API.
     pub fn unary(&self, name: &'static str) -> Unary {
         let address = |node: u16| format!("http://127.0.0.1:{}", self.port + NODE_PORTS + node);
         let addresses = (0..MEMBERS).map(address).collect();
-        Unary { name, servers: Arc::clone(&self.servers), addresses }
+        Unary { layout: self.layout, name, servers: Arc::clone(&self.servers), addresses }
     }
 }
 
@@ -53,6 +94,33 @@ impl System for Isotherm {
 
     fn label(&self) -> &'static str {
         self.name
+    }
+
+    fn description(&self) -> &'static str {
+        match self.layout {
+            Layout::Default => Self::PROMISE,
+            Layout::Spread => {
+                "another cluster with the scheduler off, whose 8 ranges have equal loads and leaders on all nodes"
+            }
+        }
+    }
+
+    async fn configure(&self) -> anyhow::Result<()> {
+        if self.layout == Layout::Spread {
+            self.client.admin().set_setting("scheduler.enabled", "false").await?;
+        }
+        Ok(())
+    }
+
+    async fn prepare(&self) -> anyhow::Result<()> {
+        let deadline = Instant::now() + TRANSFER_MAX;
+        while self.layout == Layout::Spread
+            && let Err(error) = self.spread_leaders().await
+        {
+            ensure!(Instant::now() < deadline, "spread the leaders: {error}");
+            tokio::time::sleep(TRANSFER_PAUSE).await;
+        }
+        Ok(())
     }
 
     fn servers(&self) -> &Servers {
@@ -67,8 +135,8 @@ impl System for Isotherm {
         Ok(Some(self.client.admin().ranges(&KeyRange::all()).await?.len()))
     }
 
-    fn supports(&self, _: Workload) -> bool {
-        true
+    fn supports(&self, workload: Workload) -> bool {
+        self.layout == Layout::Default || workload == Workload::Put
     }
 }
 

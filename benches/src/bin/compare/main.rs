@@ -26,6 +26,7 @@ mod servers;
 mod system;
 mod unary;
 
+use crate::isotherm::Layout;
 use crate::load::{Load, Workload};
 use crate::report::{Report, Row};
 use crate::system::{AnySystem, WARM_UP, start};
@@ -104,14 +105,21 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
         (
             <isotherm::Isotherm as system::System>::NAME,
             <unary::Unary as system::System>::NAME,
+            Layout::Default,
             Some(&args.isotherm),
         ),
-        ("baseline", "baseline, unary", args.baseline.as_ref()),
+        ("Isotherm, 8 ranges", "Isotherm, 8 ranges, unary", Layout::Spread, Some(&args.isotherm)),
+        ("baseline", "baseline, unary", Layout::Default, args.baseline.as_ref()),
+        ("baseline, 8 ranges", "baseline, 8 ranges, unary", Layout::Spread, args.baseline.as_ref()),
     ];
-    for (name, unary_name, binary) in builds {
+    let has_puts = args.workloads.is_empty() || args.workloads.contains(&Workload::Put);
+    for (name, unary_name, layout, binary) in builds {
+        if layout == Layout::Spread && !has_puts {
+            continue;
+        }
         let Some(binary) = binary else { continue };
         let (dir, port) = place(name)?;
-        let cluster = isotherm::Isotherm::start(name, binary, &dir, port)?;
+        let cluster = isotherm::Isotherm::start(name, layout, binary, &dir, port)?;
         let public = cluster.unary(unary_name);
         systems.push(start(cluster).await.with_context(|| format!("start {name}"))?);
         systems.push(Box::new(public));

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// Size of the chart in pixels.
 const SIZE: (u32, u32) = (960, 480);
-const COLORS: [RGBColor; 8] = [
+const COLORS: [RGBColor; 11] = [
     RGBColor(192, 57, 43),
     RGBColor(31, 111, 178),
     RGBColor(46, 139, 87),
@@ -16,6 +16,9 @@ const COLORS: [RGBColor; 8] = [
     RGBColor(23, 162, 184),
     RGBColor(96, 96, 96),
     RGBColor(214, 112, 160),
+    RGBColor(230, 126, 34),
+    RGBColor(20, 40, 90),
+    RGBColor(150, 190, 60),
 ];
 
 /// The results of one system under one load.

@@ -29,6 +29,11 @@ pub trait System: Send + Sync + 'static {
         Self::NAME
     }
 
+    /// The same for the promise.
+    fn description(&self) -> &'static str {
+        Self::PROMISE
+    }
+
     fn servers(&self) -> &Servers;
 
     /// Connects `count` clients in the way that is usual for this system.
@@ -37,6 +42,11 @@ pub trait System: Send + Sync + 'static {
         count: usize,
         round: usize,
     ) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>> + Send;
+
+    /// Changes settings once the system serves, before it gets its rows.
+    fn configure(&self) -> impl Future<Output = anyhow::Result<()>> + Send {
+        async { Ok(()) }
+    }
 
     /// Removes effects of earlier loads that would slow down the next run.
     fn prepare(&self) -> impl Future<Output = anyhow::Result<()>> + Send {
@@ -68,7 +78,7 @@ impl<S: System> AnySystem for S {
     }
 
     fn promise(&self) -> &'static str {
-        S::PROMISE
+        self.description()
     }
 
     fn has_own_servers(&self) -> bool {
@@ -98,6 +108,7 @@ impl<S: System> AnySystem for S {
 pub async fn start<S: System>(system: S) -> anyhow::Result<Box<dyn AnySystem>> {
     let client =
         within(S::OVERRUN_MAX, first_write(&system)).await.context("wait for the first write")?;
+    within(S::OVERRUN_MAX, system.configure()).await.context("change the settings")?;
     within(S::OVERRUN_MAX, load::fill(client)).await.context("write the rows")?;
     Ok(Box::new(system))
 }

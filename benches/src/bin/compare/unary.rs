@@ -1,5 +1,7 @@
 //! Isotherm through unary calls of `isotherm.v1`, as programs in other languages use it.
 
+use crate::isotherm::Layout;
+use crate::load::Workload;
 use crate::servers::Servers;
 use crate::system::System;
 use crate::{grpc, load};
@@ -10,6 +12,7 @@ use tonic::transport::Channel;
 
 /// A second way into a running cluster.
 pub struct Unary {
+    pub layout: Layout,
     pub name: &'static str,
     pub servers: Arc<Servers>,
     pub addresses: Vec<String>,
@@ -28,6 +31,13 @@ impl System for Unary {
 
     fn servers(&self) -> &Servers {
         &self.servers
+    }
+
+    fn supports(&self, workload: Workload) -> bool {
+        match self.layout {
+            Layout::Default => workload != Workload::Sum,
+            Layout::Spread => workload == Workload::Put,
+        }
     }
 
     async fn connect(&self, count: usize, round: usize) -> anyhow::Result<Vec<Self::Client>> {
