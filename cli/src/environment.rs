@@ -25,7 +25,7 @@ pub const PROCESS_VARIABLES: [&str; 11] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 29] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 30] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -51,6 +51,7 @@ const COMMAND_LINE_ONLY: [(&str, &str); 29] = [
     ("undo", "until"),
     ("undo", "yes"),
     ("transfer", "overwrite"),
+    ("meter", "resume"),
     ("node", "insecure"),
     ("meta", "insecure"),
     ("up", "insecure"),

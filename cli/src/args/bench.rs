@@ -3,6 +3,7 @@
 use super::MS;
 use crate::numbers::{DAY, duration, number};
 use clap::{Args as ClapArgs, Subcommand, ValueEnum};
+use isotherm_metering::Mix;
 use isotherm_types::limits;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -81,6 +82,8 @@ pub enum BenchTool {
     Sweep(Sweep),
     /// Move amounts between accounts in transactions, and verify the balances
     Transfer(Transfer),
+    /// Record usage events against quotas by gRPC, and verify the counters
+    Meter(Meter),
     /// Draw results of bench and bench sweep as an SVG
     Plot {
         /// Files with results in JSON; - reads stdin
@@ -136,6 +139,59 @@ pub struct Transfer {
     /// Seed of the random choices
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+}
+
+/// `bench meter`
+#[derive(Debug, ClapArgs)]
+pub struct Meter {
+    /// Number of customers, from 2 to 100000. A few have far more events than others
+    #[arg(long, default_value_t = Mix::DEFAULT.customers, value_parser = number(2..=100_000_u32))]
+    pub customers: u32,
+    /// Percentage of events that repeat the one before, from 0 to 100
+    #[arg(long, default_value_t = Mix::DEFAULT.duplicate_percent, value_parser = number(0..=100_u8))]
+    pub duplicate_percent: u8,
+    /// Percentage of events for customers whose quota is used up after a few events, from 0 to 100
+    #[arg(long, default_value_t = Mix::DEFAULT.refused_percent, value_parser = number(0..=100_u8))]
+    pub refused_percent: u8,
+    /// Number of concurrent events, from 1 to 10000
+    #[arg(long, default_value_t = 64, value_parser = number(1..=10_000_usize))]
+    pub clients: usize,
+    /// Send events at this fixed rate per second, from 0.001 to 10000000, instead of at full speed; a latency
+    /// counts from the scheduled start
+    #[arg(long, value_parser = number(0.001..=1e7))]
+    pub rate: Option<f64>,
+    /// With --rate: print results that are mostly delays of this machine, and not of the cluster
+    #[arg(long, requires = "rate")]
+    pub accept_delays: bool,
+    /// Duration of the measurement in seconds, from 1 to 1000000
+    #[arg(long, default_value_t = 10, value_parser = number(1..=1_000_000_u64))]
+    pub seconds: u64,
+    /// Also total all events by SQL once a second, and print that latency
+    #[arg(long)]
+    pub dashboard: bool,
+    /// Store this many events and their counters first, from 0 to 1000000000
+    #[arg(long, conflicts_with = "resume", value_parser = number(0..=1_000_000_000_u64))]
+    pub earlier_events: Option<u64>,
+    /// Split the keys into up to this many ranges of similar load first, from 2 to 10000. Half of them have the
+    /// counters, and the others the events
+    #[arg(long, value_parser = number(2..=limits::BOOTSTRAP_RANGES_MAX))]
+    pub presplit: Option<usize>,
+    /// Prefix of the counters and events, which no key may have yet. They stay after the run
+    #[arg(long, default_value = "bench-meter/")]
+    pub prefix: String,
+    /// Add to the counters and events of an earlier run with this prefix
+    #[arg(long)]
+    pub resume: bool,
+    /// Seed of the random choices; the ids of events are always new
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+}
+
+impl Meter {
+    pub fn mix(&self) -> Mix {
+        let Self { customers, duplicate_percent, refused_percent, .. } = *self;
+        Mix { customers, duplicate_percent, refused_percent }
+    }
 }
 
 // How a load is done.

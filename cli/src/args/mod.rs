@@ -22,7 +22,7 @@ pub use admin::{
     UpgradeCommand,
 };
 pub use backup::{BackupCommand, CreateBackup, FollowBackup, Restore};
-pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Sweep, Transfer, Workload};
+pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Meter, Sweep, Transfer, Workload};
 pub use bulk::{Export, ExportFormat, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};

@@ -183,6 +183,13 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     ("bench sweep", &["bench sweep put --prefix bench/ --output json > sweep.json"]),
     ("bench transfer", &["bench transfer", "bench transfer --hot-account --prefix hot-account/"]),
+    (
+        "bench meter",
+        &[
+            "bench meter --earlier-events 1000000 --presplit 8",
+            "bench meter --resume --rate 300 --dashboard",
+        ],
+    ),
     ("bench plot", &["bench plot sweep.json --out sweep.svg"]),
     ("completions", &["completions bash > isotherm.bash"]),
     ("version", &["version"]),

@@ -3,7 +3,8 @@
 use super::keys::Keys;
 use super::load;
 use super::progress::progress;
-use super::recorder::{Recorder, Recorders, Timing};
+use super::recorder::{Recorder, Recorders};
+use super::schedule::Schedule;
 use super::unary::Unary;
 use crate::args::{Global, LoadOptions, Workload};
 use crate::command::signals::stop_signal;
@@ -69,7 +70,7 @@ impl Generator {
             vec![client.clone(); options.clients]
         };
         let unary = match options.unary {
-            true => Some(Arc::new(Unary::connect(&client, *workload).await?)),
+            true => Some(Arc::new(Unary::for_workload(&client, *workload).await?)),
             false => None,
         };
         let keys = Arc::new(Keys::new(*workload, options));
@@ -137,25 +138,8 @@ impl Shared {
     async fn run_client(self: Arc<Self>, number: usize, client: Client) {
         let Load { workload, rate, options } = &self.load;
         let mut rng = SmallRng::seed_from_u64(options.seed ^ ((number as u64 + 1) << 32));
-        // In an open loop each client starts an operation every `step`, offset against the other clients.
-        let step = rate.map(|rate| Duration::from_secs_f64(options.clients as f64 / rate));
-        let offset = step.unwrap_or_default().mul_f64(number as f64 / options.clients as f64);
-        let mut due = Instant::now() + offset;
-        loop {
-            let is_free = step.is_some() && Instant::now() < due;
-            if is_free {
-                let until = tokio::time::sleep_until(due.min(self.deadline).into());
-                self.stop.run_until_cancelled(until).await;
-            }
-            let now = Instant::now();
-            if now >= self.deadline || self.stop.is_cancelled() {
-                // Operations that were due but never started, because the cluster is too slow for the rate.
-                let behind = now.min(self.deadline).saturating_duration_since(due).as_secs_f64();
-                let never_begun = step.map_or(0, |step| (behind / step.as_secs_f64()) as u64);
-                self.recorders.with(number, |recorder| recorder.never_begun += never_begun);
-                return;
-            }
-            let scheduled = if step.is_some() { due } else { now };
+        let mut schedule = Schedule::new(*rate, options.clients, number, self.deadline);
+        while let Some(start) = schedule.wait(&self.stop).await {
             let kind = load::pick(*workload, options.read_percent, &mut rng);
             let key = match kind {
                 load::Kind::Insert => self.keys.insert(),
@@ -169,17 +153,11 @@ impl Shared {
                 Some(unary) => Box::pin(unary.execute(number, kind, key, value)).await,
                 None => load::execute(&client, kind, key, value, options).await,
             };
-            if scheduled >= self.started {
-                let timing = Timing { response: scheduled.elapsed(), service: now.elapsed() };
-                self.recorders.with(number, |recorder| {
-                    recorder.record(timing, outcome);
-                    if is_free {
-                        recorder.delays.saturating_record((now - due).as_micros() as u64);
-                    }
-                });
+            if start.scheduled >= self.started {
+                self.recorders.with(number, |recorder| start.record(recorder, outcome));
                 self.done.fetch_add(1, Ordering::Relaxed);
             }
-            due += step.unwrap_or_default();
         }
+        self.recorders.with(number, |recorder| recorder.never_begun += schedule.never_begun());
     }
 }

@@ -10,10 +10,12 @@ mod environment;
 mod generator;
 mod keys;
 mod load;
+mod meter;
 mod plot;
 mod progress;
 mod recorder;
 mod result;
+mod schedule;
 mod sweep;
 mod transfer;
 mod unary;
@@ -28,6 +30,7 @@ pub async fn run(global: &Global, args: Bench) -> Result<(), Failure> {
     let workload = match (tool, workload) {
         (Some(BenchTool::Sweep(sweep)), _) => return sweep::run(global, sweep).await,
         (Some(BenchTool::Transfer(args)), _) => return Box::pin(transfer::run(global, args)).await,
+        (Some(BenchTool::Meter(args)), _) => return Box::pin(meter::run(global, args)).await,
         (Some(BenchTool::Plot { results, out }), _) => return plot::run(&results, out.as_deref()),
         (None, Some(workload)) => workload,
         (None, None) => return Err(Failure::usage("name a workload")),

@@ -39,7 +39,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    fn new() -> Self {
+    pub fn new() -> Self {
         // From 1 µs to 1 minute, with three significant digits.
         let latencies = Histogram::new_with_bounds(1, 60_000_000, 3);
         let latencies = latencies.expect("the bounds are in order");

@@ -55,7 +55,7 @@ pub fn check_delays(recorder: &Recorder) -> Result<(), Failure> {
     Err(Failure::new(CONDITION, why))
 }
 
-fn quantiles(latencies: &Histogram<u64>) -> Value {
+pub fn quantiles(latencies: &Histogram<u64>) -> Value {
     let at = |quantile| latencies.value_at_quantile(quantile);
     json!({
         "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "p999": at(0.999),
@@ -110,6 +110,18 @@ pub fn print(
     print_text(&name(load.workload), load.options.clients, load.rate, measured)
 }
 
+pub fn print_latencies(what: &str, latencies: &Histogram<u64>) -> Result<(), Failure> {
+    let ms = |quantile| latencies.value_at_quantile(quantile) as f64 / 1000.0;
+    let max = latencies.max() as f64 / 1000.0;
+    output::line(&format!(
+        "{what} ms: p50 {:.2}  p90 {:.2}  p99 {:.2}  p99.9 {:.2}  max {max:.2}",
+        ms(0.5),
+        ms(0.9),
+        ms(0.99),
+        ms(0.999)
+    ))
+}
+
 /// Prints the rate, the latencies and the errors as text.
 pub fn print_text(
     name: &str,
@@ -119,20 +131,9 @@ pub fn print_text(
 ) -> Result<(), Failure> {
     let recorder = &measured.recorder;
     output::line(&format!("{name}: {:.0} ops/s with {clients} clients", measured.rate()))?;
-    let latencies = |what: &str, latencies: &Histogram<u64>| {
-        let ms = |quantile| latencies.value_at_quantile(quantile) as f64 / 1000.0;
-        let max = latencies.max() as f64 / 1000.0;
-        output::line(&format!(
-            "{what} ms: p50 {:.2}  p90 {:.2}  p99 {:.2}  p99.9 {:.2}  max {max:.2}",
-            ms(0.5),
-            ms(0.9),
-            ms(0.99),
-            ms(0.999)
-        ))
-    };
-    latencies("latency", &recorder.responses)?;
+    print_latencies("latency", &recorder.responses)?;
     if rate.is_some() {
-        latencies("without waiting for a free client", &recorder.services)?;
+        print_latencies("without waiting for a free client", &recorder.services)?;
     }
     if recorder.misses > 0 {
         output::line(&format!("misses: {} reads of keys that do not exist", recorder.misses))?;

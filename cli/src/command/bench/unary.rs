@@ -20,13 +20,17 @@ pub struct Unary {
 
 impl Unary {
     /// Fails unless `workload` consists of puts and gets.
-    pub async fn connect(client: &Client, workload: Workload) -> Result<Self, Failure> {
+    pub async fn for_workload(client: &Client, workload: Workload) -> Result<Self, Failure> {
         use Workload::{Aggregate, Cas, Incr, Scan, YcsbE, YcsbF};
         if matches!(workload, Aggregate | Cas | Incr | Scan | YcsbE | YcsbF) {
             let why =
                 "--unary sends only puts and gets: choose a workload such as put, get or mixed";
             return Err(Failure::usage(why));
         }
+        Self::connect(client).await
+    }
+
+    pub async fn connect(client: &Client) -> Result<Self, Failure> {
         let mut nodes = Vec::new();
         for node in client.admin().nodes().await?.iter().filter(|node| node.state == NodeState::Up)
         {
@@ -48,7 +52,7 @@ impl Unary {
         key: Key,
         value: Bytes,
     ) -> Result<Lookup, ClientError> {
-        let mut node = self.nodes[number % self.nodes.len()].clone();
+        let mut node = self.node(number);
         let call = async {
             if kind.needs_value() {
                 node.put(PutRequest { key, value, ..PutRequest::default() }).await?;
@@ -57,6 +61,19 @@ impl Unary {
             let row = node.get(GetRequest { key, ..GetRequest::default() }).await?;
             Ok(if row.get_ref().found { Lookup::Hit } else { Lookup::Miss })
         };
+        self.within_timeout(call).await
+    }
+
+    /// Consecutive numbers go round the nodes.
+    pub fn node(&self, number: usize) -> KvClient<Channel> {
+        self.nodes[number % self.nodes.len()].clone()
+    }
+
+    /// Gives `call` the time limit of the command.
+    pub async fn within_timeout<T>(
+        &self,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, ClientError> {
         let outcome = tokio::time::timeout(self.timeout, call).await;
         outcome
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")))

@@ -32,6 +32,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-tables", &["types", "values"]),
     // Pure functions: no clock, no thread, no network.
     ("isotherm-scheduler", &["types"]),
+    // Knows no store, because the load generator for PostgreSQL uses it too.
+    ("isotherm-metering", &[]),
     ("isotherm-proto", &["types"]),
     ("isotherm-codec", &[]),
     // Pure and deterministic, because replicas apply it.
@@ -165,6 +167,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "node",
             "meta",
+            "metering",
             "proto",
             "rangestore",
             "recovery",
@@ -204,7 +207,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "values",
         ],
     ),
-    ("isotherm-benches", &["client", "proto", "types"]),
+    ("isotherm-benches", &["client", "metering", "proto", "types"]),
 ];
 
 /// External libraries, each with the only crates that may use it.

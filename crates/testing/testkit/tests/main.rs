@@ -6,6 +6,7 @@ mod admission;
 mod aggregates_exact;
 mod api_pages;
 mod backup;
+mod bench_meter;
 mod bench_transfer;
 mod bounds;
 mod clean_stop;

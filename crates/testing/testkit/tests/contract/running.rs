@@ -384,6 +384,12 @@ row("recover acknowledge", 0, "nothing to do: no possible loss is recorded\n", "
         "…",
     ),
     row(
+        "bench meter --seconds 1 --clients 2 --customers 4 --prefix b/meter/ -o json",
+        0,
+        "{\"clients\":2,\"counted\":#,\"customers\":4,…\"verified\":{\"events\":#,\"units\":#},\"workload\":\"meter\"}\n",
+        "…",
+    ),
+    row(
         "bench get --no-load --prefix none/ --seconds 1",
         4,
         "",

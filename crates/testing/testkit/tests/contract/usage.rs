@@ -163,6 +163,7 @@ pub const USAGE: &[Row] = &[
         "",
         "isotherm: $DIR/none.json: No such file or directory …",
     ),
+    row("bench meter --customers 1", 2, "", "error: …--customers…from 2 to 100000…"),
     row("bench transfer --accounts 1", 2, "", "error: …--accounts…from 2 to 1000000…"),
     row("bench nope", 2, "", "error: invalid value 'nope'…put, get, mixed…"),
     row("bench get --separate-clients --unary", 2, "", "error: …--separate-clients…--unary…"),

@@ -48,6 +48,7 @@ const CHANGES: &[&str] = &[
     "upgrade finalize",
     "recover acknowledge",
     "bench put --seconds 1 --clients 1 --keys 10 --prefix b/",
+    "bench meter --seconds 1 --clients 1 --dashboard",
 ];
 
 /// Commands and routes that are repeated: some fields appear only after a heartbeat.

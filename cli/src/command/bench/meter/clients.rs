@@ -1,0 +1,134 @@
+//! The clients that send events, and the dashboard.
+
+use super::recipe;
+use super::tables::Tables;
+use crate::args::Meter;
+use crate::command::bench::generator::Measurement;
+use crate::command::bench::load::Lookup;
+use crate::command::bench::progress::progress;
+use crate::command::bench::recorder::{Recorder, Recorders};
+use crate::command::bench::schedule::Schedule;
+use crate::command::bench::unary::Unary;
+use crate::failure::{Failure, UNKNOWN};
+use futures::future::try_join_all;
+use isotherm_client::ClientError;
+use isotherm_metering::{Ledger, Sender};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+const TOTALS_PER_SECOND: f64 = 1.0;
+/// A node that is down or busy refuses at once, so a client without a pause would spin.
+const ERROR_PAUSE: Duration = Duration::from_millis(50);
+
+/// What the clients share.
+pub struct Clients {
+    pub args: Meter,
+    pub tables: Tables,
+    unary: Unary,
+    ledger: Mutex<Ledger>,
+    recorders: Recorders,
+    answered: AtomicU64,
+    stop: CancellationToken,
+}
+
+/// One client. It stays with its node until a call fails.
+pub struct Source {
+    sender: Sender,
+    node: usize,
+}
+
+impl Clients {
+    pub fn new(
+        args: Meter,
+        tables: Tables,
+        unary: Unary,
+        ledger: Ledger,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        let (ledger, recorders, answered) =
+            (Mutex::new(ledger), Recorders::new(), AtomicU64::new(0));
+        Arc::new(Self { args, tables, unary, ledger, recorders, answered, stop })
+    }
+
+    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the measurements of the events and of the dashboard, and the clients for [`Self::settle`].
+    pub async fn measure(self: &Arc<Self>) -> (Measurement, Option<Recorder>, Vec<Source>) {
+        let started = Instant::now();
+        let deadline = started + Duration::from_secs(self.args.seconds);
+        let events = async {
+            let tasks: JoinSet<Source> = (0..self.args.clients)
+                .map(|number| self.clone().run_client(number, deadline))
+                .collect();
+            let timeline = progress(&self.answered, started, deadline, &self.stop).await;
+            let sources = tasks.join_all().await;
+            let elapsed = started.elapsed();
+            (Measurement { elapsed, recorder: self.recorders.total(), timeline }, sources)
+        };
+        let ((measured, sources), totals) = tokio::join!(events, self.run_dashboard(deadline));
+        (measured, totals, sources)
+    }
+
+    async fn run_client(self: Arc<Self>, number: usize, deadline: Instant) -> Source {
+        let args = &self.args;
+        let mut source =
+            Source { sender: Sender::new(args.mix(), args.seed, number), node: number };
+        let mut schedule = Schedule::new(args.rate, args.clients, number, deadline);
+        while let Some(start) = schedule.wait(&self.stop).await {
+            let outcome = self.deliver(&mut source).await.map(|()| Lookup::Hit);
+            self.answered.fetch_add(u64::from(outcome.is_ok()), Ordering::Relaxed);
+            self.recorders.with(number, |recorder| start.record(recorder, outcome));
+        }
+        self.recorders.with(number, |recorder| recorder.never_begun += schedule.never_begun());
+        source
+    }
+
+    async fn run_dashboard(&self, deadline: Instant) -> Option<Recorder> {
+        let mut recorder = self.args.dashboard.then(Recorder::new)?;
+        let mut schedule = Schedule::new(Some(TOTALS_PER_SECOND), 1, 0, deadline);
+        while let Some(start) = schedule.wait(&self.stop).await {
+            start.record(&mut recorder, self.tables.total().await.map(|()| Lookup::Hit));
+        }
+        Some(recorder)
+    }
+
+    async fn deliver(&self, Source { sender, node }: &mut Source) -> Result<(), ClientError> {
+        let calls = recipe::record(self.unary.node(*node), &self.tables, sender.begin());
+        match self.unary.within_timeout(calls).await {
+            Ok(outcome) => {
+                sender.acknowledge(outcome, &mut self.ledger());
+                Ok(())
+            }
+            Err(error) => {
+                *node += 1;
+                tokio::time::sleep(ERROR_PAUSE).await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Repeats the deliveries that have no answer, so that the ledger is complete.
+    pub async fn settle(&self, sources: Vec<Source>, limit: Duration) -> Result<(), Failure> {
+        let deadline = Instant::now() + limit;
+        let settle = |mut source: Source| async move {
+            while source.sender.is_waiting() {
+                // Before the attempt, so that one silent node does not use up the time for the next.
+                let is_last = Instant::now() >= deadline;
+                if let Err(error) = self.deliver(&mut source).await
+                    && is_last
+                {
+                    let why =
+                        format!("nothing was checked, because an event has no answer: {error}");
+                    return Err(Failure::new(UNKNOWN, why));
+                }
+            }
+            Ok(())
+        };
+        try_join_all(sources.into_iter().map(settle)).await.map(drop)
+    }
+}

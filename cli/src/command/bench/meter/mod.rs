@@ -1,0 +1,65 @@
+//! `bench meter`: the manual's recipe for usage metering, as programs without the Rust client send it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `tables` | the keys and rows; their preparation, and the queries of them |
+//! | `recipe` | the calls that record one event |
+//! | `clients` | the clients that send events, and the dashboard |
+//! | `report` | the output |
+
+mod clients;
+mod recipe;
+mod report;
+mod tables;
+
+use super::environment::environment;
+use super::result;
+use super::unary::Unary;
+use crate::args::{Global, Meter};
+use crate::command::client;
+use crate::command::signals::stop_signal;
+use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
+use crate::output;
+use clients::Clients;
+use isotherm_metering::Ledger;
+use tables::Tables;
+
+pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
+    let (client, stop) = (client(global)?, stop_signal()?);
+    let tables = Tables::new(client.clone(), args.prefix.clone());
+    let prepare = async {
+        let unary = Unary::connect(&client).await?;
+        Ok::<_, Failure>((unary, tables.open(&args).await?, environment(&client).await))
+    };
+    let Some(prepared) = stop.run_until_cancelled(prepare).await else {
+        return Err(Failure::new(INTERRUPTED, "interrupted before the measurement"));
+    };
+    let (unary, opening, environment) = prepared?;
+    let clients = Clients::new(args, tables, unary, Ledger::new(opening), stop.clone());
+    let args = &clients.args;
+    // The benchmark harness counts CPU time and packets between these two lines.
+    output::stderr_line("sending events");
+    let (measured, totals, sources) = clients.measure().await;
+    output::stderr_line("checking the counters and events");
+    if !(stop.is_cancelled() && measured.recorder.responses.is_empty()) {
+        result::check_success(&measured.recorder)?;
+        clients.settle(sources, client.timeout()).await?;
+        let stored = clients.tables.usages().await?;
+        let answers = clients.ledger().check(&stored).map_err(|wrong| {
+            let why = format!("{wrong}; unless another client wrote to the prefix, this is a bug");
+            Failure::new(UNEXPECTED, why)
+        })?;
+        if !args.accept_delays {
+            result::check_delays(&measured.recorder)?;
+        }
+        report::print(global, args, &measured, totals.as_ref(), answers, &stored, environment)?;
+    }
+    if stop.is_cancelled() {
+        let (elapsed, seconds) = (measured.elapsed.as_secs_f64(), args.seconds);
+        return Err(Failure::new(
+            INTERRUPTED,
+            format!("interrupted after {elapsed:.1} of {seconds} s"),
+        ));
+    }
+    Ok(())
+}

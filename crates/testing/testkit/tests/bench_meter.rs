@@ -1,0 +1,44 @@
+//! `bench meter` on real processes.
+
+use crate::common::script::Script;
+use isotherm_testkit::{ClusterOptions, ProcessCluster};
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bench_meter_verifies_its_own_tables_and_leaves_others_alone() {
+    let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
+    cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
+    let script = Script { meta: cluster.meta_addresses().join(",") };
+    let run = |line: &str, code: i32| {
+        let output = script.run(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.code, code, "{line}: {output:?}");
+        output
+    };
+    let bench = "bench meter --customers 20 --clients 16 --seconds 1 --duplicate-percent 40 --refused-percent 40";
+    run("put real/used/000001/2026-03 7", 0);
+    for flags in ["--prefix real/", "--prefix real/ --resume"] {
+        let refused = run(&format!("{bench} {flags}"), 5);
+        assert!(refused.err.contains("real/used/000001/2026-03 exists"), "{refused:?}");
+    }
+    assert_eq!(run("aggregate --fn sum -o json", 0).json()["sum"], 7);
+
+    let first = run(&format!("{bench} --earlier-events 700 --presplit 4 -o json"), 0).json();
+    let [counted, refused, duplicates] =
+        ["counted", "refused", "duplicates"].map(|name| first[name].as_u64().unwrap());
+    assert!(counted > 0 && refused > 0 && duplicates > 0, "{first}");
+    assert_eq!(first["verified"]["events"], 700 + counted + refused, "{first}");
+    let counters = run("aggregate --prefix bench-meter/used/ --fn sum -o json", 0).json();
+    assert_eq!(first["verified"]["units"], counters["sum"]);
+
+    run(bench, 5);
+    let paced = run(&format!("{bench} --resume --rate 20 --accept-delays --dashboard -o table"), 0);
+    assert!(
+        paced.out.contains("dashboard: 1 totals") && paced.out.contains("verified: "),
+        "{paced:?}"
+    );
+
+    run("incr bench-meter/used/000001/2026-03", 0);
+    let wrong = run(&format!("{bench} --resume"), 1);
+    assert!(wrong.err.contains("customer 1 has a counter of"), "{wrong:?}");
+}
