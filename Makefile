@@ -233,7 +233,7 @@ BENCH = BIN=$(DIST_BIN) benches/run
 INDEX_BENCHMARKS := totals index-ranges index-writers index-rebuild index-cost index-sleeping
 WRITE_BENCHMARKS := messages syncs failover increments values cpu ranges aggregates import keys restart steady
 
-bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows port-load rocksdb-scan watch-load
+bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows port-load postgres-meter rocksdb-scan watch-load
 bench: dist ## Measure: measure puts, gets, aggregates and indexes, or only PARTS
 	@$(BENCH) $(or $(PARTS),load scan aggregates $(INDEX_BENCHMARKS))
 
@@ -245,13 +245,13 @@ bench-hotspot: dist ## Measure: measure a hot spot that is spread
 deb: dist ## Build: build the package for Debian
 	@BIN=$(DIST_BIN) scripts/deb.sh
 
-compare: DIST_TOOLS = compare disk-sync port-load
+compare: DIST_TOOLS = compare disk-sync port-load postgres-meter
 compare: dist ## Measure: compare with etcd and other systems
-	@$(BENCH) compare redis redis-pipelines redis-multiplexed redis-idle hot-key cpu tpch
+	@$(BENCH) meter compare redis redis-pipelines redis-multiplexed redis-idle hot-key cpu tpch
 
-# Takes more than an hour. Only root can set the CPU quotas that two of the benchmarks need.
+# Takes more than an hour. Only root can set the CPU quotas that a part of `meter` needs.
 .PHONY: figures
-figures: DIST_TOOLS = compare disk-sync etcd-transfers port-load
+figures: DIST_TOOLS = compare disk-sync etcd-transfers port-load postgres-meter
 figures: dist ## Measure: measure all figures of the README with one binary
 	@$(BENCH) --readme
 

@@ -90,12 +90,7 @@ class Postgres:
     """A primary and two standbys, on Unix sockets. A commit waits for the sync of one standby."""
 
     def __init__(self, run: Run) -> None:
-        settings = f"-c max_connections={CLIENTS + 20} -c synchronous_standby_names='ANY 1 (*)'"
-        self.run, self.primary = run, peers.start_postgres(run, settings)
-        for _ in range(REPLICAS - 1):
-            peers.start_postgres(run, settings, self.primary)
-        standbys = "select count(*) from pg_stat_replication where sync_state = 'quorum'"
-        wait_until("the standbys follow", lambda: int(peers.psql(self.primary, standbys)) == REPLICAS - 1, 60)
+        self.run, self.primary = run, peers.replicated_postgres(run, f"-c max_connections={CLIENTS + 20}")[0]
         peers.psql(self.primary, SCHEMA)
 
     def measure(self, seconds: int, hot: bool, clients: int = CLIENTS) -> Figures:

@@ -26,6 +26,16 @@ The [method](README.md#method) applies to all sections."""
 # first is the good one. A case has a label, its variant, and the variant of that system in the same run.
 HEADLINES = [
     (
+        "meter",
+        "usage events against quotas, by gRPC",
+        "PostgreSQL",
+        [
+            ("with 256 clients, in {ranges}", "256 clients: spread", "256 clients: PostgreSQL"),
+            ("with 16 clients", "16 clients: spread", "16 clients: PostgreSQL"),
+            ("with one", "1 client: spread", "1 client: PostgreSQL"),
+        ],
+    ),
+    (
         "merging",
         "puts of 64 clients",
         "etcd",
@@ -154,7 +164,7 @@ def section(result: Result, description: str) -> str:
     by_quantity: dict[str, list[dict[str, str]]] = {}
     for series in result.series:
         by_quantity.setdefault(next(iter(series.rounds[0])), []).append(row(result, series))
-    figures = "\n\n".join(table(rows, transposed=len(rows[0]) > 12) for rows in by_quantity.values())
+    figures = "\n\n".join(table(rows, transposed=len(rows[0]) > max(12, len(rows))) for rows in by_quantity.values())
     return "\n\n".join([f"## {result.benchmark}", description, figures, "\n".join(f"* {fact}" for fact in facts)])
 
 

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
+from harness.cluster import REPLICAS
 from harness.process import (
     ROOT,
     background,
@@ -42,8 +43,14 @@ def available(run: Run, peer: str, install: bool = True) -> bool:
     return bool(path)
 
 
-def start_postgres(run: Run, settings: str, primary: Path | None = None) -> Path:
-    """Starts a server, or a standby of `primary`. Returns the folder of its Unix socket."""
+def postmaster(server: Path) -> tuple[int, int]:
+    """The process id and the port of a server. The port is also in the name of its Unix socket."""
+    lines = (server / "data/postmaster.pid").read_text().splitlines()
+    return int(lines[0]), int(lines[3])
+
+
+def start_postgres(run: Run, settings: str, primary: Path | None = None, port: int = 0) -> Path:
+    """Starts a server, or a standby of `primary`. Returns the folder of its Unix socket. A `port` adds TCP."""
     folder, user = run.folder(), []
     if os.getuid() == 0:
         # The server does not run as root.
@@ -51,18 +58,31 @@ def start_postgres(run: Run, settings: str, primary: Path | None = None) -> Path
         shutil.chown(folder, "postgres")
     data = ["-D", folder / "data", "-U", "postgres", "--no-sync"]
     if primary:
-        output(*user, installed("pg_basebackup"), *data, "-h", primary, "-R", "-c", "fast")
+        source = ["-h", "127.0.0.1" if port else primary, "-p", postmaster(primary)[1]]
+        output(*user, installed("pg_basebackup"), *data, *source, "-R", "-c", "fast")
     else:
         output(*user, installed("initdb"), *data, "-A", "trust")
     control = [*user, installed("pg_ctl"), "-D", folder / "data", "-w"]
-    settings = f"-k {folder} -c listen_addresses= -c max_wal_size=4GB {settings}"
+    listen = f"127.0.0.1 -p {port}" if port else ""
+    settings = f"-k {folder} -c listen_addresses={listen} -c max_wal_size=4GB {settings}"
     output(*control, "-l", folder / "log", "-o", settings, "start")
     run.stack.callback(output, *control, "-m", "immediate", "stop")
     return folder
 
 
+def replicated_postgres(run: Run, settings: str, port: int = 0) -> list[Path]:
+    """Starts a primary and then two standbys. A commit waits for the sync of one standby."""
+    settings += " -c synchronous_standby_names='ANY 1 (*)'"
+    primary = start_postgres(run, settings, port=port)
+    standbys = [start_postgres(run, settings, primary, port + n if port else 0) for n in range(1, REPLICAS)]
+    following = "select count(*) from pg_stat_replication where sync_state = 'quorum'"
+    wait_until("the standbys follow", lambda: int(psql(primary, following)) == len(standbys), 60)
+    return [primary, *standbys]
+
+
 def psql_command(server: Path) -> list[object]:
-    return ["env", "LC_ALL=C", installed("psql"), "-XqAt", "-h", server, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
+    address = ["-h", server, "-p", postmaster(server)[1]]
+    return ["env", "LC_ALL=C", installed("psql"), "-XqAt", *address, "-U", "postgres", "-v", "ON_ERROR_STOP=1"]
 
 
 def psql(server: Path, *commands: str) -> str:

@@ -4,8 +4,8 @@ import os
 import shutil
 import subprocess
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -65,6 +65,23 @@ def stat(pid: int) -> list[str]:
 def cpu_seconds(pid: int) -> float:
     """By the clock that clock_getcpuclockid(3) returns. The ticks of /proc are too coarse for short turns."""
     return time.clock_gettime(~pid << 3 | 2)
+
+
+def family_cpu_seconds(parents: Collection[int]) -> float:
+    """With their children, also those that have ended."""
+
+    def ended_ticks() -> int:
+        return sum(int(ticks) for pid in parents for ticks in stat(pid)[13:15])
+
+    while True:
+        ended, seconds = ended_ticks(), 0.0
+        for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+            with suppress(OSError):
+                if pid in parents or int(stat(pid)[1]) in parents:
+                    seconds += cpu_seconds(pid)
+        # A child that has ended meanwhile may be in neither sum.
+        if ended == ended_ticks():
+            return seconds + ended / os.sysconf("SC_CLK_TCK")
 
 
 def resident_mib(pid: int) -> float:

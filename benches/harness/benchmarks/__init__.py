@@ -29,6 +29,7 @@ from harness.benchmarks import (
     load,
     merging,
     messages,
+    meter,
     profile,
     ranges,
     redis_idle,
@@ -58,6 +59,7 @@ class Benchmark(Protocol):
 
 
 BENCHMARKS: dict[str, Benchmark] = {
+    "meter": meter,
     "compare": compare,
     "tpch": tpch,
     "columns": columns,

@@ -80,7 +80,7 @@ class PagesTest(unittest.TestCase):
         self.assertIn("* `merging`: commit abc (dist) on 2 cores (another)", pages.origins([self.result, elsewhere]))
 
     def test_every_headline_has_its_variants_in_the_recorded_results(self) -> None:
-        recorded = {name: results.read(cli.PUBLISHED / f"{name}.json") for name in pages.IN_README}
+        recorded = {path.stem: results.read(path) for path in cli.PUBLISHED.glob("*.json")}
         self.assertNotIn("not measured", pages.headlines(recorded))
 
     def test_every_headline_has_a_bad_case_and_keeps_its_base(self) -> None:
