@@ -71,6 +71,10 @@ else
     echo "SKIPPED: without redis-benchmark (Debian's package redis-tools) the Redis port is optimized for size" >&2
 fi
 
+bench 4 meter --earlier-events "$ISOTHERM_KEYS" --presplit 8 --clients 1
+for clients in 16 256; do bench 6 meter --resume --clients $clients; done
+bench 4 meter --resume --clients 64 --dashboard
+
 bench 4 transfer --clients 256
 bench 2 transfer --overwrite --hot-account --clients 256
 if [ -e "$LIBRARIES/complete" ]; then
