@@ -1,11 +1,12 @@
 //! History of one range: its expected load, since when it is hot or cold, and which nodes it left.
 
+use crate::column_use::ColumnUse;
 use crate::{ClusterView, RangeView, Settings};
 use isotherm_types::{Backoff, NodeId};
 use std::time::Duration;
 
 /// Time constant with which the expected load of a range follows its one-second average.
-pub(crate) const SMOOTHING_MS: f64 = 3000.0;
+const SMOOTHING_MS: f64 = 3000.0;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RangeHistory {
@@ -22,6 +23,8 @@ pub(crate) struct RangeHistory {
     pub cooldown_until_ms: u64,
     /// Whether the last view fell into the cooldown.
     is_frozen: bool,
+    /// Set while another leader has a price.
+    pub columns: Option<ColumnUse>,
     /// Since when its one-second average is above the threshold.
     pub hot_since_ms: Option<u64>,
     /// Since when both load averages are cold.
@@ -78,17 +81,20 @@ impl RangeHistory {
 }
 
 impl RangeHistory {
-    /// Updates the load figures from a view. `by` is the smoothing factor of the expected load, from 0 to
-    /// 1.
+    /// Updates the load figures from a view. `elapsed_ms` is the time since the last one, if there was one.
     pub fn update_load(
         &mut self,
         range: &RangeView,
         view: &ClusterView,
         settings: &Settings,
-        by: f64,
+        elapsed_ms: Option<u64>,
     ) {
         let (now, load) = (view.now_ms, &range.load);
-        if now >= self.cooldown_until_ms && self.is_frozen {
+        let by = elapsed_ms.map_or(1.0, |ms| 1.0 - (-(ms as f64) / SMOOTHING_MS).exp());
+        if let Some(columns) = &mut self.columns {
+            self.cores +=
+                (load.fast.cores - self.cores) * columns.measure(elapsed_ms.unwrap_or(0), now);
+        } else if now >= self.cooldown_until_ms && self.is_frozen {
             // The cooldown is three time constants of the one-second average: it is representative now.
             self.cores = load.fast.cores;
         } else if now >= self.cooldown_until_ms {

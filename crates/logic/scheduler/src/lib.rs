@@ -4,6 +4,7 @@
 //! each with its reason, also when the decision is to do nothing. The leader of the meta service builds the
 //! views, carries out the decisions and keeps the latest one of each range for explanations.
 
+mod column_use;
 mod cost_model;
 mod decision;
 mod destination;
@@ -13,6 +14,7 @@ mod format;
 mod history;
 mod memory;
 mod node_state;
+mod price;
 mod round;
 mod rules;
 mod scheduler;

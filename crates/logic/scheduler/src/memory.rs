@@ -1,14 +1,11 @@
 //! Memory between two views: since when ranges are hot or cold, their expected load, and the actions whose
 //! effect no view shows yet.
 
+use crate::column_use::ColumnUse;
 use crate::format::Seconds;
-use crate::history::SMOOTHING_MS;
 pub(crate) use crate::history::{RangeHistory, threshold};
-use crate::settings::SATURATED;
 use crate::trials::Trials;
-use crate::{
-    Action, ClusterView, CpuPool, Liveness, NodeView, PendingMove, RangeView, Rule, Settings,
-};
+use crate::{Action, ClusterView, PendingMove, RangeView, Rule, Settings};
 use isotherm_types::{Key, NodeId, RangeId};
 use std::collections::{BTreeMap, HashMap};
 
@@ -53,8 +50,8 @@ pub(crate) struct Memory {
     first_view_ms: Option<u64>,
     aligning: HashMap<RangeId, u64>,
     overloaded_since: HashMap<NodeId, u64>,
-    /// Since when each node [`is_saturated`].
-    node_saturated_since: HashMap<NodeId, u64>,
+    /// Until when each node gives up no further leader with cached columns.
+    pub paused_until: HashMap<NodeId, u64>,
     /// Index of the range at which the next search for badly placed replicas starts.
     pub cursor: usize,
     pub trials: Trials,
@@ -62,19 +59,6 @@ pub(crate) struct Memory {
     pub saturated_since: HashMap<RangeId, u64>,
     /// Since when a gain is predicted for the merge of two warm ranges, each with its version.
     pub thin_since: HashMap<[(RangeId, u64); 2], u64>,
-}
-
-/// Whether `node` lacks CPU that another node might have. A machine or a quota that all of them share does not count.
-fn is_saturated(node: &NodeView, view: &ClusterView) -> bool {
-    let is_own_limit = |pool: CpuPool| {
-        let is_outside = |other: &NodeView| {
-            other.liveness == Liveness::Up
-                && [other.machine, other.quota].iter().flatten().all(|own| own.id != pool.id)
-        };
-        pool.busy_cores >= SATURATED * pool.cores && view.nodes.values().any(is_outside)
-    };
-    node.load_cores >= SATURATED * node.capacity_cores
-        || [node.machine, node.quota].into_iter().flatten().any(is_own_limit)
 }
 
 impl Memory {
@@ -111,11 +95,6 @@ impl Memory {
             self.overloaded_since.remove(&node);
             0
         }
-    }
-
-    /// For how many milliseconds `node` has been saturated.
-    pub fn saturated_ms(&self, node: NodeId, now_ms: u64) -> u64 {
-        self.node_saturated_since.get(&node).map_or(0, |since| now_ms.saturating_sub(*since))
     }
 
     /// Keeps other rules from moving replicas of `range` while they move to the nodes of its neighbour.
@@ -174,10 +153,7 @@ impl Memory {
         let first_view = *self.first_view_ms.get_or_insert(now);
         let is_warming_up = now < first_view.saturating_add(settings.cooldown_ms);
         let elapsed = self.last_ms.map(|last| now.saturating_sub(last));
-        let smoothing = elapsed.map_or(1.0, |ms| 1.0 - (-(ms as f64) / SMOOTHING_MS).exp());
-        let saturated = view.nodes.values().filter(|node| is_saturated(node, view));
-        self.node_saturated_since =
-            saturated.map(|node| (node.id, now - self.saturated_ms(node.id, now))).collect();
+        self.paused_until.retain(|_, until| now < *until);
         let mut ordered = HashMap::new();
         for range in &view.ranges {
             let id = range.descriptor.id;
@@ -212,7 +188,10 @@ impl Memory {
                     history.split_ms = Some(now);
                 }
             }
-            if range.leader.is_some() && history.leader != range.leader {
+            let has_other_leader = range.leader.is_some() && history.leader != range.leader;
+            let is_changed = has_other_leader || history.version != version;
+            history.columns = ColumnUse::next(history.columns, range, is_changed, now);
+            if has_other_leader {
                 if history.leader.is_some() {
                     history.cooldown_until_ms = now.saturating_add(settings.cooldown_ms);
                     history.leader_since_ms = Some(now);
@@ -221,7 +200,7 @@ impl Memory {
             }
             history.version = version;
             history.seen_ms = now;
-            history.update_load(range, view, settings, smoothing);
+            history.update_load(range, view, settings, elapsed);
         }
         if self.ranges.len() > view.ranges.len() {
             self.ranges.retain(|_, history| history.seen_ms == now);

@@ -16,12 +16,6 @@ use std::collections::{BTreeMap, HashMap};
 pub(crate) const NO_NODE: u32 = u32::MAX;
 /// Each rule explains at most this many ranges per round for which nothing is done.
 const DECLINED_MAX: usize = 64;
-/// A node that is saturated for so long gives up leaders with cached columns too. Filling columns mostly takes less time.
-const COLUMNS_YIELD_MS: u64 = 30_000;
-
-/// Explains [`SchedulingRound::keeps_columns`].
-pub(crate) const KEEPS_COLUMNS: &str =
-    "it keeps its leader, which has cached its columns and is not saturated";
 
 /// The state of one scheduling round.
 pub(crate) struct SchedulingRound<'a> {
@@ -231,14 +225,6 @@ impl<'a> SchedulingRound<'a> {
         self.memory.is_aligning(self.id(i), self.view.now_ms)
     }
 
-    /// Whether range `i` keeps its leader although another one would balance better. A new leader has to scan the rows
-    /// before queries are fast again, and the load of that scan would cause the next transfer.
-    pub fn keeps_columns(&self, i: usize) -> bool {
-        self.range(i).has_columns
-            && self.memory.saturated_ms(self.node_id(self.leaders[i]), self.view.now_ms)
-                < COLUMNS_YIELD_MS
-    }
-
     /// Whether decisions about range `i` are reported.
     pub fn is_in_focus(&self, i: usize) -> bool {
         self.focus.is_none_or(|focus| focus == self.id(i))
@@ -299,6 +285,7 @@ impl<'a> SchedulingRound<'a> {
         let leader = self.leaders[i];
         match action {
             Action::Transfer { to, .. } => {
+                self.pay(i);
                 let to = self.index_of(to);
                 self.shift_load(leader, to, self.cores[i]);
                 if let Some(node_state) = self.nodes.get_mut(leader as usize) {
@@ -312,6 +299,9 @@ impl<'a> SchedulingRound<'a> {
             }
             Action::Move { from, to, .. } => {
                 let (from, to) = (self.index_of(from), self.index_of(to));
+                if from == leader {
+                    self.pay(i);
+                }
                 if let Some(node_state) = self.nodes.get_mut(from as usize) {
                     node_state.replicas = node_state.replicas.saturating_sub(1);
                     node_state.used_bytes = node_state.used_bytes.saturating_sub(range.size_bytes);

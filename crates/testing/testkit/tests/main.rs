@@ -64,6 +64,7 @@ mod other_software;
 mod own_ranges;
 mod presplit;
 mod public_api;
+mod queried_leaders;
 mod readme_tour;
 mod reads_during_splits;
 mod recover_ranges;

@@ -5,7 +5,8 @@
 
 use crate::destination::Spread;
 use crate::node_state::NodeState;
-use crate::round::{KEEPS_COLUMNS, NO_NODE, SchedulingRound};
+use crate::price::Benefit;
+use crate::round::{NO_NODE, SchedulingRound};
 use crate::{Action, Rule};
 
 /// Number of ranges without a target, per node and per round, after which the search ends: each search
@@ -77,6 +78,8 @@ fn sources(
 
 fn leaders(round: &mut SchedulingRound<'_>) {
     let fair = Fair::of(round, |node_state| node_state.leaders, |node_state| node_state.may_lead);
+    // With as many ranges as nodes, the tolerance would leave half of the nodes without a leader.
+    let fair = Fair { least: fair.least.max(fair.mean.floor().min(1.0)), ..fair };
     let over =
         sources(round, fair, |node_state| node_state.leaders, |node_state| node_state.may_lead);
     if over.is_empty() {
@@ -121,28 +124,29 @@ fn transfer_leader(
     if history.is_some_and(|history| history.is_cooling_down(now)) {
         return;
     }
-    if round.keeps_columns(i) {
+    if let Err(unpaid) = round.weigh(i, Benefit::Share) {
         return round.decline(i, Rule::Count, |round| {
-            format!("{} leads {has} ranges; {KEEPS_COLUMNS}", round.node_id(from))
+            format!("{} leads {has} ranges; {unpaid}", round.node_id(from))
         });
     }
 
+    let source = &round.nodes[from as usize];
+    let stays = (source.cores - cores) / source.capacity() >= mean_load - band / 2.0
+        || cores / source.capacity() < band / 1000.0;
     let fits = |n: &u32| {
         let node_state = &round.nodes[*n as usize];
         let helps = has as f64 > fair.most || (node_state.leaders as f64) < fair.least;
         let load = (node_state.cores + cores) / node_state.capacity();
         let is_negligible = cores / node_state.capacity() < band / 1000.0;
+        let is_in_band = stays && (load <= mean_load + band / 2.0 || is_negligible);
         helps
             && has >= node_state.leaders + 2
-            && (load <= mean_load + band / 2.0 || is_negligible)
+            && (is_in_band || round.stays_about_even(i, source, node_state))
             && !history
                 .is_some_and(|history| history.left_recently(node_state.id(), now, round.settings))
     };
     let to = round.candidates(i).filter(fits).min_by_key(|&n| (round.nodes[n as usize].leaders, n));
-    let source = &round.nodes[from as usize];
-    let stays = (source.cores - cores) / source.capacity() >= mean_load - band / 2.0
-        || cores / source.capacity() < band / 1000.0;
-    if let Some(to) = to.filter(|_| stays) {
+    if let Some(to) = to {
         let (range, node) = (round.id(i), round.node_id(to));
         let reason = format!(
             "{} leads {has} ranges and {node} {}, the mean is {:.1}",
@@ -215,7 +219,7 @@ fn move_away(
         || !round.is_fully_live(i)
         || round.is_sending_enough(i)
         || round.is_aligning(i)
-        || (round.leaders[i] == from && round.keeps_columns(i))
+        || (round.leaders[i] == from && round.weigh(i, Benefit::Share).is_err())
     {
         return false;
     }

@@ -10,8 +10,10 @@
 //! of load already. Then those nodes make room first ([`super::swap`]).
 
 use crate::format::{Percent, Seconds};
-use crate::round::{KEEPS_COLUMNS, SchedulingRound};
-use crate::rules::possible_transfer::{CONSIDERED_MAX, PossibleTransfer, min_cores, offer};
+use crate::round::SchedulingRound;
+use crate::rules::possible_transfer::{
+    CONSIDERED_MAX, PossibleTransfer, best_transfer, min_cores, offer,
+};
 use crate::rules::swap::make_room;
 use crate::{Action, Rule};
 
@@ -107,7 +109,7 @@ fn relieve(
     {
         return true;
     }
-    let movable = ranges.iter().filter(|&&i| !round.keeps_columns(i as usize));
+    let movable = ranges.iter().filter(|&&i| round.weigh_load(i as usize).is_ok());
     let offers = movable.take(CONSIDERED_MAX).filter_map(|&i| offer(round, i as usize, from));
     let gap = |offer: &PossibleTransfer| load - round.nodes[offer.to as usize].load();
     let helps = |offer: &PossibleTransfer| (offer.source - offer.target).abs() <= 0.75 * gap(offer);
@@ -163,9 +165,6 @@ fn why_it_stays(
     if !round.is_free[i] {
         return format!("{head}; {}", round.why_not_free(i));
     }
-    if round.keeps_columns(i) {
-        return format!("{head}; {KEEPS_COLUMNS}");
-    }
     let history = round.history(i);
     if let Some(at) = history
         .filter(|history| history.has_new_leader(now, round.settings))
@@ -175,7 +174,11 @@ fn why_it_stays(
             (Seconds(now.saturating_sub(at)), Seconds(round.settings.cooldown_ms));
         return format!("{head}; its leader changed {age} ago, cooldown of {cooldown}");
     }
-    match offer(round, i, from) {
+    let best = best_transfer(round, i, from);
+    if let Some(Err(unpaid)) = best.as_ref().map(|best| round.weigh(i, best.benefit)) {
+        return format!("{head}; {unpaid}");
+    }
+    match best {
         Some(_) if cores < min_cores(round, from, ranges, mean, band) => {
             format!("{head}, but its {cores:.2} cores are too few: a transfer would not help")
         }

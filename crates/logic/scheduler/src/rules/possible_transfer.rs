@@ -1,6 +1,7 @@
 //! Finds leadership transfers that would help an overloaded node.
 
 use crate::node_state::NodeState;
+use crate::price::Benefit;
 use crate::round::SchedulingRound;
 
 /// Number of ranges per node that are considered when none fits.
@@ -12,6 +13,7 @@ pub(super) struct PossibleTransfer {
     pub(super) to: u32,
     pub(super) source: f64,
     pub(super) target: f64,
+    pub(super) benefit: Benefit,
 }
 
 /// Load in cores that a range must have for its transfer to be worth the interruption of its writes: an
@@ -44,10 +46,14 @@ pub(super) fn min_cores(
 
 /// The transfer of range `i` to the node that would be the coolest afterwards, if it may be transferred at
 /// all.
-pub(super) fn offer(round: &SchedulingRound<'_>, i: usize, from: u32) -> Option<PossibleTransfer> {
+pub(super) fn best_transfer(
+    round: &SchedulingRound<'_>,
+    i: usize,
+    from: u32,
+) -> Option<PossibleTransfer> {
     let now = round.view.now_ms;
     let history = round.history(i)?;
-    if !round.is_free[i] || history.has_new_leader(now, round.settings) || round.keeps_columns(i) {
+    if !round.is_free[i] || history.has_new_leader(now, round.settings) {
         return None;
     }
     let (cores, source) = (round.cores[i], &round.nodes[from as usize]);
@@ -62,5 +68,11 @@ pub(super) fn offer(round: &SchedulingRound<'_>, i: usize, from: u32) -> Option<
         to,
         source: (source.cores - cores) / source.capacity(),
         target: after(to),
+        benefit: Benefit::of_shift(cores, source, &round.nodes[to as usize]),
     })
+}
+
+/// The same, if it is worth its price.
+pub(super) fn offer(round: &SchedulingRound<'_>, i: usize, from: u32) -> Option<PossibleTransfer> {
+    best_transfer(round, i, from).filter(|best| round.weigh(i, best.benefit).is_ok())
 }

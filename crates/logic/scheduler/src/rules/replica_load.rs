@@ -10,6 +10,7 @@
 use crate::destination::Spread;
 use crate::format::{Bytes, Percent};
 use crate::node_state::NodeState;
+use crate::price::Benefit;
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::rules::leader_load::ranges_led_by;
 use crate::{Action, Rule};
@@ -42,7 +43,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             break;
         }
         let mut ranges = std::mem::take(&mut led[from as usize]);
-        ranges.retain(|&i| !round.keeps_columns(i as usize));
+        ranges.retain(|&i| round.weigh_load(i as usize).is_ok());
         for i in ranges.into_iter().take(CONSIDERED_MAX) {
             let load = round.nodes[from as usize].load();
             if load <= mean + band {
@@ -72,7 +73,9 @@ fn consider(round: &mut SchedulingRound<'_>, i: usize, from: u32, mean: f64, ban
     }
     let closes = |node_state: &NodeState<'_>| {
         let (is, then) = (node_state.load(), (node_state.cores + cores) / node_state.capacity());
-        is < mean - band && (left - then).abs() <= 0.75 * (load - is)
+        is < mean - band
+            && (left - then).abs() <= 0.75 * (load - is)
+            && round.weigh(i, Benefit::of_shift(cores, source, node_state)).is_ok()
     };
     if round.candidates(i).any(|n| closes(&round.nodes[n as usize])) {
         // A leadership transfer after the cooldown is enough.

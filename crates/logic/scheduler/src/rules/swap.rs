@@ -68,7 +68,9 @@ fn full_candidates(
     let now = round.view.now_ms;
     let may_go = |i: usize| {
         round.history(i).filter(|p| {
-            round.is_free[i] && !round.keeps_columns(i) && !p.has_new_leader(now, round.settings)
+            round.is_free[i]
+                && round.weigh_load(i).is_ok()
+                && !p.has_new_leader(now, round.settings)
         })
     };
     let small =

@@ -6,6 +6,7 @@
 use crate::Rule;
 use crate::cost_model::{BUSY, CostModel, Placed, merged_cost};
 use crate::format::{Gain, Percent};
+use crate::price::Benefit;
 use crate::round::SchedulingRound;
 use crate::rules::merge::merge_if_free;
 
@@ -18,7 +19,7 @@ const SAVING_MIN: f64 = 0.08;
 /// Least predicted gain. It is small, because two ranges may be a small part of the load.
 const GAIN_MIN: f64 = 0.01;
 
-/// Merges the pairs for which a gain has been predicted for `hot_after_ms`.
+/// Merges the pairs for which a gain has been predicted for `hot_after_ms`, and for long enough to pay for lost columns.
 pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     let earlier = std::mem::take(&mut round.memory.thin_since);
     let thin: Vec<_> =
@@ -51,12 +52,27 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         let pair = [left, right].map(|i| (round.id(i), round.range(i).descriptor.epoch.version));
         let since = earlier.get(&pair).copied().unwrap_or(now);
         round.memory.thin_since.insert(pair, since);
-        if now.saturating_sub(since) < round.settings.hot_after_ms {
+        let lasted_ms = now.saturating_sub(since);
+        let saved = Benefit::SavedMs((all_cores(&old) - all_cores(&new)) * lasted_ms as f64);
+        let losers = [left, right].map(|i| (round.leaders[i] != new[0].leader).then_some(i));
+        let mut unpaid = losers
+            .into_iter()
+            .flatten()
+            .filter_map(|i| Some((round.id(i), round.weigh(i, saved).err()?)));
+        if lasted_ms < round.settings.hot_after_ms {
             round.decline(left, Rule::Merge, |_| format!("{summary}: they merge if that lasts"));
+        } else if let Some((id, unpaid)) = unpaid.next() {
+            round.decline(left, Rule::Merge, |_| format!("{summary}; {id} waits, {unpaid}"));
         } else if merge_if_free(round, left, right, summary) {
+            losers.into_iter().flatten().for_each(|i| round.pay(i));
             model.replace(&old, &new);
         }
     }
+}
+
+/// What `ranges` cost their leaders and followers.
+fn all_cores(ranges: &[Placed]) -> f64 {
+    ranges.iter().flat_map(|range| range.members.iter().map(|&n| range.cores_on(n))).sum()
 }
 
 /// Writes per entry.
@@ -84,10 +100,6 @@ fn merged([left, right]: &[Placed; 2], is_right_larger: bool) -> Placed {
 }
 
 fn obstacle(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<&'static str> {
-    // The left leader leads the result, unless its replica has to move to the nodes of the right range.
-    let leader = round.leaders[left];
-    let loses_columns = (leader != round.leaders[right] && round.keeps_columns(right))
-        || (!round.members(right).contains(&leader) && round.keeps_columns(left));
     let (left, right, settings) = (round.range(left), round.range(right), round.settings);
     let boundary = right.descriptor.span.start();
     if round.memory.trials.protects(boundary, round.view.now_ms, settings.merge_after_ms) {
@@ -96,8 +108,6 @@ fn obstacle(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<&'
         Some("their boundary counts as an operator's, and stays while they are warm")
     } else if left.size_bytes.saturating_add(right.size_bytes) >= settings.split_bytes / 2 {
         Some("together they would soon be split for their size")
-    } else if loses_columns {
-        Some("one would lose the leader that has cached its columns")
     } else {
         None
     }

@@ -10,11 +10,13 @@
 //!   and get hotter when they are moved;
 //! * keys are sampled from the demand;
 //! * with a [`ClosedLoop`], entries and followers cost CPU, and nodes share a machine;
+//! * with a [`Dashboard`], load comes in bursts, and a new leader scans its rows;
 //! * nodes fail, restart and join.
 //!
 //! [`Demand`] describes the load, [`Simulation`] runs, and [`metrics::Metrics`] counts what the scheduler did.
 
 mod closed_loop;
+mod dashboard;
 mod demand;
 mod effects;
 mod metrics;
@@ -22,6 +24,7 @@ mod plan;
 mod simulation;
 mod world;
 
+pub use dashboard::Dashboard;
 pub use demand::{ClosedLoop, Demand, Spot};
 pub use simulation::Simulation;
 pub use world::Setup;

@@ -1,5 +1,6 @@
 //! Runs the simulation: the actual load, the reported load, and the effects of actions.
 
+use super::dashboard::Dashboard;
 use super::demand::{ClosedLoop, Demand};
 use super::metrics::Metrics;
 use super::plan::{Balancing, Plan};
@@ -31,6 +32,8 @@ pub(super) struct ActualLoad {
     pub(super) measured: (f64, f64),
     /// Leader that measured them.
     pub(super) measured_by: Option<NodeId>,
+    /// CPU time that the running query of a dashboard still needs.
+    pub(super) query_seconds: f64,
 }
 
 /// A scheduled event.
@@ -57,6 +60,8 @@ pub struct Simulation {
     pub demand: Demand,
     /// `None`: the demand is fixed, and nodes report neither their machine nor costs.
     pub closed_loop: Option<ClosedLoop>,
+    /// `None`: a fixed demand is steady.
+    pub dashboard: Option<Dashboard>,
     /// Requests per second of the closed loop.
     pub throughput: f64,
     pub(super) scheduler: Scheduler,
@@ -93,6 +98,7 @@ impl Simulation {
             events: BTreeMap::new(),
             serial: 0,
             closed_loop: None,
+            dashboard: None,
             throughput: 0.0,
             view,
             demand,
@@ -221,10 +227,12 @@ impl Simulation {
             let Some(leader) = range.leader else { continue };
             if actual.measured_by != Some(leader) {
                 actual.measured = (0.0, 0.0);
+                (range.has_columns, actual.query_seconds) = (false, 0.0);
                 actual.measured_by = Some(leader);
             }
             let noise = 0.98 + 0.04 * self.random.f64();
-            let cores = actual.demand.0 * served.get(&leader).copied().unwrap_or(0.0) * noise;
+            let wanted = self.dashboard.map_or(actual.demand.0, |d| d.serve(range, actual, now));
+            let cores = wanted * served.get(&leader).copied().unwrap_or(0.0) * noise;
             actual.measured.0 += (cores - actual.measured.0) * fast;
             actual.measured.1 += (cores - actual.measured.1) * slow;
             if (now + leader.0 * 70) % REPORT_MS < TICK_MS {

@@ -39,37 +39,29 @@ fn leaders_of_hot_ranges_are_transferred_to_cool_nodes() {
 }
 
 #[test]
-fn leaders_with_cached_columns_stay_until_their_node_is_saturated_for_long() {
-    let mut world = led([&[0.2, 0.2, 0.2, 0.2, 0.0, 0.0], &[0.05], &[0.05]]);
-    (1..=6).for_each(|id| world.get(id).has_columns = true);
-    for (load_cores, wait_ms, has_transfer) in [
-        (0.7, 0, false),
-        (0.7, 40_000, false),
-        (0.9, 1_000, false),
-        (0.9, 29_000, false),
-        (0.9, 1_000, true),
-    ] {
-        world.node(1).load_cores = load_cores;
-        world.wait(wait_ms);
-        let decisions = world.scheduler.decide(&world.view);
-        let is_transfer =
-            |decision: &crate::Decision| matches!(decision.action, Some(Action::Transfer { .. }));
-        assert_eq!(decisions.iter().any(is_transfer), has_transfer, "{decisions:?}");
+fn leaders_with_cached_columns_leave_one_at_a_time() {
+    let mut world = led([&[0.0; 9], &[], &[]]);
+    for range in &mut world.view.ranges {
+        (range.has_columns, range.size_bytes) = (true, 250 << 20);
+    }
+    assert!(world.decided_by(Rule::Count).contains("about 4.0 s of CPU: they are too new"));
+    assert_eq!(world.run(30_000), []);
+    for _ in 0..4 {
+        assert_eq!(world.run(4000).len(), 1);
     }
 }
 
 #[test]
-fn saturated_machine_costs_cached_columns_only_if_there_is_another_one() {
-    for machines in [[7, 7, 7], [7, 7, 8]] {
-        let mut world = led([&[0.2, 0.2, 0.2], &[0.05], &[0.05]]);
-        for (id, machine) in (1..).zip(machines) {
-            world.get(id).has_columns = true;
-            world.node(id).machine =
-                Some(crate::CpuPool { id: machine, cores: 1.0, busy_cores: 0.9 });
+fn load_moves_cached_columns_only_if_the_relief_pays_for_the_scan() {
+    for (bytes, wanted) in [(100 << 20, "hand r1"), (4 << 30, "the relief is not worth that")] {
+        let mut world = led([&[0.1, 0.1], &[0.0, 0.0], &[0.05, 0.05]]);
+        for range in &mut world.view.ranges {
+            (range.has_columns, range.size_bytes) = (true, bytes);
         }
-        assert!(world.decided_by(Rule::LeaderLoad).contains("has cached its columns"));
-        world.wait(30_000);
-        assert_eq!(world.decided_by(Rule::LeaderLoad).contains("hand r1"), machines[2] == 8);
+        assert!(world.decided_by(Rule::LeaderLoad).contains("too new to know its load"));
+        world.wait(200_000);
+        let decided = world.decided_by(Rule::LeaderLoad);
+        assert!(decided.contains(wanted), "{decided}");
     }
 }
 

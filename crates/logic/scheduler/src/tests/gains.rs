@@ -227,14 +227,14 @@ fn warm_merges_keep_the_boundaries_of_an_operator() {
 }
 
 #[test]
-fn warm_merges_give_no_cached_columns_to_another_leader() {
+fn warm_merges_give_up_cached_columns_once_they_would_have_saved_the_scan() {
     let mut run = start(shared(8, 1), writers(64));
     run.view.ranges.iter_mut().for_each(|range| range.has_columns = true);
-    let mut leaders: Vec<_> = run.view.ranges.iter().map(|range| range.leader).collect();
-    run.run(60_000);
-    leaders.dedup();
-    assert_eq!(Vec::from_iter(run.view.ranges.iter().map(|range| range.leader)), leaders);
-    expect_explained(&run, &["has cached its columns"]);
+    run.run(4000);
+    assert_eq!(run.view.ranges.len(), 8);
+    expect_explained(&run, &["has cached its columns", "would not have saved that yet"]);
+    run.run(40_000);
+    assert_eq!(run.view.ranges.len(), 1, "{:?}", run.log);
 }
 
 #[test]

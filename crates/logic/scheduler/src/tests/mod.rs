@@ -2,6 +2,7 @@
 
 mod balance;
 mod damage;
+mod dashboard;
 mod gains;
 mod memory;
 mod merges;

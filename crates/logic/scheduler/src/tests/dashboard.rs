@@ -1,0 +1,97 @@
+//! Leaders with cached columns spread over the nodes, and then stay.
+
+use crate::simulator::{Dashboard, Demand, Setup, Simulation};
+use crate::{Intent, Scheduler, Settings};
+use isotherm_types::NodeId;
+
+const TWO_MINUTES_MS: u64 = 120_000;
+
+/// Three nodes whose ranges have these `weights` in a load of `cores`.
+fn start(weights: &[f64], cores: f64, mebibytes: u64, every_ms: u64) -> Simulation {
+    let (ranges, bytes) = (weights.len() as u64, mebibytes << 20);
+    let setup = Setup { seed: every_ms, ranges, bytes, capacity: 2.0, ..Setup::default() };
+    let settings = Settings { ranges_min: weights.len(), hot_cores: 64.0, ..Settings::default() };
+    let mut run = Simulation::new(setup, Demand::base(weights, cores), Scheduler::new(settings));
+    run.dashboard = Some(Dashboard { every_ms });
+    run
+}
+
+/// Small and large tables under light and heavy, frequent and rare queries.
+fn for_each_table(test: impl Fn(&mut Simulation, &str)) {
+    for (ranges, mebibytes) in [(6, 1), (8, 200), (16, 200), (48, 50)] {
+        for cores in [0.01, 0.8] {
+            for every_ms in [1000, 2000, 15_000] {
+                let mut run = start(&vec![1.0; ranges], cores, mebibytes, every_ms);
+                run.run(60_000);
+                test(&mut run, &format!("{ranges} ranges, {cores} cores, every {every_ms} ms"));
+            }
+        }
+    }
+}
+
+fn restart_all(run: &mut Simulation) {
+    for id in [1, 2, 3].map(NodeId) {
+        run.view.nodes.get_mut(&id).expect("a node").intent = Intent::Draining;
+        run.run(3000);
+        run.stop(id);
+        run.run(3000);
+        run.start(id);
+        run.view.nodes.get_mut(&id).expect("a node").intent = Intent::Active;
+        run.run(3000);
+    }
+}
+
+fn expect_spread_for_good(run: &mut Simulation, case: &str) {
+    run.run(TWO_MINUTES_MS);
+    let led = |&id| run.view.ranges.iter().filter(|range| range.leader == Some(id)).count();
+    let leaders: Vec<_> = run.view.nodes.keys().map(led).collect();
+    let mean = run.view.ranges.len() as f64 / leaders.len() as f64;
+    let is_fair = |&has: &usize| (has as f64 - mean).abs() <= (mean / 10.0).max(1.0);
+    assert!(leaders.iter().all(is_fair), "{case}: {leaders:?}");
+    // A node may have replicas only of ranges whose leaders have no other.
+    assert!(leaders.iter().filter(|&&has| has == 0).count() <= 1, "{case}: {leaders:?}");
+    expect_rest(run, case);
+}
+
+fn expect_rest(run: &mut Simulation, case: &str) {
+    run.log.clear();
+    run.run(300_000);
+    assert!(run.log.is_empty(), "{case}: {:?}", run.log);
+}
+
+#[test]
+fn restarted_nodes_get_their_share_of_queried_leaders() {
+    for_each_table(|run, case| {
+        restart_all(run);
+        expect_spread_for_good(run, case);
+    });
+}
+
+#[test]
+fn new_nodes_get_their_share_of_queried_leaders() {
+    for restarts in [true, false] {
+        for_each_table(|run, case| {
+            if restarts {
+                restart_all(run);
+            }
+            for _ in 0..3 {
+                run.join();
+            }
+            expect_spread_for_good(run, case);
+        });
+    }
+}
+
+#[test]
+fn bursts_of_queries_move_no_leader() {
+    for_each_table(expect_rest);
+}
+
+#[test]
+fn uneven_load_of_queries_is_spread_below_saturation() {
+    let mut run = start(&[10.0, 1.0, 1.0].repeat(3), 0.8, 200, 1000);
+    run.view.ranges.iter_mut().for_each(|range| range.has_columns = true);
+    run.run(TWO_MINUTES_MS);
+    assert!(run.unevenness() < 0.2, "{:?}", run.demanded());
+    expect_rest(&mut run, "uneven");
+}
