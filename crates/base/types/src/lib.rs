@@ -6,6 +6,7 @@
 
 pub mod activity;
 mod backoff;
+pub mod boundary;
 mod cluster_version;
 mod descriptor;
 mod epoch;

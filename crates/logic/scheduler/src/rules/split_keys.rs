@@ -1,7 +1,7 @@
 //! Chooses split keys from the weighted sample of a range's keys.
 
 use crate::KeySample;
-use isotherm_types::{Key, KeyRange};
+use isotherm_types::{Key, KeyRange, boundary};
 use std::collections::BTreeMap;
 
 /// A key with more than this share of the sample dominates the range: no split balances it.
@@ -78,43 +78,58 @@ pub(crate) fn choose(span: &KeyRange, sample: &[KeySample], pieces: usize) -> Cu
     if own <= ONE_KEY && shares.len() < SCANNED_ROWS_MIN {
         return Cut::FewRows(shares.len());
     }
-    // The load share left of a split at each key. The first key of the span is no split key.
-    let mut left = 0.0;
-    let mut cuts = Vec::with_capacity(shares.len());
-    for Share { key, share, .. } in &shares {
-        if left > 0.0 || key != span.start() {
-            cuts.push((key.clone(), left));
-        }
-        left += share;
+    let gaps = gaps(&shares);
+    if gaps.is_empty() {
+        return Cut::NoSample;
     }
-    let nearest = |to: f64| {
-        let off = |cut: &&(Key, f64)| (cut.1 - to).abs();
-        cuts.iter().min_by(|a, b| off(a).total_cmp(&off(b)))
-    };
     let mut chosen: Vec<(Key, f64)> =
-        (1..pieces).filter_map(|n| nearest(n as f64 / pieces as f64).cloned()).collect();
-    chosen.dedup();
-    chosen.retain(|(_, left)| *left > 0.0);
+        (1..pieces).filter_map(|n| cut_near(&gaps, n as f64 / pieces as f64, pieces)).collect();
+    chosen.dedup_by(|a, b| a.0 == b.0);
     let at = with_shares(&chosen);
     let largest = at.1.iter().copied().fold(0.0, f64::max);
     if largest > 1.0 - SIDE_MIN {
-        let middle: Vec<_> = nearest(0.5).cloned().into_iter().collect();
+        let middle: Vec<_> = cut_near(&gaps, 0.5, 2).into_iter().collect();
         let (keys, shares) = with_shares(&middle);
         return Cut::At { keys, shares };
     }
     Cut::At { keys: at.0, shares: at.1 }
 }
 
-/// The key with half of the sampled load on each side, if there is one inside the span.
+/// A key with about half of the sampled load on each side, if there is one inside the span.
 pub(crate) fn median(span: &KeyRange, sample: &[KeySample]) -> Option<Key> {
+    let cut = cut_near(&gaps(&shares(span, sample)), 0.5, 2);
+    cut.map(|(key, _)| key).or_else(|| highest(span, sample))
+}
+
+/// A possible boundary between two neighbours of the sample.
+struct Gap {
+    key: Key,
+    /// Load share below it.
+    left: f64,
+    divided_prefixes: usize,
+}
+
+fn gaps(shares: &[Share]) -> Vec<Gap> {
     let mut left = 0.0;
-    for Share { key, share, .. } in shares(span, sample) {
-        if left + share / 2.0 >= 0.5 && key != *span.start() {
-            return Some(key);
+    let gap = |pair: &[Share]| {
+        let (below, above) = (&pair[0].key, &pair[1].key);
+        left += pair[0].share;
+        Gap {
+            key: boundary::between(below, above),
+            left,
+            divided_prefixes: boundary::divided_prefixes(below, above),
         }
-        left += share;
-    }
-    None
+    };
+    shares.windows(2).map(gap).collect()
+}
+
+/// The boundary near the load share `to` that divides the fewest prefixes, or else the nearest one, with the share below it.
+fn cut_near(gaps: &[Gap], to: f64, pieces: usize) -> Option<(Key, f64)> {
+    let off = |gap: &Gap| (gap.left - to).abs();
+    let slack = boundary::SLACK / pieces as f64;
+    let rank = |gap: &Gap| if off(gap) <= slack { gap.divided_prefixes } else { usize::MAX };
+    let best = gaps.iter().min_by(|a, b| rank(a).cmp(&rank(b)).then(off(a).total_cmp(&off(b))))?;
+    Some((best.key.clone(), best.left))
 }
 
 /// The highest sampled key, unless it is the first key of the span.

@@ -282,3 +282,30 @@ fn splits_per_node_limits_splits_hottest_first() {
         "#,
     );
 }
+
+#[test]
+fn splits_keep_the_keys_of_a_prefix_together_if_the_pieces_stay_even() {
+    let keys = ["c/a/1/x", "c/b/1/x", "c/b/1/y", "c/b/2/x", "c/c/1/x"];
+    for (weights, wanted) in [
+        ([42., 8., 5., 20., 25.], "c/b/"),
+        ([20., 30., 4., 4., 42.], "c/c/"),
+        ([20., 30., 5., 25., 20.], "c/b/2/"),
+        ([20., 30., 30., 10., 10.], "c/b/1/y"),
+    ] {
+        for (cores, bytes) in [(0.4, 1 << 20), (0.1, 300 << 20)] {
+            let mut world = hot(cores, &Vec::from_iter(keys.into_iter().zip(weights)));
+            world.get(1).size_bytes = bytes;
+            let decided = world.actions();
+            assert!(decided.contains(&format!("split r1 at {wanted}:")), "{decided}");
+        }
+    }
+}
+
+#[test]
+fn hot_keys_and_growing_ends_are_cut_off_within_their_prefix() {
+    let mut world = hot(0.9, &[("c/a/1", 1.), ("c/b/2", 8.), ("c/c/3", 1.)]);
+    assert!(world.actions().contains(r"at c/b/2, c/b/2\x00:"));
+    let mut world = hot(0.9, &[("c/a/1", 1.), ("c/b/2", 1.), ("c/b/3", 1.)]);
+    world.get(1).load.fast = writes(0.9, 10_000., 9_500.);
+    assert!(world.actions().contains("at c/b/3:"));
+}

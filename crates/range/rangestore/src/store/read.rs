@@ -124,8 +124,8 @@ impl Store {
         let data = self.ctx.data.clone();
         let cut = move |_: &mut SliceBudget<'_>| {
             let is_large = data.approximate_size(&span) > least_bytes;
-            let cuts = is_large.then(|| data.snapshot().cuts(&span, 2).ok()).flatten()?;
-            cuts.into_iter().next().filter(|key| span.contains(key) && *key != *span.start())
+            let middle = is_large.then(|| data.snapshot().middle(&span).ok()).flatten()?;
+            middle.filter(|key| span.contains(key) && *key != *span.start())
         };
         self.ctx.scans.run(cut).await.ok().flatten()
     }

@@ -340,6 +340,23 @@ fn cuts_divide_a_span_evenly_by_size_on_disk() {
     }
 }
 
+#[test]
+fn middle_of_a_span_lies_between_two_customers() {
+    let tmp = tempfile::tempdir().expect("tempdir");
+    let engine = open(tmp.path());
+    let mut overlay = Overlay::new(&engine);
+    for number in 0..40_000_u32 {
+        let key = Key::from(format!("meter/{}/{number:08}", number / 9500));
+        let value = Some(Bytes::from(vec![number as u8; 100]));
+        overlay.set(&key, value, Timestamp(1), 0).expect("in memory");
+    }
+    write(&engine, &mut overlay);
+    engine.flush().expect("flushed");
+    let middle = |span: KeyRange| engine.snapshot().middle(&span).expect("readable").expect("rows");
+    assert_eq!(middle(KeyRange::all()), "meter/2/");
+    assert!(middle(KeyRange::prefix(b"meter/2/")).starts_with(b"meter/2/0002"));
+}
+
 /// Values of every key by timestamp; `None` if it was deleted.
 type Model = BTreeMap<Vec<u8>, BTreeMap<u64, Option<String>>>;
 

@@ -7,7 +7,7 @@ use super::snapshot::DataSnapshot;
 use super::versions::{cost, raw_version_at};
 use crate::Result;
 use crate::key::{self, bounds};
-use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind, boundary};
 use rocksdb::ReadOptions;
 use std::ops::ControlFlow;
 
@@ -154,6 +154,24 @@ impl DataSnapshot {
             }
         }
         Ok(cuts)
+    }
+
+    /// A key that about halves `span` by size on disk, if possible without dividing the keys of a prefix.
+    pub fn middle(&self, span: &KeyRange) -> Result<Option<Key>> {
+        let Some(cut) = self.cuts(span, 2)?.pop() else { return Ok(None) };
+        let whole = self.raw.live_size(span).max(1) as f64;
+        let share_below = |key: &Key| match KeyRange::new(span.start().clone(), key.clone()) {
+            Ok(below) => self.raw.live_size(&below) as f64 / whole,
+            Err(_) => 0.0,
+        };
+        let first_from = |key: &Key| {
+            let rest = KeyRange::new(key.clone(), span.end().clone()).ok()?;
+            self.edge(&rest, true).ok().flatten()
+        };
+        // The cut is computed, and only stored keys show where the separators are.
+        let near =
+            first_from(&cut).and_then(|key| boundary::near_middle(&key, share_below, first_from));
+        Ok(near.or(Some(cut)))
     }
 
     /// The first or the last key of a span, visible or not.
