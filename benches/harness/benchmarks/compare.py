@@ -7,7 +7,7 @@ clock drift; etcd confirms reads with a quorum. A single gRPC client uses anothe
 
 Isotherm has its default settings, unless a variant names its ranges.
 The sums run first and without writers, and come from cached columns. For the next 15
-minutes the scheduler [keeps the leaders](../docs/book/programming/columns.md#leaders-stay-in-place) of those columns,
+minutes release 3 [keeps the leaders](../docs/book/programming/columns.md#when-leaders-change) of those columns,
 instead of merging all ranges for the puts. That time can end during the last loads, as the number of ranges shows.
 `merging` measures puts without earlier sums, and `totals` measures scans.
 
