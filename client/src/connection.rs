@@ -289,12 +289,22 @@ impl Connection {
     }
 
     /// Sends one request to the presumed leader of `route`, and updates the route from the result.
-    pub async fn attempt(
+    pub fn attempt(
         &self,
         route: &Route,
         attempts: &Attempts<'_>,
         body: range_request::Body,
-    ) -> Result<range_response::Body, Failed> {
+    ) -> impl Future<Output = Result<range_response::Body, Failed>> {
+        self.attempt_step(route, attempts, body).map_ok(|(body, _)| body)
+    }
+
+    /// The same, with [`Reply::step_ts`].
+    pub async fn attempt_step(
+        &self,
+        route: &Route,
+        attempts: &Attempts<'_>,
+        body: range_request::Body,
+    ) -> Result<(range_response::Body, Option<Timestamp>), Failed> {
         attempts.mark(TracePart::Routing);
         let node = route.target();
         let started = Instant::now();
@@ -309,9 +319,9 @@ impl Connection {
         };
         waiting.disarm();
         self.note_trouble(node, sent.as_ref().err().map(|error| error.why.clone()));
-        let (sent, times) = match sent {
-            Ok(Reply { body, times }) => (Ok(body), times),
-            Err(error) => (Err(error), None),
+        let (sent, times, step_ts) = match sent {
+            Ok(Reply { body, times, step_ts }) => (Ok(body), times, step_ts),
+            Err(error) => (Err(error), None, None),
         };
         let sent = match sent {
             // A node of another cluster has taken over the address: our node did not get the request.
@@ -340,7 +350,7 @@ impl Connection {
                     );
                     tracer.mark_response(is_write, times.map(|times| *times));
                 }
-                Ok(body)
+                Ok((body, step_ts))
             }
             Err(lost) if lost.is_indeterminate => {
                 route.no_response_from(node);

@@ -18,6 +18,7 @@ use isotherm_proto::internal::{
 use isotherm_transport::{
     QueueError, QueueReceiver, QueueSender, connect_as, gather_with_pauses, queue,
 };
+use isotherm_types::Timestamp;
 use isotherm_types::limits;
 use parking_lot::Mutex;
 use prost::Message;
@@ -54,6 +55,8 @@ pub(crate) struct Reply {
     pub body: range_response::Body,
     /// Where the time went on the node, if the request asked and the node measures it.
     pub times: Option<Box<RequestTimes>>,
+    /// The timestamp of the entry of a step, if the node reports it.
+    pub step_ts: Option<Timestamp>,
 }
 
 struct Entry {
@@ -245,7 +248,10 @@ async fn run(
                 for response in message.responses {
                     let entry = waiting.shard(response.id).lock().remove(&response.id);
                     if let (Some(entry), Some(body)) = (entry, response.body) {
-                        let _ = entry.response.send(Ok(Reply { body, times: response.times }));
+                        let step_ts =
+                            (response.step_ts != 0).then_some(Timestamp(response.step_ts));
+                        let _ =
+                            entry.response.send(Ok(Reply { body, times: response.times, step_ts }));
                     }
                 }
             }

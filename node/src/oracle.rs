@@ -45,7 +45,10 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// An outage that lasts longer is not taken for an election of the meta service.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
 
-type Caller = oneshot::Sender<Result<Timestamp, OracleError>>;
+struct Caller {
+    accepts_lease: bool,
+    response: oneshot::Sender<Result<Timestamp, OracleError>>,
+}
 
 /// The source of timestamps for the replicas of the node.
 #[derive(Clone)]
@@ -86,21 +89,29 @@ impl Oracle {
         isotherm_task::spawn(isotherm_task::until("timestamps", stop, run));
         Self { meta, waiting, notice, is_down, down_since }
     }
-}
 
-impl TimestampSource for Oracle {
-    fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
+    fn request(&self, accepts_lease: bool) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
         if self.is_down() {
             let why =
                 if self.meta.waits_for_clock() { DOUBTFUL_CLOCK } else { "it does not respond" };
             return Box::pin(async move { Err(OracleError(why.to_owned())) });
         }
         let (caller, response) = oneshot::channel();
-        let sent = self.waiting.try_send(caller);
+        let sent = self.waiting.try_send(Caller { accepts_lease, response: caller });
         Box::pin(async move {
             sent.map_err(|_| OracleError("too many operations wait for timestamps".to_owned()))?;
             response.await.unwrap_or_else(|_| Err(OracleError("stopping".to_owned())))
         })
+    }
+}
+
+impl TimestampSource for Oracle {
+    fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
+        self.request(false)
+    }
+
+    fn leased_timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
+        self.request(true)
     }
 
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
@@ -178,7 +189,7 @@ impl Task {
             tracing::warn!(why, "timestamp oracle unavailable: writes are refused");
         }
         while let Ok(caller) = self.callers.try_recv() {
-            let _ = caller.send(Err(OracleError(why.to_owned())));
+            let _ = caller.response.send(Err(OracleError(why.to_owned())));
         }
     }
 
@@ -240,11 +251,12 @@ impl Task {
                         self.callers.recv_many(&mut callers, SHARE_MAX - n).now_or_never();
                         coalescer.note(callers.len() > n);
                     }
-                    callers.retain(|w| !w.is_closed());
+                    callers.retain(|caller| !caller.response.is_closed());
                     if callers.is_empty() {
                         continue;
                     }
                     let count = callers.len() as u32;
+                    request.accepts_lease = callers.iter().all(|caller| caller.accepts_lease);
                     metrics::counter!(names::TIMESTAMP_REQUESTS).increment(1);
                     metrics::counter!(names::TIMESTAMPS).increment(u64::from(count));
                     in_flight.push_back(Request { id: next, sent: Instant::now(), callers });
@@ -260,7 +272,7 @@ impl Task {
             }
         };
         for caller in in_flight.into_iter().flat_map(|r| r.callers) {
-            let _ = caller.send(Err(OracleError(error.clone())));
+            let _ = caller.response.send(Err(OracleError(error.clone())));
         }
         error
     }
@@ -281,7 +293,7 @@ impl Task {
                 self.mark_down(&text);
             }
             for caller in request.callers {
-                let _ = caller.send(Err(OracleError(text.clone())));
+                let _ = caller.response.send(Err(OracleError(text.clone())));
             }
             return Err(text);
         }
@@ -293,7 +305,7 @@ impl Task {
         }
         for (ts, caller) in (response.first..).zip(request.callers) {
             // The timestamp of a caller that gave up stays unused.
-            let _ = caller.send(Ok(Timestamp(ts)));
+            let _ = caller.response.send(Ok(Timestamp(ts)));
         }
         Ok(())
     }

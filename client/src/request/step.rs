@@ -11,14 +11,15 @@ use futures::future::BoxFuture;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{range_request, range_response};
 use isotherm_proto::{Retry, WireError};
-use isotherm_types::{KeyRange, NodeId};
+use isotherm_types::{KeyRange, NodeId, Timestamp};
 use std::time::{Duration, Instant};
 
 /// How long a step that holds keys elsewhere pauses for a new route. It covers a split or a transfer of leadership.
 const HOLDING_PAUSES_MAX: Duration = Duration::from_millis(100);
 
-/// The encoded reply, or `None` if the keys are not in one range; and whether the outcome of some copy is unknown.
-type StepResponse = (Result<Option<Bytes>, WireError>, bool);
+/// The encoded reply with the timestamp of its entry, or `None` if the keys are not in one range; and
+/// whether the outcome of some copy is unknown.
+type StepResponse = (Result<Option<(Bytes, Option<Timestamp>)>, WireError>, bool);
 
 impl Client {
     /// The last known span of the range that has `key`.
@@ -63,9 +64,9 @@ impl Client {
                     }
                     Ok(route) => {
                         let body = range_request::Body::Step(step.clone());
-                        match connection.attempt(&route, &attempts, body).await {
-                            Ok(range_response::Body::Step(reply)) => {
-                                return (Ok(Some(reply)), is_in_doubt);
+                        match connection.attempt_step(&route, &attempts, body).await {
+                            Ok((range_response::Body::Step(reply), ts)) => {
+                                return (Ok(Some((reply, ts))), is_in_doubt);
                             }
                             Ok(_) => {
                                 let why = "a step has a response of the wrong kind";

@@ -233,6 +233,10 @@ impl Watch {
             self.hold = Some((self.client.hold(at).await?, None));
             (self.after, self.phase) = (at, self.snapshot(self.options.span.clone(), at));
         } else {
+            // Only a timestamp that the leaders have seen is sure to lie below their later writes (ADR 0001).
+            let round =
+                Round { connection: &connection, options: &self.options, after: at, until: at };
+            round.gather(vec![self.options.span.clone()], &mut self.memory).await?;
             self.set_ready(Vec::new(), Some(at), Source::ByTime);
             (self.after, self.phase) = (at, Phase::Live(Instant::now()));
         }

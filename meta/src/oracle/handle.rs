@@ -7,10 +7,11 @@ use super::physical_clock::wall_us;
 use super::refusal::Refusal;
 use super::rounds::{self, Request};
 use super::shared::Shared;
+use crate::metrics as names;
 use crate::state::{LeaderId, MetaState};
 use isotherm_raft::Group;
 use isotherm_task::{TaskTracker, until};
-use isotherm_types::{FaultSet, NodeId, Timestamp};
+use isotherm_types::{Fault, FaultSet, NodeId, Timestamp};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
@@ -69,6 +70,21 @@ impl Oracle {
             let _ = request.reply.send(Err(refusal));
         }
         response
+    }
+
+    /// Issues `count` timestamps at once if this member has a lease and a window, and returns the first.
+    pub fn issue_by_lease(&self, count: u32) -> Option<Timestamp> {
+        let Shared { me, group, issuer, faults, .. } = &*self.shared;
+        let window = group.state().read().window();
+        let term = match faults.is_on(Fault::FrozenOracleClock) {
+            false => group.leased_term()?,
+            true => window.leader_id.term,
+        };
+        let leader_id = LeaderId { term, member: *me };
+        let first =
+            issuer.lock().issue(window, leader_id, count, Instant::now(), wall_us()).ok()?;
+        metrics::counter!(names::TIMESTAMPS_ISSUED).increment(count.into());
+        Some(first)
     }
 
     /// Waits for `count` consecutive timestamps and returns the first.

@@ -18,6 +18,8 @@
 //!   the request arrived, and all timestamps returned before that are from this window, below `next`, or
 //!   from an earlier one. However long the leader pauses after the round, the response is above all
 //!   timestamps returned before the request. No more than that is guaranteed.
+//! * If a request accepts that, the lease of the leader replaces the round. Its sender then has to guard against clocks that
+//!   have stood still (ADR 0001).
 //!
 //! The physical part of timestamps is for operators, the retention and deadlines: see [`PhysicalClock`].
 //!

@@ -63,12 +63,15 @@ fn refuse(id: u64, error: WireError) -> PendingResponse {
 
 /// Passes the request to the oracle at once; the future waits for the response.
 fn begin(oracle: &Oracle, meta: Arc<Meta>, request: pb::TimestampsRequest) -> PendingResponse {
-    let pb::TimestampsRequest { id, count, node_id, .. } = request;
+    let pb::TimestampsRequest { id, count, node_id, accepts_lease, .. } = request;
     if !(1..=COUNT_MAX).contains(&count) {
         let why = format!("{count} timestamps cannot be given at once, only 1 to {COUNT_MAX}");
         return refuse(id, invalid(why));
     }
-    let response = oracle.request(count);
+    let response = match accepts_lease.then(|| oracle.issue_by_lease(count)).flatten() {
+        Some(first) => futures::future::ready(Ok(Ok(first))).left_future(),
+        None => oracle.request(count).right_future(),
+    };
     async move {
         let late = Refusal::Unavailable("the oracle did not answer in time");
         let stopping = Refusal::Unavailable("this meta member is stopping");

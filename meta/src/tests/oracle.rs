@@ -176,3 +176,22 @@ async fn members_150_ms_apart_issue_timestamps_and_replace_their_leader() {
         member.close().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lease_of_an_isolated_leader_ends_before_its_successor_issues() {
+    let dir = tempfile::tempdir().unwrap();
+    let net = Arc::new(Net::default());
+    let members = three_members(&net, dir.path()).await;
+    let (old, _) = request_any(&members, None, 1).await;
+    let oracle = &members[old].parts.oracle;
+    eventually("the leader has a lease", || oracle.issue_by_lease(1).is_some()).await;
+    assert_eq!(members[(old + 1) % 3].parts.oracle.issue_by_lease(1), None);
+    net.isolate(members[old].parts.meta.me(), true);
+    let (_, later) = request_any(&members, Some(old), 1).await;
+    assert_eq!(oracle.issue_by_lease(1), None);
+    oracle.faults().set(Fault::FrozenOracleClock, 1);
+    assert!(oracle.issue_by_lease(1).unwrap() < later, "the control issues a stale timestamp");
+    for member in members {
+        member.close().await;
+    }
+}

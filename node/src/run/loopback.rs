@@ -47,7 +47,7 @@ impl LocalNode for Loopback {
         let ready = ready.ok_or_else(|| Status::unavailable("this node is stopping"))?;
         let requests = requests.take_until(self.stop.clone().cancelled_owned()).map(Ok).boxed();
         // Unrestricted, like the certificate of a node: the gateway has checked and audited its callers.
-        Ok(RangeRpc(ready).open_stream(Principal::default(), requests)?.boxed())
+        Ok(RangeRpc(ready).open_stream(Principal::default(), true, requests)?.boxed())
     }
 }
 

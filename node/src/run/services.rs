@@ -152,7 +152,11 @@ impl Services {
         self.redis.open(store);
         let pools = process.config.tuning.memory();
         let transactions = Transactions::start(
-            StepSender { client: self.client.clone(), oracle: oracle.clone() },
+            StepSender {
+                client: self.client.clone(),
+                oracle: oracle.clone(),
+                store: store.clone(),
+            },
             store.clone(),
             &pools,
             process.servers.clone(),

@@ -42,12 +42,17 @@ impl RangeRpc {
     pub fn open_stream(
         &self,
         sender: Principal,
+        is_local: bool,
         requests: BoxStream<'static, Result<pb::RangeRequests, Status>>,
     ) -> Result<ResponseStream<pb::RangeResponses>, Status> {
         let ready = self.ready()?;
         let limits = ready.stream_limits(RESPONSES_WAITING_MAX, RESPONSES_WAITING_BYTES);
         let (outbound, responses) = response_channel(limits);
-        isotherm_task::spawn(range_stream::serve(Served::new(ready, sender), requests, outbound));
+        isotherm_task::spawn(range_stream::serve(
+            Served::new(ready, sender, is_local),
+            requests,
+            outbound,
+        ));
         Ok(responses)
     }
 }
@@ -87,7 +92,7 @@ impl RangeService for RangeRpc {
         request: Request<Streaming<pb::RangeRequests>>,
     ) -> Result<Response<Self::StreamStream>, Status> {
         let sender = Principal::of(&request);
-        self.open_stream(sender, Box::pin(request.into_inner())).map(Response::new)
+        self.open_stream(sender, false, Box::pin(request.into_inner())).map(Response::new)
     }
 
     async fn aggregate(

@@ -28,7 +28,7 @@ async fn serve_stream(
         for request in message.requests {
             if let Some(error) = other_cluster(own, message.cluster_id) {
                 let body = Some(range_response::Body::Error(error));
-                responses.push(pb::RangeResponse { id: request.id, body, times: None });
+                responses.push(pb::RangeResponse { id: request.id, body, ..Default::default() });
                 continue;
             }
             let (range, version) = (request.range_id, request.version);
@@ -48,7 +48,11 @@ async fn serve_stream(
                 Reply::Silence => continue,
                 Reply::HangUp => return,
             };
-            responses.push(pb::RangeResponse { id: request.id, body: Some(body), times: None });
+            responses.push(pb::RangeResponse {
+                id: request.id,
+                body: Some(body),
+                ..Default::default()
+            });
         }
         let _ = outbound.send(Ok(pb::RangeResponses { responses })).await;
     }
@@ -60,7 +64,7 @@ async fn respond_later(
     outbound: mpsc::Sender<Result<pb::RangeResponses, Status>>,
 ) {
     let Ok(body) = body.await else { return };
-    let responses = vec![pb::RangeResponse { id, body: Some(body), times: None }];
+    let responses = vec![pb::RangeResponse { id, body: Some(body), ..Default::default() }];
     let _ = outbound.send(Ok(pb::RangeResponses { responses })).await;
 }
 

@@ -22,6 +22,7 @@ use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{
     PointResult, RangeRequest, RangeResponse, Reserve, range_request, range_response,
 };
+use isotherm_rangestate::txn::TxnStep;
 use isotherm_rangestore::{
     HeldRequests, Op, Progress, RangeError, Stage, StageTimer, WriteOutcome, WriteRequest,
 };
@@ -83,6 +84,15 @@ pub(super) fn start_all(
     refused
 }
 
+fn write_response(id: u64, outcome: Result<WriteOutcome, RangeError>) -> RangeResponse {
+    let ts = outcome.as_ref().map_or(0, |outcome| outcome.ts.get());
+    let mut response = response(id, outcome.map(write_body));
+    if matches!(response.body, Some(range_response::Body::Step(_))) {
+        response.step_ts = ts;
+    }
+    response
+}
+
 /// The operation of a bulk write. In its own task, because those of other streams wait behind it.
 fn bulk_operation(
     context: Context,
@@ -118,7 +128,7 @@ fn write_group(context: Context, group: WriteGroup) -> Operation {
         let (mut responses, mut rest) = (Vec::with_capacity(ids.len()), Vec::new());
         for (id, progress) in ids.into_iter().zip(started) {
             match progress {
-                Progress::Done(outcome) => responses.push(response(id, outcome.map(write_body))),
+                Progress::Done(outcome) => responses.push(write_response(id, outcome)),
                 Progress::Waiting(outcome) => {
                     rest.push(waiting_write(context.clone(), id, outcome))
                 }
@@ -137,7 +147,7 @@ fn waiting_write(
     outcome: BoxFuture<'static, Result<WriteOutcome, RangeError>>,
 ) -> Operation {
     let done = outcome.map(move |outcome| {
-        context.account(id, outcome.map(write_body), RangeError::Indeterminate)
+        context.account_all(vec![write_response(id, outcome)], &RangeError::Indeterminate)
     });
     joined(id, AbortOnDropHandle::new(isotherm_task::spawn(done))).boxed()
 }
@@ -177,8 +187,8 @@ fn write_operation(
         let timeout = context.stream.store.hold(range, held, timeout).await;
         let outcome =
             context.stream.store.write_timed(range, version, write, timeout, timer.clone()).await;
-        let body = outcome.map(write_body);
-        let mut done = context.account(id, body, RangeError::Indeterminate);
+        let mut done =
+            context.account_all(vec![write_response(id, outcome)], &RangeError::Indeterminate);
         add_times(&mut done.responses, timer.as_deref(), Stage::Apply);
         done
     };
@@ -255,6 +265,12 @@ fn operation(
         }
         Some(range_request::Body::Step(step)) => {
             let write = context.stream.transactions.admit(&step, context.message.bytes())?;
+            if !context.stream.is_local
+                && matches!(write.as_step(), Some(TxnStep::Commit { others, .. }) if !others.is_empty())
+            {
+                // Only the node of its coordinator has seen the timestamps of its Prepares.
+                context.stream.store.note_prepare(None);
+            }
             if WriteGroups::accepts(&write) {
                 writes.add(id, (range, version), write, timeout);
                 return Ok(None);

@@ -79,13 +79,15 @@ pub struct Served {
     stop: CancellationToken,
     cluster: ClusterId,
     sender: Principal,
+    /// Whether the stream is from the client inside of this node.
+    is_local: bool,
     /// The budget of this stream.
     memory: ByteBudget,
 }
 
 impl Served {
     /// For a new stream of `sender`.
-    pub fn new(ready: &Ready, sender: Principal) -> Arc<Self> {
+    pub fn new(ready: &Ready, sender: Principal, is_local: bool) -> Arc<Self> {
         Arc::new(Self {
             store: ready.store.clone(),
             transactions: ready.transactions.clone(),
@@ -96,6 +98,7 @@ impl Served {
             stop: ready.stop.clone(),
             cluster: ready.cluster,
             sender,
+            is_local,
             memory: ready.memory.stream(),
         })
     }
@@ -202,7 +205,7 @@ pub(super) fn response(id: u64, body: Result<range_response::Body, RangeError>) 
             range_response::Body::Error(wire_error(error).into())
         }
     };
-    let response = RangeResponse { id, body: Some(body), times: None };
+    let response = RangeResponse { id, body: Some(body), ..Default::default() };
     let bytes = response.encoded_len();
     if bytes > RANGE_RESPONSE_BYTES_MAX {
         // A message above the gRPC limit would break the stream with all of its operations.
@@ -320,7 +323,7 @@ async fn send(
 fn refuse_all(message: RangeRequests, error: &WireError) -> Vec<RangeResponse> {
     let refuse = |request: RangeRequest| {
         let body = Some(range_response::Body::Error(error.clone().into()));
-        RangeResponse { id: request.id, body, times: None }
+        RangeResponse { id: request.id, body, ..Default::default() }
     };
     message.requests.into_iter().map(refuse).collect()
 }

@@ -57,6 +57,14 @@ faults! {
     AnyLeadership = ANY_LEADERSHIP;
     /// An entry is proposed for the range's current version, not for the one that its writes were checked against.
     AnyVersion = ANY_VERSION;
+    /// A leased timestamp is used although the node has served a read above it.
+    LeaseBelowReads = LEASE_BELOW_READS;
+    /// The first entry of a leadership, or of a version of its range, takes a leased timestamp.
+    LeaseAtOnce = LEASE_AT_ONCE;
+    /// A Commit takes a leased timestamp below those of its Prepares.
+    LeaseBelowPrepares = LEASE_BELOW_PREPARES;
+    /// The clock of a node stands still for the lease of the oracle.
+    FrozenNodeClock = FROZEN_NODE_CLOCK;
     /// Milliseconds that the proposer waits between getting a timestamp and proposing under it.
     HoldTsMs = HOLD_TS_MS;
     /// Milliseconds that applying a split takes before its flush, as on a slow disk.
@@ -191,6 +199,8 @@ faults! {
 
     /// Timestamps are issued without a quorum round.
     TsoSkipConfirm = TSO_SKIP_CONFIRM;
+    /// The clock of the meta leader stands still for its lease.
+    FrozenOracleClock = FROZEN_ORACLE_CLOCK;
     /// Milliseconds between a quorum round and the timestamps that it covers.
     TsoPauseAfterConfirmMs = TSO_PAUSE_AFTER_CONFIRM_MS;
     /// A node that was restored from an older copy votes, so acknowledged writes are lost.

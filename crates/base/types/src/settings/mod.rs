@@ -176,7 +176,7 @@ settings! {
         name: "read.confirm",
         default: "lease",
         parse: str::parse,
-        help: "How a leader confirms that it leads before a read: `lease` trusts that monotonic \
+        help: "How a leader confirms that it leads before a read or a timestamp: `lease` trusts that monotonic \
                clocks drift by less than 20 % and are not stopped with the machine, `quorum` asks a \
                quorum each time: for virtual machines that their host pauses.",
     }

@@ -67,6 +67,8 @@ pub struct Group<M: StateMachine> {
     pub(super) leadership: watch::Sender<Leadership>,
     /// Term in which this member transferred leadership away because its disk did not respond. 0: none.
     pub(super) yielded_term: AtomicU64,
+    /// The last term in which this member began a transfer.
+    pub(super) handed_over_term: AtomicU64,
     pause_gate: PauseGate,
     pub(super) probe: DiskProbe,
     has_disk_space: AtomicBool,
@@ -99,6 +101,7 @@ impl<M: StateMachine> Group<M> {
             instance: ArcSwapOption::empty(),
             leadership: watch::Sender::default(),
             yielded_term: AtomicU64::new(0),
+            handed_over_term: AtomicU64::new(0),
             pause_gate: PauseGate::default(),
             has_disk_space: AtomicBool::new(true),
             probe: DiskProbe::new(log.clone()),

@@ -7,7 +7,6 @@ use crate::disk_probe::{HangTime, LoneStall, PROBE_TIMEOUT, RETRY_EVERY, end_pro
 use crate::metrics as names;
 use crate::network::CampaignOrder;
 use bytes::Bytes;
-use isotherm_types::ReplicaId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -124,7 +123,7 @@ impl<M: StateMachine> Group<M> {
             let _ = self.call_member(target, GroupMethod::Campaign, order, PROBE_TIMEOUT).await;
             return;
         }
-        if !instance.transfer_leader(ReplicaId(target)).await {
+        if !self.hand_over(&instance, target).await {
             return;
         }
         tracing::info!(to = target, "leadership transferred away, the disk does not respond");

@@ -5,7 +5,7 @@
 //! | `store_context.rs` | the services, one field each |
 //! | `options.rs`, `error.rs` | options of a store; errors of ranges and of the store |
 //! | `progress.rs` | requests that wait without holding up their group |
-//! | `oracle_client.rs` | timestamps of the meta service |
+//! | `oracle_client.rs`, `oracle_lease.rs` | timestamps of the meta service; when they need no quorum |
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
 //! | `data_flushes.rs` | flushes of the data engine, numbered to detect lost ones |
@@ -34,6 +34,7 @@ mod events;
 mod liveness;
 mod options;
 mod oracle_client;
+mod oracle_lease;
 mod payload;
 mod peer_rooms;
 mod progress;

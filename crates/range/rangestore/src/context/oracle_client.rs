@@ -1,12 +1,14 @@
 //! Timestamps of the meta service.
 
 use super::RangeError;
+use super::oracle_lease::OracleLease;
+use crate::faults::Faults;
 use crate::metrics as names;
 use futures::future::BoxFuture;
-use isotherm_types::Timestamp;
+use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use thiserror::Error;
 
 /// Source of timestamps: the timestamp oracle of the meta service.
@@ -14,6 +16,12 @@ pub trait TimestampSource: Send + Sync + 'static {
     /// A timestamp that was requested after this call began. The call may join a request that is not sent
     /// yet, but never uses a timestamp that was fetched earlier.
     fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>>;
+
+    /// The same, but the oracle may rely on its lease. If its clocks have stood still, the result can lie below timestamps that
+    /// its successor has issued.
+    fn leased_timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
+        self.timestamp()
+    }
 
     /// Makes the oracle record durably that rows have deadlines. `None`: it has done so.
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
@@ -42,17 +50,52 @@ pub struct OracleClient {
     source: Arc<dyn TimestampSource>,
     timeout: Duration,
     newest: AtomicU64,
+    /// When leased timestamps count.
+    pub lease: OracleLease,
 }
 
 impl OracleClient {
     /// Creates a client of `source`. A request fails after `timeout`.
     pub fn new(source: Arc<dyn TimestampSource>, timeout: Duration) -> Self {
-        Self { source, timeout, newest: AtomicU64::new(0) }
+        Self { source, timeout, newest: AtomicU64::new(0), lease: OracleLease::default() }
     }
 
-    /// A timestamp requested after this call began.
+    /// A timestamp that a quorum has confirmed: it lies above all that were issued before this call.
     pub async fn timestamp(&self) -> Result<Timestamp, RangeError> {
-        match tokio::time::timeout(self.timeout, self.source.timestamp()).await {
+        let renewal = self.lease.begin_renewal();
+        let ts = self.receive(self.source.timestamp()).await?;
+        self.lease.renew(&renewal);
+        Ok(ts)
+    }
+
+    /// A cheaper timestamp, for writes that are pending already. Whatever the clocks do, it lies above all that this node knew
+    /// before the call, and so above every read that has not waited for these writes ([`Self::check_issued`]). It also lies
+    /// `above` a further timestamp, if that was issued.
+    pub async fn leased_timestamp(
+        &self,
+        above: Timestamp,
+        faults: &Faults,
+    ) -> Result<Timestamp, RangeError> {
+        let is_frozen = faults.is_on(Fault::FrozenNodeClock);
+        if let Some(terms) = self.lease.terms().filter(|terms| is_frozen || !terms.is_ending()) {
+            // After the terms, so that it covers the timestamp that has renewed them.
+            let floor = match faults.is_on(Fault::LeaseBelowReads) {
+                false => terms.floor.max(self.newest()),
+                true => terms.floor,
+            };
+            let ts = self.receive(self.source.leased_timestamp()).await?;
+            if ts > floor.max(above) && (is_frozen || Instant::now() < terms.end) {
+                return Ok(ts);
+            }
+        }
+        self.timestamp().await
+    }
+
+    async fn receive(
+        &self,
+        request: BoxFuture<'static, Result<Timestamp, OracleError>>,
+    ) -> Result<Timestamp, RangeError> {
+        match tokio::time::timeout(self.timeout, request).await {
             Ok(Ok(ts)) => {
                 self.newest.fetch_max(ts.get(), Ordering::AcqRel);
                 Ok(ts)
@@ -100,7 +143,8 @@ impl OracleClient {
         Ok(())
     }
 
-    /// Refuses a timestamp that was not issued yet: a read at it would not be repeatable.
+    /// Refuses a timestamp that was not issued yet: a read at it would not be repeatable. Writes that become pending
+    /// afterwards get higher timestamps.
     pub async fn check_issued(&self, at: Timestamp) -> Result<(), RangeError> {
         if at.get() <= self.newest.load(Ordering::Acquire) {
             return Ok(());

@@ -4,7 +4,7 @@ use super::Store;
 use crate::context::{RangeError, Wait};
 use crate::replica::{PointRead, Replica};
 use isotherm_rangestate::ops::Op;
-use isotherm_types::{ClusterVersion, Fault, Key, RangeId};
+use isotherm_types::{ClusterVersion, Fault, Key, RangeId, Timestamp};
 use std::time::{Duration, Instant};
 
 impl Store {
@@ -49,6 +49,16 @@ impl Store {
             return Err(RangeError::Unavailable(format!("no quorum of {range} responds")));
         };
         confirmed.map(|_| timeout.saturating_sub(began.elapsed()))
+    }
+
+    /// Ensures that the Commits which are queued from now on get timestamps above that of a Prepare, which may be unknown.
+    /// Resolve would discard an intent that lies above its commit.
+    pub fn note_prepare(&self, ts: Option<Timestamp>) {
+        match ts {
+            _ if self.ctx.faults.is_on(Fault::LeaseBelowPrepares) => {}
+            Some(ts) => self.ctx.oracle.lease.raise_floor(ts),
+            None => self.ctx.oracle.lease.revoke(),
+        }
     }
 
     /// Holds later writes of `key` until a transaction checks it, or for `hold`. Returns when the earlier ones are applied, so

@@ -34,9 +34,17 @@ pub struct Oracle {
     pub gate: Arc<tokio::sync::RwLock<()>>,
     /// Whether the oracle reports itself as unavailable.
     pub is_down: AtomicBool,
+    /// The next leased timestamp of a deposed oracle; 0: there is none.
+    deposed_next: AtomicU64,
 }
 
 impl Oracle {
+    /// From now on leased timestamps lie below all confirmed ones, as those of a leader whose clocks have stood still.
+    pub fn depose(&self) {
+        let ms = ORACLE_START_MS + self.next.fetch_add(1, Ordering::SeqCst);
+        self.deposed_next.store(Timestamp::from_physical_ms(ms).get(), Ordering::SeqCst);
+    }
+
     /// Advances the clock.
     pub fn skip_ms(&self, ms: u64) {
         self.next.fetch_add(ms, Ordering::SeqCst);
@@ -51,6 +59,14 @@ impl TimestampSource for Oracle {
             let _open = gate.read().await;
             Ok(Timestamp::from_physical_ms(ORACLE_START_MS + n))
         })
+    }
+
+    fn leased_timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
+        if self.deposed_next.load(Ordering::SeqCst) == 0 {
+            return self.timestamp();
+        }
+        let ts = Timestamp(self.deposed_next.fetch_add(1, Ordering::SeqCst));
+        Box::pin(std::future::ready(Ok(ts)))
     }
 
     fn is_down(&self) -> bool {
@@ -111,6 +127,7 @@ impl Cluster {
         let mut cluster = Self {
             net: Arc::default(),
             oracle: Arc::new(Oracle {
+                deposed_next: AtomicU64::new(0),
                 next: AtomicU64::new(1),
                 gate: Arc::default(),
                 is_down: AtomicBool::new(false),

@@ -53,7 +53,7 @@ pub async fn check(cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<
 /// The next timestamp of a member, if it issues one at once.
 async fn timestamp_of(member: &Channel) -> Option<Timestamp> {
     let mut member = MetaServiceClient::new(member.clone());
-    let request = TimestampsRequest { id: 1, count: 1, ..Default::default() };
+    let request = TimestampsRequest { id: 1, count: 1, accepts_lease: true, ..Default::default() };
     let issued = async {
         let responses = member.timestamps(stream::iter([request])).await.ok()?;
         let response = responses.into_inner().message().await.ok()??;

@@ -1,9 +1,12 @@
-//! Ensures that this member leads, by a quorum round (read index).
+//! Ensures that this member leads, by a quorum round (read index) or by a lease.
 
 use super::propose::not_leader;
+use crate::Instance;
 use crate::consensus::ReadIndexError;
 use crate::group::applied::StateMachine;
 use crate::group::{Group, GroupError};
+use isotherm_types::ReplicaId;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl<M: StateMachine> Group<M> {
@@ -15,6 +18,28 @@ impl<M: StateMachine> Group<M> {
             Ok(result) => result,
             Err(_) => Err(GroupError::TimedOut),
         }
+    }
+
+    /// The term in which this member leads by a lease. Entries of earlier leaders may not be applied yet.
+    pub fn leased_term(&self) -> Option<u64> {
+        let instance = self.running().ok()?;
+        let leadership = instance.leadership()?;
+        // A removed leader hands over by itself.
+        let votes = instance.status().membership().voter_ids().any(|id| id == self.member.get());
+        let is_leased = votes
+            && instance.has_lease(leadership, self.timing.shortened().lease())
+            && self.handed_over_term.load(Ordering::Acquire) < leadership.term
+            && self.pause_gate().is_open();
+        is_leased.then_some(leadership.term)
+    }
+
+    /// Begins a transfer, and returns whether it did. The lease ends first, because it does not prevent that election.
+    pub(in crate::group) async fn hand_over(&self, instance: &Instance, target: u64) -> bool {
+        self.handed_over_term.fetch_max(instance.term(), Ordering::AcqRel);
+        let began = instance.transfer_leader(ReplicaId(target)).await;
+        // openraft acts on its current term.
+        self.handed_over_term.fetch_max(instance.term(), Ordering::AcqRel);
+        began
     }
 
     async fn read_index(&self) -> Result<u64, GroupError> {

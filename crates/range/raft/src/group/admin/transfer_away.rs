@@ -34,7 +34,7 @@ impl<M: StateMachine> Group<M> {
                 _ => tokio::time::sleep(POLL).await,
             }
         };
-        if !instance.transfer_leader(ReplicaId(target)).await {
+        if !self.hand_over(&instance, target).await {
             return;
         }
         if self.lost_leadership(&instance, timeout).await {

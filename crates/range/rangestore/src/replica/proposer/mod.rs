@@ -97,6 +97,9 @@ pub struct Proposer {
     replica: Arc<Replica>,
     queue: ProposalQueue,
     last_proposed: Timestamp,
+    /// The leadership and the version of the range under which a confirmed timestamp was requested last. It lies above
+    /// the reads that other leaders have served of these keys, which this node does not know.
+    confirmed: Option<(CommittedLeaderId, u64)>,
     /// A proposal that was taken from the queue but did not fit into the last batch.
     buffered: Option<Proposal>,
     /// The number of remembered results for which writes are refused, and when it was first seen.
@@ -110,6 +113,7 @@ impl Proposer {
             replica,
             queue,
             last_proposed: Timestamp::ZERO,
+            confirmed: None,
             buffered: None,
             too_many_results: None,
         }
@@ -182,10 +186,12 @@ impl Proposer {
         self.buffered.take().or_else(|| self.queue.try_recv().ok())
     }
 
-    /// Adds a batch to `pending` and requests its timestamp, under the current leadership.
+    /// Adds a batch to `pending` and requests its timestamp, under the current leadership. With `lease_above`, a leased
+    /// timestamp above that one may do.
     async fn prepare<'a>(
         &mut self,
         keys: impl Iterator<Item = &'a [u8]>,
+        lease_above: Option<Timestamp>,
     ) -> Result<ProposalContext, RangeError> {
         let replica = &self.replica;
         let Some(instance) = replica.instance() else {
@@ -202,11 +208,21 @@ impl Proposer {
         let number = replica.pending.begin(keys);
         // It may have fallen asleep meanwhile, and cannot from now on. Watches rely on a wake before the timestamp.
         replica.touch();
+        let (ctx, tenure) = (&replica.ctx, Some((leadership, replica.descriptor().epoch.version)));
+        let accepts_lease = (self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce))
+            && !ctx.reads_by_quorum()
+            && !ctx.clock.was_suspended();
+        let mut lease_above = lease_above.filter(|_| accepts_lease);
         loop {
-            match replica.ctx.oracle.timestamp().await {
+            let ts = match lease_above.take() {
+                Some(above) => ctx.oracle.leased_timestamp(above, &ctx.faults).await,
+                None => ctx.oracle.timestamp().await,
+            };
+            match ts {
                 // An entry whose timestamp is not above the last proposed one would be a no-op.
                 Ok(ts) if ts <= self.last_proposed => continue,
                 Ok(ts) => {
+                    self.confirmed = tenure;
                     replica.pending.set_ts(number, ts);
                     replica.ctx.faults.after_timestamp().await;
                     let timers = Vec::new();

@@ -14,7 +14,7 @@ use isotherm_rangestate::command::{
     Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
 };
 use isotherm_rangestate::txn::{Conflict, TxnStep};
-use isotherm_types::{Key, RangeDescriptor};
+use isotherm_types::{Key, RangeDescriptor, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -71,7 +71,8 @@ impl Proposer {
         let (mut keys, written) = keys_of(&writes);
         self.replica.load.note_proposed(keys.iter().copied());
         keys.truncate(written);
-        let mut context = match self.prepare(keys.iter().map(|key| &key[..])).await {
+        let known = writes.iter().map(known_timestamp).max();
+        let mut context = match self.prepare(keys.iter().map(|key| &key[..]), known).await {
             Ok(context) => context,
             Err(error) => return refuse_all(&error, waiters),
         };
@@ -233,6 +234,18 @@ impl Proposer {
         let since = unchanged.map_or_else(Instant::now, |(_, since)| since);
         self.too_many_results = Some((count, since));
         unchanged.is_none() || since.elapsed() < REMEMBERED_PAUSE
+    }
+}
+
+/// The timestamp that the sender of `request` knew. If its entry lay below, the range could forget the result before it refuses a
+/// retry as too old.
+fn known_timestamp(request: &WriteRequest) -> Timestamp {
+    match request.as_step() {
+        Some(TxnStep::Commit { request, .. } | TxnStep::Abort { request: Some(request), .. }) => {
+            request.issued_at
+        }
+        Some(TxnStep::Resolve { commit: Some(at), .. }) => at.ts,
+        _ => request.id.issued_at,
     }
 }
 

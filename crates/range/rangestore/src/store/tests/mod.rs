@@ -17,6 +17,7 @@ mod merge;
 mod merge_leftover;
 mod moves;
 mod numbered;
+mod oracle_lease;
 mod payload;
 mod read;
 mod removal;
