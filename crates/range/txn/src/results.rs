@@ -20,13 +20,17 @@ pub struct Results<'a> {
 }
 
 impl<'a> Results<'a> {
-    /// Starts with the results that follow from the commit alone.
-    pub fn new(ops: &'a [Op]) -> Self {
+    /// Starts with the results that follow from the commit alone. Unless they `are_wanted`, there are none.
+    pub fn new(ops: &'a [Op], are_wanted: bool) -> Self {
         let implied = |op: &Op| match op.queued_result() {
             OpResult::Queued => None,
             result => Some(result),
         };
-        Self { ops, known: ops.iter().map(implied).collect(), value_bytes: 0 }
+        Self {
+            ops,
+            known: ops.iter().filter(|_| are_wanted).map(implied).collect(),
+            value_bytes: 0,
+        }
     }
 
     /// Adds results by the numbers of their operations.
@@ -73,12 +77,17 @@ impl<'a> Results<'a> {
         undecided: &[Key],
         until: Instant,
     ) -> Result<(), WireError> {
-        let (open, mut confirmed) = (self.open(undecided), Ok(()));
+        let (ops, open, mut confirmed) = (self.ops, self.open(undecided), Ok(()));
         let asked = steps.scatter(
             open,
             until,
             |open| {
-                let results = open.iter().filter_map(|(_, number)| *number).collect();
+                let mut results: Vec<u32> = open.iter().filter_map(|(_, number)| *number).collect();
+                if results.is_empty() {
+                    // A leader defers a Resolve that asks for nothing.
+                    let known = (0..).zip(ops).find(|(_, op)| *op.key() == open[0].0);
+                    results.extend(known.map(|(number, _)| number));
+                }
                 TxnStep::Resolve { attempt, commit: Some(at), keys: keys_of(open), results }
             },
             |_, sent| match sent.reply {

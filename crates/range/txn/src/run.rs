@@ -9,7 +9,7 @@ use crate::transaction::{Finished, Transaction};
 use futures::future::join;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
-use isotherm_rangestate::ops::OpResult;
+use isotherm_rangestate::ops::{Op, OpResult};
 use isotherm_rangestate::txn::{Age, Attempt, AttemptId, Position};
 use isotherm_types::{Backoff, Key, Timestamp};
 use std::time::Duration;
@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep};
 const TIME_LIMIT_MS: u64 = 10_000;
 /// Time for steps that the response does not wait for. Afterwards the resolvers take over.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// A larger transaction has its Resolves sent at once, because it keeps its memory until they are done.
+const DEFERRED_BYTES_MAX: usize = 8 << 10;
 /// Pauses between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(64));
 
@@ -151,8 +153,8 @@ impl<R: Ranges> Run<R> {
         mut undecided: Vec<Key>,
     ) {
         let has_record = !undecided.is_empty();
-        let wanted = if self.transaction.wants_results { &self.transaction.ops[..] } else { &[] };
-        let mut results = Results::new(wanted);
+        let Transaction { ops, wants_results, .. } = &self.transaction;
+        let mut results = Results::new(ops, *wants_results);
         results.add(known);
         let mut fetched = Ok(());
         if !results.is_complete() {
@@ -174,6 +176,12 @@ impl<R: Ranges> Run<R> {
         self.respond(caller, response);
         if has_record {
             let until = Instant::now() + CLEANUP_TIMEOUT;
+            if ops.iter().map(Op::size_bytes).sum::<usize>() > DEFERRED_BYTES_MAX {
+                let mut unused = Results::new(ops, false);
+                if unused.fetch(&self.steps, attempt, at, &undecided, until).await.is_ok() {
+                    undecided.clear();
+                }
+            }
             let _ = self.steps.complete(self.home(), attempt, at, undecided, until).await;
         }
     }

@@ -26,6 +26,10 @@ impl Replica {
         look: FirstLook,
         deadline: Instant,
     ) -> Vec<Progress<Option<Row>>> {
+        if !look.written.is_empty() {
+            // A deferred Resolve is replicated while the timestamp is on its way.
+            self.intents.note_met();
+        }
         let now = if reads.iter().any(|read| read.at.is_none()) {
             let now = tokio::time::timeout(SHARED_TIMESTAMP_WAIT, self.timestamp_for_read()).await;
             now.ok().and_then(Result::ok)

@@ -73,9 +73,8 @@ impl ChangeConsumer for Recorder<'_> {
 impl Replica {
     /// Begins an apply, under the lock of the state. `gains_rows`: the range gets rows whose changes it has not seen.
     pub(super) fn record_changes(&self, gains_rows: bool) -> Recorder<'_> {
-        let until = self.feed.watched_until_ms.load(Ordering::Relaxed);
         let gains_rows = gains_rows && !fault!(WatchIgnoresMerges);
-        let is_recording = !gains_rows && until > 0 && self.ctx.clock.now_ms() < until;
+        let is_recording = !gains_rows && self.is_watched();
         if !is_recording {
             // Before the apply, because a read goes on as soon as an intent or a deadline is gone.
             *self.feed.recent.lock() = Recent::new(Timestamp::MAX);
@@ -88,6 +87,12 @@ impl Replica {
         let last_ts = state.applied.last_ts;
         *self.feed.recent.lock() = Recent::new(last_ts);
         self.ctx.watchers.notify(last_ts, |span| span.overlaps(&state.descriptor.span));
+    }
+
+    /// Whether a watch has asked for its changes lately.
+    pub(super) fn is_watched(&self) -> bool {
+        let until = self.feed.watched_until_ms.load(Ordering::Relaxed);
+        until > 0 && self.ctx.clock.now_ms() < until
     }
 
     /// Has the replica record its changes for a while.

@@ -14,9 +14,12 @@ use isotherm_types::Timestamp;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use watchers::Watchers;
+
+/// After a request has met an intent, others are expected to do so for this time.
+const MET_FOR: Duration = Duration::from_millis(100);
 
 /// The intents of one replica, and what waits for them.
 pub struct Intents {
@@ -32,19 +35,38 @@ pub struct Intents {
     is_active: AtomicBool,
     /// Has the proposer look at the waits.
     changed: Notify,
+    /// When a request last met an intent, and the notice of that.
+    met_at: Mutex<Option<Instant>>,
+    met: Notify,
 }
 
 impl Intents {
     pub fn new(locks: Arc<Locks>) -> Self {
         let newest_seen = Mutex::new((Timestamp::ZERO, Instant::now()));
-        let (reads, results, is_active, changed) = Default::default();
-        Self { locks, newest_seen, reads, results, is_active, changed }
+        let (reads, results, is_active, changed, met_at, met) = Default::default();
+        Self { locks, newest_seen, reads, results, is_active, changed, met_at, met }
     }
 
     /// Called after a request began to wait.
     pub fn activate(&self) {
+        self.note_met();
         if !self.is_active.swap(true, Ordering::SeqCst) {
             self.changed.notify_one();
+        }
+    }
+
+    /// Called when a request meets an intent.
+    pub fn note_met(&self) {
+        *self.met_at.lock() = Some(Instant::now());
+        self.met.notify_waiters();
+    }
+
+    /// Returns when a request waits for an intent, and at once if one has done so lately.
+    pub async fn met(&self) {
+        let met = self.met.notified();
+        let is_recent = self.met_at.lock().is_some_and(|at| at.elapsed() < MET_FOR);
+        if !is_recent && !self.is_active.load(Ordering::SeqCst) {
+            met.await;
         }
     }
 

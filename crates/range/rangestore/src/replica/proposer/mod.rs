@@ -16,10 +16,12 @@
 //! | `changes.rs` | splits, steps of a merge, raises and checksums: one entry each |
 //! | `limits.rs` | checks before an entry is proposed |
 //! | `in_flight.rs` | when the next entry may begin |
+//! | `deferral.rs` | steps that wait for the next entry |
 //! | `completions.rs` | waits for the entries in flight |
 
 mod changes;
 mod completions;
+mod deferral;
 mod in_flight;
 mod limits;
 mod parking;
@@ -46,6 +48,7 @@ use isotherm_types::{ClusterVersion, Fault, Timestamp};
 use parking::Parking;
 use parking_lot::Mutex;
 use reservations::Reservations;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -100,8 +103,8 @@ pub struct Proposer {
     /// The leadership and the version of the range under which a confirmed timestamp was requested last. It lies above
     /// the reads that other leaders have served of these keys, which this node does not know.
     confirmed: Option<(CommittedLeaderId, u64)>,
-    /// A proposal that was taken from the queue but did not fit into the last batch.
-    buffered: Option<Proposal>,
+    /// Proposals that were taken from the queue, and are in no batch yet.
+    buffered: VecDeque<Proposal>,
     /// The number of remembered results for which writes are refused, and when it was first seen.
     too_many_results: Option<(usize, Instant)>,
 }
@@ -114,7 +117,7 @@ impl Proposer {
             queue,
             last_proposed: Timestamp::ZERO,
             confirmed: None,
-            buffered: None,
+            buffered: VecDeque::new(),
             too_many_results: None,
         }
     }
@@ -162,7 +165,8 @@ impl Proposer {
         let (full, entries_max) = (tuning.entry_ops_max, tuning.entries_in_flight);
         loop {
             // Buffered writes still count as queued.
-            let buffered = usize::from(!matches!(self.buffered, None | Some(Proposal::Write(_))));
+            let buffered =
+                usize::from(!matches!(self.buffered.back(), None | Some(Proposal::Write(_))));
             let queued = || replica.queued_writes();
             let may_begin =
                 replica.proposals.in_flight.may_begin(buffered, queued, full, entries_max);
@@ -175,15 +179,16 @@ impl Proposer {
                 break;
             }
         }
-        match self.buffered.take() {
-            Some(proposal) => Some(proposal),
-            None => self.queue.recv().await,
+        if self.buffered.is_empty() {
+            self.buffered.push_back(self.queue.recv().await?);
         }
+        self.defer().await;
+        self.buffered.pop_front()
     }
 
     /// Returns the next proposal if there is one, without waiting.
     fn take(&mut self) -> Option<Proposal> {
-        self.buffered.take().or_else(|| self.queue.try_recv().ok())
+        self.buffered.pop_front().or_else(|| self.queue.try_recv().ok())
     }
 
     /// Adds a batch to `pending` and requests its timestamp, under the current leadership. With `lease_above`, a leased

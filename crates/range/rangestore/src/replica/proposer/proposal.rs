@@ -1,5 +1,6 @@
 //! Requests to the proposer of a replica, and queueing them.
 
+use super::deferral::only_tidies_up;
 use super::in_flight::QueuedGuard;
 use crate::context::{Progress, RangeError};
 use crate::metrics as names;
@@ -35,6 +36,13 @@ pub struct WriteGroup {
     /// The place of a parked write that is proposed again.
     pub(super) ticket: Option<u64>,
     _queued: QueuedGuard,
+}
+
+impl WriteGroup {
+    /// Whether nobody needs it any more. Readers need a Resolve also if its coordinator has stopped.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.response.is_closed() && !self.requests.iter().all(only_tidies_up)
+    }
 }
 
 /// What a write was sent with.
@@ -91,7 +99,7 @@ impl Proposal {
     /// Whether the caller has given up. Nothing is proposed yet.
     pub fn is_abandoned(&self) -> bool {
         match self {
-            Self::Write(group) => group.response.is_closed(),
+            Self::Write(group) => group.is_abandoned(),
             Self::Split { response, .. } => response.is_closed(),
             Self::Merge { response, .. } => response.is_closed(),
             Self::Raise { response, .. } => response.is_closed(),

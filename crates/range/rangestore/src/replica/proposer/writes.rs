@@ -113,7 +113,7 @@ impl Proposer {
         let mut next = Some(first);
         while let Some(proposal) = next.take() {
             let Proposal::Write(group) = proposal else {
-                self.buffered = Some(proposal);
+                self.buffered.push_front(proposal);
                 break;
             };
             let more_ops: usize =
@@ -121,10 +121,10 @@ impl Proposer {
             let more_bytes: usize = group.requests.iter().map(WriteRequest::size_bytes).sum();
             let fits = ops + more_ops <= ops_max && bytes + more_bytes <= bytes_max;
             if !fits && !batch.writes.is_empty() {
-                self.buffered = Some(Proposal::Write(group));
+                self.buffered.push_front(Proposal::Write(group));
                 break;
             }
-            if group.response.is_closed() {
+            if group.is_abandoned() {
                 // The client gave up; the writes were never proposed.
             } else if group.version != version {
                 let _ = group.response.send(Err(self.replica.epoch_mismatch()));

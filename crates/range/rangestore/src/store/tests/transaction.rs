@@ -400,3 +400,24 @@ async fn repetition_gets_the_value_that_it_deleted_after_a_split_and_from_a_new_
     assert!(foreign.results == [OpResult::Forgotten], "the value of a key that it does not name");
     cluster.stop().await;
 }
+
+#[tokio::test]
+async fn resolve_without_results_shares_the_entry_of_the_next_write() {
+    let cluster = start(1).await;
+    let committed = async |number| {
+        send(&cluster, prepare(number, debit(3))).await;
+        let (attempt, commit) = (attempt(number).id, commit_now(&cluster).await);
+        let (keys, results) = (vec!["k".into()], Vec::new());
+        WriteRequest::step(TxnStep::Resolve { attempt, commit, keys, results })
+    };
+    let (resolve, began) = (committed(1).await, std::time::Instant::now());
+    let (resolved, written) = tokio::join!(cluster.write_as(resolve.id, resolve.ops), async {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        cluster.write(vec![put("k", "20")]).await
+    });
+    // On a busy machine the write can come after the longest wait.
+    assert!(resolved.ts == written.ts || began.elapsed() >= Duration::from_millis(50));
+    send(&cluster, committed(2).await).await;
+    assert_eq!(cluster.get("k").await.unwrap(), "17", "without another write it goes alone");
+    cluster.stop().await;
+}
