@@ -18,7 +18,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{TimestampsRequest, TimestampsResponse};
 use isotherm_rangestore::{OracleError, TimestampSource};
 use isotherm_storage::Identity;
-use isotherm_transport::{Coalescer, DOUBTFUL_CLOCK, MetaLink};
+use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::Timestamp;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -198,7 +198,6 @@ impl Task {
         let Stream { requests, mut responses, generation } = stream;
         let newest = self.meta.generation();
         let mut in_flight: VecDeque<Request> = VecDeque::new();
-        let mut coalescer = Coalescer::default();
         let mut next = 1;
         let mut request = TimestampsRequest {
             cluster_id: self.identity.cluster.get(),
@@ -247,9 +246,9 @@ impl Task {
                         break "stopping".to_owned();
                     }
                     // One message of a client often contains writes to several ranges.
-                    if n < SHARE_MAX && coalescer.pause().await {
+                    if n < SHARE_MAX {
+                        isotherm_task::pause().await;
                         self.callers.recv_many(&mut callers, SHARE_MAX - n).now_or_never();
-                        coalescer.note(callers.len() > n);
                     }
                     callers.retain(|caller| !caller.response.is_closed());
                     if callers.is_empty() {

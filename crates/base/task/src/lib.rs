@@ -15,12 +15,16 @@
 //! Tasks begin with [`spawn()`]. Work that blocks runs in [`blocking()`], which a simulation can replace.
 
 mod blocking;
+mod pause;
 mod pause_gate;
 mod spawn;
+mod wakes;
 
 pub use blocking::{Blocking, blocking, is_simulated, may_block, pause_thread, simulate};
+pub use pause::pause;
 pub use pause_gate::PauseGate;
 pub use spawn::{AbortOnDropHandle, JoinHandle, TaskTracker, spawn};
+pub use wakes::{wake_on, wake_together};
 
 use futures::FutureExt;
 use std::any::Any;

@@ -4,33 +4,27 @@
 //! connection, which tokio runs next, so every response would take a system call on both sides. A write that is
 //! pending for one turn lets the other calls run first, and HTTP/2 adds their frames to its buffer.
 
-use crate::coalescer::Coalescer;
-use futures::FutureExt;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
-/// A connection that yields to other tasks before a write, as long as that makes its writes larger.
+/// A connection that yields to other tasks before a write.
 pub(crate) struct CoalescedWrites<S> {
     stream: S,
-    coalescer: Coalescer,
-    /// The size of the write that is paused.
-    paused_bytes: Option<usize>,
+    is_paused: bool,
 }
 
 impl<S> CoalescedWrites<S> {
     pub fn new(stream: S) -> Self {
-        Self { stream, coalescer: Coalescer::default(), paused_bytes: None }
+        Self { stream, is_paused: false }
     }
 
-    /// Ready when `bytes` may be written. Never pending twice in a row.
-    fn poll_pause(&mut self, cx: &Context<'_>, bytes: usize) -> Poll<()> {
-        if let Some(before) = self.paused_bytes.take() {
-            self.coalescer.note(bytes > before);
-        } else if self.coalescer.pause().now_or_never().is_none() {
-            self.paused_bytes = Some(bytes);
+    /// Pending once before each write.
+    fn poll_pause(&mut self, cx: &Context<'_>) -> Poll<()> {
+        self.is_paused = !self.is_paused;
+        if self.is_paused {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -62,7 +56,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_pause(cx, bytes.len()));
+        ready!(self.poll_pause(cx));
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
@@ -71,7 +65,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<S> {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_pause(cx, slices.iter().map(|slice| slice.len()).sum()));
+        ready!(self.poll_pause(cx));
         Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
     }
 
@@ -91,14 +85,15 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
     use tokio::io::AsyncWriteExt;
 
     #[tokio::test]
-    async fn writes_pause_only_while_that_makes_them_larger() {
+    async fn each_write_pauses_once() {
         let mut connection = CoalescedWrites::new(Vec::<u8>::new());
-        let written = ["a", "ab", "c", "c", "d"]
+        let written = ["a", "ab", "c", "cd"]
             .map(|text| connection.write_all(text.as_bytes()).now_or_never().is_some());
-        assert_eq!(written, [false, true, false, true, true]);
+        assert_eq!(written, [false, true, false, true]);
         connection.write_all(b"e").await.expect("a paused write wakes its task");
         assert_eq!(connection.stream, b"abcde");
     }

@@ -1,6 +1,5 @@
 //! Batches the items of a queue into messages of limited size.
 
-use crate::coalescer::Coalescer;
 use crate::queue::QueueReceiver;
 use futures::{FutureExt, Stream, stream};
 use isotherm_memory::BytesHeld;
@@ -21,33 +20,30 @@ pub fn gather_with_pauses<T>(
     queue: QueueReceiver<T>,
     pauses_max: u32,
 ) -> impl Stream<Item = Vec<T>> {
-    let begun = (queue, VecDeque::new(), Coalescer::default());
-    stream::unfold(begun, move |(mut queue, mut waiting, mut coalescer)| async move {
+    let begun = (queue, VecDeque::new());
+    stream::unfold(begun, move |(mut queue, mut waiting)| async move {
         if waiting.is_empty() {
-            waiting = VecDeque::from(take(&mut queue, &mut coalescer, pauses_max).await);
+            waiting = VecDeque::from(take(&mut queue, pauses_max).await);
         }
         let message = fill(&mut waiting);
-        (!message.is_empty()).then_some((message, (queue, waiting, coalescer)))
+        (!message.is_empty()).then_some((message, (queue, waiting)))
     })
 }
 
 /// Waits for items, and for those that other tasks are about to add.
-async fn take<T>(
-    queue: &mut QueueReceiver<T>,
-    coalescer: &mut Coalescer,
-    pauses_max: u32,
-) -> Vec<(T, BytesHeld)> {
+async fn take<T>(queue: &mut QueueReceiver<T>, pauses_max: u32) -> Vec<(T, BytesHeld)> {
     let mut taken = Vec::new();
     queue.recv_many(&mut taken, ITEMS_MAX).await;
-    let first = taken.len();
+
     for _ in 0..pauses_max {
         let before = taken.len();
-        if !(1..ITEMS_MAX).contains(&before) || !coalescer.pause().await {
+        if !(1..ITEMS_MAX).contains(&before) {
             break;
         }
+        isotherm_task::pause().await;
         // Takes what is there. Without an item it would wait.
         queue.recv_many(&mut taken, ITEMS_MAX - before).now_or_never();
-        coalescer.note(taken.len() > first);
+
         if taken.len() == before {
             break;
         }

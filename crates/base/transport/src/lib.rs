@@ -9,8 +9,7 @@
 //!
 //! * [`queue()`]: a queue with a limit in bytes;
 //! * [`gather()`]: batches the items of a queue into messages of limited size;
-//! * [`Coalescer`]: waits for the items of other tasks before a message is sent;
-//! * `coalesced_writes.rs`: the same before a server writes to a connection;
+//! * `coalesced_writes.rs`: waits for other responses before a server writes to a connection;
 //! * [`Dispatch`]: passes each request of a server to its service;
 //! * `rights.rs`: which certificates may call which methods;
 //! * [`health_service`]: `grpc.health.v1`, which reports the readiness of the process;
@@ -21,7 +20,6 @@
 mod accept;
 mod channel;
 mod coalesced_writes;
-mod coalescer;
 mod dispatch;
 mod error;
 mod faults;
@@ -49,7 +47,6 @@ use isotherm_types::metrics;
 
 pub use accept::{FrameHandler, raft_server};
 pub use channel::{Channel, ShowToken, channel, channel_as, check_reachable, connect, connect_as};
-pub use coalescer::Coalescer;
 pub use dispatch::Dispatch;
 pub use error::{TransportError, status_text};
 pub use gather::{gather, gather_with_pauses};

@@ -38,7 +38,7 @@ use isotherm_proto::internal::{
 };
 use isotherm_rangestore::{RangeError, Store};
 use isotherm_task::AbortOnDropHandle;
-use isotherm_transport::{Coalescer, Principal};
+use isotherm_transport::Principal;
 use isotherm_types::ClusterId;
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
 use pages::Pages;
@@ -163,20 +163,19 @@ impl Running {
     async fn collect(
         &mut self,
         first: Completed,
-        coalescer: &mut Coalescer,
     ) -> (Vec<RangeResponse>, Option<BytesHeld>, Vec<Operation>) {
         let mut bytes = bytes_of(&first.responses);
         let (mut responses, mut rest) = (first.responses, first.rest);
         let mut held = first.held;
-        let mut before_pause = None;
+        let mut has_paused = false;
         while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
             let Some(Some(more)) = self.operations.next().now_or_never() else {
                 // Entries of several ranges are often committed by one message.
-                let may_pause = before_pause.is_none() && !self.operations.is_empty();
-                if !may_pause || !coalescer.pause().await {
+                if has_paused || self.operations.is_empty() {
                     break;
                 }
-                before_pause = Some(responses.len());
+                isotherm_task::pause().await;
+                has_paused = true;
                 continue;
             };
             bytes += bytes_of(&more.responses);
@@ -186,9 +185,6 @@ impl Running {
                 (Some(held), Some(more)) => held.absorb(more),
                 (held, more) => *held = held.take().or(more),
             }
-        }
-        if let Some(count) = before_pause {
-            coalescer.note(responses.len() > count);
         }
         self.unanswered -= responses.len();
         (responses, held, rest)
@@ -246,7 +242,7 @@ pub async fn serve(
     let Served { cluster, sender, memory, requests, .. } = &*stream;
     let mut running =
         Running { operations: FuturesUnordered::new(), unanswered: 0, scans: Pages::new() };
-    let (mut is_open, mut coalescer) = (true, Coalescer::default());
+    let mut is_open = true;
     while is_open || !running.operations.is_empty() {
         tokio::select! {
             message = inbound.next(), if is_open => match message.transpose() {
@@ -276,7 +272,7 @@ pub async fn serve(
                 Err(_) => return,
             },
             Some(first) = running.operations.next(), if !running.operations.is_empty() => {
-                let (mut responses, held, rest) = running.collect(first, &mut coalescer).await;
+                let (mut responses, held, rest) = running.collect(first).await;
                 for response in &mut responses {
                     if let Some(range_response::Body::Error(error)) = &mut response.body {
                         requests.note_error(error);

@@ -132,11 +132,12 @@ impl Shared {
             state.tail.push(entry, record.bytes.len());
         }
         self.trim(&mut state);
-        let log = self.clone();
+        let (log, runtime) = (self.clone(), tokio::runtime::Handle::current());
         let done: Done = Box::new(move |result| match result {
             Ok(()) => {
                 log.note_flushed(last);
-                callback.io_completed(Ok(()));
+                // openraft ignores a completion that a later one has overtaken.
+                isotherm_task::wake_on(runtime, Box::new(|| callback.io_completed(Ok(()))));
             }
             Err(error) => callback.io_completed(Err(io::Error::other(error))),
         });

@@ -6,6 +6,7 @@
 //! | `options.rs`, `error.rs` | options of a store; errors of ranges and of the store |
 //! | `progress.rs` | requests that wait without holding up their group |
 //! | `oracle_client.rs`, `oracle_lease.rs` | timestamps of the meta service; when they need no quorum |
+//! | `rounds.rs` | lets the ranges propose together |
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
 //! | `data_flushes.rs` | flushes of the data engine, numbered to detect lost ones |
@@ -39,6 +40,7 @@ mod payload;
 mod peer_rooms;
 mod progress;
 mod rate_limiter;
+mod rounds;
 mod safe_point;
 mod scan_pool;
 mod span_table;
@@ -63,6 +65,7 @@ pub use payload::{Payload, PayloadForm, decode_message, decode_payload};
 pub use peer_rooms::PeerRooms;
 pub use progress::Progress;
 pub use rate_limiter::RateLimiter;
+pub use rounds::{BaseTime, Rounds};
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};
 pub use scan_pool::ScanPool;
 pub use span_table::{SpanOverlap, SpanTable};

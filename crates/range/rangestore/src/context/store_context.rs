@@ -2,7 +2,7 @@
 
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
-    PeerRooms, RateLimiter, SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning,
+    PeerRooms, RateLimiter, Rounds, SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning,
     TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
@@ -63,6 +63,8 @@ pub struct StoreContext {
     pub liveness: Liveness,
     /// Requests timestamps.
     pub oracle: OracleClient,
+    /// When the proposers begin their entries.
+    pub rounds: Rounds,
     /// Time since the store was opened.
     pub clock: Clock,
     /// The oldest timestamp that can be read.
@@ -145,6 +147,7 @@ impl StoreContext {
             snapshot_rate_limiter: RateLimiter::new(tuning.snapshot_bytes_per_second),
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
+            rounds: Rounds::default(),
             lock_share: RwLock::default(),
             timestamp_times: TimedMeter::default(),
             commit_times: TimedMeter::default(),

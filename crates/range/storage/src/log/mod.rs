@@ -13,6 +13,7 @@
 //! * After a failed write no operation is acknowledged any more.
 //! * A log that lost a synced group does not open (`groups.rs`).
 
+mod doorbell;
 mod engine;
 mod files;
 mod groups;

@@ -1,5 +1,6 @@
 //! The log engine on RocksDB.
 
+use super::doorbell::Doorbell;
 use super::engine::{LogEngine, LogOp, LogRecord, ReplicaKey, StateKind};
 use super::groups::{self, Opened};
 use super::options::LogOptions;
@@ -34,6 +35,7 @@ pub struct RocksLog {
     shrinker: Shrinker,
     tails_bytes_max: usize,
     writer: Mutex<Option<JoinHandle<()>>>,
+    doorbell: Option<Arc<Doorbell>>,
     /// Replaces the thread in a simulation.
     simulated: Option<Arc<SimulatedWriter>>,
 }
@@ -84,6 +86,7 @@ impl RocksLog {
         } else {
             (Some(start_thread(writer)?), None)
         };
+        let doorbell = writer.as_ref().map(|writer| Doorbell::new(writer.thread().clone()));
         let writer = Mutex::new(writer);
         Ok(Self {
             db,
@@ -95,6 +98,7 @@ impl RocksLog {
             shrinker: Shrinker::default(),
             tails_bytes_max,
             writer,
+            doorbell,
             simulated,
         })
     }
@@ -199,11 +203,17 @@ impl LogEngine for RocksLog {
     fn submit(&self, op: LogOp) {
         metrics::gauge!(names::LOG_QUEUE_BYTES).increment(op.size_bytes() as f64);
         let removes = matches!(op, LogOp::Purge { .. } | LogOp::DeleteReplica { .. });
+        let appends = matches!(op, LogOp::Append { .. } | LogOp::Committed { .. });
         // Numbered and queued under one lock, so that `pending` and the writer see the same order.
         let mut pending = self.pending.lock();
         let seq = pending.submit(&op);
         let sent = self.queue.send(Message::Op(seq, op));
         drop(pending);
+        match &self.doorbell {
+            Some(doorbell) if appends => doorbell.ring_soon(),
+            Some(doorbell) => doorbell.ring(),
+            None => {}
+        }
         if removes {
             self.shrinker.note_removal();
         }
@@ -219,6 +229,9 @@ impl LogEngine for RocksLog {
     }
 
     fn prepare_to_wait(&self) {
+        if let Some(doorbell) = &self.doorbell {
+            doorbell.ring();
+        }
         if let Some(simulated) = &self.simulated {
             simulated.write_now();
         }
@@ -339,6 +352,7 @@ impl LogEngine for RocksLog {
         }
         let Some(writer) = self.writer.lock().take() else { return };
         let _ = self.queue.send(Message::Stop);
+        self.prepare_to_wait();
         // A callback can drop the last reference to the log. The writer cannot wait for itself; it stops afterwards.
         if writer.thread().id() == std::thread::current().id() {
             return;

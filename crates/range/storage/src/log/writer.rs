@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use rocksdb::{DB, WriteBatch, WriteOptions};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 /// After this idle time the writer announces the last synced group in an additional mark.
@@ -78,20 +78,22 @@ enum GroupOp {
 impl Writer {
     /// Runs until it receives [`Message::Stop`]. After a failed write it only returns errors.
     pub fn run(mut self) {
+        let mut written_at = Instant::now();
         loop {
-            let first = if self.must_announce() {
-                self.queue.recv_timeout(IDLE)
-            } else {
-                self.queue.recv().map_err(|_| RecvTimeoutError::Disconnected)
-            };
-            match first {
+            match self.queue.try_recv() {
                 Ok(first) => {
                     if self.write_from(first) {
                         return self.end();
                     }
+                    written_at = Instant::now();
                 }
-                Err(RecvTimeoutError::Timeout) => self.announce(),
-                Err(RecvTimeoutError::Disconnected) => return,
+                Err(TryRecvError::Disconnected) => return,
+                // Senders wake it by its `Doorbell`.
+                Err(TryRecvError::Empty) if !self.must_announce() => std::thread::park(),
+                Err(TryRecvError::Empty) => match IDLE.checked_sub(written_at.elapsed()) {
+                    Some(left) => std::thread::park_timeout(left),
+                    None => self.announce(),
+                },
             }
         }
     }
@@ -135,7 +137,8 @@ impl Writer {
         {
             self.fail(error);
         }
-        self.finish(group);
+
+        isotherm_task::wake_together(|| self.finish(group));
         stop
     }
 

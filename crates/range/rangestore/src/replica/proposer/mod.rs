@@ -1,6 +1,6 @@
 //! The task of a replica that assigns timestamps to writes and proposes them.
 //!
-//! Life of a batch: wait until an entry may begin (`in_flight.rs`) → collect the queued writes → refuse those
+//! Life of a batch: wait until an entry may begin (`in_flight.rs`, `context/rounds.rs`) → collect the queued writes → refuse those
 //! that cannot be served (nothing is proposed yet, so every refusal is safe to retry elsewhere) → add the
 //! batch to `pending` → request ONE timestamp → propose ONE entry under the leadership that was held when the
 //! timestamp was requested → send the results when the entry is applied here. Several entries are in flight.
@@ -37,7 +37,7 @@ pub use limits::{check_entry, check_origins};
 pub use proposal::{Proposal, ProposalQueue};
 
 use super::{BatchNumber, Instance, Replica};
-use crate::context::RangeError;
+use crate::context::{BaseTime, RangeError};
 use crate::stage_timer::{StageTimer, time_commit};
 use completions::Completions;
 use in_flight::InflightEntries;
@@ -76,6 +76,7 @@ type Applied = Result<(u64, RangeReply), RangeError>;
 pub struct Proposals {
     sender: tokio::sync::mpsc::Sender<Proposal>,
     in_flight: Arc<InflightEntries>,
+    base_time: BaseTime,
     parking: Mutex<Parking>,
     reservations: Reservations,
     /// The last leadership under which a proposal of this replica was applied, and so all entries that it inherited.
@@ -85,8 +86,8 @@ pub struct Proposals {
 impl Proposals {
     pub fn new(capacity: usize) -> (Self, ProposalQueue) {
         let (sender, queue) = tokio::sync::mpsc::channel(capacity);
-        let (in_flight, parking, reservations, applied_leadership) = Default::default();
-        (Self { sender, in_flight, parking, reservations, applied_leadership }, queue)
+        let (in_flight, base_time, parking, reservations, applied_leadership) = Default::default();
+        (Self { sender, in_flight, base_time, parking, reservations, applied_leadership }, queue)
     }
 
     /// Number of writes that a transaction blocks.

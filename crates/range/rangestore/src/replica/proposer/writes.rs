@@ -27,6 +27,10 @@ const REMEMBERED_FACTOR_MAX: usize = 8;
 /// How long they are refused while that number stays the same.
 const REMEMBERED_PAUSE: Duration = Duration::from_secs(1);
 
+/// An entry with so many operations, or bytes, waits for no round, and no round waits for it.
+const ROUND_OPS_MAX: usize = 256;
+const ROUND_BYTES_MAX: usize = 64 << 10;
+
 struct Batch {
     /// Version of the range that all writes were checked against.
     version: u64,
@@ -61,10 +65,15 @@ impl Waiter {
 impl Proposer {
     /// Proposes the queued writes, of which `first` is the first. Returns when the entry is in flight.
     pub(super) async fn propose_writes(&mut self, first: Proposal, completions: &Completions) {
+        let round = match self.gains_by_round(&first) {
+            true => Some(self.replica.ctx.rounds.join().await),
+            false => None,
+        };
         let Batch { version, writes, waiters, timers } = self.gather(first);
         if writes.is_empty() {
             return;
         }
+        let round = round.filter(|_| is_small(&writes));
         timers.iter().for_each(|timer| timer.end(Stage::Queue));
         let (count, gathered) = (writes.len() as u64, Instant::now());
         let in_flight = self.replica.proposals.in_flight.begin(writes.len());
@@ -90,12 +99,21 @@ impl Proposer {
         let finish = async move {
             let applied = applied.await;
             drop(in_flight);
+            if round.is_some() && applied.is_ok() {
+                replica.ctx.rounds.note_entry(&replica.proposals.base_time, gathered.elapsed());
+            }
             replica.ctx.commit_times.record(count, stamped.elapsed());
             send_results(&replica, applied, writes, waiters);
             replica.intents.note_applied();
         };
         // The receiver outlives the proposer.
         let _ = completions.send(Box::pin(finish.instrument(self.replica.request_span("entry"))));
+    }
+
+    /// Whether the entry that begins with `first` is so small that its messages and syncs are most of its cost.
+    fn gains_by_round(&self, first: &Proposal) -> bool {
+        let Proposal::Write(group) = first else { return false };
+        is_small(&group.requests) && self.replica.queued_writes() < ROUND_OPS_MAX
     }
 
     /// Collects queued writes for one entry, and refuses those that cannot be served.
@@ -273,6 +291,11 @@ fn keys_of(writes: &[WriteRequest]) -> (Vec<&Key>, usize) {
     let written = keys.len();
     keys.append(&mut prepared);
     (keys, written)
+}
+
+fn is_small(writes: &[WriteRequest]) -> bool {
+    writes.iter().map(|write| weight(write, true)).sum::<usize>() < ROUND_OPS_MAX
+        && writes.iter().map(WriteRequest::size_bytes).sum::<usize>() < ROUND_BYTES_MAX
 }
 
 fn park(

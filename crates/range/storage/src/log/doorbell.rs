@@ -1,0 +1,50 @@
+//! Wakes the thread of the writer.
+//!
+//! The entries of many ranges arrive in one message, and are submitted by as many tasks. A writer that began with the first of
+//! them would need a second sync for the others.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::Thread;
+
+pub(super) struct Doorbell {
+    writer: Thread,
+    /// Whether a task is about to ring.
+    is_due: AtomicBool,
+}
+
+/// Rings when it is dropped, so also if the runtime ends.
+struct Ring(Arc<Doorbell>);
+
+impl Drop for Ring {
+    fn drop(&mut self) {
+        // A swap, so that the writer sees what the tasks have queued that found it set.
+        self.0.is_due.swap(false, Ordering::AcqRel);
+        self.0.ring();
+    }
+}
+
+impl Doorbell {
+    pub fn new(writer: Thread) -> Arc<Self> {
+        Arc::new(Self { writer, is_due: AtomicBool::new(false) })
+    }
+
+    pub fn ring(&self) {
+        self.writer.unpark();
+    }
+
+    /// Rings after the tasks that are ready have run.
+    pub fn ring_soon(self: &Arc<Self>) {
+        if isotherm_task::may_block() {
+            self.ring();
+        } else if !self.is_due.swap(true, Ordering::AcqRel) {
+            let ring = Ring(self.clone());
+            isotherm_task::spawn(async move {
+                // An entry passes several tasks between its message and the log.
+                isotherm_task::pause().await;
+                isotherm_task::pause().await;
+                drop(ring);
+            });
+        }
+    }
+}
