@@ -30,6 +30,7 @@ impl Instance {
                 Precondition::LastMembershipLogId { last_membership_log_id: last },
                 Precondition::CommittedLeaderId { committed_leader_id: leadership },
             ];
+            self.hurry_followers();
             self.raft.append_membership(next, EntryPayload::Blank, unchanged).await?;
             Ok(())
         })

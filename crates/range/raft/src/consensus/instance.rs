@@ -6,7 +6,7 @@ use super::error::NotLeader;
 use super::state_machine::ReplicaStateMachine;
 use super::timer::{Switches, Timer};
 use crate::log_store::{LogStore, LogView};
-use crate::network::{Factory, LongLease, VoteGate};
+use crate::network::{Factory, LongLease, Pacing, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use futures::future::BoxFuture;
 use isotherm_task::AbortOnDropHandle;
@@ -16,7 +16,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// An instance that does not end within this time is left to itself. Its work is refused.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,6 +33,8 @@ pub struct Instance {
     pub(super) metrics: MetricsReceiver,
     pub(super) long_lease: Arc<LongLease>,
     pub(super) vote_requests: Arc<AtomicU64>,
+    pub(super) outranks: Arc<Notify>,
+    pacing: Arc<Pacing>,
     switches: watch::Sender<Switches>,
     timer: AbortOnDropHandle<()>,
     /// Until this time the replica neither grants nor requests votes. The lease that its last vote granted is
@@ -67,7 +69,7 @@ impl Instance {
         Box::pin(async move {
             let view = log.view();
             let InstanceConfig { raft: config, schedule, switches } = config;
-            let long_lease = network.long_lease();
+            let (long_lease, pacing) = (network.long_lease(), network.pacing());
             let raft =
                 Raft::new(replica.get(), Arc::new(config), network, log, state_machine).await;
             let raft = raft.map_err(|fatal| fatal.to_string())?;
@@ -80,12 +82,15 @@ impl Instance {
             let built = Instant::now();
             let (switches, watched) = watch::channel(switches);
             let vote_requests = Arc::<AtomicU64>::default();
+            let outranks = Arc::<Notify>::default();
             let timer = Timer {
                 me: replica.get(),
                 raft: raft.clone(),
                 metrics: metrics.clone(),
                 long_lease: long_lease.clone(),
                 vote_requests: vote_requests.clone(),
+                outranks: outranks.clone(),
+                pacing: pacing.clone(),
                 schedule,
             };
             let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
@@ -98,6 +103,8 @@ impl Instance {
                 metrics,
                 long_lease,
                 vote_requests,
+                outranks,
+                pacing,
                 switches,
                 timer,
                 votes_withheld_until: None,
@@ -182,6 +189,11 @@ impl Instance {
     /// Sends a heartbeat now, if this replica leads. Returns `false` if the instance has ended.
     pub fn send_heartbeat(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move { self.raft.trigger().heartbeat().await.is_ok() })
+    }
+
+    /// Has all followers get their entries at once for a while, also those that no commit needs.
+    pub fn hurry_followers(&self) {
+        self.pacing.hurry();
     }
 
     /// Ends the pause after failed requests to `follower`, if this replica leads.

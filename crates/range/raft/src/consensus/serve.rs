@@ -1,6 +1,8 @@
 //! Serves the requests of other replicas (`network/serve.rs`).
 
 use super::instance::Instance;
+use crate::entry_codec::decode_message;
+use crate::messages::VoteRequest;
 use crate::network::{self, Method, VoteGate};
 use crate::sender::{FrameSink, FrameSource};
 use crate::types::{BoxedSnapshot, Entry, Snapshot, SnapshotResponse, Vote};
@@ -27,8 +29,25 @@ impl Instance {
             if matches!(method, Method::Vote) {
                 self.vote_requests.fetch_add(1, Ordering::Relaxed);
             }
+            if matches!(method, Method::PreVote) && self.has_more_than_candidate(&payload) {
+                self.outranks.notify_waiters();
+            }
             network::serve_call(&self.raft, &self.long_lease, method, payload, gate, has_disk_space)
                 .await
+        })
+    }
+
+    fn has_more_than_candidate(&self, request: &Bytes) -> bool {
+        decode_message::<VoteRequest>(request).is_ok_and(|request| {
+            let status = self.status();
+            // With more voters the candidate can win without this one, and a second campaign would depose it.
+            let is_needed = status.membership().voter_ids().count() <= 4;
+            // With entries of another term, the longer log need not be the better one.
+            is_needed
+                && request.last_log_id.is_some_and(|last| {
+                    last.leader_id.term == status.term()
+                        && Some(last.index) < status.last_log_index()
+                })
         })
     }
 

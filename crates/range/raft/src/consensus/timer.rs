@@ -10,7 +10,7 @@
 //! To ensure correctness: nothing here grants or extends a lease, and every campaign begins with a pre-vote.
 
 use super::adapter::Adapter;
-use crate::network::LongLease;
+use crate::network::{LongLease, Pacing};
 use crate::types::{MetricsReceiver, Raft, TypeConfig};
 use isotherm_types::{Backoff, RaftTiming};
 use openraft::RaftState;
@@ -19,7 +19,7 @@ use openraft::errors::Fatal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// A leader on a busy machine can be silent for nearly this time, so a shorter lease starts no earlier election.
@@ -115,6 +115,9 @@ pub(super) struct Timer {
     pub long_lease: Arc<LongLease>,
     /// Counts the requests for a vote that the instance has received.
     pub vote_requests: Arc<AtomicU64>,
+    /// Notified by the pre-vote of a candidate that lacks entries of this replica, as a lazy follower usually does.
+    pub outranks: Arc<Notify>,
+    pub pacing: Arc<Pacing>,
     pub schedule: Schedule,
 }
 
@@ -135,10 +138,26 @@ impl Timer {
     async fn beat(&self) -> Result<(), Fatal<TypeConfig>> {
         loop {
             tokio::time::sleep_until(self.schedule.next_beat(Instant::now())).await;
+            self.choose_lazy_followers();
             if self.needs_heartbeat() {
                 self.raft.trigger().heartbeat().await?;
             }
         }
+    }
+
+    fn choose_lazy_followers(&self) {
+        let metrics = self.metrics.borrow_watched();
+        let members = metrics.membership_config.membership();
+        // Not as a follower, nor while the members change.
+        let (Some(matched), [voters]) = (&metrics.replication, &members.get_joint_config()[..])
+        else {
+            return self.pacing.hurry();
+        };
+        let followers = voters.iter().filter(|id| **id != self.me).filter_map(|id| {
+            let index = matched.get(id)?.map_or(0, |last| last.index);
+            Some((members.get_node(id)?.node(), index))
+        });
+        self.pacing.choose(followers.collect(), metrics.last_log_index.unwrap_or(0));
     }
 
     fn needs_heartbeat(&self) -> bool {
@@ -159,6 +178,8 @@ impl Timer {
         // False after a start, a wake-up or a pause of this process: requests of the leader may be about to arrive.
         // Only one such delay in a row counts, because on an overloaded node every timer is late.
         let (mut is_on_time, mut has_delayed) = (false, false);
+        // When a candidate last had its turn that this replica will not elect.
+        let mut outranked_at = None;
         loop {
             if self.metrics.borrow_watched().state.is_leader() {
                 tokio::time::sleep(SILENCE_MIN).await;
@@ -173,6 +194,9 @@ impl Timer {
             if self.vote_requests.load(Ordering::Relaxed) != vote_requests {
                 continue;
             }
+            let is_next = outranked_at.is_some_and(|at| at + schedule.stagger() >= leaderless_at);
+            let head_start =
+                if is_next { head_start.saturating_sub(schedule.stagger()) } else { head_start };
             let lease_end =
                 self.long_lease.end().map_or(leaderless_at, |end| end.max(leaderless_at));
             let (now, due) = (Instant::now(), lease_end + LEASE_SKEW + head_start);
@@ -190,7 +214,11 @@ impl Timer {
                 campaigns = campaigns.saturating_add(1);
                 now + pause
             };
-            tokio::time::sleep_until(until).await;
+            tokio::select! {
+                biased;
+                () = tokio::time::sleep_until(until) => {}
+                () = self.outranks.notified(), if now < due => outranked_at = Some(Instant::now()),
+            }
             is_on_time = until.elapsed() < schedule.stagger();
         }
     }

@@ -19,12 +19,14 @@
 
 use super::ack_tracker::{AckTracker, SentRequest};
 use super::error::{malformed, rpc_error};
+use super::pacing::{Late, Pacing};
 use crate::entry_codec::{decode_message, encode_append};
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
 use crate::types::{
     AppendEntriesRequest, Command, Entry, EntryPayload, LogId, RpcError, StreamAppendResult,
 };
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use futures::{Stream, StreamExt, stream};
 use isotherm_types::NodeId;
 use openraft::network::RPCOption;
@@ -55,6 +57,7 @@ pub(super) struct Peer {
     pub header: FrameHeader,
     pub acks: Arc<AckTracker>,
     pub is_urgent: fn(&Command) -> bool,
+    pub pacing: Arc<Pacing>,
 }
 
 /// A request without a response yet.
@@ -62,6 +65,9 @@ struct Unanswered {
     request: SentRequest,
     /// Size of the encoded request.
     bytes: usize,
+    sent_at: Instant,
+    /// Whether the follower needs a sync for it.
+    has_entries: bool,
 }
 
 /// A replication stream. It is opened only when there is a first request, so that an idle leader does not
@@ -90,6 +96,8 @@ pub(super) struct AppendStream<I> {
     stuck_after: Duration,
     /// Ends no later than the stream can be stuck. It is set again only then, which saves a timer per request.
     alarm: Pin<Box<Sleep>>,
+    /// Set while commits wait too long for this follower.
+    late: Option<Late>,
 }
 
 /// An event of a stream.
@@ -100,6 +108,7 @@ enum Step {
     Sent,
     SinkClosed,
     Alarm,
+    Late,
 }
 
 impl<I> AppendStream<I>
@@ -122,12 +131,15 @@ where
             progressed_at: Instant::now(),
             stuck_after,
             alarm: Box::pin(tokio::time::sleep(stuck_after)),
+            late: None,
         }
     }
 
     /// Waits for the first request, then opens the stream; `false` if none came.
     async fn open(&mut self) -> Result<bool, RpcError> {
         let Some(first) = next(&mut self.requests).await else { return Ok(false) };
+        let Peer { pacing, node, .. } = &self.peer;
+        self.late = pacing.relies_on(*node).then(|| pacing.note_late());
         let opened = self.peer.sender.open_stream(self.peer.node, self.peer.header);
         let opened = tokio::time::timeout(self.stuck_after, opened).await;
         let (sink, source) = opened.unwrap_or(Err(SendError::TimedOut)).map_err(rpc_error)?;
@@ -173,7 +185,8 @@ where
         let sent = acks.before_request(header.to_replica, request);
         let message = encode_append(request);
         let bytes = message.len();
-        self.unanswered.push_back(Unanswered { request: sent, bytes });
+        let (sent_at, has_entries) = (Instant::now(), !request.entries.is_empty());
+        self.unanswered.push_back(Unanswered { request: sent, bytes, sent_at, has_entries });
         self.unanswered_bytes += bytes;
         self.waiting = Some(message);
     }
@@ -181,8 +194,14 @@ where
     fn take_response(&mut self, response: &Bytes) -> Result<StreamAppendResult, RpcError> {
         self.progressed_at = Instant::now();
         let response = decode_message(response).map_err(|e| malformed(&e))?;
-        if let Some(Unanswered { request, bytes }) = self.unanswered.pop_front() {
+        if let Some(Unanswered { request, bytes, sent_at, has_entries }) =
+            self.unanswered.pop_front()
+        {
             self.unanswered_bytes -= bytes;
+            self.late = None;
+            if has_entries {
+                self.peer.pacing.times.note(self.peer.node, self.progressed_at - sent_at);
+            }
             let Peer { header, acks, .. } = &self.peer;
             acks.after_response(header.to_replica, &request, &response);
         }
@@ -200,7 +219,10 @@ where
                 Ok(Some(response)) if response.is_err() => Some((Ok(response), None)),
                 Ok(Some(response)) => Some((Ok(response), Some(open))),
                 Ok(None) => None,
-                Err(error) => Some((Err(error), None)),
+                Err(error) => {
+                    open.peer.pacing.hurry();
+                    Some((Err(error), None))
+                }
             }
         })
     }
@@ -232,6 +254,7 @@ where
                 }
                 Step::Sent if self.requests.is_none() => self.sink = None,
                 Step::Sent => {}
+                Step::Late => self.late = Some(self.peer.pacing.note_late()),
                 Step::Alarm => {
                     let (now, stuck_at) = (Instant::now(), self.progressed_at + self.patience());
                     if stuck_at <= now {
@@ -248,10 +271,18 @@ where
         self.stuck_after + TIME_PER_MIB * (self.unanswered_bytes >> 20) as u32
     }
 
+    /// When lazy followers have to stand in for this one.
+    fn late_at(&self) -> Option<Instant> {
+        let (oldest, Peer { pacing, node, .. }) = (self.unanswered.front()?, &self.peer);
+        let is_awaited = self.late.is_none() && pacing.relies_on(*node);
+        is_awaited.then(|| oldest.sent_at + pacing.times.patience(*node))
+    }
+
     /// Waits for the next event. Cancel-safe: nothing is taken without being returned.
     async fn step(&mut self) -> Step {
         let may_take =
             self.unanswered_bytes < UNANSWERED_BYTES_MAX && self.unanswered.len() < UNANSWERED_MAX;
+        let late = OptionFuture::from(self.late_at().map(tokio::time::sleep_until));
         let Self { requests, waiting, sink, source, alarm, .. } = self;
         let Some(source) = source else { return Step::PeerClosed };
         let expects = !self.unanswered.is_empty() || sink.is_none();
@@ -268,6 +299,7 @@ where
                 Step::Request(request)
             }
             () = alarm, if expects => Step::Alarm,
+            Some(()) = late => Step::Late,
         }
     }
 }

@@ -3,8 +3,10 @@
 use super::ack_tracker::AckTracker;
 use super::append_stream::{AppendStream, Peer};
 use super::error::{malformed, network_error, rpc_error};
+use super::lazy_requests::paced;
 use super::long_lease::LongLease;
 use super::method::Method;
+use super::pacing::Pacing;
 use super::snapshot::DynSnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
 use crate::messages::{AppendEntriesResponse, VoteRequest};
@@ -53,6 +55,7 @@ pub struct Network {
     pub(super) acks: Arc<AckTracker>,
     pub(super) long_lease: Arc<LongLease>,
     pub(super) is_urgent: fn(&Command) -> bool,
+    pub(super) pacing: Arc<Pacing>,
     /// Cancelled when the instance has ended. openraft would wait for the last responses of a stream, and so keep the
     /// log and the store open for as long as a follower is silent.
     pub(super) ended: CancellationToken,
@@ -132,7 +135,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
                         header,
                         acks: self.acks.clone(),
                         is_urgent: self.is_urgent,
+                        pacing: self.pacing.clone(),
                     };
+                    let input = paced(input, self.pacing.clone(), self.node, self.is_urgent);
                     AppendStream::new(peer, input, &option)
                         .into_stream()
                         .map_ok(|result| result.map_err(Into::into))

@@ -3,6 +3,7 @@
 use super::ack_tracker::{AckTracker, OnLogRegression};
 use super::client::{Appends, Network};
 use super::long_lease::LongLease;
+use super::pacing::{Pacing, PeerTimes};
 use super::snapshot::{DynSnapshotSender, SnapshotSender};
 use crate::sender::PeerSender;
 use crate::types::{Command, Host, TypeConfig};
@@ -21,6 +22,7 @@ pub struct Factory {
     acks: Arc<AckTracker>,
     long_lease: Arc<LongLease>,
     is_urgent: fn(&Command) -> bool,
+    pacing: Arc<Pacing>,
     ended: CancellationToken,
     /// openraft drops the factory when its instance ends.
     _running: DropGuard,
@@ -49,15 +51,24 @@ impl Factory {
             acks,
             long_lease,
             is_urgent: |_| true,
+            pacing: Pacing::new(Arc::default()),
             ended,
             _running,
         }
     }
 
     /// Followers learn at once only that an `is_urgent` command is committed. They learn it of others with the next entry
-    /// or heartbeat.
-    pub fn with_urgent_commands(self, is_urgent: fn(&Command) -> bool) -> Self {
-        Self { is_urgent, ..self }
+    /// or heartbeat, and the slowest followers by `times` also get these entries later (`pacing.rs`).
+    pub fn with_urgent_commands(
+        self,
+        is_urgent: fn(&Command) -> bool,
+        times: Arc<PeerTimes>,
+    ) -> Self {
+        Self { is_urgent, pacing: Pacing::new(times), ..self }
+    }
+
+    pub(crate) fn pacing(&self) -> Arc<Pacing> {
+        self.pacing.clone()
     }
 
     pub(crate) fn long_lease(&self) -> Arc<LongLease> {
@@ -76,6 +87,7 @@ impl Factory {
             acks: self.acks.clone(),
             long_lease: self.long_lease(),
             is_urgent: self.is_urgent,
+            pacing: self.pacing(),
             ended: self.ended.clone(),
         }
     }

@@ -3,6 +3,8 @@
 
 use super::ack_tracker::AckTracker;
 use super::append_stream::{AppendStream, Peer};
+use super::lazy_requests::paced;
+use super::pacing::{Pacing, PeerTimes};
 use crate::entry_codec::encode_message;
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
 use crate::types::{
@@ -93,6 +95,7 @@ fn follower() -> (Peer, Arc<AtomicU64>, mpsc::UnboundedSender<Bytes>) {
         header: FrameHeader { range, from_replica, to_replica, method: 2 },
         acks: Arc::new(AckTracker::new(Box::new(|_| {}))),
         is_urgent: |_| false,
+        pacing: Pacing::new(Arc::new(PeerTimes::with_tick(Duration::from_secs(3600)))),
     };
     (peer, requests, response)
 }
@@ -147,4 +150,41 @@ fn requests_for_three_entries(is_urgent: fn(&Command) -> bool) -> u64 {
 async fn only_the_commit_of_an_urgent_entry_costs_a_request() {
     assert_eq!(requests_for_three_entries(|_| false), 3);
     assert_eq!(requests_for_three_entries(|_| true), 6);
+}
+
+fn small_request(index: u64) -> AppendEntriesRequest {
+    let mut request = request(index);
+    request.entries[0].payload = EntryPayload::Normal(Command(Bytes::new()));
+    request
+}
+
+/// Makes node 3 lazy. Returns the number of entries in its first message.
+async fn first_lazy_message(pacing: Arc<Pacing>, requests: [AppendEntriesRequest; 2]) -> usize {
+    for _ in 0..2 {
+        pacing.choose(vec![(NodeId(2), 0), (NodeId(3), 0)], 0);
+    }
+    let first = paced(stream::iter(requests), pacing, NodeId(3), |_| false).next().await.unwrap();
+    first.entries.len()
+}
+
+#[tokio::test]
+async fn lazy_follower_gets_small_entries_together_and_large_ones_at_once() {
+    let first = |requests| first_lazy_message(Pacing::new(Arc::default()), requests);
+    assert_eq!(first([small_request(1), small_request(2)]).await, 2);
+    assert_eq!(first([small_request(1), request(2)]).await, 1);
+    assert_eq!(first([request(1), small_request(2)]).now_or_never(), Some(1));
+}
+
+#[tokio::test]
+async fn lazy_follower_stands_in_for_one_that_is_silent_or_gone() {
+    for is_silent in [true, false] {
+        let (peer, _, responses) = follower();
+        let _open = is_silent.then_some(responses);
+        let mut lazy = first_lazy_message(peer.pacing.clone(), [1, 2].map(small_request)).boxed();
+        assert_eq!((&mut lazy).now_or_never(), None);
+        let log = stream::iter([small_request(1)]).chain(stream::pending());
+        let eager = AppendStream::new(peer, log, &RPCOption::new(Duration::from_secs(3600)));
+        isotherm_task::spawn(eager.into_stream().count());
+        assert_eq!(tokio::time::timeout(Duration::from_secs(20), lazy).await, Ok(2));
+    }
 }

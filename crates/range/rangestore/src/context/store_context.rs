@@ -8,6 +8,7 @@ use super::{
 use crate::faults::Faults;
 use isotherm_memory::{ByteBudget, Pool};
 use isotherm_raft::PeerSender;
+use isotherm_raft::network::PeerTimes;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
 use isotherm_storage::{DataEngine, LogEngine, StorageError};
@@ -59,6 +60,8 @@ pub struct StoreContext {
     pub sender: Arc<dyn PeerSender>,
     /// Asks followers whether they recognize their leaders.
     pub vote_checks: VoteChecks,
+    /// How fast other nodes acknowledge entries.
+    pub peer_times: Arc<PeerTimes>,
     /// Which nodes respond.
     pub liveness: Liveness,
     /// Requests timestamps.
@@ -148,6 +151,7 @@ impl StoreContext {
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
             rounds: Rounds::default(),
+            peer_times: Arc::default(),
             lock_share: RwLock::default(),
             timestamp_times: TimedMeter::default(),
             commit_times: TimedMeter::default(),

@@ -66,7 +66,16 @@ impl Replica {
     pub(crate) fn begin_transfer(self: &Arc<Self>) -> Option<TransferGuard> {
         let was_running = self.lease.transferring.swap(true, Ordering::AcqRel);
         self.break_lease();
+        self.end_delays();
         (!was_running).then(|| TransferGuard(self.clone()))
+    }
+
+    /// The successor needs the whole log, and its readers cannot reach the steps that are deferred here.
+    fn end_delays(&self) {
+        self.intents.note_met();
+        if let Some(instance) = self.instance() {
+            instance.hurry_followers();
+        }
     }
 
     /// Tells openraft to transfer the leadership of `term` to `target`. Returns `false` if that leadership has ended:
@@ -96,6 +105,7 @@ impl Replica {
     pub(crate) fn yield_leadership(self: &Arc<Self>) -> YieldGuard {
         self.lease.yielded.store(true, Ordering::Release);
         self.break_lease();
+        self.end_delays();
         YieldGuard(Some(self.clone()))
     }
 

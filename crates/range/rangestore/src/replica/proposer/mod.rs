@@ -334,6 +334,8 @@ impl Proposer {
         let command = Command(envelope.encode());
         if let Body::Writes(entry) = envelope.body {
             *kept = entry.writes;
+        } else {
+            context.instance.hurry_followers();
         }
         check_entry(command.0.len())?;
         let leadership = match self.replica.ctx.faults.get(Fault::AnyLeadership) {
