@@ -78,7 +78,6 @@ impl Rounds {
             let opener = state.next.is_none().then(|| Opener(self));
             (state.next.get_or_insert_default().clone(), opener, state.last.take(), state.queueing)
         };
-
         if opener.is_none() {
             round.began.cancelled().await;
             return round;

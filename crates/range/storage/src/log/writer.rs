@@ -137,7 +137,6 @@ impl Writer {
         {
             self.fail(error);
         }
-
         isotherm_task::wake_together(|| self.finish(group));
         stop
     }
