@@ -3,30 +3,16 @@
 //! They keep their place in the queue, so a later write of their keys meets no intent. A read does, and ends the wait.
 
 use super::{Proposal, Proposer};
-use isotherm_rangestate::command::WriteRequest;
-use isotherm_rangestate::txn::TxnStep;
 use std::time::{Duration, Instant};
 
 /// The longest wait for another write.
 const WAIT_MAX: Duration = Duration::from_millis(50);
-/// So many steps are worth an entry of their own …
+/// So many steps are worth an entry of their own.
 const STEPS_MAX: usize = 64;
-/// … and so is a Resolve with more keys than this.
-const KEYS_MAX: usize = 8;
-
-/// Whether `request` follows the response of its transaction.
-pub(super) fn only_tidies_up(request: &WriteRequest) -> bool {
-    match request.as_step() {
-        Some(TxnStep::Resolve { commit, keys, results, .. }) => {
-            commit.is_some() && results.is_empty() && keys.len() <= KEYS_MAX
-        }
-        step => matches!(step, Some(TxnStep::Forget { .. })),
-    }
-}
 
 fn may_wait(proposal: &Proposal) -> bool {
     let Proposal::Write(group) = proposal else { return false };
-    group.requests.iter().all(only_tidies_up) && Instant::now() + WAIT_MAX * 4 < group.deadline
+    group.only_tidies_up() && Instant::now() + WAIT_MAX * 4 < group.deadline
 }
 
 impl Proposer {

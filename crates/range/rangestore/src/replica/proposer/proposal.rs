@@ -1,6 +1,5 @@
 //! Requests to the proposer of a replica, and queueing them.
 
-use super::deferral::only_tidies_up;
 use super::in_flight::QueuedGuard;
 use crate::context::{Progress, RangeError};
 use crate::metrics as names;
@@ -13,6 +12,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
+
+/// A Resolve with more keys is worth an entry of its own.
+const TIDIED_KEYS_MAX: usize = 8;
 
 /// Queued requests to the proposer of one replica.
 pub type ProposalQueue = mpsc::Receiver<Proposal>;
@@ -39,9 +41,19 @@ pub struct WriteGroup {
 }
 
 impl WriteGroup {
+    /// Whether it has only small steps that follow the response of their transaction.
+    pub(super) fn only_tidies_up(&self) -> bool {
+        self.requests.iter().all(|request| match request.as_step() {
+            Some(TxnStep::Resolve { commit, keys, results, .. }) => {
+                commit.is_some() && results.is_empty() && keys.len() <= TIDIED_KEYS_MAX
+            }
+            step => matches!(step, Some(TxnStep::Forget { .. })),
+        })
+    }
+
     /// Whether nobody needs it any more. Readers need a Resolve also if its coordinator has stopped.
     pub(super) fn is_abandoned(&self) -> bool {
-        self.response.is_closed() && !self.requests.iter().all(only_tidies_up)
+        self.response.is_closed() && !self.only_tidies_up()
     }
 }
 

@@ -31,7 +31,6 @@ async fn snapshot_changes(has_new_leader: bool, without: Option<Fault>) -> bool 
     let at = cluster.oracle.timestamp().await.ok();
     let before = cluster.read("k", at).await;
     if has_new_leader {
-        // An election, because the target of a transfer would request a confirmed timestamp to prove that it can.
         cluster.net.isolate(NodeId(1), true);
         let leads = |node| cluster.store(node).replica(R).unwrap().status().is_leader;
         cluster.wait_for("another node leads", || leads(2) || leads(3)).await;
