@@ -23,6 +23,7 @@
 //! | `situations/deposed_oracle.rs` | a former leader is asked for timestamps | `timestamp-confirmation` |
 //! | `situations/refusing_leader.rs` | clients reach a leader that gets no timestamps | `rerouting`, `evacuation` |
 //! | `situations/disturbed_watch.rs` | a range changes in one of several ways between two rounds of a watch | `watch-leader`, `watch-splits`, `watch-merges`, `quiet-…` |
+//! | `situations/frozen_clocks` | a former leader issues leased timestamps to a node; only with `--frozen-clocks` | `lease-…` |
 //! | `sleeping.rs` | the leader of sleeping ranges fails | `sleeping-lease`, `failover` |
 //!
 //! ```text
@@ -36,6 +37,7 @@
 //! seeds --shortages [KIND]        runs lives that lack a quorum, room for intents or disk space
 //! seeds --transactions            runs short lives with transactions and expiry
 //! seeds --watches                 adds watchers to any of these lives
+//! seeds --frozen-clocks           runs lives in which the lease of a deposed oracle does not end
 //! ```
 
 #![allow(clippy::print_stderr)]
@@ -149,6 +151,9 @@ struct Args {
     /// Let watchers follow all changes, and compare these with scans and with each other
     #[arg(long, conflicts_with = "results")]
     watches: bool,
+    /// Instead of the other faults, stop the clocks of the oracle's lease, and depose the leader of the meta service
+    #[arg(long, conflicts_with_all = ["events", "situation", "without", "results", "all_kinds", "mistakes", "losses", "shortages", "transactions", "watches"])]
+    frozen_clocks: bool,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
@@ -188,12 +193,18 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         shortages,
         transactions,
         watches,
+        frozen_clocks,
         keep_going,
         ..
     } = args;
     let without = without.as_deref().map(rule).transpose()?;
     let losses = losses.or(without.and_then(|rule| rule.loss()).map(Some));
     let shortages = shortages.or(without.and_then(|rule| rule.shortage()).map(Some));
+    let frozen_clocks = frozen_clocks || without.is_some_and(|rule| rule.needs_frozen_clocks());
+    anyhow::ensure!(
+        !(frozen_clocks && (transactions || watches)),
+        "this rule has lives of its own: omit --transactions and --watches"
+    );
     let transactions = match without {
         Some(rule) if losses.is_some() || shortages.is_some() || rule.situation().is_some() => {
             anyhow::ensure!(
@@ -216,6 +227,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         shortages,
         transactions,
         watches: watches || without.is_some_and(|rule| rule.needs_watches()),
+        frozen_clocks,
         has_all_kinds: all_kinds || record.is_some(),
         record,
         keeps_going: keep_going,
@@ -239,8 +251,11 @@ fn main() -> ExitCode {
     if args.transactions {
         transactions::set_switches(seed);
     }
+    if args.frozen_clocks {
+        situations::frozen_clocks::set_switches();
+    }
     // Otherwise the cluster is that of a release.
-    if args.transactions || is_any_broken() {
+    if args.transactions || args.frozen_clocks || is_any_broken() {
         isotherm_types::enable_fault_switches();
     }
     let filter = std::env::var("ISOTHERM_LOG").unwrap_or_else(|_| "info".to_owned());
@@ -273,6 +288,7 @@ fn main() -> ExitCode {
             (Some(mistake), ..) => mistakes::live(seed, mistake),
             (_, Some(loss), _) => losses::live(seed, loss),
             (.., Some(shortage)) => shortages::live(seed, shortage),
+            _ if args.frozen_clocks => situations::frozen_clocks::live(seed),
             _ if args.transactions => transactions::live(seed),
             _ => life::live(Life { seed, events: args.events, situation: args.situation }),
         }

@@ -78,6 +78,8 @@ struct State {
     listeners: BTreeMap<SocketAddr, mpsc::Sender<Incoming>>,
     /// Pairs of sender and receiver between which nothing arrives.
     cuts: BTreeSet<(HostId, HostId)>,
+    /// Pairs of sender and receiver between which connections fail at once.
+    rejected: BTreeSet<(HostId, HostId)>,
     /// All connections' directions, with their sender and receiver.
     pipes: Vec<((HostId, HostId), Weak<Pipe>)>,
     /// Longest delay of a message, in microseconds.
@@ -106,6 +108,19 @@ impl SimulatedNetwork {
         };
         for pipe in pipes {
             pipe.repair(system::now() + Duration::from_micros(fastrand::u64(0..=REPEATED_US)));
+        }
+    }
+
+    /// Resets the connections on `ways` and refuses new ones, as a firewall does, and admits all others. In contrast to
+    /// a cut, the processes notice that at once.
+    pub fn set_rejected(&self, ways: BTreeSet<(HostId, HostId)>) {
+        let mut state = self.0.lock();
+        let rejected = state.pipes.iter().filter(|(way, _)| ways.contains(way));
+        let pipes: Vec<_> = rejected.filter_map(|(_, pipe)| pipe.upgrade()).collect();
+        state.rejected = ways;
+        drop(state);
+        for pipe in pipes {
+            pipe.break_off();
         }
     }
 
@@ -198,7 +213,8 @@ impl Network for SimulatedNetwork {
             }
             let listener = network.0.lock().listeners.get(&to).cloned();
             let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-            let listener = listener.ok_or_else(refused)?;
+            let is_rejected = network.0.lock().rejected.contains(&(from, host));
+            let listener = listener.filter(|_| !is_rejected).ok_or_else(refused)?;
             let (here, there) = network.connection(from, host);
             let client = crate::network::address(from, 0);
             listener.try_send((Box::new(there), client)).map_err(|_| refused())?;

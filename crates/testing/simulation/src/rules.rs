@@ -37,6 +37,11 @@ impl Rule {
         WATCH_RULES.iter().any(|rule| rule.name == self.name)
     }
 
+    /// Whether it matters only in lives whose clocks stand still.
+    pub fn needs_frozen_clocks(&self) -> bool {
+        LEASE_RULES.iter().any(|rule| rule.name == self.name)
+    }
+
     /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
@@ -149,8 +154,15 @@ const ROUND_RULES: &[Rule] = &[
     Rule { name: "quiet-deadlines", switches: &[(Fault::WatchSkipsDeadlines, 1)] },
 ];
 
+/// The rules of leased timestamps (ADR 0001).
+const LEASE_RULES: &[Rule] = &[
+    Rule { name: "lease-reads", switches: &[(Fault::LeaseBelowReads, 1)] },
+    Rule { name: "lease-takeover", switches: &[(Fault::LeaseAtOnce, 1)] },
+    Rule { name: "lease-prepares", switches: &[(Fault::LeaseBelowPrepares, 1)] },
+];
+
 fn all() -> impl Iterator<Item = &'static Rule> {
-    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES).chain(ROUND_RULES)
+    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES).chain(ROUND_RULES).chain(LEASE_RULES)
 }
 
 /// Finds the rule `name`. Fails if there is none.

@@ -66,6 +66,8 @@ pub struct Runner {
     pub shortages: Option<Option<Shortage>>,
     /// Whether the clients use transactions and expiry.
     pub transactions: bool,
+    /// Whether the clocks stand still for the lease of the oracle.
+    pub frozen_clocks: bool,
     /// Whether watchers follow the changes.
     pub watches: bool,
     /// Whether the seed decides the kind of each life, instead of the fields above.
@@ -204,6 +206,9 @@ impl Runner {
         if self.transactions {
             command.arg("--transactions");
         }
+        if self.frozen_clocks {
+            command.arg("--frozen-clocks");
+        }
         if self.watches {
             command.arg("--watches");
         }
@@ -225,8 +230,8 @@ impl Runner {
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
-        // A life with a mistake, a loss, a shortage or transactions has no events to leave out.
-        let is_planned = self.has_kinds() || self.transactions;
+        // A life with a mistake, a loss, a shortage, transactions or frozen clocks has no events to leave out.
+        let is_planned = self.has_kinds() || self.transactions || self.frozen_clocks;
         let events_max = if is_planned { 0 } else { EVENTS_MAX };
         let counts: Vec<_> = (0..events_max).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();

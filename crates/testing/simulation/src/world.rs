@@ -72,6 +72,10 @@ pub enum Event {
     Suspend(Duration),
     /// Replaces the set of ways that are cut.
     Cut(BTreeSet<(HostId, HostId)>),
+    /// Replaces the set of ways on which connections are reset and refused.
+    Reject(BTreeSet<(HostId, HostId)>),
+    /// Sets the longest delay of a message.
+    Delay(Duration),
     /// Makes the connection of one host slow, and that of all others fast.
     Slow(Option<HostId>),
     /// Sets how far the wall clock of a host differs, in milliseconds.
@@ -339,6 +343,8 @@ impl World {
             Event::Resume(id) => self.host(id)?.is_paused = false,
             Event::Suspend(time) => system::advance(time),
             Event::Cut(cuts) => self.network.set_cuts(cuts),
+            Event::Reject(ways) => self.network.set_rejected(ways),
+            Event::Delay(delay) => self.network.set_delay_max(delay),
             Event::Slow(id) => self.network.set_slow(id),
             Event::Wall(id, ms) => self.host(id)?.wall_offset_ns = ms * 1_000_000,
             Event::Disk(id, work_max) => self.host(id)?.work_max = work_max,

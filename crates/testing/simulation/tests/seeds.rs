@@ -123,3 +123,20 @@ fn one_seed_with_transactions_always_gives_the_same_messages() {
     assert!(runs[0].contains("\"messages\""), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }
+
+#[test]
+fn stale_leased_timestamps_break_no_snapshot_watch_or_transaction() {
+    assert_green(2, &["--frozen-clocks", "--keep-going"]);
+}
+
+#[test]
+fn frozen_clocks_find_each_broken_rule_of_leased_timestamps() {
+    for (rule, report) in [
+        ("lease-reads", "Return: the snapshot at"),
+        ("lease-takeover", "Takeover: the snapshot at"),
+        ("lease-prepares", "Commit: a transaction is not atomic"),
+    ] {
+        let output = text(&seeds(&["--without", rule, "--count", "2", "--keep-going"]));
+        assert!(output.contains(report), "{rule}: {output}");
+    }
+}

@@ -51,7 +51,7 @@ pub async fn check(cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<
 }
 
 /// The next timestamp of a member, if it issues one at once.
-async fn timestamp_of(member: &Channel) -> Option<Timestamp> {
+pub async fn timestamp_of(member: &Channel) -> Option<Timestamp> {
     let mut member = MetaServiceClient::new(member.clone());
     let request = TimestampsRequest { id: 1, count: 1, accepts_lease: true, ..Default::default() };
     let issued = async {

@@ -4,10 +4,13 @@
 //! its other checks, a life therefore builds one of them on purpose, in a cluster without other clients. All events can
 //! happen to any cluster, and what is checked is promised to every client (docs/book/concepts/guarantees.md). A situation that
 //! does not come about, because a node refuses a step, is no failure.
+//!
+//! Only [`frozen_clocks`] has lives of its own.
 
 mod chosen_range;
 mod deposed_oracle;
 mod disturbed_watch;
+pub mod frozen_clocks;
 mod frozen_leader;
 mod inherited_split;
 mod late_absorb;

@@ -8,8 +8,9 @@ use futures::stream;
 use isotherm_client::Write;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
-    ListReplicasRequest, OpenSessionRequest, RangeRequest, RangeRequests, ReadPoint, ReplicaInfo,
-    TransferLeaderRequest, WriteBatch, WriteOp, range_request, range_response,
+    ListReplicasRequest, OpenSessionRequest, OpenSessionResponse, RangeRequest, RangeRequests,
+    ReadPoint, ReplicaInfo, TransferLeaderRequest, WriteBatch, WriteOp, range_request,
+    range_response,
 };
 use isotherm_transport::{Channel, channel};
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, ReplicaId, Timestamp};
@@ -44,7 +45,7 @@ impl Node {
     }
 
     /// Sends a request to the node as the leader of `range`. `None`: there is no response in time.
-    async fn send(
+    pub async fn send(
         &self,
         range: &RangeDescriptor,
         body: range_request::Body,
@@ -80,12 +81,16 @@ impl Node {
         }
     }
 
+    /// Opens a session, for which the node requests a confirmed timestamp.
+    pub async fn open_session(&self) -> Option<OpenSessionResponse> {
+        let mut ranges = self.ranges();
+        let opened = succeeded(ranges.open_session(OpenSessionRequest { cluster_id: 0 })).await?;
+        Some(opened.into_inner())
+    }
+
     /// Sets `key` to `value`. Returns whether the node acknowledges that, as the leader of `range`.
     pub async fn put(&self, range: &RangeDescriptor, key: &Key, value: &'static str) -> bool {
-        let mut ranges = self.ranges();
-        let opened = succeeded(ranges.open_session(OpenSessionRequest { cluster_id: 0 })).await;
-        let Some(opened) = opened else { return false };
-        let session = opened.into_inner();
+        let Some(session) = self.open_session().await else { return false };
         let batch = WriteBatch {
             session_issuer: session.session_issuer,
             session_number: session.session_number,

@@ -1,0 +1,162 @@
+//! The orders of events in which one rule keeps a node from using a stale timestamp.
+//!
+//! Both meta leaders issue timestamps from about 0.6 s after the cut until the old one gives up, after 1 s. A request for a
+//! confirmed timestamp would block the stream of the stale node for all of that time. So no client of the product takes
+//! part, and whatever needs such a timestamp happens before the cut.
+
+use super::history::History;
+use crate::leaders::Leaders;
+use crate::network::{HostId, address};
+use crate::situations::deposed_oracle::timestamp_of;
+use crate::situations::leadership::Leadership;
+use crate::situations::node::Node;
+use crate::situations::quiet_cluster::QuietCluster;
+use crate::world::{Event, PORT};
+use anyhow::{Context, bail, ensure};
+use fastrand::Rng;
+use isotherm_transport::{Channel, channel};
+use isotherm_types::{Key, Timestamp};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// Prefix of the keys that the stale node leads.
+const HOME: &str = "frozen/a";
+/// Prefix of the keys that the fresh node leads, and the start of their range.
+pub const OTHER: &str = "frozen/b";
+
+/// The first member is cut off so much earlier, so that it campaigns just when the second one may vote.
+const HEAD_START: Duration = Duration::from_millis(285);
+/// Time in which a write ends, unless it waits for a quorum of the meta service.
+const WRITE_MAX: Duration = Duration::from_millis(80);
+/// For so long the old leader responds without the others.
+const ALONE_MAX: Duration = Duration::from_secs(1);
+/// Time in which an event happens, and a node notices it.
+const PAUSE: Duration = Duration::from_millis(5);
+/// Interval of the heartbeats of a node.
+const HEARTBEAT_MS: u64 = 500;
+
+/// What the stale node does after a snapshot was served at a timestamp of the successor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Plot {
+    /// It commits a transaction that the fresh node has prepared.
+    Commit,
+    /// It takes over the range of the snapshot from the fresh node, and writes.
+    Takeover,
+    /// It has served the snapshot itself, returns to the deposed leader, and writes.
+    Return,
+}
+
+impl Plot {
+    pub const ALL: [Self; 3] = [Self::Commit, Self::Takeover, Self::Return];
+
+    /// Leaves the faults in place. An error only says why the plot has not come about.
+    pub async fn build(
+        self,
+        cluster: &QuietCluster<'_>,
+        history: &mut History,
+        rng: &mut Rng,
+    ) -> anyhow::Result<()> {
+        let mut nodes: Vec<&Node> = cluster.nodes.iter().collect();
+        rng.shuffle(&mut nodes);
+        let (stale, fresh) = (nodes[0], nodes[1]);
+        let home = lead(&nodes, HOME, stale).await?;
+        let other = lead(&nodes, OTHER, fresh).await?;
+        // A transfer causes a heartbeat, so the next ones would come at the same moments of each attempt.
+        sleep(Duration::from_millis(rng.u64(..HEARTBEAT_MS))).await;
+        let old = Leaders::new(cluster.client.clone()).of_meta().await.context("no meta leader")?;
+        let mut others: Vec<HostId> =
+            cluster.metas.iter().copied().filter(|id| *id != old).collect();
+        rng.shuffle(&mut others);
+
+        isolate(cluster, fresh, old, &others[..1]).await?;
+        let cut_at = Instant::now() + HEAD_START;
+        sleep_until(cut_at - WRITE_MAX).await;
+        // Confirms both leaderships, and gives the coordinator its routes and an estimate of the time, which lasts 1 s.
+        history.write(&home, &[HOME, OTHER]).await.context("no commit before the cut")?;
+        sleep_until(cut_at).await;
+        isolate(cluster, fresh, old, &others).await?;
+        let at = first_timestamp(&others).await?;
+
+        if self == Self::Return {
+            reject(cluster, stale, &[old]).await;
+            history.read(&home, at).await?;
+            reject(cluster, stale, &others).await;
+            return last_write(history, &home, &[HOME], old).await;
+        }
+        reject(cluster, fresh, &[old]).await;
+        let written = history.write(&home, &[HOME]).await.filter(|ts| *ts < at);
+        history.read(&home, written.context("the node gets no stale timestamp")?).await?;
+        history.read(&other, at).await?;
+        if self == Self::Commit {
+            return last_write(history, &home, &[HOME, OTHER], old).await;
+        }
+        let taken = lead(&nodes, OTHER, stale).await?;
+        last_write(history, &taken, &[OTHER], old).await
+    }
+}
+
+async fn lead<'a>(
+    nodes: &[&'a Node],
+    key: &'static str,
+    to: &Node,
+) -> anyhow::Result<Leadership<'a>> {
+    let key = Key::from_static(key.as_bytes());
+    Leadership::transfer(nodes, &key, to).await.context("a leadership is not transferred")
+}
+
+/// Cuts the meta leader `old` from `members` right after a quorum round, which `node` asks for. So their timers start now.
+async fn isolate(
+    cluster: &QuietCluster<'_>,
+    node: &Node,
+    old: HostId,
+    members: &[HostId],
+) -> anyhow::Result<()> {
+    node.open_session().await.context("no quorum round before the cut")?;
+    cluster.control.send(Event::isolate(old, members.iter().copied()));
+    Ok(())
+}
+
+/// Has `node` look for the meta leader among all but these `members`.
+async fn reject(cluster: &QuietCluster<'_>, node: &Node, members: &[HostId]) {
+    let ways = members.iter().flat_map(|member| [(node.host, *member), (*member, node.host)]);
+    cluster.control.send(Event::Reject(ways.collect()));
+    sleep(PAUSE).await;
+}
+
+fn connect(member: HostId) -> anyhow::Result<Channel> {
+    Ok(channel(&address(member, PORT).to_string())?)
+}
+
+/// Waits until one of `members` issues a timestamp.
+async fn first_timestamp(members: &[HostId]) -> anyhow::Result<Timestamp> {
+    let members = members.iter().copied().map(connect).collect::<anyhow::Result<Vec<_>>>()?;
+    let deadline = Instant::now() + ALONE_MAX;
+    while Instant::now() < deadline {
+        for member in &members {
+            if let Some(ts) = timestamp_of(member).await {
+                return Ok(ts);
+            }
+        }
+        sleep(PAUSE).await;
+    }
+    bail!("no successor in time")
+}
+
+/// The write for which `old` offers a timestamp that is too low. By the rules the node then waits for a confirmed one.
+async fn last_write(
+    history: &mut History,
+    leader: &Leadership<'_>,
+    prefixes: &[&str],
+    old: HostId,
+) -> anyhow::Result<()> {
+    let (old, due) = (connect(old)?, Instant::now() + WRITE_MAX);
+    let writing = async { history.write(leader, prefixes).await.is_none() && Instant::now() < due };
+    let probing = async {
+        sleep_until(due).await;
+        timestamp_of(&old).await.is_some()
+    };
+    let (is_refused, still_issues) = tokio::join!(writing, probing);
+    ensure!(still_issues, "the deposed leader has given up too early");
+    ensure!(!is_refused, "the last write is refused at once");
+    Ok(())
+}
