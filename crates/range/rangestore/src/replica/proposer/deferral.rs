@@ -16,7 +16,7 @@ fn may_wait(proposal: &Proposal) -> bool {
 }
 
 impl Proposer {
-    /// Buffers proposals until somebody waits for one of them.
+    /// Buffers proposals until a client waits for one of them.
     pub(super) async fn defer(&mut self) {
         if !self.buffered.iter().all(may_wait) {
             return;
