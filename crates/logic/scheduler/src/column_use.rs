@@ -1,14 +1,22 @@
 //! Since when a range has cached columns, and whether its load is still that of filling them.
 
 use crate::RangeView;
-use crate::price::scan_ms;
 
+/// Bytes on disk that one core turns into columns in a millisecond, roughly.
+const SCANNED_BYTES_PER_MS: u64 = 64 << 10;
+/// The size of a range may lack its newest rows.
+const SCAN_MIN_MS: u64 = 1000;
 /// A new leader reports no columns until the next query, which is expected for this long.
 const REMEMBERED_MS: u64 = 120_000;
 /// Added to the estimate of a scan, whose threads give way to all other work.
 const FILL_MARGIN_MS: u64 = 20_000;
 /// Queries come in bursts, so their load is averaged over this time.
 const AVERAGED_MS: u64 = 30_000;
+
+/// The CPU time in which a new leader rebuilds the columns of `range`.
+pub(crate) fn scan_ms(range: &RangeView) -> u64 {
+    (range.live_bytes() / SCANNED_BYTES_PER_MS).max(SCAN_MIN_MS)
+}
 
 /// The use of a range by queries that need its columns.
 #[derive(Debug, Clone, Copy)]

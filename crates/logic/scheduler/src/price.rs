@@ -1,16 +1,12 @@
 //! The price of another leader for a range with cached columns, and whether a rule's benefit pays it (ADR 0041).
 
-use crate::RangeView;
+use crate::column_use::scan_ms;
 use crate::format::Seconds;
 use crate::node_state::NodeState;
 use crate::round::SchedulingRound;
 use crate::settings::SATURATED;
 use std::fmt;
 
-/// Bytes on disk that one core turns into columns in a millisecond, roughly.
-const SCANNED_BYTES_PER_MS: u64 = 64 << 10;
-/// The size of a range may lack its newest rows.
-const SCAN_MIN_MS: u64 = 1000;
 /// New columns serve at least this long before balancing gives them up.
 const SERVE_MS: u64 = 30_000;
 /// How long an uneven load is expected to last.
@@ -23,11 +19,6 @@ const CLEARLY_LESS: f64 = 0.6;
 const ABOUT_EQUAL: f64 = 0.7;
 /// Longest pause between two ranges of a node, so that large ones also spread within minutes.
 const PAUSE_MAX_MS: u64 = 8000;
-
-/// The CPU time in which a new leader rebuilds the columns of `range`.
-pub(crate) fn scan_ms(range: &RangeView) -> u64 {
-    (range.live_bytes() / SCANNED_BYTES_PER_MS).max(SCAN_MIN_MS)
-}
 
 /// What a rule gains if a range gets another leader.
 #[derive(Debug, Clone, Copy)]
