@@ -45,10 +45,11 @@ mod tests {
 
     #[tokio::test]
     async fn wakes_of_a_thread_share_one_task() {
-        let (sender, mut woken) = tokio::sync::mpsc::unbounded_channel();
+        let (sender, mut woken) = tokio::sync::mpsc::channel(2);
         wake_together(|| {
             for sender in [sender.clone(), sender] {
-                let wake = move || sender.send(tokio::task::try_id()).expect("the test receives");
+                let wake =
+                    move || sender.try_send(tokio::task::try_id()).expect("the test receives");
                 wake_on(Handle::current(), Box::new(wake));
             }
         });

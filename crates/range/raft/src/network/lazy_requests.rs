@@ -13,7 +13,7 @@ use std::sync::Arc;
 const ENTRIES_MAX: usize = 64;
 const BYTES_MAX: usize = 64 << 10;
 
-/// Whether `request` is small, and nobody waits for the follower to apply it.
+/// Whether `request` is small, and has no urgent entry.
 fn may_wait(request: &AppendEntriesRequest, is_urgent: fn(&Command) -> bool) -> bool {
     let sizes = request.entries.iter().map(|entry| match &entry.payload {
         EntryPayload::Normal(command) if !is_urgent(command) => Some(command.0.len()),

@@ -51,7 +51,7 @@ impl WriteGroup {
         })
     }
 
-    /// Whether nobody needs it any more. Readers need a Resolve also if its coordinator has stopped.
+    /// Whether the proposer may drop it. Readers need a Resolve also if its coordinator has stopped.
     pub(super) fn is_abandoned(&self) -> bool {
         self.response.is_closed() && !self.only_tidies_up()
     }
