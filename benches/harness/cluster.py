@@ -7,8 +7,9 @@ import json
 import os
 import signal
 import subprocess
-from collections.abc import Sequence
-from contextlib import closing, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -72,6 +73,18 @@ class Cluster:
         transfer = ["range", "transfer-leader", self.run("range", "show", key)["id"], "--to", node["id"]]
         wait_until("the leadership moves", lambda: self.succeeds(*transfer), 60)
 
+    def place(self, places: Sequence[Sequence[int]]) -> None:
+        """Moves the ranges, in key order, to these nodes, of which the first leads."""
+        parts = self.run("range", "list")
+        require(len(parts) == len(places), f"the cluster has {len(parts)} ranges instead of {len(places)}")
+        for part, wanted in zip(parts, places, strict=True):
+            present = {replica["node"] for replica in part["replicas"]}
+            for old, new in zip(present - set(wanted), set(wanted) - present, strict=True):
+                self.run("range", "move", part["id"], "--from", old, "--to", new, "--wait")
+            if part["leader"] != wanted[0]:
+                transfer = partial(self.succeeds, "range", "transfer-leader", part["id"], "--to", wanted[0])
+                wait_until("the leadership moves", transfer, 60)
+
     def nodes(self, kind: str = "nodes") -> list[Json]:
         """The nodes, or with "meta" the members of the meta service."""
         return list(json.loads((self.dir / "cluster/cluster.json").read_text())[kind])
@@ -106,6 +119,16 @@ def allocated_bytes(folder: Path) -> int:
 def kill(node: Json, how: signal.Signals = signal.SIGKILL) -> None:
     os.kill(node["pid"], how)
     wait_until("the node ends", lambda: has_ended(node["pid"]), 60)
+
+
+@contextmanager
+def paused(nodes: Sequence[Json]) -> Iterator[None]:
+    """Their connections stay open, as those of a machine that stops responding."""
+    with ExitStack() as stack:
+        for node in nodes:
+            stack.callback(os.kill, node["pid"], signal.SIGCONT)
+            os.kill(node["pid"], signal.SIGSTOP)
+        yield
 
 
 def metric_lines(node: Json) -> list[str]:

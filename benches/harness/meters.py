@@ -6,7 +6,6 @@ import select
 import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from harness import loads, peers
@@ -106,15 +105,7 @@ class Isotherm:
             self.place(ranges)
 
     def place(self, ranges: int) -> None:
-        cluster = self.cluster
-        places = placement(ranges, [node["id"] for node in cluster.nodes()])
-        for part, wanted in zip(cluster.run("range", "list"), places, strict=True):
-            present = {replica["node"] for replica in part["replicas"]}
-            for old, new in zip(present - set(wanted), set(wanted) - present, strict=True):
-                cluster.run("range", "move", part["id"], "--from", old, "--to", new, "--wait")
-            if part["leader"] != wanted[0]:
-                transfer = partial(cluster.succeeds, "range", "transfer-leader", part["id"], "--to", wanted[0])
-                wait_until("the leadership moves", transfer, 60)
+        self.cluster.place(placement(ranges, [node["id"] for node in self.cluster.nodes()]))
 
     def counts(self) -> Figures:
         return {

@@ -15,14 +15,16 @@ READERS = ("--clients", 256)
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     parts, seconds = run.choices("BENCH_PARTS", ("puts", "gets", "one-key")), run.seconds(2)
+    ranges = run.count("BENCH_RANGES", 8)
+    delay_ms = run.count("BENCH_SYNC_DELAY_MS", 5) if run.text("BENCH_SYNC_DELAY_MS", "") else 0
     if "puts" in parts:
-        cluster = run.cluster(binary)
+        cluster = run.cluster(binary, ranges=ranges, sync_delay_ms=delay_ms)
         for clients in run.counts("BENCH_CLIENTS", "1 64 256 1024"):
             name = f"put, {clients:,} client{'s' if clients > 1 else ''}"
             yield loads.variant(name, cluster, seconds, "put", "--clients", clients)
     if parts == ["puts"]:
         return
-    cluster = run.cluster(binary)
+    cluster = run.cluster(binary, ranges=ranges, sync_delay_ms=delay_ms)
     if "gets" in parts:
         # Writes every key.
         loads.bench(cluster, 1, "get")
