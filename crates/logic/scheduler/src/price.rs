@@ -99,7 +99,8 @@ impl SchedulingRound<'_> {
         self.has_price(i) && source >= ABOUT_EQUAL * target && target < SATURATED
     }
 
-    fn has_price(&self, i: usize) -> bool {
+    /// Whether queries use cached columns of range `i`.
+    pub fn has_price(&self, i: usize) -> bool {
         self.history(i).is_some_and(|history| history.columns.is_some())
     }
 

@@ -56,6 +56,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     if domains.len() > 1 {
         domains.iter().for_each(|domain| replicas(round, Some(domain)));
     }
+    supply_stranded(round);
 }
 
 /// Nodes that have too many, or more than the mean if another node has too few; the largest number first.
@@ -76,10 +77,14 @@ fn sources(
     over
 }
 
-fn leaders(round: &mut SchedulingRound<'_>) {
+fn fair_leaders(round: &SchedulingRound<'_>) -> Fair {
     let fair = Fair::of(round, |node_state| node_state.leaders, |node_state| node_state.may_lead);
     // With as many ranges as nodes, the tolerance would leave half of the nodes without a leader.
-    let fair = Fair { least: fair.least.max(fair.mean.floor().min(1.0)), ..fair };
+    Fair { least: fair.least.max(fair.mean.floor().min(1.0)), ..fair }
+}
+
+fn leaders(round: &mut SchedulingRound<'_>) {
+    let fair = fair_leaders(round);
     let over =
         sources(round, fair, |node_state| node_state.leaders, |node_state| node_state.may_lead);
     if over.is_empty() {
@@ -93,7 +98,6 @@ fn leaders(round: &mut SchedulingRound<'_>) {
         }
     }
     let mean_load = round.mean_load();
-    let band = round.band(mean_load);
     for from in over {
         let mut ranges = std::mem::take(&mut led[from as usize]);
         ranges.sort_by(|&a, &b| {
@@ -106,7 +110,7 @@ fn leaders(round: &mut SchedulingRound<'_>) {
             {
                 break;
             }
-            transfer_leader(round, i as usize, from, fair, mean_load, band);
+            transfer_leader(round, i as usize, from, fair, mean_load);
         }
     }
 }
@@ -117,9 +121,8 @@ fn transfer_leader(
     from: u32,
     fair: Fair,
     mean_load: f64,
-    band: f64,
 ) {
-    let (now, cores, has) = (round.view.now_ms, round.cores[i], round.nodes[from as usize].leaders);
+    let (now, has) = (round.view.now_ms, round.nodes[from as usize].leaders);
     let history = round.history(i);
     if history.is_some_and(|history| history.is_cooling_down(now)) {
         return;
@@ -131,17 +134,12 @@ fn transfer_leader(
     }
 
     let source = &round.nodes[from as usize];
-    let stays = (source.cores - cores) / source.capacity() >= mean_load - band / 2.0
-        || cores / source.capacity() < band / 1000.0;
     let fits = |n: &u32| {
         let node_state = &round.nodes[*n as usize];
         let helps = has as f64 > fair.most || (node_state.leaders as f64) < fair.least;
-        let load = (node_state.cores + cores) / node_state.capacity();
-        let is_negligible = cores / node_state.capacity() < band / 1000.0;
-        let is_in_band = stays && (load <= mean_load + band / 2.0 || is_negligible);
         helps
             && has >= node_state.leaders + 2
-            && (is_in_band || round.stays_about_even(i, source, node_state))
+            && load_allows(round, i, source, node_state, mean_load)
             && !history
                 .is_some_and(|history| history.left_recently(node_state.id(), now, round.settings))
     };
@@ -155,6 +153,74 @@ fn transfer_leader(
             fair.mean
         );
         round.order(i, Rule::Count, Action::Transfer { range, to: node }, reason);
+    }
+}
+
+/// Whether the load stays even enough if `target` leads range `i` in place of `source`.
+fn load_allows(
+    round: &SchedulingRound<'_>,
+    i: usize,
+    source: &NodeState<'_>,
+    target: &NodeState<'_>,
+    mean_load: f64,
+) -> bool {
+    let (cores, band) = (round.cores[i], round.band(mean_load));
+    let stays = (source.cores - cores) / source.capacity() >= mean_load - band / 2.0
+        || cores / source.capacity() < band / 1000.0;
+    let fits = (target.cores + cores) / target.capacity() <= mean_load + band / 2.0
+        || cores / target.capacity() < band / 1000.0;
+    (stays && fits) || round.stays_about_even(i, source, target)
+}
+
+/// No transfer reaches a node that is short of leaders but follows none that has ranges to spare. It gets a replica of such
+/// a range, and so is not stranded any more. Only its cache is worth that copy: load alone is left to [`super::replica_load`].
+fn supply_stranded(round: &mut SchedulingRound<'_>) {
+    let (fair, mean_load) = (fair_leaders(round), round.mean_load());
+    let is_short = |node: &NodeState<'_>| {
+        node.may_lead && !node.view.is_quiet && (node.leaders as f64) < fair.least
+    };
+    // While replicas move, one of them may yet do.
+    if !round.nodes.iter().any(is_short) || round.nodes.iter().any(|node| node.incoming > 0) {
+        return;
+    }
+    let is_spare = |&i: &usize| {
+        round.node(round.leaders[i]).is_some_and(|node| node.leaders as f64 > fair.mean)
+    };
+    let mut spare: Vec<usize> = (0..round.view.ranges.len()).filter(is_spare).collect();
+    let members: Vec<u32> = spare.iter().flat_map(|&i| round.members(i)).copied().collect();
+    let mut stranded = Vec::new();
+    for (node, is_reached) in round.nodes.iter().zip(flags(round, &members)) {
+        if is_short(node) && !is_reached {
+            stranded.push(node.id());
+        }
+    }
+    if stranded.is_empty() {
+        return;
+    }
+    spare.retain(|&i| {
+        round.has_price(i) && may_move(round, i) && round.weigh(i, Benefit::Share).is_ok()
+    });
+    spare.sort_by_key(|&i| round.range(i).size_bytes);
+    let found = spare.into_iter().take(MISSES_MAX).find_map(|i| {
+        let leader = round.leaders[i];
+        let helps = |node: &NodeState<'_>| {
+            stranded.contains(&node.id())
+                && load_allows(round, i, &round.nodes[leader as usize], node, mean_load)
+        };
+        let followers = round.members(i).iter().copied().filter(|&n| n != leader && n != NO_NODE);
+        let moves = followers.filter_map(|from| {
+            let to = round.destination(i, from, Spread::Kept, |node| node.leaders as f64, helps);
+            Some((i, from, to.ok()?))
+        });
+        moves.max_by_key(|&(_, from, _)| round.nodes[from as usize].replicas)
+    });
+    if let Some((i, from, to)) = found {
+        let (range, leaves, gets) = (round.id(i), round.node_id(from), round.node_id(to));
+        let reason = format!(
+            "{gets} leads {} ranges, the mean is {:.1}, and the leaders of its replicas have none to spare",
+            round.nodes[to as usize].leaders, fair.mean
+        );
+        round.order(i, Rule::Count, Action::Move { range, from: leaves, to: gets }, reason);
     }
 }
 
@@ -207,6 +273,13 @@ fn replicas(round: &mut SchedulingRound<'_>, domain: Option<&Vec<u32>>) {
     }
 }
 
+fn may_move(round: &SchedulingRound<'_>, i: usize) -> bool {
+    round.is_free[i]
+        && round.is_fully_live(i)
+        && !round.is_sending_enough(i)
+        && !round.is_aligning(i)
+}
+
 fn move_away(
     round: &mut SchedulingRound<'_>,
     i: usize,
@@ -215,11 +288,7 @@ fn move_away(
     domain: Option<&Vec<u32>>,
     reports_why: bool,
 ) -> bool {
-    if !round.is_free[i]
-        || !round.is_fully_live(i)
-        || round.is_sending_enough(i)
-        || round.is_aligning(i)
-        || (round.leaders[i] == from && round.weigh(i, Benefit::Share).is_err())
+    if !may_move(round, i) || (round.leaders[i] == from && round.weigh(i, Benefit::Share).is_err())
     {
         return false;
     }

@@ -2,7 +2,7 @@
 
 use super::world::{World, expect};
 use crate::{Action, Rule, Settings};
-use isotherm_types::NodeId;
+use isotherm_types::{NodeId, RangeId};
 
 /// Three nodes that lead ranges with these loads in cores: the first slice for n1, and so on.
 fn led(costs: [&[f64]; 3]) -> World {
@@ -49,6 +49,18 @@ fn leaders_with_cached_columns_leave_one_at_a_time() {
     for _ in 0..4 {
         assert_eq!(world.run(4000).len(), 1);
     }
+}
+
+#[test]
+fn a_node_that_no_transfer_reaches_gets_a_replica_to_lead() {
+    let mut world = World::new(4);
+    world.scheduler.set(Settings { cold_cores: 0.0, ..Settings::default() });
+    for (start, nodes) in [("", [1, 2, 3]), ("b", [1, 2, 3]), ("c", [2, 3, 4]), ("d", [3, 4, 1])] {
+        world.range(start, &nodes).has_columns = true;
+    }
+    let (range, from, to) = (RangeId(1), NodeId(3), NodeId(4));
+    let wanted = [Action::Move { range, from, to }, Action::Transfer { range, to }];
+    assert_eq!(world.run(300_000), wanted);
 }
 
 #[test]

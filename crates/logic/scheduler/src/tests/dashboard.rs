@@ -48,8 +48,7 @@ fn expect_spread_for_good(run: &mut Simulation, case: &str) {
     let mean = run.view.ranges.len() as f64 / leaders.len() as f64;
     let is_fair = |&has: &usize| (has as f64 - mean).abs() <= (mean / 10.0).max(1.0);
     assert!(leaders.iter().all(is_fair), "{case}: {leaders:?}");
-    // A node may have replicas only of ranges whose leaders have no other.
-    assert!(leaders.iter().filter(|&&has| has == 0).count() <= 1, "{case}: {leaders:?}");
+    assert!(!leaders.contains(&0), "{case}: {leaders:?}");
     expect_rest(run, case);
 }
 
