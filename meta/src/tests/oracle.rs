@@ -4,6 +4,7 @@
 use super::test_member::{TestMember, eventually};
 use crate::oracle::Refusal;
 use crate::state::Founding;
+use futures::FutureExt;
 use isotherm_local_net::Net;
 use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
@@ -191,6 +192,24 @@ async fn lease_of_an_isolated_leader_ends_before_its_successor_issues() {
     assert_eq!(oracle.issue_by_lease(1), None);
     oracle.faults().set(Fault::FrozenOracleClock, 1);
     assert!(oracle.issue_by_lease(1).unwrap() < later, "the control issues a stale timestamp");
+    for member in members {
+        member.close().await;
+    }
+}
+
+/// On one thread, consensus cannot act between the two requests: only the start of the transfer ends the lease.
+#[tokio::test]
+async fn lease_ends_as_soon_as_the_leader_begins_to_hand_over() {
+    let dir = tempfile::tempdir().unwrap();
+    let net = Arc::new(Net::default());
+    let members = three_members(&net, dir.path()).await;
+    request_any(&members, None, 1).await;
+    let loses_lease = |member: &TestMember| {
+        let has_lease = || member.parts.oracle.issue_by_lease(1).is_some();
+        has_lease() && member.group.transfer_away().now_or_never().is_none() && !has_lease()
+    };
+    // A transfer begins only when a follower has the whole log.
+    eventually("a transfer ends the lease", || members.iter().any(loses_lease)).await;
     for member in members {
         member.close().await;
     }

@@ -22,7 +22,6 @@ use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{
     PointResult, RangeRequest, RangeResponse, Reserve, range_request, range_response,
 };
-use isotherm_rangestate::txn::TxnStep;
 use isotherm_rangestore::{
     HeldRequests, Op, Progress, RangeError, Stage, StageTimer, WriteOutcome, WriteRequest,
 };
@@ -266,10 +265,9 @@ fn operation(
         Some(range_request::Body::Step(step)) => {
             let write = context.stream.transactions.admit(&step, context.message.bytes())?;
             if !context.stream.is_local
-                && matches!(write.as_step(), Some(TxnStep::Commit { others, .. }) if !others.is_empty())
+                && let Some(step) = write.as_step()
             {
-                // Only the node of its coordinator has seen the timestamps of its Prepares.
-                context.stream.store.note_prepare(None);
+                context.stream.store.note_remote_step(step);
             }
             if WriteGroups::accepts(&write) {
                 writes.add(id, (range, version), write, timeout);

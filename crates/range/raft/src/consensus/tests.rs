@@ -5,7 +5,7 @@ use super::*;
 use crate::entry_codec::{decode_append, decode_message, encode_message};
 use crate::log_store::{LogStore, READ_BYTES_MAX};
 use crate::messages::VoteRequest;
-use crate::network::{Factory, Method, SnapshotSender};
+use crate::network::{Factory, Method, SnapshotSender, VoteGate};
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
 use crate::types::{
     AppendEntriesRequest, Command, Entry, EntryPayload, Host, IoFlushed, LeaderId, LogId, Reply,
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
 use isotherm_storage::{LogEngine, LogOptions, ReplicaKey, RocksLog};
 use isotherm_types::{NodeId, RaftTiming, RangeId, ReplicaId};
 use openraft::storage::{RaftLogReader, RaftLogStorage};
@@ -174,12 +174,8 @@ fn open_log(dir: &Path) -> (Arc<RocksLog>, LogStore) {
     (engine, LogStore::open(shared, KEY, Arc::default(), 0, None).unwrap())
 }
 
-/// A request that only reports a commit ends with the same entry as the one before it. If the response to the older one
-/// counted for both, a leader that was replaced could take a late response for a new lease.
-#[tokio::test]
-async fn request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one() {
-    let dir = tempfile::tempdir().unwrap();
-    let (engine, log) = open_log(dir.path());
+/// A leader whose log ends with the entry 1, and its further requests.
+async fn start_leader(log: LogStore) -> (Instance, UnboundedReceiver<Received>) {
     let (follower, mut requests) = unbounded();
     let timing = RaftTiming { election_max_ms: 60_000, ..RaftTiming::FAST };
     let mut config =
@@ -191,6 +187,33 @@ async fn request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one() {
     leader.initialize([(1, Host(1)), (2, Host(2))].into()).await.unwrap();
     request_up_to(&mut requests, 1).await.acknowledge();
     eventually("it leads", || leader.status().last_applied_index() == Some(1)).await;
+    (leader, requests)
+}
+
+#[tokio::test]
+async fn clock_learns_of_a_candidate_that_lacks_entries_of_this_term() {
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, log) = open_log(dir.path());
+    let (voter, _requests) = start_leader(log).await;
+    let own = voter.term();
+    for (term, index, is_outranked) in [(own, 0, true), (own, 1, false), (own + 1, 0, false)] {
+        let last = LogId::new(LeaderId { term, node_id: 1 }, index);
+        let request = encode_message(&VoteRequest::new(Vote::new(term + 1, 2), Some(last)));
+        let (notified, gate) = (voter.outranks.notified(), VoteGate::default());
+        let _ = voter.serve_call(Method::PreVote, request.into(), gate, &|_: &[Entry]| true).await;
+        assert_eq!(notified.now_or_never().is_some(), is_outranked, "{last:?}");
+    }
+    voter.end().await;
+    engine.close();
+}
+
+/// A request that only reports a commit ends with the same entry as the one before it. If the response to the older one
+/// counted for both, a leader that was replaced could take a late response for a new lease.
+#[tokio::test]
+async fn request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, log) = open_log(dir.path());
+    let (leader, mut requests) = start_leader(log).await;
 
     let command = || Command(Bytes::from_static(b"a command"));
     let _first = leader.propose(command(), None, false).await.unwrap();

@@ -4,6 +4,7 @@ use super::Store;
 use crate::context::{RangeError, Wait};
 use crate::replica::{PointRead, Replica};
 use isotherm_rangestate::ops::Op;
+use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::{ClusterVersion, Fault, Key, RangeId, Timestamp};
 use std::time::{Duration, Instant};
 
@@ -58,6 +59,13 @@ impl Store {
             _ if self.ctx.faults.is_on(Fault::LeaseBelowPrepares) => {}
             Some(ts) => self.ctx.oracle.lease.raise_floor(ts),
             None => self.ctx.oracle.lease.revoke(),
+        }
+    }
+
+    /// Called before a step from another node is queued. Only that node has seen the timestamps of the Prepares of a Commit.
+    pub fn note_remote_step(&self, step: &TxnStep) {
+        if matches!(step, TxnStep::Commit { others, .. } if !others.is_empty()) {
+            self.note_prepare(None);
         }
     }
 

@@ -48,3 +48,29 @@ impl Doorbell {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[tokio::test]
+    async fn writer_wakes_after_the_ready_tasks_have_had_two_turns() {
+        let (wakes, woken) = std::sync::mpsc::channel();
+        let writer = std::thread::spawn(move || {
+            std::thread::park();
+            wakes.send(())
+        });
+        let bell = Doorbell::new(writer.thread().clone());
+        // Outside of a task it would ring at once.
+        let task = isotherm_task::spawn(async move {
+            bell.ring_soon();
+            for is_due in [true, true, false] {
+                isotherm_task::pause().await;
+                assert_eq!(bell.is_due.load(Ordering::Acquire), is_due);
+            }
+        });
+        task.await.expect("it rings in the third turn");
+        woken.recv_timeout(Duration::from_secs(20)).expect("the writer wakes");
+    }
+}

@@ -36,3 +36,57 @@ impl Proposer {
         }
     }
 }
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::context::StoreTuning;
+    use crate::replica::PointRead;
+    use crate::replica::proposer::proposal::WriteGroup;
+    use crate::testing::{Cluster, attempt, prepare, put};
+    use futures::FutureExt;
+    use isotherm_rangestate::command::WriteRequest;
+    use isotherm_rangestate::txn::{Position, TxnStep};
+    use isotherm_types::{ClusterVersion, RangeId};
+    use tokio::sync::{mpsc, oneshot};
+
+    #[tokio::test]
+    async fn read_of_an_intent_ends_the_deferral_of_its_resolve() {
+        let tuning = StoreTuning { hibernate_after: Duration::ZERO, ..StoreTuning::default() };
+        let cluster = Cluster::start(1, tuning).await;
+        cluster.seed_on(&[1], &[("", "")], 1).await;
+        cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
+        let step = prepare(1, put("k", "new"));
+        let ts = cluster.write_as(step.id, step.ops).await.ts;
+        let replica = cluster.store(1).replica(RangeId(1)).unwrap();
+        let version = replica.descriptor().epoch.version;
+        let reads = [PointRead { key: "k".into(), at: None }];
+        let look = replica.read_many(version, &reads, None).await.unwrap();
+
+        let resolve = TxnStep::Resolve {
+            attempt: attempt(1).id,
+            commit: Some(Position { ts, index: 0 }),
+            keys: vec!["k".into()],
+            results: Vec::new(),
+        };
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let mut proposer = Proposer::new(replica.clone(), mpsc::channel(1).1);
+        proposer.buffered.push_back(Proposal::Write(WriteGroup {
+            version,
+            requests: vec![WriteRequest::step(resolve)],
+            deadline,
+            response: oneshot::channel().0,
+            timer: None,
+            ticket: None,
+            _queued: replica.proposals.in_flight.queue(1, usize::MAX).unwrap(),
+        }));
+        // The runtime gets no turn between these polls, so no timer ends the wait.
+        let mut deferral = Box::pin(async move { proposer.defer().await });
+        assert!(deferral.as_mut().now_or_never().is_none());
+        drop(replica.settle_reads(version, &reads, look, deadline).now_or_never());
+        assert!(deferral.now_or_never().is_some());
+        drop(replica);
+        cluster.stop().await;
+    }
+}

@@ -37,7 +37,7 @@ pub struct WriteGroup {
     pub(super) timer: Option<Arc<StageTimer>>,
     /// The place of a parked write that is proposed again.
     pub(super) ticket: Option<u64>,
-    _queued: QueuedGuard,
+    pub(super) _queued: QueuedGuard,
 }
 
 impl WriteGroup {

@@ -1,7 +1,8 @@
 //! A deposed oracle goes on issuing leased timestamps. Each scenario runs with its rule, and without it.
 
 use crate::context::{StoreTuning, TimestampSource};
-use crate::testing::{Cluster, put};
+use crate::testing::{Cluster, attempt, put};
+use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::{Fault, NodeId, RaftTiming, RangeId, WriteId};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -66,6 +67,26 @@ async fn leased_timestamp_lies_above_the_prepares_of_other_nodes() {
             assert_eq!(written.ts > prepared, without.is_none(), "known: {is_known}");
             cluster.stop().await;
         }
+    }
+}
+
+#[tokio::test]
+async fn remote_commit_of_prepared_keys_revokes_the_lease() {
+    for has_prepares in [true, false] {
+        let cluster = start(1, None).await;
+        let prepared = cluster.oracle.timestamp().await.unwrap();
+        cluster.store(1).note_remote_step(&TxnStep::Commit {
+            attempt: attempt(1),
+            request: cluster.write_id(),
+            digest: 0,
+            ops: Vec::new(),
+            others: if has_prepares { vec!["z".into()] } else { Vec::new() },
+            before: None,
+            wants_results: false,
+        });
+        let written = cluster.write(vec![put("k", "new")]).await;
+        assert_eq!(written.ts > prepared, has_prepares);
+        cluster.stop().await;
     }
 }
 
