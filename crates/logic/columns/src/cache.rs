@@ -180,6 +180,19 @@ impl ColumnCache {
         state.chunks.values().nth(random.checked_rem(state.chunks.len())?).cloned()
     }
 
+    /// Whether a read of `fields` at `at`, with so many `expressions`, can use a chunk at `key`.
+    pub fn serves(
+        &self,
+        key: &Key,
+        (fields, expressions): (&[Field], usize),
+        at: Timestamp,
+    ) -> bool {
+        let base = self.0.lock().chunk_of(key).map(|chunk| chunk.base.clone());
+        base.filter(|base| base.valid_from <= at)
+            .and_then(|base| base.segment.batch(fields, at, None, &[]))
+            .is_some_and(|batch| batch.suits(expressions))
+    }
+
     /// Keys that divide `span` into at most `parts` parts of at least `chunks_min` chunks. `None` if a read of `fields` at `at`
     /// will mostly scan.
     pub fn cuts(

@@ -1,12 +1,12 @@
 //! The rows of an interval of keys, at any timestamp from some time on.
 
 use crate::budget::{Budget, Charge, IDLE_TICKS};
+use crate::delta::Delta;
 use crate::segment::Segment;
-use crate::tail::Tail;
+use crate::tail::{Tail, effect};
 use isotherm_plan::batch::{Batch, Field};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::Mutex;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -31,14 +31,6 @@ pub(crate) struct Base {
     built_at: u64,
     /// The last tick at which it has served a read. One that passes it by and scans does not count.
     used_at: AtomicU64,
-}
-
-/// The effect of the first changes of a tail, for the timestamps between two of them.
-struct Delta {
-    changes: usize,
-    times: Range<Timestamp>,
-    replaced: Vec<u16>,
-    segment: Segment,
 }
 
 /// A base, and all changes of its span since. The first of them may be in the base already, which does no harm.
@@ -120,6 +112,7 @@ impl Chunk {
         if self.tail.changes().is_empty() {
             return Some(vec![base.batch(fields, at, within, &[])?]);
         }
+        base.columns_of(fields)?;
         let delta = self.delta(fields, at)?;
         Some(vec![
             base.batch(fields, at, within, &delta.replaced)?,
@@ -127,27 +120,26 @@ impl Chunk {
         ])
     }
 
+    /// Lets the next read parse the tail again, with only its own fields.
+    pub(crate) fn forget_delta(&self) {
+        *self.base.delta.lock() = None;
+    }
+
     fn delta(&self, fields: &[Field], at: Timestamp) -> Option<Arc<Delta>> {
-        let changes = self.tail.changes().len();
+        let (base, tail) = (&self.base.segment, &self.tail);
         let known = self.base.delta.lock().as_ref().map(|(delta, _)| delta.clone());
-        let known = known.filter(|delta| delta.changes == changes && delta.times.contains(&at));
-        if known.as_ref().is_some_and(|delta| delta.segment.columns_of(fields).is_some()) {
+        let usable = known.as_ref().filter(|known| known.has(fields));
+        if usable.is_some_and(|known| known.shows(tail, at)) {
             return known;
         }
-        let (keys, rows) = self.tail.until(at);
-        let kept = known.as_ref().map_or(&[][..], |delta| &delta.segment.fields);
-        let mut segment = Segment::parse_for(&rows, fields, kept, &[])?;
-        self.base.budget().share(&mut segment.fields);
-        let delta = Arc::new(Delta {
-            changes,
-            times: self.times().filter(|ts| *ts <= at).max().unwrap_or_default()
-                ..self.times().filter(|ts| *ts > at).min().unwrap_or(Timestamp::MAX),
-            replaced: keys.iter().filter_map(|key| self.base.segment.find(key)).collect(),
-            segment,
-        });
-        let charge = self.base.budget().charge(
-            size_of::<Delta>() + size_of_val(&delta.replaced[..]) + delta.segment.size_bytes(),
-        );
+        // The queries of a dashboard take turns, so each parses the fields of the others too.
+        let kept = known.as_ref().map_or(&[][..], |known| &known.segment.fields);
+        let mut delta = usable
+            .and_then(|known| known.extended(base, tail, at))
+            .filter(|delta| delta.has(fields))
+            .or_else(|| Delta::parse(base, tail, at, fields, kept))?;
+        self.base.budget().share(&mut delta.segment.fields);
+        let (charge, delta) = (self.base.budget().charge(delta.size_bytes()), Arc::new(delta));
         *self.base.delta.lock() = charge.map(|charge| (delta.clone(), charge));
         Some(delta)
     }
@@ -168,33 +160,25 @@ impl Chunk {
     pub(crate) fn merged(&self, until: Timestamp) -> Option<Vec<Arc<Base>>> {
         let (Base { span, segment: old, valid_from, .. }, budget) =
             (&*self.base, self.base.budget());
-        let (keys, rows) = self.tail.until(until);
-        let sources = [old, &Segment::parse(&rows, old.fields.iter().cloned())?];
-        let key = |(source, row): &(usize, usize)| sources[*source].key(*row);
-        let unchanged = (0..old.rows())
-            .map(|row| (0, row))
-            .filter(|pick| keys.binary_search(&key(pick)).is_err());
-        let mut picked: Vec<_> = unchanged.chain((0..rows.count()).map(|row| (1, row))).collect();
-        picked.sort_by_key(key);
+        let (keys, rows) = effect(self.tail.until(until));
+        let whole = old.updated(&keys, &rows)?;
         let valid_from = self.times().filter(|ts| *ts <= until).fold(*valid_from, Timestamp::max);
+        let rows = whole.rows();
         let count =
-            picked.len().div_ceil(budget.chunk_rows).max(old.size_bytes().div_ceil(BYTES_MAX));
-        let parts: Vec<&[_]> = if picked.is_empty() {
-            vec![&[]]
-        } else {
-            picked.chunks(picked.len().div_ceil(count)).collect()
+            rows.div_ceil(budget.chunk_rows).max(old.size_bytes().div_ceil(BYTES_MAX)).min(rows);
+        if count <= 1 {
+            return Some(vec![Base::new(span.clone(), valid_from, whole, budget)?]);
+        }
+        let bound = |row: usize| match row {
+            0 => span.start().clone(),
+            _ if row == rows => span.end().clone(),
+            _ => Key::copy_from_slice(whole.key(row)),
         };
-        let cuts = parts[1..].iter().map(|part| Key::copy_from_slice(key(&part[0])));
-        let bounds: Vec<Key> =
-            [span.start().clone()].into_iter().chain(cuts).chain([span.end().clone()]).collect();
-        let base = |(part, bounds): (&&[_], &[Key])| {
-            Base::new(
-                KeyRange::new(bounds[0].clone(), bounds[1].clone()).ok()?,
-                valid_from,
-                Segment::gather(sources, part)?,
-                budget,
-            )
+        let base = |part: usize| {
+            let (first, end) = (rows * part / count, rows * (part + 1) / count);
+            let span = KeyRange::new(bound(first), bound(end)).ok()?;
+            Base::new(span, valid_from, whole.part(first..end)?, budget)
         };
-        parts.iter().zip(bounds.windows(2)).map(base).collect()
+        (0..count).map(base).collect()
     }
 }

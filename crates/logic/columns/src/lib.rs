@@ -7,7 +7,7 @@
 //! | file | what |
 //! |---|---|
 //! | `rows.rs`, `segment.rs` | rows before and after parsing |
-//! | `tail.rs`, `chunk.rs` | changes, and what a chunk shows at a timestamp |
+//! | `tail.rs`, `delta.rs`, `chunk.rs` | changes before and after parsing, and what a chunk shows at a timestamp |
 //! | `cache.rs` | the chunks of a replica; all that apply calls |
 //! | `read.rs`, `fill.rs` | reads a span from chunks, and from stored rows that become chunks |
 //! | `check.rs` | compares a chunk with the stored rows |
@@ -17,6 +17,7 @@ mod budget;
 mod cache;
 mod check;
 mod chunk;
+mod delta;
 mod fill;
 mod miss;
 mod read;

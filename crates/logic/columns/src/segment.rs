@@ -2,8 +2,9 @@
 
 use crate::rows::Rows;
 use indexmap::IndexSet;
-use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Cells, Column, Field, Records, Step};
+use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Cells, Column, Field, Records, Run, Step};
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Most fields that a segment keeps, unless one query reads more.
@@ -133,34 +134,47 @@ impl Segment {
             .or_else(|| parse(needed.to_vec()))
     }
 
-    /// The `picked` rows of two segments with the same fields. Each is the number of a segment and a row of it. `None` if they are
-    /// too large, which the size of a dictionary does not show.
-    pub fn gather(sources: [&Self; 2], picked: &[(usize, usize)]) -> Option<Self> {
-        let (mut cells, mut buffer) = (Cells::default(), Vec::new());
+    /// Replaces the rows of the ascending `keys` by `rows`, which have some of these keys. `None` if the result is too large.
+    pub fn updated(&self, keys: &[&[u8]], rows: &Rows) -> Option<Self> {
+        let new = Self::parse(rows, self.fields.iter().cloned())?;
+        let (mut runs, mut next_old, mut next_new) = (Vec::new(), 0, 0);
+        for key in keys {
+            let rank = self.rank(key);
+            let taken = next_new..next_new + usize::from(new.has_at(next_new, key));
+            next_new = taken.end;
+            runs.extend([(0, next_old..rank), (1, taken)]);
+            next_old = rank + usize::from(self.has_at(rank, key));
+        }
+        runs.push((0, next_old..self.rows()));
+        runs.retain(|(_, rows)| !rows.is_empty());
+        Self::splice([self, &new], &runs)
+    }
+
+    /// A copy of some of its `rows`. `None` if it is too large.
+    pub fn part(&self, rows: Range<usize>) -> Option<Self> {
+        Self::splice([self, self], &[(0, rows)])
+    }
+
+    /// Rows of two segments with the same fields. Each run has the number of its segment.
+    fn splice(sources: [&Self; 2], runs: &[(usize, Range<usize>)]) -> Option<Self> {
         let column = |at: usize| {
-            cells.clear();
-            for (source, row) in picked {
-                cells.push(sources[*source].columns[at].cell(*row, &mut buffer));
-                if cells.heap_bytes() > BYTES_MAX {
-                    return None;
-                }
-            }
-            Some(Arc::new(if at == 0 { Column::Cells(cells.clone()) } else { Column::of(&cells) }))
+            let runs: Vec<Run<'_>> = runs
+                .iter()
+                .map(|(source, rows)| (&*sources[*source].columns[at], rows.clone()))
+                .collect();
+            Some(Arc::new(match at {
+                0 => Column::Cells(Cells::splice(&runs, BYTES_MAX)?),
+                _ => Column::splice(&runs, BYTES_MAX)?,
+            }))
         };
         let columns = (0..sources[0].fields.len()).map(column).collect::<Option<_>>()?;
-        let by_row = sources.map(|source| {
-            let mut by_row = vec![None; source.rows()];
-            source
-                .deadlines
-                .iter()
-                .for_each(|(deadline, row)| by_row[usize::from(*row)] = Some(*deadline));
-            by_row
-        });
-        let mut deadlines: Vec<_> = (0..)
-            .zip(picked)
-            .filter_map(|(at, (source, row))| Some((by_row[*source][*row]?, at)))
-            .collect();
-        deadlines.sort_unstable();
+        let mut deadlines = Vec::new();
+        if sources.iter().any(|source| !source.deadlines.is_empty()) {
+            let by_row = sources.map(Self::deadlines_by_row);
+            let picked = runs.iter().flat_map(|(source, rows)| &by_row[*source][rows.clone()]);
+            deadlines.extend(picked.zip(0..).filter_map(|(deadline, at)| Some(((*deadline)?, at))));
+            deadlines.sort_unstable();
+        }
         let [a, b] = sources.map(|source| source.mixture);
         let mixture = Mixture {
             has_strings: a.has_strings | b.has_strings,
@@ -174,6 +188,14 @@ impl Segment {
             mixture,
             row_bytes: sources[0].row_bytes,
         })
+    }
+
+    fn deadlines_by_row(&self) -> Vec<Option<Timestamp>> {
+        let mut by_row = vec![None; self.rows()];
+        self.deadlines
+            .iter()
+            .for_each(|(deadline, row)| by_row[usize::from(*row)] = Some(*deadline));
+        by_row
     }
 
     fn keys(&self) -> &Cells {
@@ -199,9 +221,13 @@ impl Segment {
         low
     }
 
+    fn has_at(&self, row: usize, key: &[u8]) -> bool {
+        row < self.rows() && self.key(row) == key
+    }
+
     pub fn find(&self, key: &[u8]) -> Option<u16> {
         let row = self.rank(key);
-        (row < self.rows() && self.key(row) == key).then_some(row as u16)
+        self.has_at(row, key).then_some(row as u16)
     }
 
     /// `None` if it lacks one of the fields.

@@ -11,8 +11,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A copy of a change, because the original can keep a whole message in memory.
+#[derive(Clone)]
 pub(crate) struct Change {
+    /// Outside of the row, because each read passes over all timestamps of a tail.
     pub ts: Timestamp,
+    row: Arc<NewRow>,
+}
+
+struct NewRow {
     /// The key, and then the new value.
     bytes: Box<[u8]>,
     key_bytes: usize,
@@ -23,39 +29,40 @@ pub(crate) struct Change {
 
 impl Change {
     /// `None` without memory.
-    pub fn copy(change: &RowChange, budget: &Arc<Budget>) -> Option<Arc<Self>> {
+    pub fn copy(change: &RowChange, budget: &Arc<Budget>) -> Option<Self> {
         let parts = [&change.key[..], change.new.as_deref().unwrap_or_default()];
-        let charge = budget
-            .charge(size_of::<Self>() + 4 * size_of::<usize>() + parts[0].len() + parts[1].len())?;
+        let charge = budget.charge(
+            size_of::<NewRow>() + 3 * size_of::<Self>() + parts[0].len() + parts[1].len(),
+        )?;
         let new = change.new.as_ref().map(|_| (change.new_kind, change.expires_at));
-        Some(Arc::new(Self {
-            ts: change.ts,
+        let row = NewRow {
             bytes: parts.concat().into(),
             key_bytes: change.key.len(),
             new,
             _charge: charge,
-        }))
+        };
+        Some(Self { ts: change.ts, row: Arc::new(row) })
     }
 
     pub fn key(&self) -> &[u8] {
-        &self.bytes[..self.key_bytes]
+        &self.row.bytes[..self.row.key_bytes]
     }
 }
 
 /// A copy is cheap, and does not see later changes.
 #[derive(Clone, Default)]
 pub(crate) struct Tail {
-    changes: Arc<Vec<Arc<Change>>>,
+    changes: Arc<Vec<Change>>,
     bytes: usize,
 }
 
 impl Tail {
-    pub fn push(&mut self, change: Arc<Change>) {
-        self.bytes += change.bytes.len();
+    pub fn push(&mut self, change: Change) {
+        self.bytes += change.row.bytes.len();
         Arc::make_mut(&mut self.changes).push(change);
     }
 
-    pub fn changes(&self) -> &[Arc<Change>] {
+    pub fn changes(&self) -> &[Change] {
         &self.changes
     }
 
@@ -65,23 +72,28 @@ impl Tail {
         self.changes.len().max(self.bytes / USUAL_BYTES)
     }
 
-    /// The keys that have changed up to `at`, in order, and the rows that they have then.
-    pub fn until(&self, at: Timestamp) -> (Vec<&[u8]>, Rows) {
-        let (mut last, mut rows) = (BTreeMap::new(), Rows::default());
-        for change in self.changes.iter().filter(|change| change.ts <= at) {
-            last.insert(change.key(), change);
-        }
-        for (key, change) in &last {
-            if let Some((kind, expires_at)) = change.new {
-                rows.push(key, Version { value: &change.bytes[key.len()..], kind, expires_at });
-            }
-        }
-        (last.into_keys().collect(), rows)
+    /// The changes up to `at`.
+    pub fn until(&self, at: Timestamp) -> impl Iterator<Item = &Change> {
+        self.changes.iter().filter(move |change| change.ts <= at)
     }
 }
 
-impl<'a> FromIterator<&'a Arc<Change>> for Tail {
-    fn from_iter<I: IntoIterator<Item = &'a Arc<Change>>>(changes: I) -> Self {
+/// The keys of `changes`, in order, and the rows that they have afterwards.
+pub(crate) fn effect<'a>(changes: impl Iterator<Item = &'a Change>) -> (Vec<&'a [u8]>, Rows) {
+    let (mut last, mut rows) = (BTreeMap::new(), Rows::default());
+    for change in changes {
+        last.insert(change.key(), &change.row);
+    }
+    for (key, row) in &last {
+        if let Some((kind, expires_at)) = row.new {
+            rows.push(key, Version { value: &row.bytes[key.len()..], kind, expires_at });
+        }
+    }
+    (last.into_keys().collect(), rows)
+}
+
+impl<'a> FromIterator<&'a Change> for Tail {
+    fn from_iter<I: IntoIterator<Item = &'a Change>>(changes: I) -> Self {
         let mut tail = Self::default();
         changes.into_iter().for_each(|change| tail.push(change.clone()));
         tail

@@ -3,7 +3,7 @@
 use crate::results::Work;
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
-use isotherm_columns::{Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
+use isotherm_columns::{ColumnCache, Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
 use isotherm_plan::batch::Batch;
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
@@ -36,6 +36,12 @@ impl Slice {
         } else {
             self.aggregate.columns().map(drop).ok_or(Miss::NeedsRows)
         }
+    }
+
+    /// Whether its first rows will come from `cache`.
+    pub fn begins_in(&self, cache: &ColumnCache) -> bool {
+        let columns = self.aggregate.columns().filter(|_| !self.no_index);
+        columns.is_some_and(|wanted| cache.serves(self.part.span.start(), wanted, self.at))
     }
 
     /// Folds the first rows until the budget is spent. With a `ticket` it uses cached columns and adds to them; if it

@@ -4,6 +4,7 @@ use super::json;
 use crate::value::{Exact, Value};
 use bytes::Bytes;
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// One field of one row, as it is spelled there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -66,6 +67,25 @@ pub struct Cells {
 }
 
 impl Cells {
+    pub(super) fn with_capacity(cells: usize, bytes: usize) -> Self {
+        Self { bytes: Vec::with_capacity(bytes), ends: Vec::with_capacity(cells) }
+    }
+
+    /// Where the bytes of `rows` are.
+    pub(super) fn byte_range(&self, rows: &Range<usize>) -> Range<usize> {
+        let start_of = |row: usize| self.ends[..row].last().map_or(0, |end| *end as usize >> 2);
+        start_of(rows.start)..start_of(rows.end)
+    }
+
+    /// Appends some `rows` of `other`.
+    pub(super) fn extend_from(&mut self, other: &Self, rows: Range<usize>) {
+        let bytes = other.byte_range(&rows);
+        let shift = (self.bytes.len().wrapping_sub(bytes.start) << 2) as u32;
+        self.bytes.extend_from_slice(&other.bytes[bytes]);
+        assert!(self.bytes.len() < 1 << 30, "a batch is limited in bytes");
+        self.ends.extend(other.ends[rows].iter().map(|end| end.wrapping_add(shift)));
+    }
+
     /// Appends a cell. All of them together must stay below 1 GiB.
     #[inline]
     pub fn push(&mut self, cell: Cell<'_>) {

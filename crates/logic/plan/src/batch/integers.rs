@@ -3,7 +3,7 @@
 use super::cell::{Cell, Cells, NULLS};
 use crate::simd;
 use crate::value::{Exact, Time, Value};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 /// So many digits always fit into 64 bits.
 const DIGITS_MAX: usize = 18;
@@ -104,7 +104,7 @@ impl IntegerColumn {
         let has_dates = date(cells.iter().find(|cell| !NULLS.contains(cell))?).is_some();
         let (mut integers, mut spellings) =
             (Vec::with_capacity(cells.count()), Vec::with_capacity(cells.count()));
-        let (mut scale, mut has_nulls) = (0, false);
+        let mut scale = 0;
         for cell in cells.iter() {
             let parsed = if has_dates { date(cell) } else { cell.bytes().and_then(number) };
             let (integer, places) = parsed.unwrap_or_default();
@@ -115,7 +115,6 @@ impl IntegerColumn {
                 _ => places,
             });
             scale = scale.max(places);
-            has_nulls |= parsed.is_none();
         }
         let (mut min, mut max) = (i64::MAX, i64::MIN);
         for (integer, spelling) in
@@ -126,6 +125,40 @@ impl IntegerColumn {
             }
             (min, max) = (min.min(*integer), max.max(*integer));
         }
+        let meaning = if has_dates { Meaning::DateText } else { Meaning::Scaled(scale.into()) };
+        Some(Self::pack(meaning, &integers, (min, max), spellings))
+    }
+
+    /// Some rows of each column. `None` if their meanings differ, or all are null.
+    pub(super) fn splice(runs: &[(&Self, Range<usize>)]) -> Option<Self> {
+        let (meaning, count) = (runs.first()?.0.meaning, runs.iter().map(|run| run.1.len()).sum());
+        let (mut integers, mut spellings) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        for (column, rows) in runs {
+            if column.meaning != meaning {
+                return None;
+            }
+            each_width!(&column.offsets, offsets => {
+                integers.extend(offsets[rows.clone()].iter().map(|offset| column.min.wrapping_add(*offset as i64)));
+            });
+            match column.spellings[..] {
+                [only] => spellings.resize(integers.len(), only),
+                ref each => spellings.extend_from_slice(&each[rows.clone()]),
+            }
+        }
+        let present =
+            integers.iter().zip(&spellings).filter(|(_, spelling)| **spelling < FIRST_NULL);
+        let (min, max) = present.fold((i64::MAX, i64::MIN), |(min, max), (integer, _)| {
+            (min.min(*integer), max.max(*integer))
+        });
+        (min <= max).then(|| Self::pack(meaning, &integers, (min, max), spellings))
+    }
+
+    fn pack(
+        meaning: Meaning,
+        integers: &[i64],
+        (min, max): (i64, i64),
+        mut spellings: Vec<u8>,
+    ) -> Self {
         // The integer of a null is any within the bounds, so that loops need not skip it.
         let offsets = integers.iter().map(|integer| (*integer).max(min).min(max).abs_diff(min));
         let offsets = match max.abs_diff(min) {
@@ -137,8 +170,8 @@ impl IntegerColumn {
         if spellings[1..] == spellings[..spellings.len() - 1] {
             spellings = vec![spellings[0]];
         }
-        let meaning = if has_dates { Meaning::DateText } else { Meaning::Scaled(scale.into()) };
-        Some(Self { meaning, min, max, offsets, spellings, has_nulls })
+        let has_nulls = spellings.iter().any(|spelling| *spelling >= FIRST_NULL);
+        Self { meaning, min, max, offsets, spellings, has_nulls }
     }
 
     /// What the integers stand for.

@@ -10,6 +10,7 @@ mod fuzz_tests;
 mod integers;
 mod json;
 mod shape;
+mod splice;
 #[cfg(test)]
 mod tests;
 
@@ -19,3 +20,4 @@ pub use column::Column;
 pub use extractor::{Extractor, Places, members};
 pub use field::{Field, Records, Step};
 pub use integers::{IntegerColumn, Meaning};
+pub use splice::Run;

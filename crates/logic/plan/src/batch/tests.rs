@@ -1,5 +1,6 @@
 //! The rules for names, and columns against their cells.
 
+use super::cell::NULLS;
 use super::{Cell, Cells, Column, Extractor, Places, Records, Step};
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
@@ -38,16 +39,44 @@ fn spellings() -> impl Strategy<Value = Vec<(String, u8)>> {
     })
 }
 
+fn cells_of(texts: &[(String, u8)]) -> Cells {
+    let cells = texts.iter().map(|(text, variant)| match variant {
+        0 => Cell::Missing,
+        1..4 => Cell::Plain(text.as_bytes()),
+        _ => Cell::Json(text.as_bytes()),
+    });
+    cells.collect()
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    fn spliced_column_has_the_cells_of_its_runs(
+        texts in [spellings(), spellings()],
+        picks in prop::collection::vec((0..2_usize, any::<[prop::sample::Index; 2]>()), 0..4),
+    ) {
+        let columns = texts.map(|texts| (Column::of(&cells_of(&texts)), cells_of(&texts)));
+        let (mut runs, mut expected) = (Vec::new(), Vec::new());
+        for (source, bounds) in picks {
+            let (column, cells) = &columns[source];
+            let [a, b] = bounds.map(|bound| bound.index(cells.count() + 1));
+            runs.push((column, a.min(b)..a.max(b)));
+            expected.extend((a.min(b)..a.max(b)).map(|row| cells.get(row)));
+        }
+        let (spliced, mut buffer) = (Column::splice(&runs, usize::MAX).expect("no limit"), Vec::new());
+        for (row, cell) in expected.iter().enumerate() {
+            prop_assert_eq!(spliced.cell(row, &mut buffer), *cell);
+        }
+        if let Column::Integers(integers) = spliced {
+            let nulls = integers.nulls(None).unwrap_or(vec![false; expected.len()]);
+            prop_assert!(nulls.into_iter().eq(expected.iter().map(|cell| NULLS.contains(cell))));
+        }
+    }
+
+    #[test]
     fn columns_keep_every_spelling(texts in spellings()) {
-        let cells: Cells = texts.iter().map(|(text, variant)| match variant {
-            0 => Cell::Missing,
-            1..4 => Cell::Plain(text.as_bytes()),
-            _ => Cell::Json(text.as_bytes()),
-        }).collect();
+        let cells = cells_of(&texts);
         let (column, mut buffer) = (Column::of(&cells), Vec::new());
         for (row, cell) in cells.iter().enumerate() {
             prop_assert_eq!(column.cell(row, &mut buffer), cell);

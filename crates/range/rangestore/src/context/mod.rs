@@ -67,7 +67,7 @@ pub use progress::Progress;
 pub use rate_limiter::RateLimiter;
 pub use rounds::{BaseTime, Rounds};
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};
-pub use scan_pool::ScanPool;
+pub use scan_pool::{Priority, ScanPool};
 pub use span_table::{SpanOverlap, SpanTable};
 pub use store_context::StoreContext;
 pub use store_method::StoreMethod;

@@ -1,9 +1,10 @@
 //! Threads for long reads.
 //!
 //! Scans and aggregates run on these threads, never on the async threads or on those that flush and apply.
-//! There is one thread per core, with a lower priority than all other threads of the node, so that point
-//! requests are not delayed by scans. A long read is divided into slices of some milliseconds. After each
+//! A pool has one thread per core. A long read is divided into slices of some milliseconds. After each
 //! slice it goes to the end of the queue, so that all reads share the threads fairly.
+//!
+//! A node has a pool for each [`Priority`], because a thread without privileges cannot raise its priority again.
 
 use super::RangeError;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
@@ -15,7 +16,7 @@ use tokio::sync::oneshot;
 
 /// Largest number of queued slices.
 const QUEUED_MAX: usize = 1024;
-/// `nice` value of the threads: with the kernel's weights, a scan thread gets a tenth of a core that another
+/// `nice` value of [`Priority::Low`]: with the kernel's weights, a scan thread gets a tenth of a core that another
 /// thread also needs.
 const NICENESS: i32 = 10;
 
@@ -23,6 +24,15 @@ const NICENESS: i32 = 10;
 const SLICE: Duration = Duration::from_millis(20);
 
 type Slice = Box<dyn FnOnce() + Send>;
+
+/// How the threads of a pool compete with the other threads of the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Priority {
+    /// For stored rows. Reading them takes seconds, in which point requests must not suffer.
+    Low,
+    /// For cached columns. Writers fill any core that they get, by smaller batches, so a total would take ten times as long if it yielded.
+    Normal,
+}
 
 /// The queue of the scan threads, which end when it is dropped.
 pub struct ScanPool {
@@ -32,16 +42,17 @@ pub struct ScanPool {
 
 impl ScanPool {
     /// Starts one thread per core. In a simulation there is none: the caller runs its slices itself.
-    pub fn start() -> Self {
+    pub fn start(priority: Priority) -> Self {
         let (slices, waiting) = bounded::<Slice>(QUEUED_MAX);
         if isotherm_task::is_simulated() {
             return Self { slices, threads: 1 };
         }
         let threads = available_parallelism().map_or(1, NonZero::get);
+        let name = if priority == Priority::Low { "scan" } else { "columns" };
         for number in 0..threads {
             let waiting = waiting.clone();
-            let named = std::thread::Builder::new().name(format!("scan-{number}"));
-            if let Err(error) = named.spawn(move || work(&waiting)) {
+            let named = std::thread::Builder::new().name(format!("{name}-{number}"));
+            if let Err(error) = named.spawn(move || work(&waiting, priority)) {
                 tracing::error!(error = %error, "cannot start a scan thread");
             }
         }
@@ -85,9 +96,11 @@ impl ScanPool {
     }
 }
 
-fn work(waiting: &Receiver<Slice>) {
+fn work(waiting: &Receiver<Slice>, priority: Priority) {
     // On Linux the value applies to one thread. An error only means that scans run at normal priority.
-    if let Err(error) = rustix::process::nice(NICENESS) {
+    if priority == Priority::Low
+        && let Err(error) = rustix::process::nice(NICENESS)
+    {
         tracing::warn!(error = %error, "scan threads run at normal priority");
     }
     for slice in waiting {
@@ -106,7 +119,7 @@ mod tests {
 
     #[tokio::test]
     async fn panic_fails_only_its_own_slice() {
-        let pool = ScanPool::start();
+        let pool = ScanPool::start(Priority::Low);
         for _ in 0..pool.threads() * 2 {
             assert!(pool.run(|_| panic!("on purpose")).await.is_err());
         }
@@ -115,7 +128,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn slice_ends_soon_after_its_caller_is_gone() {
-        let pool = ScanPool::start();
+        let pool = ScanPool::start(Priority::Low);
         let (ended, end) = bounded::<u64>(1);
         let endless = pool.run(move |budget| {
             // This slice ignores its time limit and ends only when the caller is gone.
@@ -132,7 +145,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn abandoned_slice_is_skipped_and_full_queue_is_refused() {
-        let pool = Arc::new(ScanPool::start());
+        let pool = Arc::new(ScanPool::start(Priority::Low));
         let (release, gate) = bounded::<()>(0);
         let mut busy = Vec::new();
         for _ in 0..pool.threads() {

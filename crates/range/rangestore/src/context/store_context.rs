@@ -2,8 +2,8 @@
 
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
-    PeerRooms, RateLimiter, Rounds, SafePoint, ScanPool, SpanTable, StoreOptions, StoreTuning,
-    TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
+    PeerRooms, Priority, RateLimiter, Rounds, SafePoint, ScanPool, SpanTable, StoreOptions,
+    StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_memory::{ByteBudget, Pool};
@@ -92,6 +92,8 @@ pub struct StoreContext {
     pub wakes: Arc<Wakes>,
     /// Threads for long reads.
     pub scans: ScanPool,
+    /// Threads for reads of cached columns.
+    pub column_scans: ScanPool,
     /// The memory for the cached columns of all replicas.
     pub columns: Arc<isotherm_columns::Budget>,
     /// Slots for outgoing snapshots.
@@ -186,7 +188,8 @@ impl StoreContext {
             spans: SpanTable::default(),
             claims: Claims::default(),
             watchers: Watchers::default(),
-            scans: ScanPool::start(),
+            scans: ScanPool::start(Priority::Low),
+            column_scans: ScanPool::start(Priority::Normal),
             events: Events::default(),
             faults,
             tasks,

@@ -8,7 +8,7 @@
 
 use super::intents::WAIT_MAX;
 use super::{BatchNumber, Replica};
-use crate::context::RangeError;
+use crate::context::{RangeError, ScanPool};
 use crate::load::ScannedRows;
 use crate::stage_timer::{Stage, StageTimer};
 use isotherm_query::SliceBudget;
@@ -167,7 +167,7 @@ impl Replica {
         let read = move |snapshot: &DataSnapshot, span, at, budget: &mut SliceBudget<'_>| {
             page_of(snapshot, span, at, &read, budget)
         };
-        let page = self.read_span(version, &span, at, WhenAsleep::Wake, read);
+        let page = self.read_span(version, &span, at, WhenAsleep::Wake, &self.ctx.scans, read);
         let (page, examined) = page.await?;
         let bytes: usize = page.rows.iter().map(|(key, row)| key.len() + row.value.len()).sum();
         let mut seen = ScannedRows::default();
@@ -177,14 +177,15 @@ impl Replica {
     }
 
     /// Calls `read` with a snapshot, the part of `span` inside the range, and a timestamp. The snapshot has
-    /// all rows of that part up to the timestamp, which is `at` or is requested now. `read` runs on a scan
-    /// thread and must end when its budget is spent.
+    /// all rows of that part up to the timestamp, which is `at` or is requested now. `read` runs on a thread
+    /// of `pool` and must end when its budget is spent.
     pub async fn read_span<T: Send + 'static>(
         self: &Arc<Self>,
         version: u64,
         span: &KeyRange,
         at: Option<Timestamp>,
         when_asleep: WhenAsleep,
+        pool: &ScanPool,
         read: impl FnOnce(
             &DataSnapshot,
             KeyRange,
@@ -216,7 +217,7 @@ impl Replica {
             || self.rows.snapshot(),
         );
         let snapshot = snapshot.await?.map_err(|error| self.rows_failed(error))?;
-        let read = self.ctx.scans.run(move |budget| read(&snapshot, span, at, budget)).await?;
+        let read = pool.run(move |budget| read(&snapshot, span, at, budget)).await?;
         let read = read.map_err(|error| self.read_failed(error))?;
         self.ctx.safe_point.check(at)?;
         Ok(read)

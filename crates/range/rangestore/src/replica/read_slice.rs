@@ -23,6 +23,8 @@ impl Replica {
             takes_columns.map(|()| self.columns.ticket(&part.span, &self.ctx.columns)),
             tuning.verify_indexes,
         );
+        let pool =
+            if slice.begins_in(&self.columns) { &self.ctx.column_scans } else { &self.ctx.scans };
         let fold = move |snapshot: &DataSnapshot, owned, _, budget: &mut SliceBudget<'_>| {
             if owned != slice.part.span {
                 return Ok(None);
@@ -32,7 +34,8 @@ impl Replica {
                 slice.read(&stored, ticket.as_ref().map_err(|miss| *miss), verifies, budget)?;
             Ok(Some((read, stored.examined.into_inner())))
         };
-        let read = self.read_span(part.version, &part.span, Some(at), WhenAsleep::SleepOn, fold);
+        let read =
+            self.read_span(part.version, &part.span, Some(at), WhenAsleep::SleepOn, pool, fold);
         let Some(((read, outcome), (examined, mut seen))) = read.await? else {
             // The range has only a part of the span: the client must refresh its route.
             return Err(RangeError::EpochMismatch { current: Vec::new() });

@@ -146,12 +146,17 @@ impl RowSource for Store {
     ) -> Vec<KeyRange> {
         /// Fewer cached chunks are read in less time than it takes to hand them to another thread and to merge their groups.
         const CHUNKS_MIN: usize = 64;
+        let mut pool = &self.ctx.scans;
         if let Some(ColumnRead { range, fields, at }) = cached
             && let Ok(replica) = self.replicas.find(range)
-            && let Some(cuts) =
-                replica.columns.cuts(&span, (fields, at), self.threads(), CHUNKS_MIN)
+            && !replica.columns.is_empty()
         {
-            return span.split_at(&cuts).unwrap_or_else(|| vec![span]);
+            if let Some(cuts) =
+                replica.columns.cuts(&span, (fields, at), self.threads(), CHUNKS_MIN)
+            {
+                return span.split_at(&cuts).unwrap_or_else(|| vec![span]);
+            }
+            pool = &self.ctx.column_scans;
         }
         let (data, whole) = (self.ctx.data.clone(), span.clone());
         let threads = self.threads();
@@ -163,7 +168,7 @@ impl RowSource for Store {
             }
             whole.split_at(&data.snapshot().cuts(&whole, parts).ok()?)
         };
-        self.ctx.scans.run(cut).await.ok().flatten().unwrap_or_else(|| vec![span])
+        pool.run(cut).await.ok().flatten().unwrap_or_else(|| vec![span])
     }
 
     async fn read_index(

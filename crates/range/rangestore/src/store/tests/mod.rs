@@ -3,6 +3,7 @@
 
 mod catch_up;
 mod cluster;
+mod columns;
 mod crash;
 mod damage;
 mod disk_budget;
