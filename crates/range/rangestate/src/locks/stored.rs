@@ -78,7 +78,12 @@ impl Intent {
         suffix(INTENT, self.admitted.ts.get(), self.admitted.index.into())
     }
 
+    /// Stores it at its admission.
     pub(crate) fn store(&self, key: &[u8], batch: &mut DataBatch) {
+        batch.create_lock(key, &self.suffix(), codec::encode(self));
+    }
+
+    pub(crate) fn store_again(&self, key: &[u8], batch: &mut DataBatch) {
         batch.put_lock(key, &self.suffix(), codec::encode(self));
     }
 
@@ -114,8 +119,9 @@ impl TxnRecord {
         suffix(RECORD, self.attempt.0, self.attempt.1)
     }
 
+    /// The attempt has no record yet.
     pub(crate) fn store(&self, batch: &mut DataBatch) {
-        batch.put_lock(&self.home, &self.suffix(), codec::encode(self));
+        batch.create_lock(&self.home, &self.suffix(), codec::encode(self));
     }
 
     pub(crate) fn delete(&self, batch: &mut DataBatch) {

@@ -144,7 +144,7 @@ impl Entry<'_> {
             self.execute(key, *ready, results)?;
         }
         if let Some(waiting) = self.table.intent(key, attempt) {
-            waiting.store(key, self.batch);
+            waiting.store_again(key, self.batch);
         }
         Ok(())
     }

@@ -3,8 +3,9 @@
 use super::Garbage;
 use super::database::{AGG, Database, HISTORY, LIVE, LOCAL, LOCK};
 use crate::key::{self, LocalKey, bounds};
+use foldhash::HashMap;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::hash_map::Entry;
 
 /// Bytes that RocksDB adds to a row in a batch: its kind, its column family, and two lengths.
 const ROW_HEAD_BYTES: usize = 8;
@@ -13,11 +14,25 @@ const ROW_HEAD_BYTES: usize = 8;
 #[derive(Debug, Default)]
 pub struct DataBatch {
     ops: Vec<Op>,
-    /// The last change of each row of `lock`; `None`: it is deleted. An intent is often resolved before its batch is
-    /// written, and its value then never reaches the engine.
-    locks: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// The last change of each row of `lock`. Most intents and records end before their batch is written, and then never reach
+    /// the engine.
+    locks: HashMap<Vec<u8>, LockChange>,
     bytes: usize,
     garbage: Garbage,
+}
+
+#[derive(Debug)]
+struct LockChange {
+    /// `None`: the row is deleted.
+    value: Option<Vec<u8>>,
+    /// Whether the engine lacks the row.
+    is_new: bool,
+}
+
+impl LockChange {
+    fn size_bytes(&self) -> usize {
+        self.value.as_ref().map_or(0, Vec::len)
+    }
 }
 
 #[derive(Debug)]
@@ -59,19 +74,40 @@ impl DataBatch {
 
     /// Sets a row of `lock`. It belongs to the span of `user_key`; `suffix` distinguishes the rows of one key.
     pub fn put_lock(&mut self, user_key: &[u8], suffix: &[u8], value: Vec<u8>) {
-        self.change_lock(key::lock(user_key, suffix), Some(value));
+        self.change_lock(
+            key::lock(user_key, suffix),
+            LockChange { value: Some(value), is_new: false },
+        );
+    }
+
+    /// The same for a row that does not exist. If this batch also removes it, it leaves no tombstone.
+    pub fn create_lock(&mut self, user_key: &[u8], suffix: &[u8], value: Vec<u8>) {
+        self.change_lock(
+            key::lock(user_key, suffix),
+            LockChange { value: Some(value), is_new: true },
+        );
     }
 
     /// Removes a row of `lock`.
     pub fn delete_lock(&mut self, user_key: &[u8], suffix: &[u8]) {
-        self.change_lock(key::lock(user_key, suffix), None);
+        self.change_lock(key::lock(user_key, suffix), LockChange { value: None, is_new: false });
     }
 
-    fn change_lock(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
-        let key_bytes = key.len();
-        self.bytes += key_bytes + value.as_ref().map_or(0, Vec::len);
-        if let Some(replaced) = self.locks.insert(key, value) {
-            self.bytes -= key_bytes + replaced.as_ref().map_or(0, Vec::len);
+    fn change_lock(&mut self, key: Vec<u8>, change: LockChange) {
+        self.bytes += change.size_bytes();
+        match self.locks.entry(key) {
+            Entry::Vacant(first) => {
+                self.bytes += first.key().len();
+                first.insert(change);
+            }
+            Entry::Occupied(mut earlier) => {
+                self.bytes -= earlier.get().size_bytes();
+                if earlier.get().is_new && change.value.is_none() {
+                    self.bytes -= earlier.remove_entry().0.len();
+                } else {
+                    earlier.get_mut().value = change.value;
+                }
+            }
         }
     }
 
@@ -161,8 +197,11 @@ impl DataBatch {
             }
         }
         let lock = db.cf(LOCK);
-        for (key, value) in &self.locks {
-            match value {
+        // The engine inserts ascending keys faster.
+        let mut changes: Vec<_> = self.locks.iter().collect();
+        changes.sort_unstable_by_key(|(key, _)| *key);
+        for (key, change) in changes {
+            match &change.value {
                 Some(value) => batch.put_cf(lock, key, value),
                 None => batch.delete_cf(lock, key),
             }

@@ -72,6 +72,23 @@ fn batch_keeps_only_the_last_change_of_a_lock() {
 }
 
 #[test]
+fn removed_lock_leaves_a_tombstone_only_if_the_engine_has_it() {
+    let tmp = tempfile::tempdir().unwrap();
+    let engine = open(tmp.path());
+    put_locks(&engine, &["a"]);
+    let mut batch = DataBatch::new();
+    batch.delete_lock(b"a", &[0xFF, 0]);
+    for key in [b"a", b"b"] {
+        batch.create_lock(key, &[0xFF, 0], vec![1]);
+        batch.put_lock(key, &[0xFF, 0], vec![2; 10]);
+        batch.delete_lock(key, &[0xFF, 0]);
+    }
+    assert_eq!((batch.rows(), batch.size_bytes()), (1, 5));
+    engine.write(batch).unwrap();
+    assert!(locks(&engine).is_empty());
+}
+
+#[test]
 fn verification_reads_locks_too() {
     let tmp = tempfile::tempdir().unwrap();
     let engine = open(tmp.path());
