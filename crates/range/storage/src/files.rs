@@ -6,6 +6,18 @@ use rustix::process::{Resource, getrlimit};
 const TEXT_LOG_FILES: usize = 4;
 const TEXT_LOG_FILE_BYTES: usize = 2 << 20;
 
+/// Options with which flushes and compactions give the disk one small piece of a file at a time. A sync of the log waits for all
+/// writes that the disk has queued, and a whole file would take tens of milliseconds.
+pub(crate) fn with_paced_writes() -> Options {
+    const PIECE_BYTES: u64 = 256 << 10;
+    let strict = Options::default().get_options_from_string("strict_bytes_per_sync=true");
+    let mut options = strict.expect("RocksDB has this option");
+    // A buffer is written before it is quite full.
+    options.set_bytes_per_sync(PIECE_BYTES / 2);
+    options.set_writable_file_max_buffer_size(PIECE_BYTES);
+    options
+}
+
 /// Limits the text log of RocksDB. Without a size it begins a new file only when the database is opened.
 pub(crate) fn limit_text_log(options: &mut Options) {
     options.set_keep_log_file_num(TEXT_LOG_FILES);

@@ -172,12 +172,12 @@ impl DataEngine {
     ) -> Result<Self> {
         let cache = tables::block_cache(options.block_cache_bytes);
         // A compaction would allocate a whole file in advance, even if it writes a single row.
-        let mut db = Options::default().get_options_from_string("allow_fallocate=false")?;
+        let mut db =
+            crate::files::with_paced_writes().get_options_from_string("allow_fallocate=false")?;
         db.create_if_missing(true);
         db.create_missing_column_families(true);
         db.set_atomic_flush(true);
         db.set_max_background_jobs(options.background_jobs);
-        db.set_bytes_per_sync(1 << 20);
         crate::files::limit_text_log(&mut db);
         db.set_max_open_files(crate::files::open_files_max(4096));
         let (safe_point, step_hook) = (Arc::new(AtomicU64::new(0)), HookSlot::default());

@@ -74,7 +74,7 @@ impl LogOptions {
     pub(super) fn database(&self) -> Options {
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
-        let mut o = Options::default();
+        let mut o = crate::files::with_paced_writes();
         o.set_block_based_table_factory(&table);
         o.create_if_missing(true);
         // Entries are read once or twice and then purged, so compression is not worth its cost.
