@@ -20,6 +20,8 @@ from harness.results import Figures
 from harness.run import Run, Variant
 
 VALUE_BYTES, PUTS_PER_S, WARM_UP_S = 4096, 1000, 1
+# Syncs are slow for some seconds after the last cluster was deleted, which would raise the base and flatter the ratio.
+SETTLE_S = 6
 
 
 def generate(folder: Path, count: int, order: str) -> Path:
@@ -41,6 +43,7 @@ def import_mb_per_s(cluster: Cluster, path: Path, count: int) -> float:
 def turn(run: Run, binary: Path, path: Path, count: int) -> Figures:
     os.sync()
     with run.new_cluster(binary) as cluster:
+        loads.bench(cluster, SETTLE_S, *loads.paced(PUTS_PER_S))
         alone = loads.bench(cluster, run.seconds(), *loads.paced(PUTS_PER_S))
         puts = loads.start(cluster, *loads.paced(PUTS_PER_S), *loads.UNTIL_INTERRUPTED)
         time.sleep(WARM_UP_S)
