@@ -268,10 +268,11 @@ impl Replica {
     /// Handles an error of [`Rows`] in a read, and returns the error for the client.
     pub(super) fn rows_failed(self: &Arc<Self>, error: StorageError) -> RangeError {
         self.reload_after(&error);
-        match error {
-            StorageError::RowsLost { .. } => RangeError::NotLeader { leader: None },
-            error => self.read_failed(error),
+        if error.is_damage() && !error.stops_engine() {
+            return self.read_failed(error);
         }
+        // The log has the rows, so the next leader can answer. A full disk must not end a watch or a query.
+        RangeError::NotLeader { leader: None }
     }
 
     /// Ends the consensus instance after waiting rows could not be written. Its supervision loads the state again.
@@ -299,6 +300,8 @@ impl Rows {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::Cluster;
     use isotherm_storage::DataOptions;
     use isotherm_types::{Key, RangeId};
     use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -317,6 +320,16 @@ mod tests {
             Ok(())
         };
         rows.change(usize::MAX, entry).unwrap();
+    }
+
+    #[tokio::test]
+    async fn read_that_cannot_write_the_waiting_rows_may_be_repeated() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        let full = StorageError::Io(std::io::ErrorKind::StorageFull.into());
+        let error = cluster.store(1).replica(range.id).unwrap().rows_failed(full);
+        assert!(matches!(error, RangeError::NotLeader { .. }), "{error:?}");
+        cluster.stop().await;
     }
 
     /// A panic in the middle of an entry must not let its first half reach the engine, which would then apply it again.
