@@ -23,7 +23,11 @@ impl Rule {
         if ROUND_RULES.iter().any(|rule| rule.name == self.name) {
             return Some(Situation::DisturbedWatch);
         }
-        (self.name == SNAPSHOT_REFUSAL).then_some(Situation::LateCreation)
+        match self.name {
+            SNAPSHOT_REFUSAL => Some(Situation::LateCreation),
+            VOTE_WITHHOLDING => Some(Situation::RestartedVoter),
+            _ => None,
+        }
     }
 
     /// Whether it matters only in lives with transactions.
@@ -66,6 +70,7 @@ impl Rule {
 }
 
 const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
+const VOTE_WITHHOLDING: &str = "vote-withholding";
 const EXCLUSION: &str = "exclusion";
 const GENERATION: &str = "generation";
 const RECOVERY_FLOOR: &str = "recovery-floor";
@@ -103,7 +108,7 @@ const RULES: &[Rule] = &[
     Rule { name: "frozen-reads", switches: &[(Fault::ReadWhileFrozen, 1)] },
     Rule { name: "freeze-wait", switches: &[(Fault::NoFreezeWait, 1)] },
     Rule { name: "fence", switches: &[(Fault::NoFence, 1), (Fault::HoldTsMs, 200)] },
-    Rule { name: "vote-withholding", switches: &[(Fault::NoVoteWithholding, 1)] },
+    Rule { name: VOTE_WITHHOLDING, switches: &[(Fault::NoVoteWithholding, 1)] },
     Rule { name: "current-map", switches: &[(Fault::TrustAnyMap, 1)] },
     Rule { name: "frozen-rows", switches: &[(Fault::ForgetPendingSplits, 1)] },
     Rule { name: SNAPSHOT_REFUSAL, switches: &[(Fault::AckRejectedSnapshots, 1)] },

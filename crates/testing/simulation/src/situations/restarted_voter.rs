@@ -7,13 +7,14 @@ use super::quiet_cluster::QuietCluster;
 use crate::disk::Crash;
 use crate::world::Event;
 use fastrand::Rng;
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// Time in which both followers have all entries.
 const REPLICATED_AFTER: Duration = Duration::from_millis(200);
-/// A follower campaigns 2.4 to 3 seconds after the last heartbeat. The other one restarts a moment before.
-const RESTART_AFTER: Duration = Duration::from_millis(1_800);
+/// A follower first campaigns about a second after the last heartbeat. The other one restarts a moment before.
+const RESTART_AFTER_MS: Range<u64> = 500..900;
 /// For so long a leader can have a lease after its last heartbeat.
 const LEASE_MAX: Duration = Duration::from_millis(1_200);
 
@@ -25,7 +26,7 @@ pub async fn check(cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<
     // Without all entries the candidate would get no vote.
     sleep(REPLICATED_AFTER).await;
     cluster.isolate(leader, &[candidate]);
-    sleep(RESTART_AFTER).await;
+    sleep(Duration::from_millis(rng.u64(RESTART_AFTER_MS))).await;
     cluster.isolate(leader, &[candidate, restarted]);
     cluster.control.send(Event::Kill(restarted.host, Crash::Process));
     cluster.control.send(Event::Start(restarted.host));
