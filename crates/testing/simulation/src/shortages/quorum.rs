@@ -38,6 +38,9 @@ struct Ended {
 struct Outage<'a> {
     /// Whether the dead range is the home of the transactions.
     is_of_home: bool,
+    /// Whether the leader of the dead range still reaches the healthy ones. Otherwise it cannot remove the intents of a
+    /// transaction that it was coordinating, even if it can tell the client that nothing was written.
+    has_leader_survived: bool,
     writer: Client,
     reader: &'a Client,
     noticed: Instant,
@@ -50,10 +53,11 @@ pub async fn run(
     reader: &Client,
     rng: &mut Rng,
 ) -> anyhow::Result<usize> {
-    let failing = arrange(operator, rng).await?;
+    let (failing, leader) = arrange(operator, rng).await?;
     let delay = Duration::from_millis(rng.u64(500..=1_000));
     let outage = Outage {
         is_of_home: shortage == Shortage::HomeQuorum,
+        has_leader_survived: !failing.contains(&leader),
         writer: operator.new_client(Duration::from_millis(rng.u64(1_500..=3_000)))?,
         reader,
         noticed: Instant::now() + delay + NOTICED_AFTER,
@@ -95,7 +99,7 @@ impl Outage<'_> {
             Ok(_) => Some(true),
             Err(error) => error.is_definite().then_some(false),
         };
-        if !may_be_in_doubt || has_committed == Some(false) {
+        if !may_be_in_doubt || (has_committed == Some(false) && self.has_leader_survived) {
             for key in keys.iter().filter(|key| !key.starts_with(DEAD)) {
                 let read = timely_reads::read(self.reader, key).await;
                 read.with_context(|| format!("after a transaction with {outcome:?}"))?;
@@ -139,8 +143,8 @@ fn shared_key() -> String {
     format!("{}/shared", HEALTHY[1])
 }
 
-/// Returns two hosts without which only the dead range lacks a quorum. Mostly its leader is not among them.
-async fn arrange(operator: &Operator, rng: &mut Rng) -> anyhow::Result<[HostId; 2]> {
+/// Returns two hosts without which only the dead range lacks a quorum, and its leader, which is mostly not among them.
+async fn arrange(operator: &Operator, rng: &mut Rng) -> anyhow::Result<([HostId; 2], HostId)> {
     operator.split_at(&[DEAD, HEALTHY[0], HEALTHY[1]]).await?;
     let leaders = Leaders::new(operator.client.clone());
     let dead = wait_for("a leader", async || leaders.of_key(DEAD).await).await?;
@@ -162,7 +166,7 @@ async fn arrange(operator: &Operator, rng: &mut Rng) -> anyhow::Result<[HostId; 
         .await?;
     }
     operator.wait_until_healthy().await?;
-    Ok(failing)
+    Ok((failing, dead.leader))
 }
 
 /// Kills or pauses `hosts`, or cuts them from all other nodes.
