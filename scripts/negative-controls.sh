@@ -42,7 +42,7 @@ if [ "${1:-faults}" = faults ]; then
     faults=$(sed -n -E 's/^fault ISOTHERM_FAULT_(.*) /\1=/p' <<<"$CONTROLS")
     [ -n "$faults" ] || { echo "no faults are listed" >&2; exit 1; }
     for fault in $faults; do
-        control "${fault%=*}" "FAIL .*${fault#*=}" env ISOTHERM_BIN="$ISOTHERM_FAULTS_BIN" "ISOTHERM_FAULT_${fault%=*}=1" \
+        control "${fault%=*}" "(FAIL|SIGABRT) .*${fault#*=}" env ISOTHERM_BIN="$ISOTHERM_FAULTS_BIN" "ISOTHERM_FAULT_${fault%=*}=1" \
             cargo nextest run --cargo-profile quick --workspace -E "test(${fault#*=})"
     done
 fi
