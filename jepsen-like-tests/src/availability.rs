@@ -1,6 +1,6 @@
 //! Checks that the store stays available. While no fault has an effect, an operation succeeds every second, and
 //! a fault interrupts the clients only for as long as the design allows. Writes are also checked alone, because
-//! reads go on during most outages of writes.
+//! reads go on during most outages of writes. Under a lasting fault of one process, zone or link, each range is checked too.
 //!
 //! The nemesis injects the next fault only after a write has succeeded, so that a series of faults cannot explain one
 //! long outage.
@@ -14,6 +14,7 @@ use crate::history::Function;
 use crate::nemesis::{Fault, FaultOutcome, FaultRecord};
 use crate::operation::{Operation, Outcome};
 use crate::options::RunOptions;
+use crate::probes::SERVED_WITHIN;
 use crate::workload::LULL;
 
 /// Time until others have taken over from a lost process. The design promises 3 s for a range
@@ -40,12 +41,14 @@ enum Interruption {
     SinceStart(Duration),
     /// Until it is undone and for this long afterwards: it may stop a quorum.
     SinceEnd(Duration),
+    /// Until the healthy processes must have taken over, and for this long after its end, when the others return.
+    AtBothEnds(Duration),
 }
 
 /// The longest interruption by each fault.
 fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
     use Fault as F;
-    use Interruption::{SinceEnd, SinceStart};
+    use Interruption::{AtBothEnds, SinceEnd, SinceStart};
     match fault {
         // Writes need the meta service, whose only member is replaced by none.
         F::MetaKill | F::MetaPause | F::CutMeta | F::ClockRate if meta_nodes == 1 => {
@@ -57,10 +60,9 @@ fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
         }
         F::Split | F::Merge | F::Transfer | F::Move | F::Drain => SinceStart(CHANGE_MAX),
         F::ClockJump | F::Coordinator => SinceStart(Duration::ZERO),
+        F::CutRing | F::SlowLink | F::LossyLink | F::SlowDisk => AtBothEnds(FAILOVER_MAX),
         // These can disturb a leader at any moment, again and again.
-        F::CutRing | F::SlowLink | F::LossyLink | F::SlowDisk | F::DiskError | F::DiskFull => {
-            SinceEnd(FAILOVER_MAX)
-        }
+        F::DiskError | F::DiskFull => SinceEnd(FAILOVER_MAX),
         // A leader that only clients cannot reach is not replaced, and TCP retransmits after growing pauses.
         F::CutClient | F::BlackHole | F::DropResponses => SinceEnd(RESTART_MAX),
         F::KillAll | F::PowerLoss | F::PowerLossAll | F::DiskLies => SinceEnd(RESTART_MAX),
@@ -87,15 +89,20 @@ struct Excuse {
 }
 
 impl Excuse {
-    fn of(record: &FaultRecord, meta_nodes: usize) -> Option<Self> {
+    fn of(record: &FaultRecord, meta_nodes: usize) -> Vec<Self> {
         if matches!(record.outcome, FaultOutcome::Skipped(_)) {
-            return None;
+            return Vec::new();
         }
-        let until_ms = match longest_interruption(record.fault, meta_nodes) {
-            Interruption::SinceStart(longest) => record.at_ms + millis(longest),
-            Interruption::SinceEnd(longest) => record.until_ms + millis(longest),
-        };
-        Some(Self { from_ms: record.at_ms, until_ms, fault: Some(record.fault) })
+        let (start, end) = (record.at_ms, record.until_ms);
+        let excuse = |from_ms, until_ms| Self { from_ms, until_ms, fault: Some(record.fault) };
+        match longest_interruption(record.fault, meta_nodes) {
+            Interruption::SinceStart(longest) => vec![excuse(start, start + millis(longest))],
+            Interruption::SinceEnd(longest) => vec![excuse(start, end + millis(longest))],
+            Interruption::AtBothEnds(longest) => vec![
+                excuse(start, end.min(start + millis(SERVED_WITHIN))),
+                excuse(end, end + millis(longest)),
+            ],
+        }
     }
 
     /// All processes of a run share one disk, so none can take over.
@@ -112,7 +119,7 @@ pub(crate) fn check(
     faults: &[FaultRecord],
     disk_stalls: &[Range<u64>],
 ) -> (Gap, Result<(), String>) {
-    let of_faults = faults.iter().filter_map(|fault| Excuse::of(fault, options.meta_nodes));
+    let of_faults = faults.iter().flat_map(|fault| Excuse::of(fault, options.meta_nodes));
     let has_transactions = options.workload.is_transactional() || options.workload.is_redis();
     let release_ms = if has_transactions { millis(RELEASE_MAX) } else { 0 };
     let of_faults = of_faults.map(|e| Excuse { until_ms: e.until_ms + release_ms, ..e });
@@ -136,9 +143,26 @@ pub(crate) fn check(
     };
     let all = gaps(operations, |_| true, options.seconds, &excuses);
     let of_writes = gaps(operations, |f| !f.is_read(), options.seconds, &excuses);
-    let checked = check_gaps(&all, "operation", options.calm_max)
+    let checked = faults
+        .iter()
+        .try_for_each(|record| check_ranges(record, disk_stalls))
+        .and_then(|()| check_gaps(&all, "operation", options.calm_max))
         .and_then(|()| check_gaps(&of_writes, "write", options.calm_max.max(WRITES_CALM_MAX)));
     (of_writes.into_iter().max_by_key(|gap| gap.ms).unwrap_or_default(), checked)
+}
+
+/// Checks that every range served under the fault of `record`, if that was a lasting one.
+fn check_ranges(record: &FaultRecord, disk_stalls: &[Range<u64>]) -> Result<(), String> {
+    let FaultRecord { at_ms, fault, target, probed, .. } = record;
+    for probe in probed.iter().flat_map(|probed| &probed.late) {
+        let (from, until) = (at_ms + probe.from_ms, at_ms + probe.until_ms);
+        let stalled =
+            disk_stalls.iter().map(|s| s.end.min(until).saturating_sub(s.start.max(from)));
+        if probe.is_late(stalled.sum()) {
+            return Err(format!("under {} at {at_ms} ms ({target}), {probe}", fault.name()));
+        }
+    }
+    Ok(())
 }
 
 /// All gaps between acknowledged operations whose kind `counts`, in the time in which clients worked. That time began
@@ -193,7 +217,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::check::testing::history;
+    use crate::nemesis::Probed;
     use crate::operation::pair;
+    use crate::probes::Probe;
     use crate::workload::Workload;
 
     /// Checks a run of 20 s in which an operation succeeds every 100 ms. `f_at` returns its kind, or `None` for a time
@@ -226,6 +252,7 @@ mod tests {
             fault,
             target: String::new(),
             outcome: FaultOutcome::Installed,
+            probed: None,
         }
     }
 
@@ -277,6 +304,26 @@ mod tests {
         let cut = [fault(Fault::CutOne, 5000, 13_000)];
         assert_eq!(with_gap(5000, 9000, &cut).1, Ok(()));
         assert!(with_gap(5000, 13_000, &cut).1.is_err());
+    }
+
+    #[test]
+    fn slow_link_explains_ten_seconds_however_long_it_lasts() {
+        let slow = [fault(Fault::SlowLink, 1000, 17_000)];
+        assert_eq!(with_gap(1000, 11_000, &slow).1, Ok(()));
+        assert!(with_gap(1000, 17_000, &slow).1.is_err());
+        assert!(with_gap(1000, 9000, &[fault(Fault::SlowLink, 1000, 2000)]).1.is_err());
+    }
+
+    #[test]
+    fn other_ranges_do_not_hide_one_that_is_late() {
+        let range = "r7".to_owned();
+        let late = vec![Probe { range, from_ms: 0, until_ms: 12_000, served: true, error: None }];
+        let probed = Some(Probed { served_after_ms: 12_000, late });
+        let slow = [FaultRecord { probed, ..fault(Fault::SlowLink, 1000, 17_000) }];
+        let with_stalls = |stalls: &[Range<u64>]| checked(|_| Some("write"), &slow, stalls).1;
+        assert!(with_stalls(&[]).unwrap_err().contains("r7 was not read and written"));
+        assert_eq!(with_stalls(&[2000..3000, 4000..5500]), Ok(()));
+        assert!(with_stalls(&[2000..3000, 14_000..18_000]).is_err());
     }
 
     #[test]

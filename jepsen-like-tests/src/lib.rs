@@ -29,6 +29,7 @@ pub mod operation;
 pub mod options;
 pub mod patience;
 mod preparation;
+pub mod probes;
 mod redis;
 pub mod report;
 pub mod run;

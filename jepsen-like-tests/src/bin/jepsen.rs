@@ -113,6 +113,9 @@ struct MatrixArgs {
     /// Do only the runs through the Redis port.
     #[arg(long, conflicts_with = "long")]
     redis: bool,
+    /// Do only the runs with one of these faults, separated by commas.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    faults: Vec<Fault>,
     /// Count only the results of the current code of the cluster, which must be committed.
     #[arg(long)]
     this_commit: bool,
@@ -171,6 +174,7 @@ impl MatrixArgs {
             long: self.long,
             sample: self.sample,
             redis: self.redis,
+            faults: self.faults,
             this_commit: self.this_commit,
             seconds: self.seconds.unwrap_or(if self.long { 600 } else { short }),
             seed: self.seed,

@@ -18,6 +18,7 @@ use super::cell::{Cell, CellVerdict, Tested};
 use super::commit::tested_commit;
 use super::pairs::{Pair, long_pairs, pairs, sample_pairs};
 use super::results::Results;
+use crate::nemesis::Fault;
 use crate::options::RunOptions;
 use crate::report::Report;
 use crate::run::run;
@@ -44,6 +45,8 @@ pub struct SessionOptions {
     pub sample: bool,
     /// Whether to do only the runs through the Redis port.
     pub redis: bool,
+    /// If there are any, only the runs with one of these faults are done.
+    pub faults: Vec<Fault>,
     /// Whether only results of the current code of the cluster count, which must be committed.
     pub this_commit: bool,
     /// Duration of most runs under faults, in seconds.
@@ -80,6 +83,14 @@ async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
         (all, Results::load(&options.results)?)
     };
     pairs.retain(|pair| !options.redis || pair.workload.is_redis());
+    if !options.faults.is_empty() {
+        pairs.retain(|pair| pair.faults.iter().any(|fault| options.faults.contains(fault)));
+    }
+    if pairs.is_empty() {
+        bail!(
+            "none of these runs has such a fault: name others in --faults, or use `jepsen --nemesis`"
+        );
+    }
     results.write_table()?;
     let missing = missing(&pairs, &results, &tested, options);
     let is_in_time = |pair: &Pair| {
@@ -156,6 +167,11 @@ fn say_result(cell: &Cell, report: &Report) {
         "{workload} under {fault}: {verdict:?}, {operations} operations, {faults} faults, \
          longest gap {longest_gap_ms} ms"
     ));
+    for record in &report.faults {
+        if let Some(probed) = &record.probed {
+            say(&format!("  {}: interrupted until {} ms", record.target, probed.served_after_ms));
+        }
+    }
     if let Some(reason) = &cell.reason {
         say(&format!("  {reason}"));
     }

@@ -154,7 +154,7 @@ impl Nemesis<'_> {
         Ok((format!("{forgotten} syncs forgotten"), installed_if(forgotten > 0)))
     }
 
-    fn disturb(
+    pub(super) fn disturb(
         &self,
         members: &[Member],
         fault: DiskFault,
@@ -170,7 +170,7 @@ impl Nemesis<'_> {
     }
 }
 
-fn changed_calls(active: &[ActiveDiskFault]) -> anyhow::Result<usize> {
+pub(super) fn changed_calls(active: &[ActiveDiskFault]) -> anyhow::Result<usize> {
     active.iter().map(|fault| Ok(fault.changed_calls()?)).sum()
 }
 

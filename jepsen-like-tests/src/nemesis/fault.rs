@@ -4,6 +4,8 @@ use isotherm_testkit::ActiveDiskFault;
 use isotherm_types::Fault as Switch;
 use serde::Serialize;
 
+use crate::probes::Probe;
+
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -124,6 +126,12 @@ impl Fault {
         )
     }
 
+    /// Whether the fault sometimes hits one process, zone or link for so long that every range must serve under it.
+    pub fn can_last(self) -> bool {
+        use Fault::{CutOne, CutOneWay, CutRing, LossyLink, SlowDisk, SlowLink};
+        matches!(self, CutOne | CutOneWay | CutRing | LossyLink | SlowDisk | SlowLink)
+    }
+
     /// Whether the fault needs a node without a replica of some range.
     pub fn needs_spare_node(self) -> bool {
         matches!(self, Fault::Move | Fault::CutRing)
@@ -202,4 +210,16 @@ pub struct FaultRecord {
     pub target: String,
     /// Whether the fault was injected.
     pub outcome: FaultOutcome,
+    /// How the ranges served, if the fault was a lasting one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probed: Option<Probed>,
+}
+
+/// How the ranges served under a lasting fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Probed {
+    /// Time from its start until all ranges served without an interruption.
+    pub served_after_ms: u64,
+    /// The probes that took too long.
+    pub late: Vec<Probe>,
 }

@@ -7,6 +7,7 @@ mod disks;
 mod expected_errors;
 mod fault;
 mod file_damage;
+mod lasting;
 mod meta_leader;
 mod network;
 mod processes;
@@ -23,7 +24,7 @@ use tokio::time::sleep;
 use crate::history::Recorder;
 pub use expected_errors::is_expected;
 pub(crate) use fault::names;
-pub use fault::{Fault, FaultOutcome, FaultRecord};
+pub use fault::{Fault, FaultOutcome, FaultRecord, Probed};
 use repair::Suspect;
 
 /// Shortest and longest pause before a fault.
@@ -45,6 +46,8 @@ pub struct Nemesis<'a> {
     suspect: Option<Suspect>,
     /// Start of the current fault, in milliseconds since the start of the run.
     fault_at_ms: u64,
+    /// How the ranges served under the current fault, if it lasts.
+    probed: Option<Probed>,
     /// Keys of splits begin with these in turn.
     split_prefixes: Vec<String>,
 }
@@ -78,6 +81,7 @@ impl<'a> Nemesis<'a> {
             crashes,
             suspect: None,
             fault_at_ms: 0,
+            probed: None,
             split_prefixes: Vec::new(),
         }
     }
@@ -102,7 +106,7 @@ impl<'a> Nemesis<'a> {
                 if !self.wait_for_write(end).await {
                     break 'run;
                 }
-                self.inject(fault, end).await?;
+                self.inject(fault, faults, end).await?;
             }
         }
         sleep(end.saturating_duration_since(Instant::now())).await;
@@ -121,9 +125,15 @@ impl<'a> Nemesis<'a> {
         Instant::now() < end
     }
 
-    async fn inject(&mut self, fault: Fault, end: Instant) -> anyhow::Result<()> {
+    async fn inject(&mut self, fault: Fault, all: &[Fault], end: Instant) -> anyhow::Result<()> {
         self.begin_fault();
+        let left = end.saturating_duration_since(Instant::now());
+        let nodes = self.cluster.nodes().len();
+        // A larger ring can separate all replicas of a range.
+        let keeps_quorums = nodes >= 3 && (fault != Fault::CutRing || nodes == 4);
+        let lasts = keeps_quorums && lasting::is_due(fault, all, &self.records, left);
         let (target, outcome) = match fault {
+            _ if lasts => Box::pin(self.disturb_for_long(fault)).await?,
             Fault::Kill
             | Fault::KillAll
             | Fault::Pause
@@ -158,7 +168,8 @@ impl<'a> Nemesis<'a> {
             }
         };
         let (at_ms, until_ms) = (self.fault_at_ms, self.elapsed_ms());
-        self.records.push(FaultRecord { at_ms, until_ms, fault, target, outcome });
+        let probed = self.probed.take();
+        self.records.push(FaultRecord { at_ms, until_ms, fault, target, outcome, probed });
         if fault.stops_processes() {
             let left = end.saturating_duration_since(Instant::now()).min(RECOVERY_MAX);
             // A timeout is ignored here: the end of the run checks that the cluster is ready.

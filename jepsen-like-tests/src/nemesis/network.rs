@@ -143,11 +143,11 @@ impl Nemesis<'_> {
     }
 }
 
-fn names(members: &[Member]) -> String {
+pub(super) fn names(members: &[Member]) -> String {
     members.iter().map(Member::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn one_way(from: &[Member], to: &[Member]) -> Vec<Link> {
+pub(super) fn one_way(from: &[Member], to: &[Member]) -> Vec<Link> {
     let pairs = from.iter().flat_map(|from| to.iter().map(move |to| (*from, *to)));
     pairs.map(|(from, to)| (from.into(), to.into())).collect()
 }
@@ -161,7 +161,7 @@ fn with_clients(member: Member) -> [Link; 2] {
 }
 
 /// The links between nodes that are not neighbours in the ring `nodes`.
-fn across_ring(nodes: &[Member]) -> Vec<Link> {
+pub(super) fn across_ring(nodes: &[Member]) -> Vec<Link> {
     let count = nodes.len();
     let is_across = |(from, to): &(usize, usize)| {
         let distance = (to + count - from) % count;

@@ -171,6 +171,20 @@ impl CutNetwork {
         SlowLinks::start(&senders, delay)
     }
 
+    /// Delays every packet from the clients to `members`, until this or another [`SlowLinks`] to them is dropped. Only a
+    /// member's namespace delays packets, so `delay` stands for the whole round trip.
+    pub fn slow_from_clients(
+        &self,
+        members: &[Member],
+        delay: Duration,
+    ) -> Result<SlowLinks, NetworkError> {
+        let mut senders = BTreeMap::new();
+        for member in members {
+            senders.insert(self.hosts[member].namespace.as_str(), vec![self.gateway]);
+        }
+        SlowLinks::start(&senders, delay)
+    }
+
     /// Ends every loss of packets.
     pub fn heal(&self) -> Result<(), NetworkError> {
         run(&format!("nft flush chain bridge iso{} cut", self.number))?;
