@@ -13,6 +13,8 @@ pub enum Plot {
     Shortages,
     /// Clients use transactions and expiry under faults.
     Transactions,
+    /// One of three zones has a lasting fault.
+    Zones,
 }
 
 /// A kind of life.
@@ -34,7 +36,7 @@ const TURNS: [(&str, Plot, bool); 11] = [
     ("shortages", Plot::Shortages, false),
     ("transactions", Plot::Transactions, false),
     ("watches", Plot::Plain, true),
-    ("plain", Plot::Plain, false),
+    ("zones", Plot::Zones, false),
     ("losses", Plot::Losses, false),
     ("transactions", Plot::Transactions, false),
     ("losses with watches", Plot::Losses, true),

@@ -35,6 +35,7 @@
 //! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
 //! seeds --losses [KIND]           runs lives in which processes are lost for good
 //! seeds --shortages [KIND]        runs lives that lack a quorum, room for intents or disk space
+//! seeds --zones [KIND]            runs lives in which one of three zones has a lasting fault
 //! seeds --transactions            runs short lives with transactions and expiry
 //! seeds --watches                 adds watchers to any of these lives
 //! seeds --frozen-clocks           runs lives in which the lease of a deposed oracle does not end
@@ -73,6 +74,7 @@ mod timely_reads;
 mod transactions;
 mod watches;
 mod world;
+mod zones;
 
 use crate::error_count::ErrorCount;
 use crate::life::Life;
@@ -82,6 +84,7 @@ use crate::rules::{controls, is_any_broken, rule};
 use crate::runner::Runner;
 use crate::shortages::Shortage;
 use crate::situations::Situation;
+use crate::zones::ZoneFault;
 use clap::Parser;
 use isotherm_jepsen::lives::Record;
 use isotherm_jepsen::watches::{Plan, USUAL_RETENTION};
@@ -129,7 +132,7 @@ struct Args {
     /// Run the first seeds as --all-kinds does, and record in this folder of the repository which of them have passed. Continues from there
     #[arg(long, conflicts_with_all = ["seed", "from", "without"])]
     results: Option<PathBuf>,
-    /// Divide the seeds among plain lives and those with losses, mistakes, shortages, transactions and watches
+    /// Divide the seeds among plain lives and those with losses, mistakes, shortages, zones, transactions and watches
     #[arg(long, conflicts_with_all = ["seed", "without", "mistakes", "losses", "shortages", "transactions", "watches"])]
     all_kinds: bool,
     /// With --results: begin again unless all recorded seeds ran with the current code of the cluster
@@ -144,6 +147,9 @@ struct Args {
     /// Instead of the other faults, let a quorum, room for intents or disk space be lacking: this kind, or all in turn
     #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results", "mistakes", "losses"])]
     shortages: Option<Option<Shortage>>,
+    /// Instead of the other faults, give one of three zones a lasting fault: this kind, or all in turn
+    #[arg(long, value_name = "KIND", conflicts_with_all = ["events", "situation", "without", "results", "all_kinds", "mistakes", "losses", "shortages", "transactions", "frozen_clocks"])]
+    zones: Option<Option<ZoneFault>>,
     /// Run short lives with transactions and expiry, and print what they have covered. With --mistakes or --losses, which
     /// always have transactions: let coordinators stop, and steps be late
     #[arg(long, conflicts_with_all = ["events", "situation", "results", "shortages"])]
@@ -191,6 +197,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         mistakes,
         losses,
         shortages,
+        zones,
         transactions,
         watches,
         frozen_clocks,
@@ -225,6 +232,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         mistakes,
         losses,
         shortages,
+        zones,
         transactions,
         watches: watches || without.is_some_and(|rule| rule.needs_watches()),
         frozen_clocks,
@@ -272,6 +280,7 @@ fn main() -> ExitCode {
     let mistake = args.mistakes.map(|kind| kind.unwrap_or(Mistake::of(seed)));
     let loss = args.losses.map(|kind| kind.unwrap_or(Loss::of(seed)));
     let shortage = args.shortages.map(|kind| kind.unwrap_or(Shortage::of(seed)));
+    let zone_fault = args.zones.map(|kind| kind.unwrap_or(ZoneFault::of(seed)));
     if args.watches {
         let is_short = shortage.is_some_and(Shortage::is_of_space);
         let retention = if is_short { Duration::from_secs(1) } else { USUAL_RETENTION };
@@ -284,10 +293,11 @@ fn main() -> ExitCode {
     }
     // A new thread, which has not used any randomness yet.
     let life = std::thread::Builder::new().stack_size(64 << 20).spawn(move || {
-        match (mistake, loss, shortage) {
+        match (mistake, loss, shortage, zone_fault) {
             (Some(mistake), ..) => mistakes::live(seed, mistake),
-            (_, Some(loss), _) => losses::live(seed, loss),
-            (.., Some(shortage)) => shortages::live(seed, shortage),
+            (_, Some(loss), ..) => losses::live(seed, loss),
+            (.., Some(shortage), _) => shortages::live(seed, shortage),
+            (.., Some(fault)) => zones::live(seed, fault),
             _ if args.frozen_clocks => situations::frozen_clocks::live(seed),
             _ if args.transactions => transactions::live(seed),
             _ => life::live(Life { seed, events: args.events, situation: args.situation }),

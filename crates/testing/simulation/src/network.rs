@@ -67,6 +67,26 @@ const LOST_US: u64 = 200_000;
 /// Longest time after the repair of a way until a sender repeats what was lost, in microseconds.
 const REPEATED_US: u64 = 400_000;
 
+/// Most times that a message is lost on a way of bad [`Quality`].
+const LOSSES_MAX: u32 = 5;
+
+/// How bad the way from one host to another is.
+#[derive(Debug, Clone, Copy)]
+pub struct Quality {
+    /// Is added to every message.
+    pub delay: Duration,
+    /// Share of the messages that are lost, also when they are repeated.
+    pub lost_percent: u8,
+}
+
+impl Quality {
+    /// The additional time of one message. As with TCP, its sender waits twice as long after each loss.
+    fn draw(self) -> Duration {
+        let losses = (0..LOSSES_MAX).take_while(|_| fastrand::u8(..100) < self.lost_percent);
+        self.delay + Duration::from_micros(losses.map(|loss| LOST_US << loss).sum::<u64>())
+    }
+}
+
 type Incoming = (Box<dyn ByteStream>, SocketAddr);
 
 /// A network that can delay messages, and cut hosts off in one direction or both.
@@ -88,6 +108,8 @@ struct State {
     slow: Option<HostId>,
     /// A host to which some messages are lost, and repeated.
     lossy: Option<HostId>,
+    /// Pairs of sender and receiver between which messages are late or lost.
+    degraded: BTreeMap<(HostId, HostId), Quality>,
     bytes: u64,
     hash: Xxh3,
 }
@@ -139,6 +161,11 @@ impl SimulatedNetwork {
         self.0.lock().lossy = host;
     }
 
+    /// Makes `ways` slow or lossy, and all others as usual.
+    pub fn set_degraded(&self, ways: BTreeMap<(HostId, HostId), Quality>) {
+        self.0.lock().degraded = ways;
+    }
+
     /// Number of all bytes that were sent, and a hash of them with their times and hosts: equal for two runs
     /// with equal seeds.
     pub fn digest(&self) -> (u64, u64) {
@@ -150,14 +177,20 @@ impl SimulatedNetwork {
         self.0.lock().cuts.contains(&(from, to))
     }
 
+    /// Draws no random number for a usual way, so that it changes no life without such faults.
+    fn added_delay(&self, from: HostId, to: HostId) -> Duration {
+        self.0.lock().degraded.get(&(from, to)).map_or(Duration::ZERO, |quality| quality.draw())
+    }
+
     fn delay(&self, from: HostId, to: HostId) -> Duration {
+        let added = self.added_delay(from, to);
         let state = self.0.lock();
         let is_slow = state.slow.is_some_and(|slow| slow == from || slow == to);
         let mut delay_max_us = state.delay_max_us + if is_slow { SLOW_US } else { 0 };
         if state.lossy == Some(to) && fastrand::u8(..LOST_ONE_IN) == 0 {
             delay_max_us += LOST_US;
         }
-        Duration::from_micros(fastrand::u64(0..=delay_max_us))
+        added + Duration::from_micros(fastrand::u64(0..=delay_max_us))
     }
 
     fn note(&self, from: HostId, to: HostId, bytes: &[u8]) {
@@ -206,7 +239,7 @@ impl Network for SimulatedNetwork {
         Box::pin(async move {
             let to = to.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
             let host = host_of(to);
-            tokio::time::sleep(network.delay(from, host)).await;
+            tokio::time::sleep(network.delay(from, host) + network.added_delay(host, from)).await;
             if network.is_cut(from, host) || network.is_cut(host, from) {
                 // No response: the timeout of the caller ends this.
                 return std::future::pending().await;

@@ -36,6 +36,17 @@ impl Planned {
     where
         F: Future<Output = anyhow::Result<usize>> + 'static,
     {
+        self.live_in(|world, rng| Ok(scenario(world.control(), world.metas(), rng)))
+    }
+
+    /// The same for a scenario that changes the world before its processes start.
+    pub fn live_in<F>(
+        self,
+        scenario: impl FnOnce(&mut World, Rng) -> anyhow::Result<F>,
+    ) -> anyhow::Result<Summary>
+    where
+        F: Future<Output = anyhow::Result<usize>> + 'static,
+    {
         let Self { seed, name, workload, metas, nodes } = self;
         system::simulate(seed);
         let network = SimulatedNetwork::default();
@@ -53,8 +64,8 @@ impl Planned {
             first_work_max: work_max,
             keeps_log: rng.bool(),
         };
-        let world = World::new(network.clone(), size)?;
-        let scenario = scenario(world.control(), world.metas(), rng);
+        let mut world = World::new(network.clone(), size)?;
+        let scenario = scenario(&mut world, rng)?;
         let scenario = watches::during(world.metas(), scenario.boxed_local());
         let operations = world.run(scenario, LIFE_MAX).with_context(|| name.clone())?;
         let (_, hash) = network.digest();

@@ -8,6 +8,7 @@ use crate::mistakes::Mistake;
 use crate::rules::Rule;
 use crate::shortages::Shortage;
 use crate::transactions::Coverage;
+use crate::zones::ZoneFault;
 use clap::ValueEnum;
 use isotherm_jepsen::lives::{Kind, Plot, Record, Summary};
 use parking_lot::Mutex;
@@ -64,6 +65,8 @@ pub struct Runner {
     pub losses: Option<Option<Loss>>,
     /// The same for a shortage.
     pub shortages: Option<Option<Shortage>>,
+    /// The same for a fault of a zone.
+    pub zones: Option<Option<ZoneFault>>,
     /// Whether the clients use transactions and expiry.
     pub transactions: bool,
     /// Whether the clocks stand still for the lease of the oracle.
@@ -172,15 +175,19 @@ impl Runner {
             mistakes: (plot == Plot::Mistakes).then_some(None),
             losses: (plot == Plot::Losses).then_some(None),
             shortages: (plot == Plot::Shortages).then_some(None),
+            zones: (plot == Plot::Zones).then_some(None),
             transactions: plot == Plot::Transactions,
             watches: has_watches,
             ..same
         }
     }
 
-    /// Whether each life has a mistake, a loss or a shortage.
+    /// Whether each life has a mistake, a loss, a shortage or zones.
     fn has_kinds(&self) -> bool {
-        self.mistakes.is_some() || self.losses.is_some() || self.shortages.is_some()
+        self.mistakes.is_some()
+            || self.losses.is_some()
+            || self.shortages.is_some()
+            || self.zones.is_some()
     }
 
     fn live(&self, life: Life) -> io::Result<Output> {
@@ -202,6 +209,9 @@ impl Runner {
         }
         if let Some(kind) = self.shortages {
             command.arg("--shortages").arg(kind.unwrap_or(Shortage::of(seed)).name());
+        }
+        if let Some(kind) = self.zones {
+            command.arg("--zones").arg(kind.unwrap_or(ZoneFault::of(seed)).name());
         }
         if self.transactions {
             command.arg("--transactions");
@@ -230,7 +240,7 @@ impl Runner {
             ended.is_ok_and(|output| !output.status.success())
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
-        // A life with a mistake, a loss, a shortage, transactions or frozen clocks has no events to leave out.
+        // A life with a mistake, a loss, a shortage, zones, transactions or frozen clocks has no events to leave out.
         let is_planned = self.has_kinds() || self.transactions || self.frozen_clocks;
         let events_max = if is_planned { 0 } else { EVENTS_MAX };
         let counts: Vec<_> = (0..events_max).collect();

@@ -3,7 +3,7 @@
 use crate::disk::{self, Crash};
 use crate::host::Host;
 use crate::invariants::Invariants;
-use crate::network::{HostId, STRAY_NODE, SimulatedNetwork, address};
+use crate::network::{HostId, Quality, STRAY_NODE, SimulatedNetwork, address};
 use crate::{space, system};
 use anyhow::{Context, bail, ensure};
 use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions};
@@ -74,6 +74,8 @@ pub enum Event {
     Cut(BTreeSet<(HostId, HostId)>),
     /// Replaces the set of ways on which connections are reset and refused.
     Reject(BTreeSet<(HostId, HostId)>),
+    /// Replaces the set of ways that are slow or lossy.
+    Degrade(BTreeMap<(HostId, HostId), Quality>),
     /// Sets the longest delay of a message.
     Delay(Duration),
     /// Makes the connection of one host slow, and that of all others fast.
@@ -177,6 +179,8 @@ pub struct World {
     network: SimulatedNetwork,
     hosts: BTreeMap<HostId, (Host, Program)>,
     clients: Host,
+    /// Hosts of clients at other places in the network.
+    further_clients: Vec<Host>,
     control: Control,
     /// Processes that ended by themselves, and why.
     ended: Arc<Mutex<Vec<(HostId, String)>>>,
@@ -251,6 +255,7 @@ impl World {
             network,
             hosts,
             clients,
+            further_clients: Vec::new(),
             control: Control::default(),
             ended: Arc::default(),
             started_wrongly: BTreeSet::new(),
@@ -259,6 +264,25 @@ impl World {
             kills: 0,
             invariants: Invariants::observe(),
         })
+    }
+
+    /// Gives the node of a host the label `zone`, from its next start on.
+    pub fn set_zone(&mut self, id: HostId, zone: &str) -> anyhow::Result<()> {
+        let Program::Node(config) = self.program(id)? else { bail!("host {id} is no node") };
+        config.labels.insert("zone".to_owned(), zone.to_owned());
+        Ok(())
+    }
+
+    /// Adds a host of clients that runs `main`.
+    pub fn add_clients(
+        &mut self,
+        id: HostId,
+        main: impl Future<Output = ()> + 'static,
+    ) -> anyhow::Result<()> {
+        let mut host = Host::new(id, self.size.timers_every, self.size.work_max);
+        host.start(main)?;
+        self.further_clients.push(host);
+        Ok(())
     }
 
     /// Sends events to this world.
@@ -297,6 +321,8 @@ impl World {
             for (host, _) in self.hosts.values_mut() {
                 host.run_if_due();
             }
+            // Before the scenario, so that its events take effect before the work that it gives them in the same turn.
+            self.further_clients.iter_mut().for_each(Host::run_if_due);
             self.clients.run_if_due();
             self.invariants.check()?;
             space::check()?;
@@ -344,6 +370,7 @@ impl World {
             Event::Suspend(time) => system::advance(time),
             Event::Cut(cuts) => self.network.set_cuts(cuts),
             Event::Reject(ways) => self.network.set_rejected(ways),
+            Event::Degrade(ways) => self.network.set_degraded(ways),
             Event::Delay(delay) => self.network.set_delay_max(delay),
             Event::Slow(id) => self.network.set_slow(id),
             Event::Wall(id, ms) => self.host(id)?.wall_offset_ns = ms * 1_000_000,

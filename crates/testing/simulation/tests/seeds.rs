@@ -107,6 +107,20 @@ fn one_seed_without_a_quorum_always_gives_the_same_messages() {
 }
 
 #[test]
+fn every_range_serves_in_distant_zones_and_beside_a_slow_one() {
+    // `distant`, and `slow-300` in the zone of the meta leader.
+    assert_green(2, &["--zones", "--from", "20", "--keep-going"]);
+}
+
+#[test]
+fn every_range_serves_all_zones_while_two_have_no_link() {
+    let output = seeds(&["--seed", "12", "--zones", "cut-link"]);
+    assert!(output.status.success(), "{}", text(&output));
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(log.contains("without the meta leader: all ranges served after"));
+}
+
+#[test]
 fn transactions_and_expiry_keep_their_guarantees_under_faults() {
     // One of each workload.
     assert_green(5, &["--transactions", "--keep-going"]);
