@@ -1,7 +1,9 @@
 //! The initial ranges of a cluster: their boundaries and the nodes of their replicas.
 
+use isotherm_types::labels::{RankedLabels, separation};
 use isotherm_types::{Key, KeyRange, NodeId, RaftTiming};
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// The first printable ASCII character; there are [`CHARACTERS`] of them.
 const FIRST: u8 = 0x20;
@@ -36,38 +38,33 @@ fn prefix(mut number: usize, len: usize) -> Key {
 pub type Candidate = (NodeId, BTreeMap<String, String>);
 
 /// Spans of the initial ranges with the nodes of their replicas, at most one per node. The first replica
-/// of each range is placed round-robin. The others go to the node that shares the fewest label values with
-/// the nodes chosen so far (labels with few distinct values count first, as in the scheduler); among equal
+/// of each range is placed round-robin. The others go to the node whose labels separate it best from
+/// the nodes chosen so far (by the same ranking as in the scheduler); among equal
 /// nodes to the one with the fewest replicas.
 pub fn plan(ranges: usize, replicas: usize, nodes: &[Candidate]) -> Vec<(KeyRange, Vec<NodeId>)> {
     let keys = split_keys(ranges);
     let spans = KeyRange::all().split_at(&keys).expect("the keys ascend and none is empty");
-    let mut values: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
-    for (name, value) in nodes.iter().flat_map(|(_, labels)| labels) {
-        values.entry(name).or_default().insert(value);
-    }
-    let mut names: Vec<_> = values.keys().copied().collect();
-    names.sort_by_key(|name| values[name].len());
+    let ranked = RankedLabels::of(&nodes.iter().map(|(_, labels)| labels).collect::<Vec<_>>());
     // Without labels, round-robin alone is exactly even. With labels, the first replicas of all ranges
     // are counted in advance.
-    let has_labels = !names.is_empty();
+    let has_labels = !ranked.value_counts.is_empty();
     let mut replicas_on = vec![0usize; nodes.len()];
     (0..spans.len()).for_each(|i| replicas_on[i % nodes.len()] += usize::from(has_labels));
     let mut place = |i: usize| -> Vec<NodeId> {
         let mut chosen = vec![i % nodes.len()];
         while chosen.len() < replicas.min(nodes.len()) {
-            let shared_values = |n: usize| -> Vec<usize> {
-                let same = |name: &&String| {
-                    let value = |n: usize| nodes[n].1.get(*name);
-                    chosen.iter().filter(|&&c| value(c) == value(n)).count()
+            let spread = |n: usize| -> Vec<usize> {
+                let of_label = |label: usize| -> usize {
+                    let value = |n: usize| ranked.nodes[n][label];
+                    chosen.iter().map(|&c| usize::from(separation(value(c), value(n)))).sum()
                 };
-                names.iter().map(same).collect()
+                (0..ranked.value_counts.len()).map(of_label).collect()
             };
             let next = (0..nodes.len())
                 .filter(|n| !chosen.contains(n))
                 .min_by_key(|&n| {
                     let distance = (n + nodes.len() - i % nodes.len()) % nodes.len();
-                    (shared_values(n), replicas_on[n], distance)
+                    (Reverse(spread(n)), replicas_on[n], distance)
                 })
                 .expect("there are more nodes than replicas so far");
             chosen.push(next);
@@ -88,7 +85,7 @@ pub fn timing(nodes: usize, ranges: usize, replicas: usize) -> RaftTiming {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use std::collections::HashMap;
+    use std::collections::{BTreeSet, HashMap};
 
     /// One node per entry, labelled with that zone; `None`: without a label.
     fn in_zones(zones: &[Option<&str>]) -> Vec<Candidate> {
@@ -105,6 +102,17 @@ mod tests {
         for (_, holders) in plan(50, 3, &nodes) {
             let zones: BTreeSet<_> = holders.iter().map(zone).collect();
             assert_eq!(zones.len(), 3, "{holders:?}");
+        }
+    }
+
+    #[test]
+    fn racks_do_not_cost_an_initial_range_a_zone() {
+        let mut nodes = in_zones(&["a", "b", "c", "a", "a"].map(Some));
+        for ((_, labels), rack) in nodes.iter_mut().zip(["1", "1", "1", "2", "3"]) {
+            labels.insert("rack".to_owned(), rack.to_owned());
+        }
+        for (_, holders) in plan(10, 3, &nodes) {
+            assert!(holders.contains(&NodeId(2)) && holders.contains(&NodeId(3)), "{holders:?}");
         }
     }
 

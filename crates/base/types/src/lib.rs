@@ -17,6 +17,7 @@ mod history_protection;
 mod http_port;
 mod ids;
 mod key_range;
+pub mod labels;
 pub mod limits;
 pub mod load;
 pub mod metrics;

@@ -3,9 +3,10 @@
 use crate::Intent;
 use crate::node_state::NodeState;
 use crate::round::{NO_NODE, SchedulingRound};
+use isotherm_types::labels::separation;
 use std::fmt;
 
-/// How well a set of replicas is spread: the number of replica pairs with different values, one byte per
+/// How well a set of replicas is spread: the sum of the [`separation`] of all pairs, one byte per
 /// label, the most significant label in the highest byte.
 pub(crate) type Diversity = u64;
 
@@ -73,7 +74,7 @@ impl SchedulingRound<'_> {
             for b in set().skip(at + 1) {
                 let (a, b) = (&self.nodes[a as usize].labels, &self.nodes[b as usize].labels);
                 for (pairs, (a, b)) in pairs.iter_mut().zip(a.iter().zip(b)) {
-                    *pairs = pairs.saturating_add(u8::from(a != b));
+                    *pairs = pairs.saturating_add(separation(*a, *b));
                 }
             }
         }

@@ -9,8 +9,9 @@ use crate::format::Seconds;
 use crate::memory::{Memory, Order, Piece, RangeHistory};
 use crate::node_state::NodeState;
 use crate::{Action, ClusterView, Decision, PendingMerge, PendingMove, RangeView, Rule, Settings};
+use isotherm_types::labels::RankedLabels;
 use isotherm_types::{NodeId, RangeId};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 /// Index that stands for no node, or for an unknown one.
 pub(crate) const NO_NODE: u32 = u32::MAX;
@@ -76,27 +77,14 @@ impl<'a> SchedulingRound<'a> {
         round
     }
 
-    /// Numbers the labels and their values. Labels with few values come first, because they split the
-    /// cluster into the largest failure domains: a zone before a rack.
+    /// Numbers the labels and their values.
     fn number_labels(&mut self) {
-        let mut values: BTreeMap<&str, HashMap<&str, u32>> = BTreeMap::new();
-        for node in self.view.nodes.values() {
-            for (key, value) in node.labels.iter() {
-                let known = values.entry(key).or_default();
-                let next = known.len() as u32;
-                known.entry(value).or_insert(next);
-            }
+        let labels: Vec<_> = self.nodes.iter().map(|node_state| &*node_state.view.labels).collect();
+        let ranked = RankedLabels::of(&labels);
+        for (node_state, numbers) in self.nodes.iter_mut().zip(ranked.nodes) {
+            node_state.labels = numbers;
         }
-        let mut labels: Vec<_> = values.into_iter().collect();
-        labels.sort_by_key(|(key, values)| (values.len(), *key));
-        for node_state in &mut self.nodes {
-            let number = |(key, values): &(&str, HashMap<&str, u32>)| {
-                let value = node_state.view.labels.get(*key);
-                value.and_then(|value| values.get(value.as_str()).copied()).unwrap_or(NO_NODE)
-            };
-            node_state.labels = labels.iter().map(number).collect();
-        }
-        self.label_values = labels.iter().map(|(_, values)| values.len()).collect();
+        self.label_values = ranked.value_counts;
     }
 
     /// Adds a range, and counts it on its nodes as if its pending change were done.

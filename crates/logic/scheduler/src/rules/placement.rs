@@ -1,4 +1,4 @@
-//! Spreads the replicas of a range over failure domains: over different values of every label.
+//! Spreads the replicas of a range over failure domains: over different values of every label, `zone` first.
 //!
 //! A replica moves only if the spread gets strictly better. The spread takes precedence over even numbers
 //! of replicas: a range that loses two replicas with one zone is unavailable, while uneven numbers only
@@ -8,6 +8,7 @@ use crate::destination::{Diversity, Spread};
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::rules::repair::by_count;
 use crate::{Action, Rule};
+use isotherm_types::labels::SEPARATE;
 
 /// Number of badly placed ranges that are considered per round.
 const CONSIDERED_MAX: usize = 128;
@@ -107,7 +108,9 @@ fn ideal(round: &SchedulingRound<'_>, replicas: usize) -> Diversity {
         let same = |n: usize| n * n.saturating_sub(1) / 2;
         let equal = more * same(each + 1) + values.saturating_sub(more) * same(each);
         // Saturates like the counted pairs, at one byte.
-        *pairs = u8::try_from(same(replicas).saturating_sub(equal)).unwrap_or(u8::MAX);
+        *pairs = u8::try_from(same(replicas).saturating_sub(equal))
+            .unwrap_or(u8::MAX)
+            .saturating_mul(SEPARATE);
     }
     u64::from_be_bytes(pairs)
 }
@@ -120,8 +123,10 @@ pub(crate) fn spread(round: &SchedulingRound<'_>, i: usize, minus: u32, plus: u3
     let set = round.members(i).iter().copied().filter(|&n| n != minus).chain(Some(plus));
     let set: Vec<_> = set.filter_map(|n| round.node(n)).collect();
     let words = keys.into_iter().map(|key| {
-        let mut values: Vec<_> =
-            set.iter().map(|node_state| node_state.view.labels.get(key)).collect();
+        let mut values: Vec<_> = set
+            .iter()
+            .map(|node_state| node_state.view.labels.get(key).filter(|v| !v.is_empty()))
+            .collect();
         values.sort();
         let names: Vec<_> =
             values.iter().map(|value| value.map_or("none", |value| value.as_str())).collect();
