@@ -112,6 +112,8 @@ ALERTS = [
      of_leader("isotherm_meta_tolerated_node_failures") + " < 1"),
     ("NoMemberFailureTolerated", "warning", "30m", "the failure of one member of the meta service can stop all writes",
      of_leader("isotherm_meta_tolerated_member_failures") + " < 1"),
+    ("ZoneLossNotSurvived", "warning", "30m", "the loss of one zone would cost a quorum; isotherm status names it",
+     f"max by ({CLUSTER}) (isotherm_meta_zones_critical_for_ranges + isotherm_meta_zones_critical_for_members) > 0"),
     ("Unhealthy", "warning", "30m", "isotherm status lists {{ $value }} problems",
      f"max by ({CLUSTER}) (isotherm_meta_problems) > 0"),
     ("SlowTimestamps", "warning", "5m", "timestamps take {{ $value }} s",

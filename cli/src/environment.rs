@@ -25,7 +25,7 @@ pub const PROCESS_VARIABLES: [&str; 11] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 30] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 32] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -34,6 +34,8 @@ const COMMAND_LINE_ONLY: [(&str, &str); 30] = [
     // With one id for all transactions, only the first would be applied.
     ("txn", "request-id"),
     ("txn", "request-since"),
+    ("decommission", "allow-zone-risk"),
+    ("can-stop", "no-reserve"),
     ("apply", "yes"),
     ("apply", "allow-empty"),
     ("restore", "from"),

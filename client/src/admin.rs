@@ -39,6 +39,7 @@ mod transfer_leader;
 mod upgrade;
 mod users;
 mod waits;
+mod zones;
 
 pub use activity::{ActivityColumn, ActivityHistory, ClusterEvent, Diagnosis, Finding, HotPrefix};
 pub use backup::BackupPiece;
@@ -58,6 +59,7 @@ pub use status::{ClusterHealth, ClusterStatus, Member, Redundancy, ReplicaCount}
 pub use upgrade::{ProcessKind, ProcessVersion, UpgradeStatus};
 pub use users::{User, UserToken};
 pub use waits::TransactionWaits;
+pub use zones::{ZoneSurvival, Zones};
 
 /// The administrative operations of a [`Client`].
 pub struct Admin<'a> {

@@ -89,7 +89,7 @@ pub use admin::{
     MetaMember, NodeIntent, NodeState, NodeStatus, Operation, OperationKind, OperationState,
     ProcessKind, ProcessVersion, RangeIndex, RangeLoad, RangeLocation, Redundancy,
     ReloadedCertificates, ReplicaChecksum, ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits,
-    UpgradeStatus, User, UserToken,
+    UpgradeStatus, User, UserToken, ZoneSurvival, Zones,
 };
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};

@@ -11,6 +11,24 @@ tests:
     promql_expr_test:
       - { expr: ALERTS, eval_time: 55h, exp_samples: [] }
 
+  - name: a critical zone raises an alert, unless that passes
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_zones_critical_for_ranges{cluster="ranges"}', values: 1x60 }
+      - { series: 'isotherm_meta_zones_critical_for_members{cluster="ranges"}', values: 0x60 }
+      - { series: 'isotherm_meta_zones_critical_for_ranges{cluster="members"}', values: 0x60 }
+      - { series: 'isotherm_meta_zones_critical_for_members{cluster="members"}', values: 2x60 }
+      - { series: 'isotherm_meta_zones_critical_for_ranges{cluster="passing"}', values: 0x29 1x15 0x14 }
+      - { series: 'isotherm_meta_zones_critical_for_members{cluster="passing"}', values: 0x60 }
+      - { series: 'isotherm_meta_zones_critical_for_ranges{cluster="none"}', values: 0x60 }
+      - { series: 'isotherm_meta_zones_critical_for_members{cluster="none"}', values: 0x60 }
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="IsothermZoneLossNotSurvived",alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - { labels: '{cluster="ranges"}', value: 1 }
+          - { labels: '{cluster="members"}', value: 1 }
+
   - name: an old backup and an old safe point raise alerts
     interval: 5m
     input_series:

@@ -66,6 +66,14 @@ groups:
         annotations:
           summary: "the failure of one member of the meta service can stop all writes"
           runbook: docs/book/operating/troubleshooting.md#isothermnomemberfailuretolerated
+      - alert: IsothermZoneLossNotSurvived
+        expr: max by (cluster, namespace) (isotherm_meta_zones_critical_for_ranges + isotherm_meta_zones_critical_for_members) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the loss of one zone would cost a quorum; isotherm status names it"
+          runbook: docs/book/operating/troubleshooting.md#isothermzonelossnotsurvived
       - alert: IsothermUnhealthy
         expr: max by (cluster, namespace) (isotherm_meta_problems) > 0
         for: 30m

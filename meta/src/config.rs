@@ -2,7 +2,9 @@
 
 use crate::error::MetaError;
 use isotherm_transport::check_reachable;
-use isotherm_types::limits::{ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, MEMBERS_MAX};
+use isotherm_types::limits::{
+    ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, LABEL_BYTES_MAX, MEMBERS_MAX,
+};
 use isotherm_types::{HTTP_PORT_OFFSET, NodeId, default_http_address};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -31,6 +33,9 @@ pub struct MetaConfig {
     /// Id and address of all members, including this one. Must be the same on all members of a new cluster. Once
     /// the members have changed, it only serves to find them.
     pub peers: Vec<(u64, String)>,
+    /// The value of its label `zone`. Nothing places members, so their other labels have no use.
+    #[serde(default)]
+    pub zone: Option<String>,
     /// Initial layout of the cluster. Used only by the first leader of a new cluster.
     #[serde(default)]
     pub bootstrap: BootstrapConfig,
@@ -97,6 +102,9 @@ impl MetaConfig {
         if self.members().iter().any(|(_, address)| address.len() > ADDRESS_BYTES_MAX) {
             faults.push(format!("peers: an address has more than {ADDRESS_BYTES_MAX} bytes"));
         }
+        if self.zone.as_ref().is_some_and(|zone| !(1..=LABEL_BYTES_MAX).contains(&zone.len())) {
+            faults.push(format!("zone: give it a name of 1 to {LABEL_BYTES_MAX} bytes"));
+        }
         let BootstrapConfig { nodes, ranges, replicas, .. } = self.bootstrap;
         if nodes == 0 {
             faults.push("bootstrap.nodes: at least 1 node is needed".to_owned());
@@ -154,6 +162,7 @@ mod tests {
             advertise: None,
             data_dir: "m1".into(),
             peers: vec![(1, "127.0.0.1:7001".into()), (2, "127.0.0.1:7002".into())],
+            zone: None,
             bootstrap: BootstrapConfig::default(),
             disk_reserve_bytes: None,
             disk_stall_limit_ms: None,
@@ -165,9 +174,10 @@ mod tests {
         assert!(config().check().is_ok());
         let mut bad = config();
         bad.id = 9;
+        bad.zone = Some("z".repeat(LABEL_BYTES_MAX + 1));
         bad.bootstrap = BootstrapConfig { nodes: 0, ranges: 0, replicas: 99, is_automatic: false };
         let MetaError::Config { faults } = bad.check().unwrap_err() else { panic!() };
-        assert_eq!(faults.len(), 4);
+        assert_eq!(faults.len(), 5);
     }
 
     #[test]

@@ -15,6 +15,7 @@
 //! | `membership` | changes of the members |
 //! | `history` | the safe point, and timestamps that are protected for long reads and backups |
 //! | `node_logs` | how far the logs of nodes are synced |
+//! | `zones` | whether the loss of a zone is survived |
 //! | `nodes` | registration and intent of nodes |
 //! | `upgrade` | the cluster version |
 //! | `steps` | changes of ranges that their leaders execute |
@@ -26,6 +27,7 @@
 //! | `diagnosis` | what takes most of the time of requests now |
 //! | `warnings` | what they should know about a healthy cluster |
 //! | `replica_progress` | how far the ranges are from the configured number of replicas |
+//! | `stop_reservations` | the processes that were told that they may stop |
 //! | `can_stop` | whether a process may stop now |
 //! | `parts` | all of these together |
 //! | `service` | the RPCs; the only module that knows the messages on the wire |
@@ -64,10 +66,12 @@ mod service;
 mod settings;
 mod state;
 mod steps;
+mod stop_reservations;
 #[cfg(test)]
 mod tests;
 mod upgrade;
 mod warnings;
+mod zones;
 
 use isotherm_types::metrics;
 

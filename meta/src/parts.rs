@@ -1,8 +1,9 @@
 //! The parts of one member, each with state of its own.
 
+use crate::can_stop::StopGate;
 use crate::clock_watch::ClockWatch;
 use crate::history::SafePoint;
-use crate::member::{DiskWatch, MemberClient, Meta, VoterWatch};
+use crate::member::{DiskWatch, MemberClient, Meta, Roster, VoterWatch};
 use crate::node_logs::LogPositions;
 use crate::nodes::{NodeDirectory, Witnesses};
 use crate::operations::{Driver, Orphans};
@@ -25,6 +26,8 @@ pub(crate) struct Parts {
     pub disk: Arc<DiskWatch>,
     pub members: Arc<dyn MemberClient>,
     pub voters: Arc<VoterWatch>,
+    pub roster: Arc<Roster>,
+    pub stops: Arc<StopGate>,
     pub registry: Arc<Registry>,
     pub log_positions: Arc<LogPositions>,
     pub nodes: Arc<NodeDirectory>,
@@ -53,9 +56,11 @@ impl Parts {
         oracle: Oracle,
         disk: Arc<DiskWatch>,
         connections: Connections,
+        zone: Option<String>,
     ) -> Self {
         let Connections { peers, members, history, nodes } = connections;
         let registry = Arc::new(Registry::new(meta.clone()));
+        let roster = Arc::new(Roster::new(meta.clone(), members.clone(), zone));
         let log_positions = Arc::new(LogPositions::new(meta.clone(), registry.clone()));
         let leaders = Arc::new(RangeLeaders::new(meta.clone(), registry.clone(), nodes));
         let operations = Arc::new(Driver::new(meta.clone(), registry.clone(), leaders.clone()));
@@ -70,6 +75,8 @@ impl Parts {
             )),
             members: members.clone(),
             voters: Arc::new(VoterWatch::new(meta.clone())),
+            stops: Arc::new(StopGate::new(meta.clone(), registry.clone(), roster.clone())),
+            roster,
             witnesses: Arc::new(Witnesses::new(meta.clone(), registry.clone(), oracle.clone())),
             orphans: Arc::new(Orphans { registry: registry.clone(), leaders: leaders.clone() }),
             upgrader: Arc::new(Upgrader::new(meta.clone(), registry.clone(), members)),

@@ -28,6 +28,9 @@ pub enum NodeAdmin {
         /// Wait until the node may stop
         #[arg(long)]
         wait: bool,
+        /// Only ask; otherwise a yes counts the node as stopped, until it restarts or for 15 s
+        #[arg(long)]
+        no_reserve: bool,
     },
     /// Transfer all leaderships away from a node; its replicas stay
     Drain {
@@ -52,6 +55,9 @@ pub enum NodeAdmin {
         /// Check that all replicas can move, and change nothing
         #[arg(long, conflicts_with = "wait")]
         dry_run: bool,
+        /// Go on even if the ranges then no longer survive the loss of a zone
+        #[arg(long)]
+        allow_zone_risk: bool,
     },
     /// Cancel the decommissioning of a node
     Recommission {

@@ -79,6 +79,9 @@ pub struct Meta {
     /// which founds a new cluster if its directory is empty]
     #[arg(long, env = "ISOTHERM_JOIN", value_delimiter = ',')]
     pub join: Vec<String>,
+    /// Location of the member: NAME=VALUE,…, such as zone=a; only the zone is used
+    #[arg(long = "label", env = "ISOTHERM_LABEL", value_delimiter = ',')]
+    pub label: Vec<String>,
     /// Number of nodes that must join before a new cluster creates its ranges, from 1 to 1000
     #[arg(long, env = "ISOTHERM_BOOTSTRAP_NODES", default_value_t = 3, value_parser = number(1..=1000_usize))]
     pub bootstrap_nodes: usize,

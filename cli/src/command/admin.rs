@@ -1,9 +1,9 @@
 //! `status`, `range` and `config`.
 
 use super::hot_keys::{hot_keys_json, show_hot_keys};
-use super::node::{NODE_HEADER, node_row};
+use super::node::show_nodes;
 use super::transaction_waits::{show_waits, waits_json};
-use super::{checksum, client, hot, long_work, operation};
+use super::{checksum, client, hot, long_work, operation, zones};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
 use crate::output::{self, Format};
@@ -56,7 +56,11 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
                         Some(r) if r.members_not_voting.contains(&m.id) => " (does not vote)",
                         _ => "",
                     };
-                    format!("{} at {}{role}", m.id.get(), m.address)
+                    let zone = health
+                        .member_zones
+                        .get(&m.id)
+                        .map(|zone| format!(" in zone {}", zones::shown(zone)));
+                    format!("{} at {}{}{role}", m.id.get(), m.address, zone.unwrap_or_default())
                 })
                 .collect();
             output::line(&format!("meta: {}", members.join(", ")))?;
@@ -69,8 +73,11 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
                     output::count(redundancy.tolerated_member_failures as usize, "meta member");
                 output::line(&format!("survives the failure of: {nodes}, {members}"))?;
             }
+            if let Some(survival) = &health.zones {
+                output::line(&zones::survival_line(survival))?;
+            }
             output::line("")?;
-            output::table(&NODE_HEADER, status.nodes.iter().map(node_row).collect())?;
+            show_nodes(&status.nodes)?;
             show_waits(global, &health.waits)?;
             long_work::show(&client).await?;
         }

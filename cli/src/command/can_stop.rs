@@ -15,8 +15,17 @@ const POLL: Duration = Duration::from_millis(300);
 const HTTP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Asks the meta service about a node.
-pub async fn node(global: &Global, client: &Client, id: NodeId, wait: bool) -> Result<(), Failure> {
-    let ask = async || Ok(client.admin().stop_obstacle(id).await?);
+pub async fn node(
+    global: &Global,
+    client: &Client,
+    id: NodeId,
+    wait: bool,
+    reserves: bool,
+) -> Result<(), Failure> {
+    let ask = async || match reserves {
+        true => Ok(client.admin().stop_obstacle(id).await?),
+        false => Ok(client.admin().peek_stop_obstacle(id).await?),
+    };
     let obstacle = last_obstacle(global, wait, ask).await?;
     match global.format() {
         Format::Json => output::json(

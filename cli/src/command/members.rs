@@ -1,6 +1,6 @@
 //! `meta list`, `add`, `remove` and `replace`: the members of the meta service.
 
-use super::client;
+use super::{client, zones};
 use crate::args::{Global, MetaAdmin};
 use crate::failure::{CONDITION, Failure};
 use crate::output::{self, Format};
@@ -36,6 +36,7 @@ pub async fn run(global: &Global, command: MetaAdmin) -> Result<(), Failure> {
     if members.iter().any(|member| member.id.get() == id) != stays {
         return Err(Failure::new(CONDITION, "another command has cancelled the change"));
     }
+    zones::warn_of_members(&members);
     show(global.plain(), &members)
 }
 
@@ -75,7 +76,7 @@ fn show(format: Format, members: &[MetaMember]) -> Result<(), Failure> {
             let object = |m: &MetaMember| {
                 json!({
                     "id": m.id.get(), "address": m.address, "state": state(m), "leader": m.is_leader,
-                    "reachable": m.is_reachable, "problem": m.problem,
+                    "reachable": m.is_reachable, "problem": m.problem, "zone": m.zone,
                 })
             };
             output::json(&members.iter().map(object).collect())
@@ -91,9 +92,9 @@ fn show(format: Format, members: &[MetaMember]) -> Result<(), Failure> {
                     health.to_owned(),
                 ]
             };
-            output::table(
+            zones::table(
                 &["MEMBER", "ADDRESS", "STATE", "HEALTH"],
-                members.iter().map(row).collect(),
+                members.iter().map(|m| (row(m), m.zone.as_deref())).collect(),
             )
         }
     }

@@ -46,6 +46,7 @@ mod user;
 mod wait;
 mod watch;
 mod why_slow;
+mod zones;
 
 use crate::args::{Args, CertCommand, Command, DebugCommand, Global, Output};
 use crate::failure::{Failure, UNKNOWN, UNREACHABLE};

@@ -1,12 +1,13 @@
 //! `node list`, `show`, `drain`, `decommission` and their opposites.
 
 use super::wait::Wait;
-use super::{can_stop, client, hot};
+use super::{can_stop, client, hot, zones};
 use crate::args::{Global, NodeAdmin};
 use crate::failure::{Failure, NOT_FOUND};
 use crate::output::{self, Format};
 use isotherm_client::{Client, NodeIntent, NodeState, NodeStatus, RangeLocation, Rule};
 use isotherm_console::json;
+use isotherm_types::labels::zone_of;
 use isotherm_types::{KeyRange, NodeId, RangeId};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ const POLL: Duration = Duration::from_millis(300);
 /// Interval at which `--wait` asks the scheduler what holds up the node.
 const EXPLAIN_EVERY: Duration = Duration::from_secs(1);
 
-pub fn node_row(node: &NodeStatus) -> Vec<String> {
+fn node_row(node: &NodeStatus) -> Vec<String> {
     vec![
         node.id.to_string(),
         node.address.clone(),
@@ -32,8 +33,15 @@ pub fn node_row(node: &NodeStatus) -> Vec<String> {
     ]
 }
 
-pub const NODE_HEADER: [&str; 8] =
+const NODE_HEADER: [&str; 8] =
     ["NODE", "ADDRESS", "STATE", "RANGES", "LEADERS", "CORES", "DISK FREE", "HEARD"];
+
+pub fn show_nodes(nodes: &[NodeStatus]) -> Result<(), Failure> {
+    zones::table(
+        &NODE_HEADER,
+        nodes.iter().map(|node| (node_row(node), zone_of(&node.labels))).collect(),
+    )
+}
 
 pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
     let client = client(global)?;
@@ -42,26 +50,32 @@ pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
             let nodes = client.admin().nodes().await?;
             match global.format() {
                 Format::Json => output::json(&nodes.iter().map(json::node).collect()),
-                Format::Table => output::table(&NODE_HEADER, nodes.iter().map(node_row).collect()),
+                Format::Table => show_nodes(&nodes),
             }
         }
-        NodeAdmin::CanStop { id, wait } => can_stop::node(global, &client, NodeId(id), wait).await,
+        NodeAdmin::CanStop { id, wait, no_reserve } => {
+            can_stop::node(global, &client, NodeId(id), wait, !no_reserve).await
+        }
         NodeAdmin::Show { id } => show(global, &find(&client, id).await?),
         NodeAdmin::Drain { id, wait } => {
             let remaining = wait.then_some(Remaining::Leaders);
-            set_intent(global, &client, id, NodeIntent::Draining, remaining).await
+            set_intent(global, &client, id, NodeIntent::Draining, false, remaining).await
         }
-        NodeAdmin::Decommission { id, dry_run: true, .. } => {
-            client.admin().check_decommission(NodeId(id)).await?;
+        NodeAdmin::Decommission { id, dry_run: true, allow_zone_risk, .. } => {
+            match allow_zone_risk {
+                true => client.admin().check_decommission_at_zone_risk(NodeId(id)).await?,
+                false => client.admin().check_decommission(NodeId(id)).await?,
+            }
             output::stderr_line(&format!("node {id} can be decommissioned; nothing was changed"));
             show(global, &find(&client, id).await?)
         }
-        NodeAdmin::Decommission { id, wait, dry_run: false } => {
+        NodeAdmin::Decommission { id, wait, dry_run: false, allow_zone_risk } => {
             let remaining = wait.then_some(Remaining::Replicas);
-            set_intent(global, &client, id, NodeIntent::Decommissioning, remaining).await
+            set_intent(global, &client, id, NodeIntent::Decommissioning, allow_zone_risk, remaining)
+                .await
         }
         NodeAdmin::Undrain { id } | NodeAdmin::Recommission { id } => {
-            set_intent(global, &client, id, NodeIntent::Active, None).await
+            set_intent(global, &client, id, NodeIntent::Active, false, None).await
         }
     }
 }
@@ -75,7 +89,7 @@ async fn find(client: &Client, id: u64) -> Result<NodeStatus, Failure> {
 fn show(global: &Global, node: &NodeStatus) -> Result<(), Failure> {
     match global.format() {
         Format::Json => output::json(&json::node(node)),
-        Format::Table => output::table(&NODE_HEADER, vec![node_row(node)]),
+        Format::Table => show_nodes(std::slice::from_ref(node)),
     }
 }
 
@@ -92,14 +106,23 @@ async fn set_intent(
     client: &Client,
     id: u64,
     intent: NodeIntent,
+    allows_zone_risk: bool,
     wait_for: Option<Remaining>,
 ) -> Result<(), Failure> {
+    let order = async move {
+        match intent {
+            NodeIntent::Decommissioning if allows_zone_risk => {
+                client.admin().decommission_at_zone_risk(NodeId(id)).await
+            }
+            intent => client.admin().set_intent(NodeId(id), intent).await,
+        }
+    };
     let Some(remaining) = wait_for else {
-        client.admin().set_intent(NodeId(id), intent).await?;
+        order.await?;
         return show(global, &find(client, id).await?);
     };
     let mut wait = Wait::new(global);
-    wait.step(client.admin().set_intent(NodeId(id), intent)).await?;
+    wait.step(order).await?;
     let mut obstacle = Obstacle::default();
     let mut none_seen = 0;
     loop {

@@ -10,6 +10,7 @@ use isotherm_node::{NodeConfig, NodeError, NodeTuning};
 use isotherm_telemetry::{
     LogFormat, available_memory, fit_allocator_to, init_logs, raise_file_limit, write_audit_log,
 };
+use isotherm_types::labels::zone_of;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
@@ -109,6 +110,7 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
         advertise: args.advertise,
         data_dir: data_dir.clone(),
         peers,
+        zone: zone_of(&labels(&args.label)?).map(str::to_owned),
         bootstrap: BootstrapConfig {
             nodes: args.bootstrap_nodes,
             ranges: args.bootstrap_ranges,

@@ -26,6 +26,7 @@ const SOURCES: &[&str] = &[
     "meta/src/registry/view.rs",
     "meta/src/service/range_recovery.rs",
     "meta/src/state/recovery.rs",
+    "meta/src/zones.rs",
     "node/src/error.rs",
 ];
 

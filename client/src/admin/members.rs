@@ -21,6 +21,8 @@ pub struct MetaMember {
     pub id: NodeId,
     /// Advertised gRPC address.
     pub address: String,
+    /// Its label `zone`; `None` if it has none, or the leader does not know it.
+    pub zone: Option<String>,
     /// Whether it leads.
     pub is_leader: bool,
     /// Whether it is being added.
@@ -36,13 +38,18 @@ pub struct MetaMember {
 impl Admin<'_> {
     /// The members of the meta service, by id.
     pub async fn meta_members(&self) -> Result<Vec<MetaMember>, ClientError> {
-        let pb::ListMembersResponse { table, leader, faults, .. } = self.ask_members(None).await?;
+        let pb::ListMembersResponse { table, leader, faults, zones, .. } =
+            self.ask_members(None).await?;
         let pb::MemberTable { members, joining, leaving, .. } = table.unwrap_or_default();
         let member = |member: pb::MemberAddress| {
             let fault = faults.iter().find(|fault| fault.id == member.id);
             MetaMember {
                 id: NodeId(member.id),
                 address: member.address,
+                zone: zones
+                    .iter()
+                    .find(|known| known.id == member.id)
+                    .map(|known| known.zone.clone()),
                 is_leader: member.id == leader,
                 is_joining: member.id == joining,
                 is_leaving: member.id == leaving,

@@ -104,7 +104,26 @@ impl Admin<'_> {
     /// Sets the intended state of a node. Does not wait until the node has reached it. Fails with
     /// [`crate::ErrorKind::Invalid`] for an intent that only the cluster sets.
     pub async fn set_intent(&self, node: NodeId, intent: NodeIntent) -> Result<(), ClientError> {
-        let request = pb::SetIntentRequest { node_id: node.get(), intent: intent.to_string() };
+        self.send_intent(node, intent, false).await
+    }
+
+    /// Sets [`NodeIntent::Decommissioning`] even if the ranges need the node to survive the loss of a zone, which
+    /// [`Self::set_intent`] refuses.
+    pub async fn decommission_at_zone_risk(&self, node: NodeId) -> Result<(), ClientError> {
+        self.send_intent(node, NodeIntent::Decommissioning, true).await
+    }
+
+    async fn send_intent(
+        &self,
+        node: NodeId,
+        intent: NodeIntent,
+        allows_zone_risk: bool,
+    ) -> Result<(), ClientError> {
+        let request = pb::SetIntentRequest {
+            node_id: node.get(),
+            intent: intent.to_string(),
+            allows_zone_risk,
+        };
         self.change_meta(Effect::Repeatable).set_intent(request).await.map(drop)
     }
 
@@ -112,9 +131,18 @@ impl Admin<'_> {
     /// [`crate::ErrorKind::Condition`] if the replicas of the node cannot move, or if the software of the meta leader
     /// has no such check.
     pub async fn check_decommission(&self, node: NodeId) -> Result<(), ClientError> {
+        self.send_check(node, false).await
+    }
+
+    /// Like [`Self::check_decommission`], for [`Self::decommission_at_zone_risk`].
+    pub async fn check_decommission_at_zone_risk(&self, node: NodeId) -> Result<(), ClientError> {
+        self.send_check(node, true).await
+    }
+
+    async fn send_check(&self, node: NodeId, allows_zone_risk: bool) -> Result<(), ClientError> {
         // An older leader refuses a word that it does not know. It would ignore a new field, and decommission the node.
         let intent = "check-decommissioning".to_owned();
-        let request = pb::SetIntentRequest { node_id: node.get(), intent };
+        let request = pb::SetIntentRequest { node_id: node.get(), intent, allows_zone_risk };
         let checked = self.read_meta().set_intent(request).await;
         match checked {
             Ok(_) => Ok(()),

@@ -1,6 +1,7 @@
 //! The state of a cluster as a whole.
 
 use super::waits::{TransactionWaits, waits_of};
+use super::zones::{Zones, zones_of};
 use super::{Admin, NodeStatus};
 use crate::ClientError;
 use isotherm_proto::internal as pb;
@@ -86,6 +87,10 @@ pub struct ClusterHealth {
     pub redundancy: Option<Redundancy>,
     /// Progress towards the configured number of replicas; `None` in the same case.
     pub replicas: Option<ReplicaCount>,
+    /// Whether the loss of a zone is survived; `None` in the same case, and if no process has a zone.
+    pub zones: Option<Zones>,
+    /// The zones of the meta members, as far as they are known.
+    pub member_zones: BTreeMap<NodeId, String>,
     /// Up to 16 ranges with unfinished transactions, the oldest first.
     pub waits: Vec<TransactionWaits>,
     /// What an operator should know although it leaves the cluster healthy, such as refused Redis scripts.
@@ -102,9 +107,17 @@ impl Admin<'_> {
     }
 
     /// Why `node` must not stop now; `None` if all of its ranges keep a quorum without it. Takes up to two seconds, because
-    /// only nodes count that are heard of after the question. It reserves nothing: stop one node at a time.
+    /// only nodes count that are heard of after the question. After a `None`, other nodes are judged as if this one were
+    /// down, until it restarts or for 15 seconds.
     pub async fn stop_obstacle(&self, node: NodeId) -> Result<Option<String>, ClientError> {
-        let request = pb::CanStopRequest { id: node.get(), is_member: false };
+        let request = pb::CanStopRequest { id: node.get(), ..Default::default() };
+        Ok(self.read_meta().can_stop(request).await?.obstacle)
+    }
+
+    /// Like [`Self::stop_obstacle`], for a node that is not going to stop: it does not change the answers for others.
+    pub async fn peek_stop_obstacle(&self, node: NodeId) -> Result<Option<String>, ClientError> {
+        let request =
+            pb::CanStopRequest { id: node.get(), reserves_nothing: true, ..Default::default() };
         Ok(self.read_meta().can_stop(request).await?.obstacle)
     }
 
@@ -126,6 +139,9 @@ impl Admin<'_> {
             replicas_catching_up: r.replicas_catching_up,
             members_not_voting: r.members_not_voting.into_iter().map(NodeId).collect(),
         });
+        let zones = status.zones.map(zones_of);
+        let member_zones =
+            status.member_zones.into_iter().map(|m| (NodeId(m.id), m.zone)).collect();
         let waits = waits_of(status.waits);
         let warnings = status.warnings;
         let clocks_ms = status.clocks.iter().map(|c| (NodeId(c.id), c.unix_ms)).collect();
@@ -140,6 +156,15 @@ impl Admin<'_> {
             ranges_unavailable: status.ranges_unavailable,
             ranges_under_replicated: status.ranges_under_replicated,
         };
-        Ok(ClusterHealth { status, redundancy, replicas, waits, warnings, clocks_ms })
+        Ok(ClusterHealth {
+            status,
+            redundancy,
+            replicas,
+            zones,
+            member_zones,
+            waits,
+            warnings,
+            clocks_ms,
+        })
     }
 }

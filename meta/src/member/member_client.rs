@@ -31,6 +31,9 @@ pub(crate) struct MemberReport {
     pub supports: ClusterVersion,
     /// Version of its software.
     pub software: String,
+    /// Its zone, and the time since its start. Only in the report of another member, unless that has older software.
+    pub zone: Option<String>,
+    pub uptime: Option<Duration>,
     /// Its wall clock, as a Unix time. Only in the report of another member, unless that has older software.
     pub clock_ms: Option<u64>,
 }

@@ -330,6 +330,8 @@ impl Meta {
             last_log_index: self.group.last_log_index(),
             supports: ClusterVersion::newest(),
             software: build_info().version.to_owned(),
+            zone: None,
+            uptime: None,
             clock_ms: None,
         }
     }

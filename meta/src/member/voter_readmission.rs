@@ -259,6 +259,8 @@ mod tests {
             last_log_index: if cluster == 0 { 0 } else { by * 100 },
             supports: ClusterVersion::CURRENT,
             software: String::new(),
+            zone: None,
+            uptime: None,
             clock_ms: None,
         }
     }

@@ -1,4 +1,4 @@
-//! Checks that all replicas of a node can move to other nodes.
+//! Checks that all replicas of a node can move to other nodes, in enough zones.
 //!
 //! The agreed state does not know which nodes run, so the leader checks that before it proposes anything.
 
@@ -6,14 +6,22 @@ use crate::registry::{NodeState, View, is_quorum};
 use crate::replica_progress::ReplicaProgress;
 use crate::request_error::{Reason, RequestError};
 use crate::state::{NodeIntent, Reply};
+use crate::zones::safe_places;
+use isotherm_types::labels::zone_of;
 use isotherm_types::{Incarnation, NodeId, RangeDescriptor};
 use std::collections::{BTreeSet, HashMap};
 
 /// Refuses to decommission `node` if that cannot finish. `disk_full`: the used share of a disk above which its
 /// node gets no replicas.
-pub(super) fn check(view: &View<'_>, node: NodeId, disk_full: f64) -> Result<(), RequestError> {
+pub(super) fn check(
+    view: &View<'_>,
+    node: NodeId,
+    disk_full: f64,
+    allows_zone_risk: bool,
+) -> Result<(), RequestError> {
     let survey = Survey::new(view, node, disk_full);
-    let Err(why) = survey.check() else { return Ok(()) };
+    let zones = |()| if allows_zone_risk { Ok(()) } else { survey.check_zones() };
+    let Err(why) = survey.check().and_then(zones) else { return Ok(()) };
     // Both states end within seconds, and the client repeats its request meanwhile.
     let awaited = view.state.nodes().keys().find(|id| {
         matches!(view.reports.nodes.state(**id, view.now), NodeState::Joining | NodeState::Unknown)
@@ -73,7 +81,7 @@ struct Survey<'a, 'v> {
     view: &'a View<'v>,
     node: NodeId,
     running: BTreeSet<NodeId>,
-    /// The other nodes that can take replicas.
+    /// The other nodes that can take replicas, ascending.
     targets: Vec<NodeId>,
     replicas_wanted: usize,
 }
@@ -97,6 +105,45 @@ impl<'a, 'v> Survey<'a, 'v> {
         }
         hosted.iter().try_for_each(|range| self.check_targets(range, self.node))?;
         self.check_others()
+    }
+
+    /// Refuses if a range can be placed to survive the loss of any zone with the node, and cannot without it. That includes
+    /// ranges that are not on the node: another one that is leaving may count on it.
+    fn check_zones(&self) -> Result<(), String> {
+        let (state, node, replicas) = (&self.view.state, self.node, self.replicas_wanted);
+        let stays =
+            |id: NodeId| matches!(state.intent(id), NodeIntent::Active | NodeIntent::Draining);
+        let is_awaited = matches!(
+            self.view.reports.nodes.state(node, self.view.now),
+            NodeState::Joining | NodeState::Unknown
+        );
+        // A lost node protects nothing, and its removal is how the cluster is repaired.
+        let counts = stays(node) && (is_awaited || self.running.contains(&node));
+        let Some(zone) = self.zone(node).filter(|_| counts) else { return Ok(()) };
+        let free = safe_places(self.targets.iter().filter_map(|id| self.zone(*id)), replicas);
+        for range in state.ranges().iter() {
+            // Nodes that take no replicas still keep theirs.
+            let keeps =
+                |id: &NodeId| *id != node && stays(*id) && self.targets.binary_search(id).is_err();
+            let voters =
+                range.voters().filter(|voter| voter.role.may_lead()).map(|voter| voter.node);
+            let kept = voters.filter(keeps).filter_map(|id| self.zone(id));
+            let without = safe_places(kept.chain(free.iter().copied()), replicas);
+            let with = safe_places(without.iter().copied().chain([zone]), replicas);
+            if without.len() < replicas && with.len() == replicas {
+                return Err(format!(
+                    "without node {node}, {} would no longer survive the loss of a zone: first start or add a node in \
+                     zone {zone:?}, or accept that with --allow-zone-risk. Nodes that are down, leaving, draining \
+                     or full take no replicas",
+                    range.id
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn zone(&self, node: NodeId) -> Option<&str> {
+        zone_of(&self.view.state.nodes().get(&node)?.details.labels)
     }
 
     /// Whether a range of the node is in a joint configuration that can end. For that moment it has a voter more than

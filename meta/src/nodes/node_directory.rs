@@ -254,6 +254,7 @@ impl NodeDirectory {
         &self,
         node: NodeId,
         intent: NodeIntent,
+        allows_zone_risk: bool,
     ) -> Result<(), RequestError> {
         if !self.meta.state().nodes().contains_key(&node) {
             return Err(not_found(format!("there is no node {node}")));
@@ -268,7 +269,7 @@ impl NodeDirectory {
         if intent == NodeIntent::Decommissioning {
             // Before the view: both lock the state.
             let disk_full = self.meta.settings().scheduler.disk_full;
-            decommission::check(&self.registry.view(), node, disk_full)?;
+            decommission::check(&self.registry.view(), node, disk_full, allows_zone_risk)?;
         }
         Ok(())
     }
@@ -278,9 +279,10 @@ impl NodeDirectory {
         &self,
         node: NodeId,
         intent: NodeIntent,
+        allows_zone_risk: bool,
     ) -> Result<(), RequestError> {
         let _in_turn = self.intents.lock().await;
-        self.check_intent(node, intent)?;
+        self.check_intent(node, intent, allows_zone_risk)?;
         match self.meta.propose(Command::SetIntent { node, intent }, None).await? {
             Reply::Done => {
                 tracing::info!(node_id = %node, %intent, "the intent of a node was changed");

@@ -4,6 +4,7 @@ use crate::metrics as names;
 use crate::parts::Parts;
 use crate::registry::{NodeState, RangeCounts};
 use crate::state::NodeIntent;
+use crate::zones::ZoneReport;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -13,6 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct HealthGauges {
     ranges: RangeCounts,
     down_nodes: usize,
+    zones: ZoneReport,
     members_not_voting: usize,
     tolerated_member_failures: u64,
     problems: usize,
@@ -37,6 +39,8 @@ impl HealthGauges {
         });
         Self {
             down_nodes: down.count(),
+            zones: ZoneReport::of(&view, &parts.meta, &parts.roster, &not_voting)
+                .unwrap_or_default(),
             members_not_voting: not_voting.len(),
             tolerated_member_failures: parts.voters.tolerated_failures(not_voting.len()),
             problems: parts.problems.find(&view, &states, &ranges, &not_voting).len(),
@@ -53,6 +57,9 @@ impl HealthGauges {
             (names::DOWN_NODES, self.down_nodes as u64),
             (names::MEMBERS_NOT_VOTING, self.members_not_voting as u64),
             (names::TOLERATED_MEMBER_FAILURES, self.tolerated_member_failures),
+            (names::ZONES_CRITICAL_FOR_RANGES, self.zones.ranges.critical.len() as u64),
+            (names::ZONES_CRITICAL_FOR_MEMBERS, self.zones.meta.critical.len() as u64),
+            (names::PROCESSES_WITHOUT_ZONE, self.zones.without_zone as u64),
             (names::PROBLEMS, self.problems as u64),
         ] {
             metrics::gauge!(name).set(value as f64);

@@ -5,6 +5,7 @@
 //! | readmission | initializes a new group, or readmits a member that lost its data | when it votes |
 //! | leader | while the member leads: founds the cluster, updates the map and the safe point | at shutdown |
 //! | members | follows the table of members | when this member is removed, which ends the process |
+//! | zones | asks the other members for their zones | at shutdown |
 //! | disk | watches the free space, and whether the disk responds | at shutdown |
 //! | identity | writes the cluster id into the data directory once it is known | when it is written |
 //! | policy | admits users once the member has caught up, and follows their rights | at shutdown |

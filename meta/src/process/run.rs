@@ -140,7 +140,7 @@ impl Member {
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (history, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes(meta.clone())));
         let connections = Connections { peers: peers.clone(), members: client, history, nodes };
-        let parts = Parts::new(meta, oracle, disk, connections);
+        let parts = Parts::new(meta, oracle, disk, connections, config.zone.clone());
         let servers = CancellationToken::new();
         let member =
             Self { parts, group, peers, dir, log, cluster, generation, tasks, work, servers };
@@ -169,6 +169,11 @@ impl Member {
         let reserve = config.disk_reserve_bytes;
         let watch = async move { disk.run(path, reserve, stop).await };
         tasks.spawn(until("disk watch", work.clone(), watch));
+        let (roster, stop) = (self.parts.roster.clone(), work.clone());
+        let watch = async move {
+            stop.run_until_cancelled(roster.run()).await;
+        };
+        tasks.spawn(until("zones of members", work.clone(), watch));
         let (clocks, stop) = (self.parts.clocks.clone(), work.clone());
         let watch = async move {
             stop.run_until_cancelled(clocks.run()).await;

@@ -39,6 +39,8 @@ impl Service {
             last_log_index: report.last_log_index,
             supports_version: report.supports.to_wire(),
             software: report.software,
+            zone: self.parts.roster.own_zone.clone(),
+            uptime_ms: Some(self.parts.roster.started.elapsed().as_millis() as u64),
             table: Some(report.table.into()),
             voters: report.voters.into_iter().map(NodeId::get).collect(),
             is_learning: report.is_learning,

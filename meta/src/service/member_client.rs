@@ -10,6 +10,7 @@ use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_transport::connect;
 use isotherm_types::limits::MESSAGE_BYTES_MAX;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId};
+use std::time::Duration;
 
 /// Asks over gRPC, each time over a new connection.
 pub(crate) struct GrpcMembers;
@@ -25,6 +26,8 @@ impl From<pb::MembersResponse> for MemberReport {
             last_log_index: response.last_log_index,
             supports: ClusterVersion::from_wire(response.supports_version),
             software: response.software,
+            zone: response.zone,
+            uptime: response.uptime_ms.map(Duration::from_millis),
             table: response.table.unwrap_or_default().into(),
             voters: response.voters.into_iter().map(NodeId).collect(),
             is_learning: response.is_learning,

@@ -1,6 +1,7 @@
 //! RPCs that list and change the members.
 
 use super::response::respond;
+use super::zones::member_zones;
 use crate::membership::{MemberFault, MemberOrder, find_faults, order_members};
 use crate::parts::Parts;
 use crate::state::MemberTable;
@@ -12,6 +13,7 @@ use isotherm_proto::internal::membership_service_server::{
 };
 use isotherm_transport::Principal;
 use isotherm_types::NodeId;
+use std::time::Duration;
 use tonic::{Request, Response, Status};
 
 impl From<MemberTable> for pb::MemberTable {
@@ -54,7 +56,10 @@ impl MembershipRpc {
         let meta = &self.0.meta;
         let term = meta.leading()?;
         let table = meta.member_table();
-        let faults = find_faults(meta, &*self.0.members, &table).await;
+        let (faults, ()) = tokio::join!(
+            find_faults(meta, &*self.0.members, &table),
+            self.0.roster.refresh(Duration::from_secs(1))
+        );
         meta.check_term(term).await?;
         let faults = faults.into_iter().map(|(id, fault)| pb::MemberFault {
             id: id.get(),
@@ -66,6 +71,7 @@ impl MembershipRpc {
             table: Some(table.into()),
             leader: meta.me().get(),
             faults: faults.collect(),
+            zones: member_zones(self.0.roster.zones()),
         })
     }
 

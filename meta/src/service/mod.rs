@@ -8,6 +8,7 @@
 mod activity;
 mod addresses;
 mod admin;
+mod can_stop;
 mod catalog;
 mod error;
 mod first_within;
@@ -34,6 +35,7 @@ mod timestamps;
 mod upgrade;
 mod waits;
 mod witness_client;
+mod zones;
 
 pub use grpc::Service;
 pub(crate) use member_client::GrpcMembers;

@@ -95,7 +95,11 @@ impl Service {
             "decommissioning" => NodeIntent::Decommissioning,
             "check-decommissioning" => {
                 let node = NodeId(request.node_id);
-                self.parts.nodes.check_intent(node, NodeIntent::Decommissioning)?;
+                self.parts.nodes.check_intent(
+                    node,
+                    NodeIntent::Decommissioning,
+                    request.allows_zone_risk,
+                )?;
                 return Ok(pb::SetIntentResponse { error: None });
             }
             other => {
@@ -103,7 +107,10 @@ impl Service {
                 return Err(invalid(why));
             }
         };
-        self.parts.nodes.set_intent(NodeId(request.node_id), intent).await?;
+        self.parts
+            .nodes
+            .set_intent(NodeId(request.node_id), intent, request.allows_zone_risk)
+            .await?;
         Ok(pb::SetIntentResponse { error: None })
     }
 }

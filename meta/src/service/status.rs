@@ -3,15 +3,14 @@
 use super::addresses::member_list;
 use super::grpc::Service;
 use super::waits::wait_messages;
-use crate::can_stop::{member_obstacle, node_obstacle};
-use crate::parts::Parts;
+use super::zones::{member_zones, zones_message};
 use crate::registry::{NodeState, View};
 use crate::replica_progress::ReplicaProgress;
 use crate::state::NodeIntent;
 use crate::warnings::warnings;
+use crate::zones::ZoneReport;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
-use isotherm_types::limits::cut_text;
 use isotherm_types::{ClusterId, NodeId};
 use std::collections::HashMap;
 
@@ -64,12 +63,17 @@ impl Service {
         let ranges = view.range_counts(&states);
         let progress = ReplicaProgress::of(&view.state);
         let clocks = self.parts.clocks.now_ms().into_iter();
+        let zones = ZoneReport::of(&view, &self.parts.meta, &self.parts.roster, &not_voting);
+        let mut warnings = warnings(&view, &self.parts.clocks, self.parts.safe_point.oldest_read());
+        warnings.extend(zones.iter().flat_map(ZoneReport::warnings));
         Ok(pb::StatusResponse {
             error: None,
             cluster_id: view.state.cluster().map_or(0, ClusterId::get),
             bootstrapped: view.state.is_bootstrapped(),
             problems: self.parts.problems.find(&view, &states, &ranges, &not_voting),
-            warnings: warnings(&view, &self.parts.clocks, self.parts.safe_point.oldest_read()),
+            warnings,
+            zones: zones.map(zones_message),
+            member_zones: member_zones(self.parts.roster.zones()),
             leader: self.parts.meta.me().get(),
             members: member_list(self.parts.meta.members()),
             nodes: node_list(&view, &states),
@@ -92,19 +96,5 @@ impl Service {
                 }),
             }),
         })
-    }
-
-    pub(crate) async fn can_stop(
-        &self,
-        request: pb::CanStopRequest,
-    ) -> Result<pb::CanStopResponse, WireError> {
-        let (Parts { meta, registry, .. }, id) = (&self.parts, NodeId(request.id));
-        meta.leading()?;
-        let mut obstacle = match request.is_member {
-            true => member_obstacle(meta, id).await?,
-            false => node_obstacle(meta, registry, id).await?,
-        };
-        obstacle.iter_mut().for_each(cut_text);
-        Ok(pb::CanStopResponse { error: None, obstacle })
     }
 }

@@ -126,7 +126,7 @@ async fn requests_are_accepted_up_to_their_limits() {
     assert_eq!(damaged(DAMAGED_RANGES_MAX + 1), DAMAGED_RANGES_MAX);
     // Errors that quote the request.
     let intent = "\u{1}".repeat(1 << 20);
-    let request = pb::SetIntentRequest { node_id: 1, intent };
+    let request = pb::SetIntentRequest { node_id: 1, intent, allows_zone_risk: false };
     let refused = member.service.set_intent(request).await.expect_err("no such intent");
     assert!(refused.0.message.len() <= TEXT_BYTES_MAX, "{}", refused.0.message.len());
     // A known node can register again.

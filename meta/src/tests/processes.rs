@@ -30,6 +30,7 @@ fn config(id: usize, ports: &[u16], dir: &Path) -> MetaConfig {
         advertise: None,
         data_dir: dir.join(format!("m{id}")),
         peers: (1..).zip(ports.iter().map(address)).collect(),
+        zone: None,
         bootstrap: BootstrapConfig { nodes: 1, ranges: 4, ..BootstrapConfig::default() },
         disk_reserve_bytes: None,
         disk_stall_limit_ms: None,

@@ -70,7 +70,7 @@ impl TestMember {
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (members, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes(meta.clone())));
         let connections = Connections { peers, members, history: Arc::new(GrpcMembers), nodes };
-        let parts = Parts::new(meta, oracle, disk, connections);
+        let parts = Parts::new(meta, oracle, disk, connections, None);
         let lead = Leader::new(parts.clone(), configured, false).run(stop.clone());
         tasks.spawn(isotherm_task::until("meta leader", stop.clone(), lead));
         let service = Service::new(parts.clone(), stop.clone());

@@ -101,6 +101,8 @@ pub const LABELS_MAX: usize = 64;
 pub const LABEL_BYTES_MAX: usize = 256;
 /// Total size of the names and values of a node's labels, in bytes.
 pub const LABELS_BYTES_MAX: usize = 4 * 1024;
+/// Most zones that the status names as critical.
+pub const NAMED_ZONES_MAX: usize = 8;
 /// Most settings with a fixed name: far more than there are.
 pub const ORDINARY_SETTINGS_MAX: usize = 128;
 /// Most settings, with the indexes, users, tokens and protected timestamps of a cluster that has no catalog yet.

@@ -274,6 +274,12 @@ catalogue! {
             "How many more nodes may fail before a range loses its quorum";
         Gauge TOLERATED_MEMBER_FAILURES = "isotherm_meta_tolerated_member_failures",
             "How many more members may fail before the meta service loses its quorum";
+        Gauge ZONES_CRITICAL_FOR_RANGES = "isotherm_meta_zones_critical_for_ranges",
+            "Zones whose loss would leave a range without a quorum";
+        Gauge ZONES_CRITICAL_FOR_MEMBERS = "isotherm_meta_zones_critical_for_members",
+            "Zones whose loss would leave the meta service without a quorum";
+        Gauge PROCESSES_WITHOUT_ZONE = "isotherm_meta_processes_without_zone",
+            "Members, and nodes with replicas, whose zone is unknown; 0 if no process has a zone";
         Gauge PROBLEMS = "isotherm_meta_problems",
             "Problems that `isotherm status` lists";
         Gauge PROTECTED_TIMESTAMPS = "isotherm_meta_holds",

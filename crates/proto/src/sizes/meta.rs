@@ -7,9 +7,10 @@ use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BOOTSTRAP_RANGES_MAX, CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX,
     DAMAGED_RANGES_MAX, GONE_MAX, HOT_KEYS_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, LABELS_BYTES_MAX,
     LABELS_MAX, LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX,
-    NODES_MAX, OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX, REPLICAS_MAX,
-    REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX, SETTINGS_MAX,
-    SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX, WAITING_RANGES_MAX,
+    NAMED_ZONES_MAX, NODES_MAX, OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX,
+    REPLICAS_MAX, REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX,
+    SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
+    WAITING_RANGES_MAX,
 };
 
 /// Length of the text that explains a setting.
@@ -351,7 +352,20 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Within((NODES_MAX + 128) * SENTENCE),
         "one sentence per node, and few more: meta/src/problems.rs",
     ),
-    ("isotherm.internal.v1.StatusResponse.warnings", Within(SENTENCE), "meta/src/warnings.rs"),
+    (
+        "isotherm.internal.v1.StatusResponse.warnings",
+        Within(SENTENCE + 2 * (TEXT_BYTES_MAX + 8)),
+        "meta/src/warnings.rs",
+    ),
+    ("isotherm.internal.v1.StatusResponse.member_zones", Items(MEMBERS_MAX), "meta/src/config.rs"),
+    ("isotherm.internal.v1.ListMembersResponse.zones", Items(MEMBERS_MAX), "meta/src/config.rs"),
+    ("isotherm.internal.v1.MembersResponse.zone", Bytes(LABEL_BYTES_MAX), "meta/src/config.rs"),
+    ("isotherm.internal.v1.MemberZone.zone", Bytes(LABEL_BYTES_MAX), "meta/src/config.rs"),
+    (
+        "isotherm.internal.v1.ZoneSurvival.critical",
+        Within(NAMED_ZONES_MAX * (LABEL_BYTES_MAX + 8)),
+        "meta/src/service/zones.rs",
+    ),
     (
         "isotherm.internal.v1.RangeReport.catching_up",
         Items(REPLICAS_MAX),
@@ -365,7 +379,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.CanStopResponse.obstacle",
         Bytes(TEXT_BYTES_MAX),
-        "meta/src/service/status.rs",
+        "meta/src/service/can_stop.rs",
     ),
     ("isotherm.internal.v1.StatusResponse.clocks", Items(MEMBERS_MAX), "meta/src/config.rs"),
     ("isotherm.internal.v1.StatusResponse.members", Items(MEMBERS_MAX), "meta/src/config.rs"),

@@ -2,12 +2,18 @@
 
 import { bytes, duration, element, table } from "./elements.js";
 
+/** A column for the zones, if any of the processes has one. */
+function zoneColumn(processes) {
+    return processes.some(({ zone }) => zone) ? [["Zone", ({ zone }) => zone ?? "unknown"]] : [];
+}
+
 export function nodeTable(nodes) {
     const state = ({ state, intent }) => (intent === "active" || intent === state ? state : `${state}, ${intent}`);
     return table([
         ["Node", (node) => element("a", { href: `#charts/${node.id}`, title: "Charts of this node" }, `n${node.id}`)],
         ["State", (node) => element("span", { class: node.state === "up" ? "good" : "bad" }, state(node))],
         ["Address", (node) => node.address],
+        ...zoneColumn(nodes),
         ["Replicas", (node) => String(node.ranges), "number"],
         ["Leaders", (node) => String(node.leaders), "number"],
         ["CPU", (node) => `${node.load.toFixed(2)} of ${node.capacity_cores.toFixed(1)}`, "number"],
@@ -34,6 +40,7 @@ export function nodes(root) {
                 table([
                     ["Member", (member) => String(member.id)],
                     ["Address", (member) => member.address],
+                    ...zoneColumn(members),
                     ["Role", (member) => (member.id === leader ? "leader" : "follower")],
                 ], members, ""),
             );

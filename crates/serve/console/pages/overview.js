@@ -35,6 +35,13 @@ function chart(root, columns) {
     return { drawn, observer, data };
 }
 
+/** The tiles of a cluster that has zones. */
+function zoneTiles(zones) {
+    if (!zones) return [];
+    const word = ({ survives }) => ({ true: "yes", false: "no" })[survives] ?? "unknown";
+    return [["ranges survive the loss of a zone", word(zones.ranges)], ["meta service survives the loss of a zone", word(zones.meta)]];
+}
+
 export function overview(root) {
     const [problems, tiles, plot, changes, nodes] = [0, 1, 2, 3, 4].map(() => element("div"));
     plot.className = "chart plot";
@@ -58,6 +65,7 @@ export function overview(root) {
             problems.replaceChildren(items.length > 0
                 ? element("ul", { class: "problems" }, ...items)
                 : element("p", { class: "good" }, "There are no problems."));
+            problems.append(...status.warnings.map((warning) => element("p", {}, `Warning: ${warning}`)));
             const up = status.nodes.filter((node) => node.state === "up").length;
             const cores = status.nodes.reduce((sum, node) => sum + node.load, 0);
             const numbers = [
@@ -68,6 +76,7 @@ export function overview(root) {
                 ["meta members voting", `${status.meta.members.filter((member) => member.votes !== false).length} of ${status.meta.members.length}`],
                 ["nodes that may fail", status.tolerated_failures.nodes ?? "–"],
                 ["meta members that may fail", status.tolerated_failures.meta_members ?? "–"],
+                ...zoneTiles(status.zones),
                 ["CPU of the nodes", `${cores.toFixed(1)} cores`],
                 ["writes/s", last ? short(total(last, "writes")) : "–"],
                 ["reads/s", last ? short(total(last, "reads")) : "–"],

@@ -4,8 +4,9 @@ use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
     ActivityColumn, ActivityHistory, ClusterHealth, Decision, HotKey, HotPrefix, Index, LoadEvent,
     LoadHistory, NodeStatus, Operation, RangeIndex, RangeLoad, RangeLocation, Rates, Rule, Setting,
-    SpanLoad,
+    SpanLoad, ZoneSurvival,
 };
+use isotherm_types::labels::zone_of;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
 use serde_json::{Value, json};
 
@@ -24,6 +25,9 @@ pub fn status(health: &ClusterHealth) -> Value {
     let (status, redundancy) = (&health.status, health.redundancy.as_ref());
     let votes = |id| redundancy.map(|r| !r.members_not_voting.contains(&id));
     let members = status.meta_members.iter();
+    let survival = |of: &ZoneSurvival| json!({"survives": of.survives, "critical": of.critical});
+    let zones = health.zones.as_ref();
+    let zones = zones.map(|z| json!({"ranges": survival(&z.ranges), "meta": survival(&z.meta)}));
     json!({
         "healthy": status.is_healthy(),
         "problems": status.problems,
@@ -36,6 +40,7 @@ pub fn status(health: &ClusterHealth) -> Value {
                 .map(|m| json!({
                     "id": m.id.get(),
                     "address": m.address,
+                    "zone": health.member_zones.get(&m.id),
                     "votes": votes(m.id),
                     "clock_ms": health.clocks_ms.get(&m.id),
                 }))
@@ -55,6 +60,7 @@ pub fn status(health: &ClusterHealth) -> Value {
             "to_add": count.to_add,
             "to_remove": count.to_remove,
         })),
+        "zones": zones,
         "tolerated_failures": {
             "nodes": redundancy.map(|r| r.tolerated_node_failures),
             "meta_members": redundancy.map(|r| r.tolerated_member_failures),
@@ -75,6 +81,7 @@ pub fn node(node: &NodeStatus) -> Value {
         "load": node.load,
         "capacity_cores": node.capacity_cores,
         "labels": node.labels,
+        "zone": zone_of(&node.labels),
         "last_heartbeat_ms": node.last_heartbeat.as_millis() as u64,
         "disk": {"total_bytes": node.disk_total_bytes, "free_bytes": node.disk_free_bytes},
         "version": node.version,

@@ -211,6 +211,7 @@ impl World {
                 advertise: None,
                 data_dir: root.path().join(format!("meta-{id}")),
                 peers: peers.clone(),
+                zone: None,
                 bootstrap: BootstrapConfig {
                     nodes: size.nodes.into(),
                     ranges: size.ranges,

@@ -64,7 +64,7 @@ async fn no_node_may_stop_while_a_replica_needs_a_snapshot() {
     assert_eq!(status["tolerated_failures"]["nodes"], 0, "{status}");
     assert_gauge(&operator, "isotherm_meta_catching_up_replicas", 1.0).await;
     assert_must_not_stop(&operator, Node(1), "is catching up");
-    operator.ok(&format!("node can-stop {}", operator.id(Node(2))));
+    operator.ok(&format!("node can-stop {} --no-reserve", operator.id(Node(2))));
 
     operator.ok(&format!("node can-stop {} --wait --timeout 90s", operator.id(Node(1))));
     operator.status_when(|s| s["healthy"] == true && s["tolerated_failures"]["nodes"] == 1);
@@ -85,6 +85,37 @@ async fn no_node_may_stop_right_after_another_one_was_emptied() {
     assert_eq!(status["healthy"], false, "{status}");
     assert_must_not_stop(&operator, Node(1), "is down");
     assert_eq!(ask_process(&operator, Node(1), "--wait --timeout 4s").code, 6);
+}
+
+/// Asks all `processes` at once, and returns the only one that may stop.
+fn only_one_may_stop(operator: &Operated, processes: [Member; 3]) -> Member {
+    let script = &operator.script;
+    let answers = std::thread::scope(|scope| {
+        let asking = processes.map(|process| {
+            let address = operator.cluster.process(process).http();
+            let command = format!("healthcheck {address} --can-stop --wait --timeout 4s");
+            scope.spawn(move || script.run(&command.split(' ').collect::<Vec<_>>()))
+        });
+        asking.map(|thread| thread.join().unwrap())
+    });
+    assert_eq!(answers.iter().filter(|answer| answer.code == 0).count(), 1, "{answers:?}");
+    processes[answers.iter().position(|answer| answer.code == 0).unwrap()]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_processes_that_ask_at_once_only_a_minority_may_stop() {
+    let mut operator = Operated::start(with_members(3)).await;
+    operator.eventually_ok("status");
+    only_one_may_stop(&operator, [0, 1, 2].map(Meta));
+    let node = only_one_may_stop(&operator, [0, 1, 2].map(Node));
+    let leader = operator.ok("status").json()["meta"]["leader"].as_u64().unwrap();
+    // The node may ask again, and the next leader knows of that yes.
+    operator.eventually_ok(&format!("node can-stop {}", operator.id(node)));
+    let other = operator.id(if node == Node(0) { Node(1) } else { Node(0) });
+    operator.stop(Meta(leader as usize - 1)).await;
+    operator.until(&format!("node can-stop {other}"), |answer| {
+        answer.err.contains("was told that it may stop")
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -86,13 +86,30 @@ async fn zone_returns() {
     for (n, zone) in ["zone=a", "zone=a", "zone=b", "zone=c"].into_iter().enumerate() {
         options.member_args.insert(Node(n), vec!["--label".into(), zone.into()]);
     }
+    for (n, zone) in ["zone=a", "zone=b", "zone=c"].into_iter().enumerate() {
+        options.member_args.insert(Meta(n), vec!["--label".into(), zone.into()]);
+    }
     let mut operator = Operated::start(options).await;
+    operator
+        .status_when(|s| ["ranges", "meta"].iter().all(|of| s["zones"][of]["survives"] == true));
     let zone = [Meta(0), Node(0), Node(1)];
     operator.kill(&zone);
     operator.assert_serves();
     operator.status_when(|status| status["healthy"] == false);
     operator.launch(&zone);
     operator.eventually_ok("status");
+
+    // Zone a can spare a node, and zone c cannot.
+    let [spare, last] = [0, 3].map(|n| format!("node decommission {}", operator.id(Node(n))));
+    operator.eventually_ok(&format!("{spare} --dry-run"));
+    for command in [&format!("{last} --dry-run"), &last] {
+        let refused = operator.run(command);
+        assert!(refused.code != 0 && refused.err.contains("zone \"c\""), "{refused:?}");
+    }
+    operator.ok(&format!("{last} --allow-zone-risk"));
+    let status = operator
+        .status_when(|s| s["zones"]["ranges"]["critical"][0] == "a" && s["healthy"] == true);
+    assert!(status["warnings"].to_string().contains("add nodes in other zones"), "{status}");
 }
 
 async fn member_copies_the_state_or_is_replaced(mut section: Section) {
