@@ -48,7 +48,13 @@ pub(super) fn query(request: Authorized<pb::AggregateRequest>) -> Result<Query, 
         Ok(Part { range, version, span: key_range(part.span)? })
     };
     let parts = request.parts.into_iter().map(part).collect::<Result<_, RangeError>>()?;
-    Ok(Query { aggregate, at: Timestamp(request.at), no_index: request.no_index, parts })
+    Ok(Query {
+        aggregate,
+        at: Timestamp(request.at),
+        no_index: request.no_index,
+        parts,
+        share: None,
+    })
 }
 
 /// The error of a query as one of a range.
@@ -215,7 +221,7 @@ mod tests {
         let text = QueryText { functions, group_by, ..QueryText::default() };
         let aggregate =
             Arc::new(Job::Totals(isotherm_aggregate::Query::parse(&text).unwrap().into()));
-        Query { aggregate, at: Timestamp(1), no_index: false, parts: Vec::new() }
+        Query { aggregate, at: Timestamp(1), no_index: false, parts: Vec::new(), share: None }
     }
 
     /// Results with `groups` groups, in parts of about 1,000 bytes.

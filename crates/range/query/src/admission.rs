@@ -1,50 +1,197 @@
 //! Admission control: how many queries are read at the same time, and how many wait.
+//!
+//! Indexes and rows have separate places, and a query takes one only when it needs it. So a total from an index never waits for scans.
 
-use crate::limits::{ACTIVE_MAX, WAITING_MAX};
+use crate::UserShare;
+use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, BRIEF_TIME, WAITING_MAX};
 use crate::metrics as names;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use futures::FutureExt;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-/// The queue of all queries.
-pub struct Admission {
-    active: Semaphore,
+/// Places, and the queue for them.
+struct Queue {
+    active: Arc<Semaphore>,
     waiting: Semaphore,
 }
 
+/// The places of a node, or the share that one user has in them.
+struct Places {
+    indexes: Queue,
+    rows: Queue,
+}
+
+impl Places {
+    fn new(count: usize) -> Arc<Self> {
+        let queue = || Queue {
+            active: Arc::new(Semaphore::new(count)),
+            waiting: Semaphore::new(WAITING_MAX * count / ACTIVE_MAX),
+        };
+        Arc::new(Self { indexes: queue(), rows: queue() })
+    }
+}
+
+/// The queues of all queries.
+pub struct Admission {
+    all: Arc<Places>,
+    /// By user and number of places, so that a changed share applies to the next query.
+    users: Mutex<HashMap<(String, usize), Weak<Places>>>,
+    brief: Arc<Semaphore>,
+}
+
 impl Admission {
-    /// An empty queue.
+    /// Empty queues.
     pub fn new() -> Self {
-        Self { active: Semaphore::new(ACTIVE_MAX), waiting: Semaphore::new(WAITING_MAX) }
+        let brief = Arc::new(Semaphore::new(BRIEF_SLICES_MAX));
+        Self { all: Places::new(ACTIVE_MAX), users: Mutex::default(), brief }
     }
 
-    /// Takes a place in the queue; `None` if it is full.
-    pub fn queue(&self) -> Option<Queued<'_>> {
-        Some(Queued { _place: self.waiting.try_acquire().ok()?, active: &self.active })
+    /// The turn of a new query, which has no place yet.
+    pub fn turn(&self, share: Option<UserShare>) -> Turn {
+        let own = share.map(|share| self.places_of(share));
+        Turn {
+            places: own.into_iter().chain([self.all.clone()]).collect(),
+            brief: self.brief.clone(),
+            brief_time: Mutex::default(),
+            for_indexes: tokio::sync::Mutex::default(),
+            for_rows: OnceCell::new(),
+            is_waiting: AtomicBool::new(false),
+            refusal: Notify::new(),
+        }
+    }
+
+    fn places_of(&self, UserShare { user, share }: UserShare) -> Arc<Places> {
+        let count = ((ACTIVE_MAX as f64 * share) as usize).clamp(1, ACTIVE_MAX);
+        let mut users = self.users.lock();
+        users.retain(|_, places| places.strong_count() > 0);
+        let known = users.entry((user, count)).or_default();
+        let places = known.upgrade().unwrap_or_else(|| Places::new(count));
+        *known = Arc::downgrade(&places);
+        places
     }
 }
 
-/// A place in the queue, which is free again when this is dropped.
-pub struct Queued<'a> {
-    _place: SemaphorePermit<'a>,
-    active: &'a Semaphore,
+/// The places of one query. If a queue is full, a wait for it never ends, and [`Self::refused`] returns.
+pub struct Turn {
+    /// Those of the user come first, so that a query beyond the share keeps no place from others.
+    places: Vec<Arc<Places>>,
+    brief: Arc<Semaphore>,
+    brief_time: Mutex<Duration>,
+    for_indexes: tokio::sync::Mutex<Weak<Admitted>>,
+    for_rows: OnceCell<Admitted>,
+    is_waiting: AtomicBool,
+    refusal: Notify,
 }
 
-impl<'a> Queued<'a> {
-    /// Waits until the query may be read.
-    pub async fn admitted(self) -> Admitted<'a> {
-        let permit = self.active.acquire().await.expect("the semaphore is never closed");
-        metrics::counter!(names::AGGREGATES).increment(1);
+impl Turn {
+    /// Waits for a place to read indexes, which the parts that do so at the same time share.
+    pub async fn indexes(&self) -> Arc<Admitted> {
+        let mut shared = self.for_indexes.lock().await;
+        if let Some(place) = shared.upgrade() {
+            return place;
+        }
+        let place = Arc::new(self.admit(self.places.iter().map(|of| &of.indexes).collect()).await);
+        *shared = Arc::downgrade(&place);
+        place
+    }
+
+    /// Waits for a place to read rows, which the query keeps until its end.
+    pub async fn rows(&self) {
+        let admit = || self.admit(self.places.iter().map(|of| &of.rows).collect());
+        self.for_rows.get_or_init(admit).await;
+    }
+
+    /// Takes that place if one is free. Returns whether the query has it.
+    pub fn try_rows(&self) -> bool {
+        // A task that has used its budget of Tokio would find no place.
+        tokio::task::unconstrained(self.rows()).now_or_never().is_some()
+    }
+
+    /// Waits until a slice may be read. For [`BRIEF_TIME`], a query without a place gets a permit for each slice.
+    pub async fn slice(&self) -> Option<SemaphorePermit<'_>> {
+        let is_brief = *self.brief_time.lock() < BRIEF_TIME;
+        tokio::select! {
+            biased;
+            () = self.rows() => None,
+            permit = self.brief.acquire(), if is_brief => permit.ok(),
+        }
+    }
+
+    /// Counts the time of a slice.
+    pub fn spend(&self, time: Duration) {
+        *self.brief_time.lock() += time;
+    }
+
+    /// Whether it lacks the place that it has asked for last.
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting.load(Ordering::Relaxed)
+    }
+
+    /// Returns when the query has found a queue full.
+    pub async fn refused(&self) {
+        self.refusal.notified().await;
+    }
+
+    async fn admit(&self, queues: Vec<&Queue>) -> Admitted {
+        let queued: Option<Vec<_>> =
+            queues.iter().map(|of| of.waiting.try_acquire().ok()).collect();
+        let Some(_queued) = queued else {
+            self.refusal.notify_one();
+            return std::future::pending().await;
+        };
+        self.is_waiting.store(true, Ordering::Relaxed);
+        let mut permits = Vec::new();
+        for queue in &queues {
+            let permit = queue.active.clone().acquire_owned().await;
+            permits.push(permit.expect("the semaphore is never closed"));
+        }
+        self.is_waiting.store(false, Ordering::Relaxed);
         metrics::gauge!(names::AGGREGATES_ACTIVE).increment(1.0);
-        Admitted { _permit: permit }
+        Admitted { _permits: permits }
     }
 }
 
 /// The right to be read, until this is dropped.
-pub struct Admitted<'a> {
-    _permit: SemaphorePermit<'a>,
+pub struct Admitted {
+    _permits: Vec<OwnedSemaphorePermit>,
 }
 
-impl Drop for Admitted<'_> {
+impl Drop for Admitted {
     fn drop(&mut self) {
         metrics::gauge!(names::AGGREGATES_ACTIVE).decrement(1.0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_gets_only_a_share_of_the_places() {
+        let admission = Admission::new();
+        let turn = |user: &str| admission.turn(Some(UserShare { user: user.into(), share: 0.25 }));
+        let mut turns: Vec<_> = (0..ACTIVE_MAX).map(|_| turn("ada")).collect();
+        assert_eq!(turns.iter().filter(|turn| turn.try_rows()).count(), ACTIVE_MAX / 4);
+        assert!(turn("bob").try_rows() && !turn("ada").try_rows());
+        turns.remove(0);
+        assert!(turn("ada").try_rows());
+    }
+
+    #[test]
+    fn query_passes_the_scans_only_briefly() {
+        let admission = Admission::new();
+        let scans: Vec<_> = (0..ACTIVE_MAX).map(|_| admission.turn(None)).collect();
+        assert!(scans.iter().all(Turn::try_rows));
+        let turn = admission.turn(None);
+        let has_permit = || turn.slice().now_or_never().map(|permit| permit.is_some());
+        assert_eq!(has_permit(), Some(true));
+        turn.spend(BRIEF_TIME);
+        assert_eq!(has_permit(), None);
+        drop(scans);
+        assert_eq!(has_permit(), Some(false));
     }
 }

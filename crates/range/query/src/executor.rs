@@ -1,8 +1,9 @@
 //! The executor: takes queries of all callers.
 
-use crate::admission::Admission;
+use crate::admission::{Admission, Turn};
 use crate::gather::send_all;
 use crate::limits::{ACTIVE_MAX, BUSY_PAUSE, PIECES_BYTES_MAX, PIECES_WAITING_MAX, SEND_EVERY};
+use crate::metrics as names;
 use crate::reader::Reader;
 use crate::{Query, QueryError, ResultSink, RowSource};
 use isotherm_memory::ByteBudget;
@@ -29,36 +30,35 @@ impl<S: RowSource> Executor<S> {
 
     /// Runs a query until all results are sent or the caller is gone. Fails with [`QueryError::Busy`] if too
     /// many queries wait.
-    pub async fn run(&self, query: Query, sink: &impl ResultSink<S::Error>) {
-        let Some(queued) = self.admission.queue() else {
-            sink.fail(QueryError::Busy { retry_after: BUSY_PAUSE }).await;
-            return;
-        };
-        let _admitted = tokio::select! {
-            admitted = queued.admitted() => admitted,
-            () = keep_alive(sink, true) => return,
-        };
+    pub async fn run(&self, mut query: Query, sink: &impl ResultSink<S::Error>) {
+        metrics::counter!(names::AGGREGATES).increment(1);
+        let turn = Arc::new(self.admission.turn(query.share.take()));
         tokio::select! {
-            () = self.read_and_send(query, sink) => {}
-            () = keep_alive(sink, false) => {}
+            () = self.read_and_send(query, turn.clone(), sink) => return,
+            () = keep_alive(sink, &turn) => return,
+            () = turn.refused() => {}
         }
+        // A slow caller must not keep a place.
+        drop(turn);
+        sink.fail(QueryError::Busy { retry_after: BUSY_PAUSE }).await;
     }
 
-    async fn read_and_send(&self, query: Query, sink: &impl ResultSink<S::Error>) {
+    async fn read_and_send(&self, query: Query, turn: Arc<Turn>, sink: &impl ResultSink<S::Error>) {
         let (pieces, completed) = mpsc::channel(PIECES_WAITING_MAX);
         let aggregate = query.aggregate.clone();
-        let reading = Reader::read_all(self.source.clone(), query, pieces, self.memory.clone());
+        let reading =
+            Reader::read_all(self.source.clone(), query, turn, pieces, self.memory.clone());
         // When sending ends early, the channel is closed and reading stops at its next piece.
         tokio::join!(reading, send_all(completed, &aggregate, &self.memory, sink));
     }
 }
 
 /// Tells the caller that the query is alive, until the caller is gone.
-async fn keep_alive<E>(sink: &impl ResultSink<E>, is_waiting: bool) {
+async fn keep_alive<E>(sink: &impl ResultSink<E>, turn: &Turn) {
     loop {
         tokio::select! {
             () = sink.closed() => return,
-            () = tokio::time::sleep(SEND_EVERY) => sink.keep_alive(is_waiting),
+            () = tokio::time::sleep(SEND_EVERY) => sink.keep_alive(turn.is_waiting()),
         }
     }
 }

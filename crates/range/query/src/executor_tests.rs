@@ -17,8 +17,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::task::unconstrained;
 
 const RANGE: RangeId = RangeId(7);
+/// Ranges with the same rows, which have an index or cached columns.
+const INDEXED: RangeId = RangeId(100);
+const CACHED: RangeId = RangeId(101);
 const SOON: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -113,18 +117,29 @@ impl RowSource for Memory {
         vec![span]
     }
 
+    fn begins_in_columns(&self, read: crate::ColumnRead<'_>, _: usize, _: &KeyRange) -> bool {
+        read.range == CACHED
+    }
+
     async fn read_index(
         &self,
-        _part: &Part,
+        part: &Part,
         _at: Timestamp,
-        _aggregate: &isotherm_aggregate::Query,
+        aggregate: &isotherm_aggregate::Query,
         _timeout: Duration,
     ) -> Result<Result<Indexed, ScanReason>, Moved> {
+        if part.range == INDEXED {
+            let total = isotherm_aggregate::Partial::of_rows(self.rows.into(), aggregate).unwrap();
+            let known = vec![(part.span.clone(), total)];
+            return Ok(Ok(Indexed { known, rest: Vec::new(), why: None }));
+        }
         Ok(Err("there is no index"))
     }
 
     async fn read_slice(&self, slice: Slice, _timeout: Duration) -> Result<SliceResult, Moved> {
-        self.gate.acquire().await.unwrap().forget();
+        if slice.part.range != CACHED {
+            self.gate.acquire().await.unwrap().forget();
+        }
         let number = self.begun.fetch_add(1, Ordering::SeqCst);
         if number >= self.slices_max {
             return Err(Moved);
@@ -203,7 +218,7 @@ fn count() -> Query {
     let text = QueryText { functions: "count".to_owned(), ..QueryText::default() };
     let aggregate = Arc::new(Job::Totals(isotherm_aggregate::Query::parse(&text).unwrap().into()));
     let part = Part { range: RANGE, version: 1, span: KeyRange::all() };
-    Query { aggregate, at: Timestamp(1), no_index: false, parts: vec![part] }
+    Query { aggregate, at: Timestamp(1), no_index: false, parts: vec![part], share: None }
 }
 
 #[tokio::test]
@@ -313,15 +328,24 @@ async fn query_beyond_the_queue_is_refused() {
     let (refused, next) = (Caller::new(), Caller::new());
     let mut running = Vec::new();
     for caller in &callers {
-        let mut run = Box::pin(executor.run(count(), caller));
+        let mut run = Box::pin(unconstrained(executor.run(count(), caller)));
         assert!(futures::poll!(&mut run).is_pending());
         running.push(run);
     }
     executor.run(count(), &refused).await;
     assert!(matches!(refused.errors.lock().unwrap()[..], [QueryError::Busy { .. }]));
+    let rows_of = async |range: RangeId| {
+        let (caller, parts) =
+            (Caller::new(), vec![Part { range, version: 1, span: KeyRange::all() }]);
+        let run = executor.run(Query { parts, ..count() }, &caller);
+        tokio::time::timeout(SOON, run).await.expect("it waits for no scan");
+        caller.rows()
+    };
+    assert_eq!(rows_of(INDEXED).await, 10);
     // A caller that leaves the queue makes room for another one.
     drop(running.pop());
-    let mut run = Box::pin(executor.run(count(), &next));
+    assert_eq!(rows_of(CACHED).await, 10);
+    let mut run = Box::pin(unconstrained(executor.run(count(), &next)));
     assert!(futures::poll!(&mut run).is_pending());
     running.push(run);
     memory.gate.add_permits(running.len());

@@ -41,7 +41,7 @@ use isotherm_types::metrics;
 
 pub use error::QueryError;
 pub use executor::Executor;
-pub use query::{Part, Query};
+pub use query::{Part, Query, UserShare};
 pub use result_sink::ResultSink;
 pub use results::{Results, ScanReason, Work};
 pub use row_source::{ColumnRead, Indexed, RowSource};

@@ -3,10 +3,14 @@
 pub use isotherm_types::limits::{PARTIAL_BYTES_MAX, PIECES_BYTES_MAX};
 use std::time::Duration;
 
-/// Most queries that are read at the same time.
+/// Most queries that read rows at the same time. As many can read indexes.
 pub const ACTIVE_MAX: usize = 16;
 /// Most queries that wait to be read; more are refused as busy.
 pub const WAITING_MAX: usize = 256;
+/// While all places are taken, so many further slices read cached columns or the rows that an index lacks, …
+pub const BRIEF_SLICES_MAX: usize = 4;
+/// … each for a query that has had less than this time on the threads.
+pub const BRIEF_TIME: Duration = Duration::from_millis(100);
 /// The suggested pause before a retry when too many queries wait.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(200);
 

@@ -1,5 +1,6 @@
 //! Reads the parts of a query slice by slice.
 
+use crate::admission::Turn;
 use crate::gather::blocking;
 use crate::lane::Lane;
 use crate::limits::{
@@ -26,6 +27,7 @@ pub struct Reader<S: RowSource> {
     aggregate: Arc<Job>,
     at: Timestamp,
     no_index: bool,
+    turn: Arc<Turn>,
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
     reads: Semaphore,
@@ -39,16 +41,18 @@ impl<S: RowSource> Reader<S> {
     pub async fn read_all(
         source: Arc<S>,
         query: Query,
+        turn: Arc<Turn>,
         pieces: mpsc::Sender<Piece<S::Error>>,
         memory: ByteBudget,
     ) {
-        let Query { aggregate, at, no_index, parts } = query;
+        let Query { aggregate, at, no_index, parts, .. } = query;
         let threads = source.threads().min(memory.bytes_max() / PIECE_BYTES).max(1);
         let reader = Self {
             source,
             aggregate,
             at,
             no_index,
+            turn,
             pieces,
             reads: Semaphore::new(threads),
             idle: Mutex::default(),
@@ -139,8 +143,30 @@ impl<S: RowSource> Reader<S> {
 
     /// Reads a part of one range: what an index has, and then the rows of the rest.
     async fn read_part(&self, part: Part) {
+        let asks_indexes = !self.no_index && !self.aggregate.index_queries().is_empty();
+        let place = if asks_indexes { Some(self.turn.indexes().await) } else { None };
+        let whole = part.span.clone();
         let (rest, why) = self.read_index(part).await;
-        join_all(rest.into_iter().map(|part| self.read_all_rows(part, why))).await;
+        drop(place);
+        join_all(rest.into_iter().map(|part| self.read_rest(part, &whole, why))).await;
+    }
+
+    /// Reads what no index has of the span `whole`. Rows that are likely to be quick need not wait for a place.
+    async fn read_rest(&self, part: Part, whole: &KeyRange, why: Option<ScanReason>) {
+        if !self.turn.try_rows() && (part.span != *whole || self.begins_in_columns(&part)) {
+            // Boxed, so that other parts do not pay for its size.
+            return Box::pin(self.read_piece(part, why)).await;
+        }
+        self.turn.rows().await;
+        self.read_all_rows(part, why).await;
+    }
+
+    fn begins_in_columns(&self, part: &Part) -> bool {
+        let columns = self.aggregate.columns().filter(|_| !self.no_index);
+        columns.is_some_and(|(fields, weight)| {
+            let read = ColumnRead { range: part.range, fields, at: self.at };
+            self.source.begins_in_columns(read, weight, &part.span)
+        })
     }
 
     /// Reads all rows of a part; if it is large, several pieces of it at the same time.
@@ -165,6 +191,7 @@ impl<S: RowSource> Reader<S> {
         let mut lane = self.idle.lock().pop().unwrap_or_else(|| Lane::new(&self.memory));
         let (mut left, mut continues) = (Some(span), false);
         while let Some(span) = left.take() {
+            let brief = self.turn.slice().await;
             let (work, rest) =
                 match self.read_slice(Part { range, version, span: span.clone() }, &mut lane).await
                 {
@@ -176,13 +203,14 @@ impl<S: RowSource> Reader<S> {
                         return;
                     }
                 };
+            self.turn.spend(work.took);
             let end = rest.as_ref().map_or(span.end(), KeyRange::start);
             let span =
                 KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
             lane.cover(Covered { range, span, work: Work { why, ..work } }, continues);
             (left, continues) = (rest, true);
-            // A page has only neighbours.
-            if lane.is_due() || (left.is_none() && self.aggregate.is_paged()) {
+            // A page has only neighbours, and a query without a place must keep no memory while it waits.
+            if brief.is_some() || lane.is_due() || (left.is_none() && self.aggregate.is_paged()) {
                 self.send(&mut lane).await;
             }
             if self.pieces.is_closed() {

@@ -60,6 +60,9 @@ pub trait RowSource: Send + Sync + 'static {
         part_bytes: u64,
     ) -> impl Future<Output = Vec<KeyRange>> + Send;
 
+    /// Whether the first rows of `span` are cached for a query with this `weight`, its work per row.
+    fn begins_in_columns(&self, read: ColumnRead<'_>, weight: usize, span: &KeyRange) -> bool;
+
     /// Reads a part from an index, as far as there is one.
     fn read_index(
         &self,

@@ -171,6 +171,11 @@ impl RowSource for Store {
         pool.run(cut).await.ok().flatten().unwrap_or_else(|| vec![span])
     }
 
+    fn begins_in_columns(&self, read: ColumnRead<'_>, weight: usize, span: &KeyRange) -> bool {
+        let replica = self.replicas.find(read.range);
+        replica.is_ok_and(|of| of.columns.serves(span.start(), (read.fields, weight), read.at))
+    }
+
     async fn read_index(
         &self,
         part: &Part,

@@ -59,7 +59,7 @@ async fn write(cluster: &Cluster, rows: &mut Rows, numbers: Range<u32>, factor: 
 async fn compare(cluster: &Cluster, part: &Part, rows: &Rows) -> u64 {
     let at = cluster.oracle.timestamp().await.unwrap();
     let aggregate = Arc::new(Job::Totals(Box::new(sum())));
-    let query = Query { aggregate, at, no_index: false, parts: vec![part.clone()] };
+    let query = Query { aggregate, at, no_index: false, parts: vec![part.clone()], share: None };
     let executor = Executor::new(cluster.store(1).clone(), ByteBudget::new(1 << 30));
     let caller = Caller::default();
     let run = tokio::time::timeout(TIMEOUT, executor.run(query, &caller));
