@@ -7,6 +7,8 @@ use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ClientOptions, ErrorKind, Identity};
 use futures::future::BoxFuture;
 use isotherm_net::Credentials;
+use isotherm_proto::internal::QueryTag;
+use isotherm_types::limits::{QUERY_TAG_BYTES_MAX, cut_to};
 use isotherm_types::{ClusterId, NodeId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +19,8 @@ pub struct Client {
     pub(crate) connection: Arc<Connection>,
     /// Records where the time of the operations goes; `None` unless the caller asked for it.
     pub(crate) tracer: Option<Arc<Tracer>>,
+    /// For whom a process of the cluster runs queries.
+    user: Option<Arc<str>>,
 }
 
 impl Client {
@@ -39,7 +43,11 @@ impl Client {
             let message = "no address of the meta service is given";
             return Err(ClientError::new(ErrorKind::Invalid, message));
         }
-        Ok(Self { connection: Arc::new(Connection::new(options, credentials)), tracer: None })
+        Ok(Self {
+            connection: Arc::new(Connection::new(options, credentials)),
+            tracer: None,
+            user: None,
+        })
     }
 
     /// A client with the same connections, and the tracer that records where the time of its operations goes:
@@ -47,7 +55,20 @@ impl Client {
     /// only for such a client.
     pub fn traced(&self) -> (Self, Arc<Tracer>) {
         let tracer = Arc::new(Tracer::start());
-        (Self { connection: self.connection.clone(), tracer: Some(tracer.clone()) }, tracer)
+        (Self { tracer: Some(tracer.clone()), ..self.clone() }, tracer)
+    }
+
+    /// A client with the same connections, whose queries belong to `user`. Nodes believe only processes of the cluster.
+    #[doc(hidden)]
+    pub fn for_user(&self, user: Option<Arc<str>>) -> Self {
+        Self { user, ..self.clone() }
+    }
+
+    /// The tag of a new query.
+    pub(crate) fn query_tag(&self, mut text: String) -> QueryTag {
+        cut_to(&mut text, QUERY_TAG_BYTES_MAX);
+        let user = self.user.as_deref().unwrap_or_default().to_owned();
+        QueryTag { id: rand::random(), user, text, age_ms: 0 }
     }
 
     /// Adds the time since the last mark to `part`, if the operation is traced.

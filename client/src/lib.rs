@@ -91,6 +91,7 @@ pub use admin::{
     ReloadedCertificates, ReplicaChecksum, ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits,
     UpgradeStatus, User, UserToken, ZoneSurvival, Zones,
 };
+pub use admin::{QueryId, QueryList, RunningQuery};
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};
 pub use identity::Identity;

@@ -7,6 +7,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = [
         "isotherm/v1/kv.proto",
         "isotherm/internal/v1/common.proto",
+        "isotherm/internal/v1/queries.proto",
         "isotherm/internal/v1/range.proto",
         "isotherm/internal/v1/range_recovery.proto",
         "isotherm/internal/v1/replica.proto",

@@ -1,6 +1,7 @@
 //! What the node has done since its last heartbeat, for the charts of the console and for `status --why-slow`.
 
 use crate::request_meter::RequestMeter;
+use isotherm_gateway::RunningQueries;
 use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::RocksLog;
 use isotherm_telemetry::ThrottlingMeter;
@@ -11,13 +12,14 @@ use std::time::Instant;
 /// Gathers the counts of all parts of the node.
 pub struct ActivityMeter {
     requests: Arc<RequestMeter>,
+    running: RunningQueries,
     throttling: ThrottlingMeter,
     measured: Instant,
 }
 
 impl ActivityMeter {
-    pub fn new(requests: Arc<RequestMeter>) -> Self {
-        Self { requests, throttling: ThrottlingMeter::default(), measured: Instant::now() }
+    pub fn new(requests: Arc<RequestMeter>, running: RunningQueries) -> Self {
+        Self { requests, running, throttling: ThrottlingMeter::default(), measured: Instant::now() }
     }
 
     /// The activity since the last call. The requests that wait for transactions now stand for all of that time.
@@ -34,6 +36,7 @@ impl ActivityMeter {
             commits,
             syncs: log.take_syncs(),
             waiting_micros: waiting.saturating_mul(micros),
+            long_query_micros: self.running.long_count().saturating_mul(micros),
             quota_periods,
             throttled_periods,
             ..self.requests.take()

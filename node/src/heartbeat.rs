@@ -14,6 +14,7 @@ use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::request_meter::RequestMeter;
 use crate::witness::Witness;
+use isotherm_gateway::RunningQueries;
 use isotherm_net::Policy;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
@@ -66,6 +67,7 @@ pub struct Heartbeat {
     pub redis: Arc<FrontEnd>,
     pub disk: Arc<Disk>,
     pub requests: Arc<RequestMeter>,
+    pub running: RunningQueries,
     pub state: Arc<HeartbeatState>,
 }
 
@@ -93,7 +95,7 @@ impl Heartbeat {
         let mut count = 0;
         let mut loads = Loads::default();
         let mut catalog = CatalogCopy::default();
-        let mut activity = ActivityMeter::new(self.requests.clone());
+        let mut activity = ActivityMeter::new(self.requests.clone(), self.running.clone());
         loop {
             if self.state.report_all.swap(false, Ordering::AcqRel) {
                 reports.forget();
@@ -268,6 +270,7 @@ impl Heartbeat {
     /// Applies the settings that concern nodes. Values that this version cannot parse are ignored.
     fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
         self.store.set_read_quorum(READ_CONFIRM.get(settings) == ReadConfirm::Quorum);
+        self.running.learn(settings);
         self.store.note_history_beginning(Timestamp(HISTORY_BEGINS.get(settings)));
         if let Some(cores) = SPLIT_HOT_CORES.get(settings).or(SPLIT_HOT_CORES.default_value()) {
             self.store.set_hot_cores(cores);

@@ -32,7 +32,7 @@ pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use recover::RecoverCommand;
 pub use recover_meta::RecoverMeta;
 pub use span::{Aggregate, Delete, Scan, Span, Top};
-pub use sql::Sql;
+pub use sql::{QueryCommand, Sql};
 pub use txn::Txn;
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
@@ -280,6 +280,11 @@ pub enum Command {
     Operation {
         #[command(subcommand)]
         command: OperationCommand,
+    },
+    /// List and cancel running SQL statements and aggregates
+    Query {
+        #[command(subcommand)]
+        command: QueryCommand,
     },
     /// Follow and finalize an upgrade of the cluster's software
     Upgrade {

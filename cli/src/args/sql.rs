@@ -1,7 +1,8 @@
-//! `sql`.
+//! `sql` and `query`.
 
 use crate::text::At;
-use clap::Args as ClapArgs;
+use clap::{Args as ClapArgs, Subcommand};
+use isotherm_client::QueryId;
 
 #[derive(Debug, ClapArgs)]
 pub struct Sql {
@@ -19,4 +20,15 @@ pub struct Sql {
     /// Print the result again whenever it changes, until Ctrl-C; on a terminal in place
     #[arg(long, requires = "query", conflicts_with = "at")]
     pub watch: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum QueryCommand {
+    /// List the running queries, the oldest first. Only administrators see those of other users
+    List,
+    /// End a query on all nodes; its caller gets an error
+    Cancel {
+        /// An id that `query list` shows
+        id: QueryId,
+    },
 }

@@ -31,6 +31,7 @@ mod node;
 mod operation;
 mod outages;
 mod process;
+mod query;
 mod recover;
 mod redis_prefixes;
 mod scan;
@@ -135,7 +136,7 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
             UNREACHABLE
         }
         Command::Put { .. } | Command::Cas { .. } | Command::Incr { .. } => UNKNOWN,
-        Command::Ttl { .. } => UNREACHABLE,
+        Command::Ttl { .. } | Command::Query { .. } => UNREACHABLE,
         Command::Expire { .. } | Command::Persist { .. } => UNKNOWN,
         Command::Delete(delete) => delete.key.as_ref().map(|_| UNKNOWN)?,
         Command::Range { command } => match command {
@@ -238,6 +239,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Status { why_slow: true } => why_slow::run(global).await,
         Command::Range { command } => admin::range(global, command).await,
         Command::Operation { command } => operation::run(global, command).await,
+        Command::Query { command } => query::run(global, command).await,
         Command::Upgrade { command } => upgrade::run(global, command).await,
         Command::Hot { once, limit } => hot::hot(global, once, limit).await,
         Command::Heatmap { since, html } => heatmap::run(global, since, html.as_deref()).await,

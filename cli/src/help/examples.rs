@@ -125,6 +125,8 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("operation list", &["operation list"]),
     ("operation show", &["operation show 1"]),
     ("operation cancel", &["operation cancel 1"]),
+    ("query list", &["query list"]),
+    ("query cancel", &["query cancel 5f1c09a2d47be310"]),
     (
         "recover meta",
         &[

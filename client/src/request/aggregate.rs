@@ -29,6 +29,20 @@ pub struct AggregateOptions {
     pub no_index: bool,
 }
 
+/// What the list of running queries shows for an aggregate.
+fn text_of(AggregateOptions { span, query, .. }: &AggregateOptions) -> String {
+    let (start, end) = (span.start().escape_ascii(), span.end().escape_ascii());
+    let mut text = format!("aggregate {} from \"{start}\" to \"{end}\"", query.functions);
+    for (word, clause) in
+        [(" of ", &query.value), (" where ", &query.filter), (" by ", &query.group_by)]
+    {
+        if !clause.is_empty() {
+            text.extend([word, clause.as_str()]);
+        }
+    }
+    text
+}
+
 /// The result of an aggregate, with statistics.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Aggregated {
@@ -216,6 +230,7 @@ impl Client {
         };
         self.mark(TracePart::Timestamp);
         let mut keeper = Keeper::new(self.clone(), options.at.is_some());
+        let tag = self.query_tag(text_of(&options));
         // Try the newest rules first, and fall back if a node supports only the older ones.
         for rules in [Rules::Second, Rules::First] {
             let query = query.clone().under(rules);
@@ -226,6 +241,7 @@ impl Client {
                 at: at.get(),
                 rules: rules.number(),
                 no_index: options.no_index,
+                tag: Some(tag.clone()),
                 ..AggregateRequest::default()
             };
             let job = (Job::Totals(query.clone().into()), request);

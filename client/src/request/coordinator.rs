@@ -84,6 +84,8 @@ pub(super) struct Coordinator {
     connection: Arc<Connection>,
     /// What every request has beside its parts.
     template: AggregateRequest,
+    /// When the query had the age that `template` says.
+    began: Instant,
     query: Arc<Job>,
     at: Timestamp,
     /// Spans that are currently not part of a request.
@@ -112,12 +114,14 @@ impl Coordinator {
         progress: &mut (dyn FnMut(AggregateProgress) + Send),
     ) -> Result<Outcome, ClientError> {
         let (query, mut queued_until) = (Arc::new(query), None);
+        let began = Instant::now();
         loop {
             let (events, incoming) = mpsc::channel(MESSAGES_MAX);
             let coordinator = Self {
                 connection: client.connection.clone(),
                 at: Timestamp(template.at),
                 template: template.clone(),
+                began,
                 query: query.clone(),
                 open: vec![span.clone()],
                 requests: HashMap::new(),
@@ -326,11 +330,14 @@ impl Coordinator {
             version: route.descriptor.epoch.version,
             span: Some(span.into()),
         };
-        let request = AggregateRequest {
+        let mut request = AggregateRequest {
             parts: parts.iter().map(part).collect(),
             cluster_id: self.connection.router.cluster(),
             ..self.template.clone()
         };
+        if let Some(tag) = &mut request.tag {
+            tag.age_ms = tag.age_ms.saturating_add(self.began.elapsed().as_millis() as u64);
+        }
         let routes = parts.iter().map(|(route, _)| (route.descriptor.id, route.clone()));
         let routes = routes.collect();
         let open = parts.iter().map(|(_, span)| by_start(span.clone())).collect();

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use isotherm_aggregate::Job;
 use isotherm_memory::Charge;
 use isotherm_plan::{Partial, Plan, PlanError};
-use isotherm_proto::internal::AggregateRequest;
+use isotherm_proto::internal::{AggregateRequest, QueryTag};
 use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 
@@ -70,6 +70,7 @@ impl PlanReader {
         plan: &'a Plan,
         span: &'a KeyRange,
         copies: usize,
+        tag: QueryTag,
     ) -> BoxFuture<'a, Result<PlanResult, ClientError>> {
         Box::pin(async move {
             let encoded = plan
@@ -79,6 +80,7 @@ impl PlanReader {
                 plan: encoded.into(),
                 at: self.at.get(),
                 no_index: self.no_index,
+                tag: Some(tag),
                 ..AggregateRequest::default()
             };
             let job = Job::Select(plan.clone(), Vec::new());

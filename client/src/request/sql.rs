@@ -11,11 +11,15 @@ use crate::retry::Next;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_plan::PlanError;
+use isotherm_proto::QUERY_TAG_HEADER;
+use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::{self, Reason};
 use isotherm_types::{NodeId, Timestamp};
+use prost::Message;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt;
 
@@ -104,6 +108,9 @@ pub struct QueryResult {
 pub struct QueryStream {
     client: Client,
     request: v1::QueryRequest,
+    /// Without the text, which the request has.
+    tag: QueryTag,
+    began: Instant,
     responses: Option<(NodeId, Streaming<v1::QueryResponse>)>,
     header: Option<v1::QueryHeader>,
     /// Rows that the caller has got, and those that the current node has sent.
@@ -154,6 +161,8 @@ impl Client {
         let mut stream = QueryStream {
             client,
             request,
+            tag: self.query_tag(String::new()),
+            began: Instant::now(),
             responses: None,
             header: None,
             returned: 0,
@@ -271,10 +280,12 @@ impl QueryStream {
         }
         let (node, mut rpc) =
             connection.attempts().within(connection.any_gateway(&self.older)).await?;
-        match timeout(SILENCE_MAX, rpc.query(self.request.clone()))
-            .await
-            .map_err(|_| silent(node))?
-        {
+        self.tag.age_ms = self.began.elapsed().as_millis() as u64;
+        let mut request = tonic::Request::new(self.request.clone());
+        request
+            .metadata_mut()
+            .insert_bin(QUERY_TAG_HEADER, MetadataValue::from_bytes(&self.tag.encode_to_vec()));
+        match timeout(SILENCE_MAX, rpc.query(request)).await.map_err(|_| silent(node))? {
             Ok(responses) => {
                 (self.responses, self.received) = (Some((node, responses.into_inner())), 0)
             }

@@ -29,3 +29,6 @@ pub use generated::{internal, v1};
 
 /// The encoded file descriptors of all services, for server reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// The header in which the Rust client sends the [`internal::QueryTag`] of a statement, so that its retries stay one query.
+pub const QUERY_TAG_HEADER: &str = "isotherm-query-bin";

@@ -6,6 +6,7 @@ use super::resources::{busy_machine_of, throttled_share};
 use crate::problems::quoted;
 use crate::registry::NodeActivity;
 use isotherm_types::Key;
+use isotherm_types::activity::Activity;
 
 /// A key is hot with this part of the load of the cluster, if it takes this part of a core, or of a smaller quota.
 const KEY_SHARE: f64 = 0.3;
@@ -105,6 +106,23 @@ pub(super) fn hot_range(evidence: &Evidence) -> Option<Finding> {
 }
 
 pub(super) fn queries(evidence: &Evidence) -> Option<Finding> {
+    unfinished_queries(evidence).or_else(|| ended_queries(evidence))
+}
+
+/// These have no latency yet.
+fn unfinished_queries(evidence: &Evidence) -> Option<Finding> {
+    let node = evidence.node_with_most(|activity| activity.long_query_micros)?;
+    let count = node.activity.long_query_micros.div_ceil(node.activity.micros.max(1));
+    let what = format!(
+        "Totals and SQL statements run or wait for more than {} on {}, about {count} at a time.",
+        time(Activity::LONG_QUERY_MS as f64),
+        node.id
+    );
+    let remedy = "`isotherm query list` shows them, and `isotherm query cancel ID` ends one. `EXPLAIN ANALYZE` shows which rows a statement scans, and why.";
+    (count > 0).then(|| Finding::new(Cause::Queries, Some(node.id), what, remedy))
+}
+
+fn ended_queries(evidence: &Evidence) -> Option<Finding> {
     let (queries, all) = (evidence.all.queries.timed(), evidence.all.requests());
     if queries.mean_ms() < SLOW_QUERY_MS || queries.micros < all.micros / 2 {
         return None;
@@ -116,6 +134,6 @@ pub(super) fn queries(evidence: &Evidence) -> Option<Finding> {
         time(node.activity.queries.timed().mean_ms()),
         node.id
     );
-    let remedy = "`EXPLAIN ANALYZE` shows which rows a statement scans, and why. An index answers a total without a scan.";
+    let remedy = "`EXPLAIN ANALYZE` shows which rows a statement scans, and why. An index answers a total without a scan. `isotherm query list` shows what runs now.";
     Some(Finding::new(Cause::Queries, Some(node.id), what, remedy))
 }

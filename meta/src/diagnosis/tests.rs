@@ -101,6 +101,11 @@ fn slow_disk_follows_the_queries_that_take_most_of_the_time() {
 }
 
 #[test]
+fn long_queries_are_named_before_they_end() {
+    assert_eq!(causes(|all| all.nodes[1].activity.long_query_micros = 500_000), [("queries", 2)]);
+}
+
+#[test]
 fn key_is_hot_with_much_load_and_a_range_if_other_nodes_could_help() {
     assert_eq!(causes(|all| all.hottest = hottest(true, 0.4)), [("hot_key", 2)]);
     assert_eq!(causes(|all| all.hottest = hottest(true, 0.01)), [("none", 0)]);

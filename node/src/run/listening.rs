@@ -86,6 +86,7 @@ impl Listening {
             redis: services.redis.clone(),
             disk,
             requests: services.requests.clone(),
+            running: services.running.clone(),
             state: health.state.clone(),
         };
         let reporting = report(heartbeat, self.registrar, registered, servers.clone());

@@ -9,15 +9,17 @@ use crate::redis::FrontEnd;
 use crate::registration::{NodeStart, Registrar, Registration};
 use crate::request_meter::RequestMeter;
 use crate::service::{
-    MergeRpc, PieceCopies, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, Transactions, WitnessRpc,
+    MergeRpc, PieceCopies, QueryRpc, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, Transactions,
+    WitnessRpc, log_slow_query,
 };
 use crate::step_sender::StepSender;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
-use isotherm_gateway::{Gateway, RequestMemory};
+use isotherm_gateway::{Gateway, RequestMemory, RunningQueries};
 use isotherm_memory::Pool;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::merge_service_server::MergeServiceServer;
+use isotherm_proto::internal::query_service_server::QueryServiceServer;
 use isotherm_proto::internal::range_service_server::RangeServiceServer;
 use isotherm_proto::internal::replica_service_server::ReplicaServiceServer;
 use isotherm_proto::internal::witness_service_server::WitnessServiceServer;
@@ -52,6 +54,7 @@ pub struct Services {
     pub incarnations: Incarnations,
     pub redis: Arc<FrontEnd>,
     pub requests: Arc<RequestMeter>,
+    pub running: RunningQueries,
     /// Receives the messages of replicas on other nodes.
     inbox: Inbox,
     range_rpc: RangeRpc,
@@ -95,6 +98,7 @@ impl Services {
         let gateway = Gateway::new(client.clone(), stream_idle, tuning.memory());
         let health = process.health.clone();
         let health = health_service(SERVICES, move || health.ready().is_ok(), stop.clone());
+        gateway.running().log_with(log_slow_query);
         let memory = gateway.request_memory().clone();
         let kv = KvServer::new(KvGateway::new(gateway.clone()))
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
@@ -129,6 +133,7 @@ impl Services {
                 incarnations,
                 redis,
                 requests: Arc::default(),
+                running: gateway.running().clone(),
                 inbox,
                 range_rpc,
                 client,
@@ -172,6 +177,7 @@ impl Services {
             peers: self.peers.clone(),
             incarnations: self.incarnations.clone(),
             queries: Arc::new(Executor::new(store.clone(), pools.budget(Pool::Scans))),
+            running: self.running.clone(),
             transactions,
             requests: self.requests.clone(),
             relay: self.client.clone(),
@@ -219,6 +225,7 @@ fn routes(raft: Routes, range_rpc: &RangeRpc, newest: Generation) -> Result<Rout
         .add_service(InterceptedService::new(range, check.clone()))
         .add_service(InterceptedService::new(replica, check.clone()))
         .add_service(InterceptedService::new(merge, check))
+        .add_service(QueryServiceServer::new(QueryRpc(range_rpc.clone())))
         .add_service(process_service())
         .add_service(reflection))
 }

@@ -57,6 +57,17 @@ pub(super) fn query(request: Authorized<pb::AggregateRequest>) -> Result<Query, 
     })
 }
 
+/// Takes the tag of a request, or makes one for an older client. Also returns whether this node logs the query if it is slow.
+pub(super) fn take_tag(request: &mut pb::AggregateRequest) -> (pb::QueryTag, bool) {
+    let text = match (request.tag.take(), &request.query) {
+        // A statement is logged by its coordinator, and not for each page.
+        (Some(tag), query) => return (tag, query.is_some()),
+        (None, Some(_)) => "(an aggregate of an older client)",
+        (None, None) => "(a statement of an older node)",
+    };
+    (pb::QueryTag { text: text.to_owned(), ..Default::default() }, true)
+}
+
 /// The error of a query as one of a range.
 fn range_error(error: QueryError<RangeError>) -> RangeError {
     match error {

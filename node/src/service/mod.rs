@@ -5,6 +5,7 @@
 //! * `transactions`: transactions, which `isotherm_txn` coordinates, and their steps;
 //! * `routes`: descriptors, leaders and addresses of the ranges that this node hosts;
 //! * `aggregate`: aggregates over the ranges that this node leads, which `isotherm_query` computes;
+//! * `queries`: lists, cancels and logs the running queries;
 //! * `replica`: membership changes, requested from the leader by the meta service;
 //! * `merge`: the steps of merges, requested from the leader by the meta service;
 //! * `survivor`: the copies of this node, and the ranges that a recovery makes of them;
@@ -20,6 +21,7 @@ mod convert;
 #[cfg(test)]
 mod fuzz_tests;
 mod merge;
+mod queries;
 mod range;
 mod range_stream;
 mod ready;
@@ -35,6 +37,7 @@ mod write_groups;
 
 pub use backup::PieceCopies;
 pub use merge::MergeRpc;
+pub use queries::{QueryRpc, log_slow_query};
 pub use range::RangeRpc;
 pub use ready::Ready;
 pub use replica::ReplicaRpc;

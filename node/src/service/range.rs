@@ -11,6 +11,7 @@ use isotherm_gateway::{Authorized, response_channel};
 use isotherm_index::IndexStatus;
 use isotherm_proto::internal::range_service_server::RangeService;
 use isotherm_proto::internal::{self as pb};
+use isotherm_query::{QueryError, ResultSink, UserShare};
 use isotherm_rangestore::RangeError;
 use isotherm_transport::Principal;
 use isotherm_types::limits::{ADMIN_TIMEOUT, LISTED_BYTES_MAX, SPLIT_KEYS_MAX};
@@ -100,11 +101,14 @@ impl RangeService for RangeRpc {
         request: Request<pb::AggregateRequest>,
     ) -> Result<Response<Self::AggregateStream>, Status> {
         let (ready, sender) = (self.ready()?, Principal::of(&request));
-        let request = request.into_inner();
+        let mut request = request.into_inner();
         ready.check_cluster(request.cluster_id)?;
+        let (tag, is_logged) = aggregate::take_tag(&mut request);
         let request =
             Authorized::new(request, &sender).map_err(|e| RangeError::Condition(e.to_string()));
-        let query = request.and_then(aggregate::query).map_err(status)?;
+        let mut query = request.and_then(aggregate::query).map_err(status)?;
+        let running = ready.running.register(tag, &sender, is_logged);
+        query.share = running.share().map(|(user, share)| UserShare { user, share });
         let limits = ready.stream_limits(PARTIALS_WAITING_MAX, ready.queries.unread_bytes_max());
         let (outbound, responses) = response_channel(limits);
         let (queries, sink) = (
@@ -112,8 +116,16 @@ impl RangeService for RangeRpc {
             AggregateSink::new(outbound, &query, sender, ready.requests.clone()),
         );
         isotherm_task::spawn(async move {
-            queries.run(query, &sink).await;
-            sink.note_end();
+            let stopped = tokio::select! {
+                biased;
+                error = running.stopped() => Some(RangeError::Condition(error.to_string())),
+                () = queries.run(query, &sink) => None,
+            };
+            drop(running);
+            match stopped {
+                Some(error) => sink.fail(QueryError::Read(error)).await,
+                None => sink.note_end(),
+            }
         });
         Ok(Response::new(responses))
     }

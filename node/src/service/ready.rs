@@ -5,7 +5,7 @@ use super::transactions::Transactions;
 use crate::redis::FrontEnd;
 use crate::request_meter::RequestMeter;
 use isotherm_client::Client;
-use isotherm_gateway::{RequestMemory, StreamLimits};
+use isotherm_gateway::{RequestMemory, RunningQueries, StreamLimits};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
@@ -33,6 +33,8 @@ pub struct Ready {
     pub incarnations: Incarnations,
     /// Computes aggregates over the ranges that this node leads.
     pub queries: Arc<Executor<Store>>,
+    /// The queries that can be listed and cancelled.
+    pub running: RunningQueries,
     /// Coordinates transactions, and admits their steps.
     pub transactions: Arc<Transactions>,
     /// Counts latencies and failures.

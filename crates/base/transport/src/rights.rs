@@ -125,6 +125,10 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
         "isotherm.internal.v1.MembershipService",
         &[("ListMembers", Role::Admin), ("OrderMembers", Role::Admin)],
     ),
+    (
+        "isotherm.internal.v1.QueryService",
+        &[("ListQueries", Role::Client), ("CancelQuery", Role::Client)],
+    ),
     ("isotherm.internal.v1.KnownMembersService", &[("KnownMembers", Role::Client)]),
     (
         "isotherm.internal.v1.RangeRecoveryService",

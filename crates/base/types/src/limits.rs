@@ -66,6 +66,10 @@ pub const SQL_PARAMETERS_BYTES_MAX: usize = 64 * 1024;
 pub const SQL_COLUMNS_MAX: usize = 1024;
 /// Longest name of a column of a result, in bytes.
 pub const SQL_NAME_BYTES_MAX: usize = 256;
+/// The text and the user of a running query are each listed and logged with at most so many bytes.
+pub const QUERY_TAG_BYTES_MAX: usize = 1024;
+/// Most running queries that one node lists.
+pub const QUERIES_LISTED_MAX: usize = 1000;
 /// Largest row of a result, in bytes.
 pub const SQL_ROW_BYTES_MAX: usize = 2 * 1024 * 1024 + 64 * 1024;
 /// A page of a result ends with the row that reaches this size, in bytes.

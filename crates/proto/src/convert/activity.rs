@@ -24,6 +24,7 @@ impl From<&Activity> for pb::Activity {
             commits: timed(activity.commits),
             syncs: timed(activity.syncs),
             waiting_micros: activity.waiting_micros,
+            long_query_micros: activity.long_query_micros,
             quota_periods: activity.quota_periods,
             throttled_periods: activity.throttled_periods,
         }
@@ -51,6 +52,7 @@ impl From<pb::Activity> for Activity {
             commits: timed(message.commits),
             syncs: timed(message.syncs),
             waiting_micros: message.waiting_micros,
+            long_query_micros: message.long_query_micros,
             quota_periods: message.quota_periods,
             throttled_periods: message.throttled_periods,
         }

@@ -10,6 +10,7 @@ mod common;
 mod kv;
 mod meta;
 mod node;
+mod queries;
 mod redis;
 mod witness;
 
@@ -17,13 +18,14 @@ pub use bound::{Bound, FieldLimit, MessageLimit};
 pub use redis::REDIS_BODY_BYTES_MAX;
 
 /// Every string, bytes and list field with its limit, one table for each file.
-pub const FIELDS: [&[FieldLimit]; 7] = [
+pub const FIELDS: [&[FieldLimit]; 8] = [
     kv::FIELDS,
     common::FIELDS,
     node::FIELDS,
     meta::FIELDS,
     witness::FIELDS,
     redis::FIELDS,
+    queries::FIELDS,
     activity::FIELDS,
 ];
 

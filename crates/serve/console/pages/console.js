@@ -9,11 +9,12 @@ import { operations } from "./operations.js";
 import { overview } from "./overview.js";
 import { query } from "./query.js";
 import { ranges } from "./ranges.js";
+import { running } from "./running.js";
 import { settings } from "./settings.js";
 import { totals } from "./totals.js";
 
 // Each page gets its element, and returns what to call with every new state, and when it is closed.
-const PAGES = { overview, charts, load, ranges, nodes, operations, totals, query, settings };
+const PAGES = { overview, charts, load, ranges, nodes, operations, totals, query, running, settings };
 const OVERDUE_MS = 6000;
 const RETRY_MS = 3000;
 
@@ -78,7 +79,7 @@ function showAge() {
 function admit(asAdministrator) {
     if (isAdministrator === asAdministrator) return;
     isAdministrator = asAdministrator;
-    pages = isAdministrator ? PAGES : { query };
+    pages = isAdministrator ? PAGES : { query, running };
     const titles = Object.keys(pages).map((name) => element("a", { href: `#${name}` }, name[0].toUpperCase() + name.slice(1)));
     document.getElementById("pages").replaceChildren(...titles);
     if (!isAdministrator) {

@@ -6,8 +6,8 @@ import { ago, duration, element, keyText, short, timeText } from "./heat-map.js"
 export { ago, duration, element, keyText, short, timeText };
 
 /** Reads a path of the API. Fails with the text of the error. */
-export async function read(path) {
-    const response = await fetch(path);
+export async function read(path, options = {}) {
+    const response = await fetch(path, options);
     const value = await response.json().catch(() => ({ error: `${response.status} ${response.statusText}` }));
     if (!response.ok) throw new Error(value.error);
     return value;

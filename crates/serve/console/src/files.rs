@@ -38,6 +38,7 @@ const FILES: &[PageFile] = files! {
     "query-result.js": SCRIPT,
     "query.js": SCRIPT,
     "ranges.js": SCRIPT,
+    "running.js": SCRIPT,
     "settings.js": SCRIPT,
     "totals.js": SCRIPT,
     "vendor/uPlot.iife.min.js": SCRIPT,

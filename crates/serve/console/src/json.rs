@@ -3,8 +3,8 @@
 use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
     ActivityColumn, ActivityHistory, ClusterHealth, Decision, HotKey, HotPrefix, Index, LoadEvent,
-    LoadHistory, NodeStatus, Operation, RangeIndex, RangeLoad, RangeLocation, Rates, Rule, Setting,
-    SpanLoad, ZoneSurvival,
+    LoadHistory, NodeStatus, Operation, QueryList, RangeIndex, RangeLoad, RangeLocation, Rates,
+    Rule, Setting, SpanLoad, ZoneSurvival,
 };
 use isotherm_types::labels::zone_of;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
@@ -18,6 +18,21 @@ pub fn digits(number: u64) -> Value {
 /// A key.
 pub fn key(key: &[u8]) -> String {
     hex::encode(key)
+}
+
+/// The running queries, and the nodes whose queries may be missing.
+pub fn queries(list: &QueryList) -> Value {
+    let queries = list.queries.iter().map(|query| {
+        json!({
+            "id": query.id.to_string(),
+            "user": query.user,
+            "text": query.text,
+            "age_ms": query.age.as_millis() as u64,
+            "nodes": query.nodes.iter().map(|node| node.get()).collect::<Value>(),
+        })
+    });
+    let missing = list.missing.iter().map(|(node, why)| json!({"node": node.get(), "why": why}));
+    json!({"queries": queries.collect::<Value>(), "missing": missing.collect::<Value>()})
 }
 
 /// The state of the whole cluster.

@@ -1,4 +1,4 @@
-//! The console: pages that show in a browser what a cluster does. It changes nothing.
+//! The console: pages that show in a browser what a cluster does. It changes no data and no setting.
 //!
 //! Every process of a cluster serves it on its HTTP port, and `isotherm console` on the machine of an operator. The data
 //! come from the meta service, through the Rust client.
@@ -9,7 +9,8 @@
 //! | `/api/live` | the state of the cluster and its diagnosis, every two seconds (server-sent events) |
 //! | `/api/load/MS` | the load of all keys since a time, in milliseconds since 1970 |
 //! | `/api/activity/MS` | latencies, failures, resources, hot prefixes and events since such a time |
-//! | `/api/query` | the results of a SQL statement (`POST`); the only data that is not just for administrators |
+//! | `/api/query` | the results of a SQL statement (`POST`), for every user |
+//! | `/api/running`, `/api/running/ID` | the running queries, of which users see their own; `DELETE` cancels one |
 //! | `/api/ranges` | the first ranges, the hottest before the others, with their hot keys and the last decision about each |
 //! | `/api/ranges/ID` | the hot keys of a range, and the recent decisions about it |
 //! | `/api/keys/KEY` | the range of a key, which is given in hexadecimal |

@@ -93,7 +93,8 @@ pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Respo
             "too many queries are open at this process: close some, or use the console of another";
         return refusal(StatusCode::SERVICE_UNAVAILABLE, why);
     };
-    let (client, sql) = (queries.client.clone(), sql.to_owned());
+    let user = viewer.peer().map(|peer| peer.name.clone());
+    let (client, sql) = (queries.client.for_user(user), sql.to_owned());
     let statement = Statement {
         refresh: Refresh::new(client.clone()),
         client,

@@ -5,22 +5,24 @@ use crate::query::{self, Queries};
 use crate::{activity_json, json};
 use axum::Router;
 use axum::extract::{Path, Request, State};
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{Extensions, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use futures::{Stream, StreamExt, stream};
 use isotherm_client::aggregate::{Figure, GroupResult, QueryText};
 use isotherm_client::{
     AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, HotKey, HotRange, KeyRange,
-    RangeLocation,
+    QueryId, RangeLocation,
 };
+use isotherm_net::{Peer, Role};
 use isotherm_types::RangeId;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -40,6 +42,8 @@ const GROUPS_LISTED_MAX: usize = 20;
 const GROUPS_READ_MAX: u32 = 100_000;
 /// Most totals that are computed at the same time.
 const TOTALS_MAX: usize = 2;
+/// Most lists of running queries that are gathered at the same time.
+const LISTS_MAX: usize = 4;
 /// Headers of every response: the page uses nothing but its own files, and no other site may show it.
 const HEADERS: [(HeaderName, &str); 4] = [
     (
@@ -57,6 +61,7 @@ struct Console {
     /// A long history has about 100 MB while it is sent.
     histories: Semaphore,
     totals: Semaphore,
+    lists: Semaphore,
 }
 
 type Shared = State<Arc<Console>>;
@@ -94,19 +99,22 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<(Router, Router), ClientE
     let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() })?;
     let queries = Arc::new(Queries::new(client.clone()));
     let free_pages = Arc::new(Semaphore::new(PAGES_MAX));
-    let console = Console {
+    let console = Arc::new(Console {
         client,
         free_pages,
         histories: Semaphore::new(HISTORIES_MAX),
         totals: Semaphore::new(TOTALS_MAX),
-    };
+        lists: Semaphore::new(LISTS_MAX),
+    });
     let find = |Path(name): Path<String>| async move { file(&name).ok_or(StatusCode::NOT_FOUND) };
     let path = |path: &str| format!("{base}{path}");
     let for_users = Router::new()
         .route(&path("/"), get(|| async { INDEX }))
         .route(&path("/console/{*name}"), get(find))
-        .route(&path("/api/query"), post(query::run))
-        .with_state(queries);
+        .route(&path("/api/query"), post(query::run).with_state(queries))
+        .route(&path("/api/running"), get(running))
+        .route(&path("/api/running/{id}"), delete(cancel))
+        .with_state(console.clone());
     let for_administrators = Router::new()
         .route(&path("/api/live"), get(live))
         .route(&path("/api/load/{after_ms}"), get(load))
@@ -118,7 +126,7 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<(Router, Router), ClientE
         .route(&path("/api/indexes/{name}"), get(totals))
         .route(&path("/api/indexes/{name}/{position}"), get(sorted_totals))
         .route(&path("/api/settings"), get(settings))
-        .with_state(Arc::new(console));
+        .with_state(console);
     let guarded = |routes: Router| {
         routes
             .layer(from_fn(only_own_requests))
@@ -334,6 +342,28 @@ fn by_result(groups: Vec<GroupResult>, position: usize) -> Result<Vec<GroupResul
     let mut groups = groups.into_iter().map(with_result).collect::<Result<Vec<_>, _>>()?;
     groups.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     Ok(groups.into_iter().map(|(_, group)| group).collect())
+}
+
+/// The name of a viewer who is no administrator. The nodes cannot restrict that viewer, because they see only this process.
+fn restricted_to(request: &Extensions) -> Option<Arc<str>> {
+    let (viewer, _) = request.get::<(Peer, SocketAddr)>()?;
+    (viewer.role < Role::Admin).then(|| viewer.name.clone())
+}
+
+async fn running(State(console): Shared, request: Extensions) -> Answer {
+    let _turn = console.lists.acquire().await;
+    let list = console.client.admin().queries(restricted_to(&request).as_deref()).await;
+    Answer(list.map(|list| json::queries(&list)))
+}
+
+/// A page of another site can send `DELETE` only with a permission, which it never gets.
+async fn cancel(State(console): Shared, Path(id): Path<String>, request: Extensions) -> Answer {
+    let (admin, user) = (console.client.admin(), restricted_to(&request));
+    let cancelled = match id.parse::<QueryId>() {
+        Ok(id) => admin.cancel_query(id, user.as_deref()).await,
+        Err(error) => Err(error),
+    };
+    Answer(cancelled.map(|()| json!({"cancelled": id})))
 }
 
 async fn settings(State(console): Shared) -> Answer {

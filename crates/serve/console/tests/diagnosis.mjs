@@ -13,7 +13,7 @@ import { chromium } from "playwright-core";
 
 const { BIN = "", CHROMIUM, DIAGNOSIS_PORT = "", PAGES_DIR } = process.env;
 const QUIET = ["quic", "background-networking", "component-update", "sync"].map((what) => `--disable-${what}`);
-const PAGES = ["overview", "charts", "charts/1", "load", "ranges", "ranges/1", "nodes", "operations", "totals", "query", "settings"];
+const PAGES = ["overview", "charts", "charts/1", "load", "ranges", "ranges/1", "nodes", "operations", "totals", "query", "running", "settings"];
 const META = ["--meta", `127.0.0.1:${DIAGNOSIS_PORT}`];
 /** The time from a fault to its sentence on the page. */
 const NOTICED_MS = 15_000;
@@ -271,7 +271,7 @@ test("a live query waits for a range without a quorum, but ends with a wrong sta
     assert.ok(await page.isDisabled("button:text('Stop')"));
 });
 
-test("a user who is no administrator gets only the page Query", async (t) => {
+test("a user who is no administrator gets only the pages Query and Running", async (t) => {
     const { page, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 1");
     let refused = 0;
     // What a cluster with certificates answers to such a user.
@@ -286,7 +286,7 @@ test("a user who is no administrator gets only the page Query", async (t) => {
     await sees("#result td", "700");
     await open("ranges");
     await sleep(4000);
-    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query"]);
+    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query", "Running"]);
     assert.equal(await page.locator("[role=alert]").count(), 0);
     assert.equal(refused, 1);
 });

@@ -13,6 +13,7 @@ use crate::request::{
     SetTtl, Transact, WriteOne, with_ttl,
 };
 use crate::responses::{ResponseStream, StreamLimits, response_channel};
+use crate::running::RunningQueries;
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
 use crate::watches::STREAMS_MAX;
 use crate::write_kind::{Kind, other_result, written};
@@ -22,6 +23,7 @@ use isotherm_client::{
     RangeIndex, RowReader, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
 };
 use isotherm_memory::{BytesHeld, Charge, MemoryPlan, Pool};
+use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
 use std::sync::Arc;
@@ -66,6 +68,7 @@ pub struct Gateway {
     pub(crate) client: Client,
     pub(crate) pools: Arc<Pools>,
     idle: Duration,
+    running: RunningQueries,
     /// One permit for each watch or live total.
     pub(crate) watches: Arc<Semaphore>,
 }
@@ -75,12 +78,22 @@ impl Gateway {
     pub fn new(client: Client, idle: Duration, memory: MemoryPlan) -> Self {
         let (pools, watches) =
             (Arc::new(Pools::new(memory)), Arc::new(Semaphore::new(STREAMS_MAX)));
-        Self { client, pools, idle, watches }
+        Self { client, pools, idle, running: RunningQueries::default(), watches }
     }
 
     /// A gateway with the same memory over another client.
     pub fn with_client(&self, client: Client) -> Self {
         Self { client, ..self.clone() }
+    }
+
+    /// The same gateway, whose aggregates belong to `sender`.
+    pub fn for_sender(&self, sender: &Principal) -> Self {
+        self.with_client(self.client.for_user(sender.peer().map(|peer| peer.name.clone())))
+    }
+
+    /// The running queries of this node.
+    pub fn running(&self) -> &RunningQueries {
+        &self.running
     }
 
     /// The sizes of the pools of this node.

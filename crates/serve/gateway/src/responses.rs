@@ -70,6 +70,10 @@ impl<T, E> Queue<T, E> {
 impl<T, E: From<GatewayError>> Queue<T, E> {
     fn end(&self, error: GatewayError) {
         metrics::counter!(names::STREAMS_GIVEN_UP).increment(1);
+        self.abort(error);
+    }
+
+    fn abort(&self, error: GatewayError) {
         *self.end.lock() = Some(error.into());
         self.is_ended.store(true, Ordering::SeqCst);
         self.close();
@@ -219,6 +223,11 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
             self.note_if_read();
             let _ = self.items.try_send(item);
         }
+    }
+
+    /// Ends the stream with an error in place of the queued messages.
+    pub(crate) fn abort(&self, error: GatewayError) {
+        self.queue.abort(error);
     }
 
     /// Ends the stream with an error after the queued messages. If the client does not read, the queued

@@ -6,12 +6,14 @@ use crate::execute::Gateway;
 use crate::explain::WorkDone;
 use crate::pools::{SMALL_BYTES, wait_for};
 use crate::request::{Access, Now, UsesData};
+use crate::running::Running;
 use isotherm_client::{ErrorKind, PlanReader, PlanResult, ScanOptions};
 use isotherm_memory::{BytesHeld, Charge, Pool};
 use isotherm_plan::value::Value;
+use isotherm_proto::internal::QueryTag;
 use isotherm_sql::{Context, Cursor, Mode, Sample, SqlError, Statement, Warning};
 use isotherm_transport::Principal;
-use isotherm_types::limits::SQL_BYTES_MAX;
+use isotherm_types::limits::{QUERY_TAG_BYTES_MAX, SQL_BYTES_MAX};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -64,6 +66,7 @@ impl UsesData for Statement {
 pub struct SqlRun {
     gateway: Gateway,
     reader: PlanReader,
+    pub(crate) running: Arc<Running>,
     /// The authorized keys.
     span: Option<KeyRange>,
     namespace_bytes: usize,
@@ -112,6 +115,31 @@ impl Gateway {
         request: SqlRequest,
         sender: &Principal,
     ) -> Result<SqlRun, GatewayError> {
+        self.tagged_query(request, sender, QueryTag::default()).await
+    }
+
+    /// The same for a statement to which its client has given an id, an age or a user.
+    pub(crate) async fn tagged_query(
+        &self,
+        request: SqlRequest,
+        sender: &Principal,
+        tag: QueryTag,
+    ) -> Result<SqlRun, GatewayError> {
+        let text = request.sql.chars().take(QUERY_TAG_BYTES_MAX + 1).collect();
+        let running = Arc::new(self.running().register(QueryTag { text, ..tag }, sender, true));
+        tokio::select! {
+            biased;
+            error = running.stopped() => Err(error),
+            run = self.plan_query(request, sender, running.clone()) => run,
+        }
+    }
+
+    async fn plan_query(
+        &self,
+        request: SqlRequest,
+        sender: &Principal,
+        running: Arc<Running>,
+    ) -> Result<SqlRun, GatewayError> {
         let SqlRequest { sql, parameters, at, no_index, timeout, namespace } = request;
         Authorized::precheck(&Now, sender)?;
         let own_bytes = STATEMENT_BYTES + parameters.iter().map(Value::heap_bytes).sum::<usize>();
@@ -132,6 +160,7 @@ impl Gateway {
         let mut run = SqlRun {
             gateway: self.clone(),
             reader,
+            running,
             span: statement.span().cloned(),
             namespace_bytes,
             mode: statement.mode(),
@@ -181,6 +210,18 @@ impl SqlRun {
         &mut self,
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Option<T>, GatewayError> {
+        let running = self.running.clone();
+        tokio::select! {
+            biased;
+            error = running.stopped() => Err(error),
+            rows = self.rows_or_explanation(convert) => rows,
+        }
+    }
+
+    async fn rows_or_explanation<T: Send + 'static>(
+        &mut self,
+        convert: fn(Vec<Vec<Value>>) -> T,
+    ) -> Result<Option<T>, GatewayError> {
         if self.mode == Mode::Rows {
             return self.rows(convert).await;
         }
@@ -213,7 +254,9 @@ impl SqlRun {
             let copies = if cursor.sorted_groups_max() > SORTED_GROUPS_FEW { 3 } else { 1 };
             let mut read = match cursor.next_read() {
                 _ if cursor.has_rows() => None,
-                Some((plan, Some(span))) => Some(self.reader.read(plan, span, copies).await?),
+                Some((plan, Some(span))) => {
+                    Some(self.reader.read(plan, span, copies, self.running.tag()).await?)
+                }
                 Some((_, None)) => Some(PlanResult::default()),
                 None => return Ok(None),
             };

@@ -20,6 +20,7 @@ fn key(n: usize) -> String {
 async fn start() -> (Operated, Client) {
     let operator = Operated::start_empty(with_redis(1)).await;
     operator.ok("config set scheduler.enabled false");
+    operator.ok("config set query.log_after 1s");
     let client = client(&operator.cluster);
     for first in (0..ROWS).step_by(1000) {
         let writes = (first..first + 1000).map(|n| Write::put(key(n), format!("{n:a>1000}")));
@@ -70,6 +71,7 @@ async fn sql_client_that_leaves_ends_its_scan() {
     let likes = ('b'..='z').map(|last| format!("_value LIKE '%{}{last}%'", "a_".repeat(10)));
     let slow = format!("SELECT count(*) FROM wide WHERE {}", Vec::from_iter(likes).join(" OR "));
     abandon(&operator, client.query(slow.as_str())).await;
+    cancel(&operator, &client, &slow).await;
 
     operator.ok("config set redis.prefixes 0=wide/");
     eventually(PATIENCE, async || {
@@ -79,6 +81,22 @@ async fn sql_client_that_leaves_ends_its_scan() {
     .await;
     let (mut redis, slow) = (operator.cluster.redis(FIRST).await, slow.replace("wide", "\"\""));
     abandon(&operator, async move { redis.call(&["ISO.QUERY", &slow]).await }).await;
+}
+
+/// Cancels the statement `slow` when it is old enough for the log.
+async fn cancel(operator: &Operated, client: &Client, slow: &str) {
+    let mut stream = client.query_stream(slow).await.unwrap();
+    let is_old = |query: &serde_json::Value| query["age_ms"].as_u64() > Some(1000);
+    let listed =
+        operator.until("query list -o json", |listed| is_old(&listed.json()["queries"][0])).json();
+    let [query] = listed["queries"].as_array().unwrap().as_slice() else { panic!("{listed}") };
+    assert!(query["text"].as_str().unwrap().starts_with("SELECT count(*) FROM wide"), "{query}");
+    let id = query["id"].as_str().unwrap();
+    operator.ok(&format!("query cancel {id}"));
+    let error = stream.next_rows().await.unwrap_err();
+    assert!(error.kind == ErrorKind::Condition && error.message.contains("cancelled"), "{error:?}");
+    operator.until("query list -o json", |listed| listed.json()["queries"][0].is_null());
+    assert!(operator.log(FIRST).contains(id), "the slow query was not logged");
 }
 
 /// Drops `query` once its scan runs, which must then end before the last row.

@@ -32,6 +32,8 @@ pub struct Activity {
     pub syncs: Timed,
     /// The time that all requests together have waited for transactions, estimated from samples.
     pub waiting_micros: u64,
+    /// The same for unfinished queries that are older than [`Self::LONG_QUERY_MS`].
+    pub long_query_micros: u64,
     /// Periods of the CPU quota in which the process ran.
     pub quota_periods: u64,
     /// Those in which it was stopped because it had used its quota.
@@ -39,6 +41,9 @@ pub struct Activity {
 }
 
 impl Activity {
+    /// From this age on a query counts as slow before it has ended.
+    pub const LONG_QUERY_MS: u64 = 1000;
+
     /// Adds the counts of `other`, and its time.
     pub fn add(&mut self, other: &Self) {
         self.reads.add(&other.reads);
@@ -54,6 +59,7 @@ impl Activity {
             (&mut self.refused_disk_full, other.refused_disk_full),
             (&mut self.refused_no_leader, other.refused_no_leader),
             (&mut self.waiting_micros, other.waiting_micros),
+            (&mut self.long_query_micros, other.long_query_micros),
             (&mut self.quota_periods, other.quota_periods),
             (&mut self.throttled_periods, other.throttled_periods),
         ] {

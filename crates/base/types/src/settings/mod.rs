@@ -127,6 +127,26 @@ settings! {
         help: "Cold neighbours that would be larger than this together stay two; at least 1MiB. Unless \
                this is set, it grows with the limit for splits.",
     }
+    QUERY_LOG_AFTER: Option<Duration> {
+        name: "query.log_after",
+        default: "10s",
+        parse: duration_or_off,
+        help: "A SQL statement or an aggregate that took this long is logged with its user and text; from 1s to 30d, \
+               or `off`.",
+    }
+    QUERY_TIME_MAX: Option<Duration> {
+        name: "query.time_max",
+        default: "off",
+        parse: duration_or_off,
+        help: "A SQL statement or an aggregate fails after this time, which includes its waits; from 1s to 30d, or `off`.",
+    }
+    QUERY_USER_SHARE: f64 {
+        name: "query.user_share",
+        default: "1",
+        parse: |value| number(value, 0.05..=1.0),
+        help: "The share that one user may take of a node's 16 places for queries, and of their queue; from 0.05 \
+               to 1. Needs certificates.",
+    }
     REPLICA_DEAD_AFTER_MS: u64 {
         name: "replica.dead_after",
         default: "5m",

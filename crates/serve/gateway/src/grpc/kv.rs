@@ -168,12 +168,12 @@ impl Kv for KvGateway {
     }
 
     async fn aggregate(&self, r: Request<pb::AggregateRequest>) -> Reply<Self::AggregateStream> {
-        Ok(Response::new(self.0.aggregate(authorize(r, aggregate)?)?))
+        let gateway = self.0.for_sender(&Principal::of(&r));
+        Ok(Response::new(gateway.aggregate(authorize(r, aggregate)?)?))
     }
 
     async fn query(&self, r: Request<pb::QueryRequest>) -> Reply<Self::QueryStream> {
-        let sender = Principal::of(&r);
-        Ok(Response::new(query::start(self.0.clone(), r.into_inner(), sender)))
+        Ok(Response::new(query::start(self.0.clone(), r)))
     }
 
     async fn watch(&self, r: Request<pb::WatchRequest>) -> Reply<Self::WatchStream> {
@@ -184,7 +184,8 @@ impl Kv for KvGateway {
         &self,
         r: Request<pb::AggregateRequest>,
     ) -> Reply<Self::AggregateStream> {
-        Ok(Response::new(self.1.aggregate(&self.0, authorize(r, aggregate)?)?))
+        let sender = Principal::of(&r);
+        Ok(Response::new(self.1.aggregate(&self.0, authorize(r, aggregate)?, &sender)?))
     }
 
     async fn watch_query(&self, r: Request<pb::QueryRequest>) -> Reply<Self::QueryStream> {

@@ -37,6 +37,7 @@ impl Live {
         &self,
         gateway: &Gateway,
         options: Authorized<AggregateOptions>,
+        sender: &Principal,
     ) -> Result<ResponseStream<pb::AggregateResponse, Status>, GatewayError> {
         let options = options.into_inner();
         if options.at.is_some() {
@@ -46,9 +47,11 @@ impl Live {
         // Not the text of the span, which different spans can share.
         let AggregateOptions { span, query, no_index, .. } = &options;
         let name = format!("{:?} {:?} {query:?} {no_index}", span.start(), span.end()).into_bytes();
+        // Later runs can serve several users, so none of them may cancel one.
+        let first = Box::pin(aggregate(gateway.for_sender(sender), options.clone()));
         let own = gateway.clone();
         let compute = move || -> Computing<_> { Box::pin(aggregate(own.clone(), options.clone())) };
-        self.aggregates.subscribe(gateway, name, compute(), compute)
+        self.aggregates.subscribe(gateway, name, first, compute)
     }
 
     pub async fn query(

@@ -5,6 +5,8 @@ use crate::execute::Gateway;
 use crate::responses::{ResponseSender, ResponseStream, response_channel};
 use crate::sql::{SqlRequest, SqlRun, SqlSummary};
 use isotherm_plan::value::{Exact, Time, Value};
+use isotherm_proto::QUERY_TAG_HEADER;
+use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::sql_value::Kind;
@@ -14,7 +16,7 @@ use isotherm_types::Timestamp;
 use isotherm_types::limits::SQL_PARAMETERS_MAX;
 use prost::Message;
 use std::time::Duration;
-use tonic::Status;
+use tonic::{Request, Status};
 
 const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
 
@@ -23,13 +25,15 @@ type Responses = ResponseSender<pb::QueryResponse, Status>;
 /// Starts a statement, which ends when the stream is dropped. All errors arrive in the stream.
 pub(super) fn start(
     gateway: Gateway,
-    request: pb::QueryRequest,
-    sender: Principal,
+    request: Request<pb::QueryRequest>,
 ) -> ResponseStream<pb::QueryResponse, Status> {
+    let tag = request.metadata().get_bin(QUERY_TAG_HEADER);
+    let tag = tag.and_then(|tag| QueryTag::decode(tag.to_bytes().ok()?).ok()).unwrap_or_default();
+    let (sender, request) = (Principal::of(&request), request.into_inner());
     let (responses, stream) = response_channel(gateway.stream_limits());
     isotherm_task::spawn(async move {
         let sent = tokio::select! {
-            sent = send_all(&gateway, request, &sender, &responses) => sent,
+            sent = send_all(&gateway, request, &sender, tag, &responses) => sent,
             () = keep_alive(&responses) => Ok(()),
         };
         if let Err(error) = sent {
@@ -56,13 +60,24 @@ async fn send_all(
     gateway: &Gateway,
     request: pb::QueryRequest,
     sender: &Principal,
+    tag: QueryTag,
     responses: &Responses,
 ) -> Result<(), GatewayError> {
-    let mut run = gateway.query(sql_request(request)?, sender).await?;
+    let mut run = gateway.tagged_query(sql_request(request)?, sender, tag).await?;
+    let running = run.running.clone();
     let mut next = Some(header(&run));
     while let Some(part) = next {
         let held = run.holds_rows().then(|| gateway.pools.queries.budget());
-        if !responses.giving_way(held, send(responses, part)).await {
+        let is_sent = tokio::select! {
+            biased;
+            is_sent = responses.giving_way(held, send(responses, part)) => is_sent,
+            error = running.stopped() => {
+                // Behind unread rows the error could turn into that of an idle stream, which clients resume.
+                responses.abort(error);
+                false
+            }
+        };
+        if !is_sent {
             return Ok(());
         }
         next = run.next_rows(rows).await?;

@@ -42,7 +42,8 @@ async fn compute(
     let options = AggregateOptions { span, query, at, no_index: false };
     let request =
         Authorized::new(options, &database.sender).map_err(|error| error_reply(error, false))?;
-    match timeout(TIME_MAX, database.gateway.aggregate_groups(request)).await {
+    let gateway = database.gateway.for_sender(&database.sender);
+    match timeout(TIME_MAX, gateway.aggregate_groups(request)).await {
         Ok(computed) => computed.map_err(|error| error_reply(error, false)),
         Err(_) => Err(Reply::error(format!(
             "ERR the total was not complete after {TIME_MAX:?}: create an index, or use `isotherm aggregate`"

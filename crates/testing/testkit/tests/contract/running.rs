@@ -242,6 +242,7 @@ pub const RUNNING: &[Row] = &[
     row("operation list", 0, "[{…\"kind\":\"merge\",…\"state\":\"done\",…}]\n", ""),
     row("operation show 1", 0, "{…\"id\":1,\"kind\":\"merge\",…}\n", ""),
     row("operation show 99", 4, "", "isotherm: there is no operation 99\n"),
+row("query cancel 0000000000000099", 4, "", "isotherm: there is no running query 0000000000000099: see `isotherm query list`\n"),
     row("operation cancel 99", 4, "", "isotherm: there is no operation 99\n"),
     row("user create shop", 0, "", ""),
     row("user create shop", 5, "", "isotherm: there is a user shop already\n"),

@@ -251,6 +251,8 @@ pub const NO_CLUSTER: &[Row] = &[
     row("operation list", 3, "", NO_PROCESS),
     row("operation show 1", 3, "", NO_PROCESS),
     row("operation cancel 1", 3, "", NO_PROCESS),
+    row("query list", 3, "", NO_PROCESS),
+    row("query cancel 0000000000000001", 3, "", NO_PROCESS),
     row("upgrade status", 3, "", NO_PROCESS),
     row("upgrade finalize", 3, "", NO_PROCESS),
     row("recover plan $DIR/plan.json", 3, "", NO_PROCESS),

@@ -15,12 +15,14 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 /// Methods that every user with some right may call. They neither take nor return keys of others; routes are clipped.
-const WITHOUT_KEYS: [&str; 12] = [
+const WITHOUT_KEYS: [&str; 14] = [
     "Timestamp",
     "Hold",
     "Release",
     "OpenSession",
     "ListRoutes",
+    "ListQueries",
+    "CancelQuery",
     "Members",
     "KnownMembers",
     "GetRanges",

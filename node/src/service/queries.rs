@@ -1,0 +1,49 @@
+//! Shows the queries of this node to users and operators: on request, and in the log.
+
+use super::range::RangeRpc;
+use isotherm_client::QueryId;
+use isotherm_net::{AuditKind, Role};
+use isotherm_proto::internal as pb;
+use isotherm_proto::internal::query_service_server::QueryService;
+use isotherm_transport::Principal;
+use tonic::{Request, Response, Status};
+
+/// Lists and cancels queries.
+pub struct QueryRpc(pub RangeRpc);
+
+#[tonic::async_trait]
+impl QueryService for QueryRpc {
+    async fn list_queries(
+        &self,
+        request: Request<pb::ListQueriesRequest>,
+    ) -> Result<Response<pb::ListQueriesResponse>, Status> {
+        let (ready, sender) = (self.0.ready()?, Principal::of(&request));
+        let pb::ListQueriesRequest { cluster_id, user } = request.into_inner();
+        ready.check_cluster(cluster_id)?;
+        Ok(Response::new(ready.running.list(&sender, user)))
+    }
+
+    async fn cancel_query(
+        &self,
+        request: Request<pb::CancelQueryRequest>,
+    ) -> Result<Response<pb::CancelQueryResponse>, Status> {
+        let (ready, sender) = (self.0.ready()?, Principal::of(&request));
+        let pb::CancelQueryRequest { cluster_id, user, id } = request.into_inner();
+        ready.check_cluster(cluster_id)?;
+        // The server audits only the methods that need an administrator.
+        if sender.peer().is_some_and(|peer| peer.role == Role::Admin) {
+            sender.audit(
+                AuditKind::Admin,
+                &[("path", "/isotherm.internal.v1.QueryService/CancelQuery")],
+            );
+        }
+        let was_running = ready.running.cancel(id, &sender, user);
+        Ok(Response::new(pb::CancelQueryResponse { was_running }))
+    }
+}
+
+/// The texts are quoted, so that they cannot forge a line of the log.
+pub fn log_slow_query(query: &pb::QueryTag, unlogged: u64) {
+    let (id, took_ms) = (QueryId(query.id), query.age_ms);
+    tracing::info!(%id, user = ?query.user, took_ms, text = ?query.text, unlogged, "slow query");
+}
