@@ -108,7 +108,7 @@ impl Turn {
     /// Takes that place if one is free. Returns whether the query has it.
     pub fn try_rows(&self) -> bool {
         // A task that has used its budget of Tokio would find no place.
-        tokio::task::unconstrained(self.rows()).now_or_never().is_some()
+        tokio::task::coop::unconstrained(self.rows()).now_or_never().is_some()
     }
 
     /// Waits until a slice may be read. For [`BRIEF_TIME`], a query without a place gets a permit for each slice.

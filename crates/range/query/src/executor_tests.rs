@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tokio::task::unconstrained;
+use tokio::task::coop::unconstrained;
 
 const RANGE: RangeId = RangeId(7);
 /// Ranges with the same rows, which have an index or cached columns.

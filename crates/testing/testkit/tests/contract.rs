@@ -133,6 +133,9 @@ fn every_command_and_every_exit_code_has_a_row() {
         "node decommission",
         "operation",
         "operation cancel",
+        "query",
+        // Queries have random ids: see `sql_failures.rs`.
+        "query cancel",
         "range",
         "range move",
         "recover",

@@ -106,6 +106,7 @@ fn commands(file: &Path) -> Vec<Vec<String>> {
         "operation list",
         "operation show 1",
         "operation cancel 1",
+        "query list",
         "node list",
         "node show 1",
         "node undrain 1",

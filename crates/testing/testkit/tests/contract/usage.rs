@@ -104,6 +104,8 @@ pub const USAGE: &[Row] = &[
     row("node show x", 2, "", "error: invalid value 'x'…not a node…"),
     row("operation", 2, "", "error: …requires a subcommand…"),
     row("operation show x", 2, "", "error: invalid value 'x'…"),
+    row("query", 2, "", "error: …requires a subcommand…"),
+    row("query cancel x", 2, "", "error: invalid value 'x'…"),
     row("recover", 2, "", "error: …requires a subcommand…"),
     row("recover apply $DIR/no-plan", 2, "", "isotherm: cannot read $DIR/no-plan: …"),
     row("upgrade", 2, "", "error: …requires a subcommand…"),

@@ -70,6 +70,7 @@ const READS: &[&str] = &[
     "range explain r1",
     "operation list",
     "operation show 1",
+    "query list",
     "upgrade status",
     "hot --once",
     "heatmap",
