@@ -3,8 +3,11 @@
 import json
 import subprocess
 import tempfile
+import threading
 import unittest
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from unittest.mock import patch
 
 DEPLOY = Path(__file__).resolve().parent.parent
 CHART = DEPLOY / "helm/isotherm"
@@ -30,9 +33,10 @@ def parse(text):
 
 
 class Release:
-    def __init__(self, **values):
-        text = run("helm", "template", "db", CHART, *OPTIONS, stdin=json.dumps(values))
-        self.specs = {(found["kind"], found["metadata"]["name"]): found["spec"] for found in parse(text)}
+    def __init__(self, *flags: str, **values: object) -> None:
+        text = run("helm", "template", "db", CHART, *OPTIONS, *flags, stdin=json.dumps(values))
+        self.objects = {(found["kind"], found["metadata"]["name"]): found for found in parse(text)}
+        self.specs = {name: found["spec"] for name, found in self.objects.items() if "spec" in found}
 
     def pod(self, kind):
         return self.specs["StatefulSet", f"db-{kind}"]["template"]
@@ -41,9 +45,50 @@ class Release:
         return self.pod(kind)["spec"]["containers"][0]
 
 
+class FiveNodes(BaseHTTPRequestHandler):
+    """As much of the API of Kubernetes as helm needs to find a release with five nodes."""
+
+    def do_GET(self) -> None:
+        kinds = {
+            "v1": ["Service", "ConfigMap"],
+            "apps/v1": ["StatefulSet", "Deployment"],
+            "policy/v1": ["PodDisruptionBudget"],
+        }
+        groups = [{"name": g, "versions": [{"groupVersion": f"{g}/v1", "version": "v1"}]} for g in ["apps", "policy"]]
+        nodes = {"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": {"replicas": 5}}
+        pages: dict[str, object] = {
+            "/version": {"major": "1", "minor": "31", "gitVersion": "v1.31.0"},
+            "/api": {"versions": ["v1"]},
+            "/apis": {"groups": groups},
+            "/apis/apps/v1/namespaces/shop/statefulsets/db-node": nodes,
+        }
+        for group, names in kinds.items():
+            resources = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in names]
+            pages["/api/v1" if group == "v1" else f"/apis/{group}"] = {"groupVersion": group, "resources": resources}
+        found = pages.get(self.path.partition("?")[0])
+        self.send_response(200 if found else 404)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(found).encode())
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+def upgrade_of_five_nodes(**values: object) -> Release:
+    with ThreadingHTTPServer(("127.0.0.1", 0), FiveNodes) as server, tempfile.TemporaryDirectory() as cache:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        try:
+            api = f"--kube-apiserver=http://127.0.0.1:{server.server_port}"
+            with patch.dict("os.environ", KUBECONFIG="/dev/null", KUBECACHEDIR=cache):
+                return Release("--dry-run=server", "--is-upgrade", "--disable-openapi-validation", api, **values)
+        finally:
+            server.shutdown()
+
+
 class Chart(unittest.TestCase):
     def test_passes_helm_lint(self):
-        for values in [{}, MONITORED]:
+        for values in [{}, {**MONITORED, "backup": {"place": "s3://b/db"}}]:
             self.assertIn("0 chart(s) failed", run("helm", "lint", "--strict", CHART, *OPTIONS, stdin=json.dumps(values)))
 
     def test_pod_waits_for_a_quorum_and_then_still_has_time_to_stop(self):
@@ -71,10 +116,66 @@ class Chart(unittest.TestCase):
 
     def test_values_of_the_first_chart_give_the_defaults(self):
         # helm removes a value that is set to null.
-        added = dict.fromkeys(["stopWaitSeconds", "updateStrategy", "podLabels", "podMonitor"])
+        added = dict.fromkeys(["stopWaitSeconds", "updateStrategy", "podLabels", "podMonitor", "imagePullSecrets", "backup"])
         extras = dict.fromkeys(["extraArgs", "extraEnv", "envFrom", "extraVolumes", "extraVolumeMounts"])
-        extras.update(serviceAccountName=None, podAnnotations=None, redis=None)
+        extras.update(serviceAccountName=None, podAnnotations=None, redis=None, topologySpreadConstraints=None)
+        extras.update(nodeSelector=None, tolerations=None, affinity=None, priorityClassName=None)
         self.assertEqual(Release(**added, meta=extras, node=extras).specs, Release().specs)
+
+    def test_only_an_upgrade_that_drops_pods_asks_the_cluster(self) -> None:
+        for count in [5, 6]:
+            self.assertNotIn(("Job", "db-can-remove"), upgrade_of_five_nodes(node={"count": count}).objects)
+        release = upgrade_of_five_nodes(node={"count": 3}, certificates="tls", meta={"extraArgs": ["--replicas=5"]})
+        job = release.objects["Job", "db-can-remove"]
+        self.assertEqual(job["metadata"]["annotations"]["helm.sh/hook"], "pre-upgrade")
+        [container] = job["spec"]["template"]["spec"]["containers"]
+        [address] = [one["value"] for one in release.container("node")["env"] if one["name"] == "ISOTHERM_ADVERTISE"]
+        dropped = [address.replace("$(POD_NAME)", f"db-node-{n}") for n in [4, 5]]
+        self.assertEqual(container["args"], ["node", "can-remove", "--output=table", "--timeout=30s", *dropped])
+        self.assertIn({"name": "ISOTHERM_CERTS", "value": "/certs"}, container["env"])
+        self.assertEqual([mount["mountPath"] for mount in container["volumeMounts"]], ["/certs"])
+
+    def test_more_nodes_restart_no_pod(self) -> None:
+        three, six = Release(), Release(node={"count": 6})
+        for kind in ["meta", "node"]:
+            self.assertEqual(three.pod(kind), six.pod(kind))
+        [source] = six.container("meta")["envFrom"]
+        variables = six.objects["ConfigMap", source["configMapRef"]["name"]]["data"]
+        self.assertEqual(variables, {"ISOTHERM_BOOTSTRAP_NODES": "6"})
+
+    def test_every_pod_can_be_placed_and_pull_its_image(self) -> None:
+        place = {"nodeSelector": {"pool": "db"}, "tolerations": [{"key": "db"}], "priorityClassName": "high"}
+        own, secrets = {**place, "affinity": {"nodeAffinity": {}}}, {"imagePullSecrets": [{"name": "registry"}]}
+        release = upgrade_of_five_nodes(meta=own, node=own, backup={**own, "place": "s3://b/db"}, **secrets)
+        pods = [(kind, spec["template"]["spec"]) for (kind, _), spec in release.specs.items() if "template" in spec]
+        self.assertEqual(len(pods), 4)
+        for kind, pod in pods:
+            found = {field: pod[field] for field in own | secrets if field in pod}
+            self.assertEqual(found, (place if kind == "Job" else own) | secrets)
+
+    def test_spread_can_be_demanded_or_dropped(self) -> None:
+        field, strict = "topologySpreadConstraints", {"topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+        whole = {**strict, "maxSkew": 2, "labelSelector": {"matchLabels": {"cluster": "a"}}}
+        release = Release(meta={field: [strict, whole]}, node={field: []})
+        completed = {**strict, "maxSkew": 1, "labelSelector": {"matchLabels": {"app": "db-meta"}}}
+        self.assertEqual(release.pod("meta")["spec"][field], [completed, whole])
+        self.assertFalse(release.pod("node")["spec"][field])
+
+    def test_nodes_and_members_know_their_zone(self) -> None:
+        release = Release(node={"extraEnv": [{"name": "ISOTHERM_LABEL", "value": "zone=$(ZONE),disk=ssd"}]})
+        for kind, expected in [("meta", "zone=$(ZONE)"), ("node", "zone=$(ZONE),disk=ssd")]:
+            zone, labels = (one for one in release.container(kind)["env"] if one["name"] in ["ZONE", "ISOTHERM_LABEL"])
+            self.assertIn("['topology.kubernetes.io/zone']", zone["valueFrom"]["fieldRef"]["fieldPath"])
+            self.assertEqual(labels["value"], expected)
+
+    def test_backup_follows_into_a_place_that_outlasts_its_pod(self) -> None:
+        backup = {"extraVolumeMounts": [{"name": "kept", "mountPath": "/backups"}], "extraArgs": ["--gentle"]}
+        release = Release(backup={**backup, "place": "/backups/db"})
+        [container] = release.specs["Deployment", "db-backup"]["template"]["spec"]["containers"]
+        self.assertEqual(container["args"], ["backup", "follow", "/backups/db", "--gentle"])
+        self.assertIn(container["env"][0], release.container("node")["env"])
+        with self.assertRaisesRegex(RuntimeError, "would not outlast the pod"):
+            Release(backup={**backup, "place": "/backups-2"})
 
     def test_restarts_can_be_left_to_the_operator(self):
         strategy = {"type": "OnDelete"}

@@ -1,7 +1,7 @@
 //! Nodes, ranges, operations, upgrades and settings.
 
 use super::{S, Span};
-use crate::numbers::{DAY, duration};
+use crate::numbers::{DAY, address, duration};
 use clap::{Args as ClapArgs, Subcommand};
 use std::time::Duration;
 
@@ -58,6 +58,12 @@ pub enum NodeAdmin {
         /// Go on even if the ranges then no longer survive the loss of a zone
         #[arg(long)]
         allow_zone_risk: bool,
+    },
+    /// Show whether all nodes at some addresses are decommissioned (exit code 0), or which are not (6)
+    CanRemove {
+        /// HOST:PORT, as `node list` shows it
+        #[arg(required = true, value_parser = address)]
+        addresses: Vec<String>,
     },
     /// Cancel the decommissioning of a node
     Recommission {

@@ -5,6 +5,7 @@ mod aggregate;
 mod at;
 mod backup;
 mod bench;
+mod can_remove;
 mod can_stop;
 mod cert;
 mod checksum;
@@ -155,7 +156,10 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
                 return None;
             }
             NodeAdmin::CanStop { wait: true, .. } => return None,
-            NodeAdmin::List | NodeAdmin::Show { .. } | NodeAdmin::CanStop { .. } => UNREACHABLE,
+            NodeAdmin::List
+            | NodeAdmin::CanRemove { .. }
+            | NodeAdmin::Show { .. }
+            | NodeAdmin::CanStop { .. } => UNREACHABLE,
             _ => UNKNOWN,
         },
         Command::Heatmap { .. } | Command::Cert { command: CertCommand::Reload } => UNREACHABLE,

@@ -1,7 +1,7 @@
 //! `node list`, `show`, `drain`, `decommission` and their opposites.
 
 use super::wait::Wait;
-use super::{can_stop, client, hot, zones};
+use super::{can_remove, can_stop, client, hot, zones};
 use crate::args::{Global, NodeAdmin};
 use crate::failure::{Failure, NOT_FOUND};
 use crate::output::{self, Format};
@@ -46,6 +46,7 @@ pub fn show_nodes(nodes: &[NodeStatus]) -> Result<(), Failure> {
 pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
     let client = client(global)?;
     match command {
+        NodeAdmin::CanRemove { addresses } => can_remove::run(global, &client, &addresses).await,
         NodeAdmin::List => {
             let nodes = client.admin().nodes().await?;
             match global.format() {

@@ -22,6 +22,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("node drain", &["node drain n2 --wait"]),
     ("node undrain", &["node undrain n2"]),
     ("node decommission", &["node decommission n4 --dry-run", "node decommission n4 --wait"]),
+    ("node can-remove", &["node can-remove 10.0.0.4:7410 10.0.0.5:7410"]),
     ("node recommission", &["node recommission n4"]),
     (
         "put",

@@ -1,6 +1,8 @@
 # Built with deploy/docker/Dockerfile.
 image: isotherm
 imagePullPolicy: IfNotPresent
+# Secrets for a private registry, such as { name: registry }
+imagePullSecrets: []
 
 meta:
   # 1, 3 or 5. README.md says how to change it later.
@@ -16,15 +18,23 @@ meta:
   extraVolumeMounts: []
   serviceAccountName: ""
   podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  topologySpreadConstraints:
+    - topologyKey: topology.kubernetes.io/zone
+    - topologyKey: kubernetes.io/hostname
 
 node:
+  # README.md says how to lower it.
   count: 3
   storage: 100Gi
   # Copies of each range, fixed when the cluster is created. With fewer nodes, each node has one.
   replicas: 3
-  # Label of the pod that names its zone, which becomes --label zone=…. With the feature PodTopologyLabelsAdmission,
-  # Kubernetes copies topology.kubernetes.io/zone from the machine to the pod. Empty: replicas are not spread over zones.
-  zoneLabel: ""
+  # Label of the pod that names its zone, which becomes --label zone=… of nodes and of members. With the feature
+  # PodTopologyLabelsAdmission, Kubernetes copies this one from the machine to the pod. A pod without it has no zone.
+  zoneLabel: topology.kubernetes.io/zone
   # Whether nodes serve Redis clients, at NAME-client:6379. With certificates they need TLS, and a token as the password.
   redis: false
   # A node sizes its caches and buffers by requests.memory, unless extraArgs has --memory-bytes.
@@ -42,6 +52,34 @@ node:
   # An existing service account; empty: the default one
   serviceAccountName: ""
   podAnnotations: {}
+  # As in a pod
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  # As in a pod. By default each has maxSkew 1, whenUnsatisfiable ScheduleAnyway, and selects the pods of its own kind.
+  topologySpreadConstraints:
+    - topologyKey: topology.kubernetes.io/zone
+    - topologyKey: kubernetes.io/hostname
+
+# A pod that runs `isotherm backup follow`
+backup:
+  # s3://BUCKET/FOLDER, or a directory in one of extraVolumeMounts. Empty: there is no continuous backup.
+  place: ""
+  resources:
+    requests: { cpu: 200m, memory: 512Mi }
+  # As for nodes
+  extraArgs: []
+  extraEnv: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  serviceAccountName: ""
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
 
 # How long a pod that is to stop waits until the others have a caught-up quorum without it. Then it stops anyway. 0: no wait.
 stopWaitSeconds: 900

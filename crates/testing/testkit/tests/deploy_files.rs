@@ -68,6 +68,10 @@ async fn hook_of_the_chart_holds_a_node_until_the_previous_one_is_back() {
     ends_with(0);
     cluster.kill(&[Member::Node(1)]).unwrap();
     ends_with(6);
+    // The hook of an upgrade keeps a node with replicas, even one that is down.
+    let address = cluster.process(Member::Node(1)).spec().listen.to_string();
+    let kept = script.until(&["node", "can-remove", address.as_str()], |ended| ended.code != 3);
+    assert!(kept.code == 6 && kept.err.contains("isotherm node decommission"), "{kept:?}");
     cluster.start_member(Member::Node(1)).unwrap();
     ends_with(0);
 }

@@ -24,9 +24,16 @@
 {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $http)) -}}
 {{- end -}}
 {{- $sized := and (eq .kind "node") ((.settings.resources).requests).memory -}}
+{{- $hasOwnLabels := false -}}
+{{- $zoneLabel := .root.Values.node.zoneLabel -}}
 {{- range .settings.extraEnv -}}
+{{- if eq .name "ISOTHERM_LABEL" }}{{ $hasOwnLabels = true }}{{ end -}}
 {{- if eq .name "ISOTHERM_MEMORY_BYTES" }}{{ $sized = false }}{{ end -}}
 {{- end -}}
+{{- $spread := list (dict "topologyKey" "topology.kubernetes.io/zone") (dict "topologyKey" "kubernetes.io/hostname") -}}
+{{- if kindIs "slice" .settings.topologySpreadConstraints }}{{ $spread = .settings.topologySpreadConstraints }}{{ end -}}
+{{- $ownPods := dict "labelSelector" (dict "matchLabels" (dict "app" $name)) -}}
+{{- $args := ternary (list .kind "--insecure") (list .kind) (empty .root.Values.certificates) -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -72,26 +79,17 @@ spec:
       labels: {{ merge (dict "app" $name) (.root.Values.podLabels | default dict) | toJson }}
       annotations: {{ toJson $annotations }}
     spec:
-      # Includes the preStop hook. After it, SIGTERM has 300 s to transfer the leaderships and flush the data.
+      # Includes the preStop hook. After it, SIGTERM has 300 s for --stop-delay (at most 120 s), and to transfer the leaderships and flush the data.
       terminationGracePeriodSeconds: {{ add $wait 300 }}
-      {{- with .settings.serviceAccountName }}
-      serviceAccountName: {{ quote . }}
-      {{- end }}
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
+      {{- include "isotherm.pod" . | nindent 6 }}
       topologySpreadConstraints:
-        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-        - maxSkew: 1
-          topologyKey: {{ . }}
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: { app: {{ $name }} }
+        {{- range $spread }}
+        - {{ merge (deepCopy .) (dict "maxSkew" 1 "whenUnsatisfiable" "ScheduleAnyway") (ternary dict $ownPods (hasKey . "labelSelector")) | toJson }}
         {{- end }}
       containers:
         - name: isotherm
-          image: {{ .root.Values.image }}
-          imagePullPolicy: {{ .root.Values.imagePullPolicy }}
-          args: [{{ .kind }}{{ if not .root.Values.certificates }}, --insecure{{ end }}{{ range .settings.extraArgs }}, {{ kindIs "string" . | ternary . (toJson .) | quote }}{{ end }}]
-          {{- with .settings.envFrom }}
+          {{- include "isotherm.container" (dict "root" .root "settings" .settings "args" $args "mounts" (list (dict "name" "data" "mountPath" "/data"))) | nindent 10 }}
+          {{- with concat (.settings.envFrom | default list) (.envFrom | default list) }}
           envFrom: {{ toJson . }}
           {{- end }}
           env:
@@ -113,10 +111,12 @@ spec:
             - name: ISOTHERM_MEMORY_BYTES
               valueFrom: { resourceFieldRef: { resource: requests.memory, divisor: "1" } }
             {{- end }}
-            {{- if .settings.zoneLabel }}
+            {{- if $zoneLabel }}
             - name: ZONE
-              valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ .settings.zoneLabel }}']" } }
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ $zoneLabel }}']" } }
+            {{- if not $hasOwnLabels }}
             - { name: ISOTHERM_LABEL, value: "zone=$(ZONE)" }
+            {{- end }}
             {{- end }}
             {{- range $variable, $value := .env }}
             - { name: {{ $variable }}, value: {{ $value | quote }} }
@@ -152,26 +152,6 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          resources: {{ toJson .settings.resources }}
-          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
-          volumeMounts:
-            - { name: data, mountPath: /data }
-            {{- if .root.Values.certificates }}
-            - { name: certs, mountPath: /certs, readOnly: true }
-            {{- end }}
-            {{- range .settings.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
-      {{- if or .root.Values.certificates .settings.extraVolumes }}
-      volumes:
-        {{- with .root.Values.certificates }}
-        - name: certs
-          secret: { secretName: {{ . }} }
-        {{- end }}
-        {{- range .settings.extraVolumes }}
-        - {{ toJson . }}
-        {{- end }}
-      {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -161,6 +161,7 @@ pub const RUNNING: &[Row] = &[
     row("node show 99", 4, "", "isotherm: there is no node 99\n"),
     row("node can-stop 2", 0, "{\"can_stop\":true,\"node\":2,\"reason\":null}\n", ""),
     row("node can-stop 99", 4, "", "isotherm: there is no node n99\n"),
+    row("node can-remove 127.0.0.1:1", 0, "{\"can_remove\":true,\"reason\":null}\n", "no node has the address \"127.0.0.1:1\"\n"),
     row("node drain 99", 4, "", "isotherm: there is no node n99\n"),
     row("node drain 2", 0, "{…\"intent\":\"draining\",…}\n", ""),
     row("node undrain 2", 0, "{…\"intent\":\"active\",…}\n", ""),

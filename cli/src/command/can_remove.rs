@@ -1,0 +1,37 @@
+//! `node can-remove`: the gate of a tool that deletes machines. Such a tool knows their addresses, but not the ids of nodes.
+
+use crate::args::Global;
+use crate::failure::{Failure, UNHEALTHY};
+use crate::output::{self, Format};
+use isotherm_client::{Client, NodeState, NodeStatus};
+use serde_json::json;
+
+pub async fn run(global: &Global, client: &Client, addresses: &[String]) -> Result<(), Failure> {
+    let mut nodes = client.admin().nodes().await?;
+    for address in addresses {
+        // No obstacle, because a machine that never started has to be removable. But it may be a typing error.
+        if nodes.iter().all(|node| node.address != *address) {
+            output::stderr_line(&format!("no node has the address {address:?}"));
+        }
+    }
+    // Also one without replicas, because it can get some at any moment.
+    nodes.retain(|node| {
+        addresses.contains(&node.address) && node.state != NodeState::Decommissioned
+    });
+    let obstacles: Vec<String> = nodes.iter().map(obstacle).collect();
+    let reason = (!obstacles.is_empty()).then(|| obstacles.join("; "));
+    match global.format() {
+        Format::Json => output::json(&json!({"can_remove": reason.is_none(), "reason": reason}))?,
+        Format::Table if reason.is_none() => output::line("the cluster needs no node there")?,
+        Format::Table => {}
+    }
+    reason.map_or(Ok(()), |why| Err(Failure::new(UNHEALTHY, why)))
+}
+
+fn obstacle(node: &NodeStatus) -> String {
+    let (id, replicas) = (node.id.get(), output::count(node.replicas as usize, "replica"));
+    format!(
+        "node {id} at {} is not decommissioned, and has {replicas}: run `isotherm node decommission {id} --wait` first",
+        node.address
+    )
+}
