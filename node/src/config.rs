@@ -85,6 +85,8 @@ pub struct NodeTuning {
     pub read_quorum: bool,
     /// A response stream from which the client reads nothing for this long is ended.
     pub stream_idle_ms: u64,
+    /// How long a node that is told to stop goes on serving while it is not ready. The command has a default of its own.
+    pub stop_delay_ms: u64,
     /// Memory for requests in progress and their responses; requests beyond it are refused as busy.
     pub request_memory_bytes: usize,
     /// Memory of all indexes; beyond it the coldest ones are evicted.
@@ -119,6 +121,7 @@ impl Default for NodeTuning {
             disk_stall_limit_ms: store.stall_limit.as_millis() as u64,
             read_quorum: store.read_quorum,
             stream_idle_ms: 60_000,
+            stop_delay_ms: 0,
             request_memory_bytes: 256 << 20,
             index_memory_bytes: store.index_memory_bytes,
             column_memory_bytes: store.column_memory_bytes,

@@ -138,6 +138,10 @@ pub struct Node {
     /// Location of the node, for the placement of replicas: NAME=VALUE,…, such as zone=a
     #[arg(long = "label", env = "ISOTHERM_LABEL", value_delimiter = ',')]
     pub label: Vec<String>,
+    /// How long the node goes on serving after SIGTERM while /ready fails, so that load balancers notice; up to 2m
+    /// [default: 5s, or 0s if it listens only on loopback]
+    #[arg(long, env = "ISOTHERM_STOP_DELAY", value_parser = duration(Duration::ZERO..=120 * S))]
+    pub stop_delay: Option<Duration>,
     /// Memory that this node has, in bytes; each of its caches and buffers gets a share of it
     /// [default: that of the machine, or the limit of its control group]
     #[arg(long, env = "ISOTHERM_MEMORY_BYTES", help_heading = "Tuning")]

@@ -23,6 +23,8 @@ use tokio_util::sync::CancellationToken;
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the last events of the audit log may delay the end of the process.
 const AUDIT_END_MAX: Duration = Duration::from_secs(2);
+/// Lets a load balancer fail two checks that are two seconds apart, and leaves half of the ten seconds of `docker stop`.
+const STOP_DELAY: Duration = Duration::from_secs(5);
 
 fn start_logs(global: &Global) -> Result<(), Failure> {
     let format = if global.log_json { LogFormat::Json } else { LogFormat::Text };
@@ -157,6 +159,9 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     let limit = args.memory_bytes.or_else(available_memory);
     let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
     fit_allocator_to(defaults.memory_bytes);
+    let is_local = args.listen.ip().is_loopback()
+        && args.redis_listen.is_none_or(|redis| redis.ip().is_loopback());
+    let stop_delay = args.stop_delay.unwrap_or(if is_local { Duration::ZERO } else { STOP_DELAY });
     let tuning = NodeTuning {
         memory_bytes: defaults.memory_bytes,
         block_cache_bytes: args.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
@@ -178,6 +183,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
             .disk_stall_limit
             .map_or(defaults.disk_stall_limit_ms, |d| d.as_millis() as u64),
         read_quorum: args.read_quorum,
+        stop_delay_ms: stop_delay.as_millis() as u64,
         stream_idle_ms: args.stream_idle.map_or(defaults.stream_idle_ms, |d| d.as_millis() as u64),
         index_memory_bytes: args.index_memory_bytes.unwrap_or(defaults.index_memory_bytes),
         backup_page_bytes: args.backup_page_bytes.unwrap_or(defaults.backup_page_bytes),

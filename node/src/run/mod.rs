@@ -9,7 +9,8 @@
 //! | 5 | data, replicas | | without the meta service, only after the other nodes were asked whether this one is excluded |
 //! | 6 | disk watch, heartbeats | `Running` | |
 //!
-//! Shutdown: leaderships are transferred, Redis commands finish, servers stop, replicas stop, the data are flushed, the log is
+//! Shutdown: the node is not ready, but serves for `--stop-delay`.
+//! Then leaderships are transferred, Redis commands finish, servers stop, replicas stop, the data are flushed, the log is
 //! closed. A node that the meta service refused transfers no leaderships: it must not send anything to
 //! other nodes.
 

@@ -44,7 +44,7 @@ impl Running {
         let mut damage = self.store.damage();
         let incarnations = self.server.services.incarnations.clone();
         tokio::select! {
-            () = stop.cancelled() => End::Stopped,
+            () = announce_stop(&self.process, &self.store, stop) => End::Stopped,
             () = self.server.ended() => End::Stopped,
             () = incarnations.own_exclusion() => {
                 let me = self.process.dir.identity().map(|identity| identity.node);
@@ -90,6 +90,21 @@ impl Running {
         }
         self.server.result(is_early).await
     }
+}
+
+/// Waits for `stop`, and then serves on without being ready, so that load balancers turn away before the ports close.
+async fn announce_stop(process: &Process, store: &Arc<Store>, stop: &CancellationToken) {
+    stop.cancelled().await;
+    let delay = Duration::from_millis(process.config.tuning.stop_delay_ms);
+    if delay.is_zero() {
+        return;
+    }
+    process.health.state.draining.store(true, Ordering::Release);
+    tracing::info!(?delay, "no longer ready: the ports close after --stop-delay");
+    let until = tokio::time::Instant::now() + delay;
+    // Already now, in case the process is killed before the delay is over.
+    store.admin().transfer_all_away(delay.min(TRANSFER_TIMEOUT)).await;
+    tokio::time::sleep_until(until).await;
 }
 
 /// Ends servers, tasks and replicas, and closes the log.

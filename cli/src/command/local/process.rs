@@ -16,6 +16,8 @@ use std::sync::{Mutex, PoisonError};
 const TAIL_LINES: usize = 5;
 /// Not a flag: the command line is stored, and the memory can differ at the next start.
 const MEMORY_VARIABLE: &str = "ISOTHERM_MEMORY_BYTES";
+/// Not a flag either, which an older binary would refuse.
+const STOP_DELAY_VARIABLE: &str = "ISOTHERM_STOP_DELAY";
 
 /// The processes that this command has started.
 static STARTED: Mutex<Vec<Process>> = Mutex::new(Vec::new());
@@ -104,6 +106,8 @@ impl Process {
         {
             command.env(MEMORY_VARIABLE, bytes.to_string());
         }
+        // All nodes stop together, so a load balancer would have none to turn to.
+        command.env(STOP_DELAY_VARIABLE, "0s");
         let child = command
             .args(&self.argv[1..])
             .stdin(Stdio::null())

@@ -422,6 +422,7 @@ impl ProcessCluster {
         }
         args.extend(options.member_args.get(&member).into_iter().flatten().cloned());
         let mut env = BTreeMap::from([("ISOTHERM_VERIFY_INDEXES".to_owned(), "true".to_owned())]);
+        env.insert("ISOTHERM_STOP_DELAY".to_owned(), "0s".to_owned());
         env.extend(options.env.clone());
         env.extend(options.member_env.get(&member).cloned().unwrap_or_default());
         env.extend(self.clocks.get(&member).map(FakeClock::env).into_iter().flatten());

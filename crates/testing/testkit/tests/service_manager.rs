@@ -1,7 +1,7 @@
 //! Interfaces for service managers and load balancers: `sd_notify`, `grpc.health.v1`, advertised addresses.
 
-use crate::common::channel;
-use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
+use crate::common::{channel, client, eventually};
+use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, http, isotherm_binary};
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
@@ -53,6 +53,25 @@ async fn health(cluster: &ProcessCluster, member: Member) -> Option<ServingStatu
     let mut health = HealthClient::new(channel);
     let response = health.check(HealthCheckRequest { service: String::new() }).await.ok()?;
     Some(response.into_inner().status())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stopping_node_serves_while_it_is_not_ready() {
+    let patience = Duration::from_secs(60);
+    let mut options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..Default::default() };
+    options.member_args.insert(NODE, vec!["--stop-delay=2m".into()]);
+    let mut cluster = ProcessCluster::start(&options).unwrap();
+    cluster.wait_ready(patience).await.unwrap();
+    let address = cluster.process(NODE).http();
+    cluster.process_mut(NODE).terminate().unwrap();
+    eventually(patience, async || match http::get(address, "/ready", patience).await.unwrap() {
+        (503, why) if why.contains("stopping") => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await;
+    client(&cluster).put("k", "v").await.unwrap();
+    assert_eq!(health(&cluster, NODE).await, Some(ServingStatus::NotServing));
+    cluster.kill(&[NODE]).unwrap();
 }
 
 /// While a cluster waits for its second node, the first one reports that it is alive, but not ready.
