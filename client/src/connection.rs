@@ -4,6 +4,7 @@
 //! Operations are boxed as well: without it every crate that awaits one compiles all of it again.
 
 use crate::call_error::{CallError, NoResponse};
+use crate::caller_deadline;
 use crate::if_dropped::IfDropped;
 use crate::local_node::LocalNode;
 use crate::node_link::{NodeLink, Reply, Via};
@@ -128,7 +129,7 @@ impl Connection {
     pub fn timeout(&self) -> Duration {
         let spent = Duration::from_millis(self.spent_ms.load(Ordering::Relaxed));
         let timeout = self.options.timeout;
-        timeout.saturating_sub(spent).max(timeout / 4)
+        caller_deadline::shorten(timeout.saturating_sub(spent).max(timeout / 4))
     }
 
     /// Reduces the timeout of all following operations by `time`.
@@ -178,6 +179,34 @@ impl Connection {
             && self.meta.trouble().is_some();
         if is_silent {
             error.message = format!("{}. {WITHOUT_META}", error.message);
+        }
+        error
+    }
+
+    /// The error of a request that has no time left after `error`. A node counts it, because the nodes that should have served
+    /// it may be dead. It also names those, because its callers cannot ask for [`Self::troubles`].
+    pub fn give_up(&self, route: Option<&Route>, mut error: ClientError) -> ClientError {
+        // A busy node has counted its refusal, and has said why.
+        let Some(local) = self.local.get().filter(|_| error.kind != ErrorKind::Busy) else {
+            return error;
+        };
+        local.note_unserved();
+        let Some(range) = route.map(|route| &route.descriptor) else { return error };
+        let troubles = self.troubles.lock();
+        let silent = range.voters().filter(|voter| troubles.contains_key(&voter.node));
+        let silent: Vec<String> = silent.map(|voter| voter.node.to_string()).collect();
+        if !silent.is_empty() {
+            let lacking = if silent.len() * 2 >= range.voters().count() {
+                "quorum"
+            } else {
+                "leader with a quorum"
+            };
+            error.message = format!(
+                "{}. {} may have no {lacking}, because {} did not answer: see `isotherm status`",
+                error.message,
+                range.id,
+                silent.join(" and ")
+            );
         }
         error
     }

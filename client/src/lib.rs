@@ -44,6 +44,7 @@
 
 mod admin;
 mod call_error;
+mod caller_deadline;
 mod client;
 mod connection;
 mod error;
@@ -92,6 +93,8 @@ pub use admin::{
     UpgradeStatus, User, UserToken, ZoneSurvival, Zones,
 };
 pub use admin::{QueryId, QueryList, RunningQuery};
+#[doc(hidden)]
+pub use caller_deadline::with_deadline;
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};
 pub use identity::Identity;

@@ -17,6 +17,9 @@ pub trait LocalNode: Send + Sync {
         Box::pin(std::future::ready(None))
     }
 
+    /// Counts a request that no leader has served within its time limit.
+    fn note_unserved(&self) {}
+
     /// Opens a request stream, as `RangeService.Stream` does. After an error no request was read.
     fn stream(
         &self,

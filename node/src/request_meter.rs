@@ -54,6 +54,11 @@ impl RequestMeter {
         counter.fetch_add(1, Relaxed);
     }
 
+    /// Counts a request that the client inside of this node has given up.
+    pub fn note_unserved(&self) {
+        self.errors.fetch_add(1, Relaxed);
+    }
+
     /// The counts of requests since the last call.
     pub fn take(&self) -> Activity {
         Activity {

@@ -65,7 +65,7 @@ impl Connection {
                 }
             };
             if !attempts.again(next).await {
-                return Err(error);
+                return Err(self.give_up(Some(&*route), error));
             }
         }
     }
@@ -87,7 +87,7 @@ impl Connection {
                 Err(error) => retry_routing(error)?,
             };
             if !attempts.again(next).await {
-                return Err(error);
+                return Err(self.give_up(None, error));
             }
         }
     }

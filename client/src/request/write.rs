@@ -283,6 +283,8 @@ impl Client {
                 }
             };
             if !attempts.again(next).await {
+                let route = connection.router.cached(writes[0].key());
+                let error = connection.give_up(route.as_deref(), error);
                 return Err(mark_indeterminate(error, sending.unknown));
             }
         }

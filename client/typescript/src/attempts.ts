@@ -69,6 +69,7 @@ export class Attempts {
   #node: number;
   #deadline = 0;
   #pauseMs = 0;
+  #answer = '';
 
   constructor(
     readonly session: Session,
@@ -82,6 +83,7 @@ export class Attempts {
   restart(): void {
     this.#deadline = performance.now() + this.timeoutMs;
     this.#pauseMs = PAUSE_MIN_MS;
+    this.#answer = '';
   }
 
   get address(): string {
@@ -144,6 +146,9 @@ export class Attempts {
 
   /** Turns to the next node, and pauses. False if there is no time for another attempt. */
   again(failure: Failure): Promise<boolean> {
+    // In an outage the last attempt often goes to a dead node, while a living one has named the cause.
+    if (failure.reason === 'NO_RESPONSE') failure.message += this.#answer;
+    else this.#answer = `. Before that, ${this.address} answered: ${failure.message}`;
     this.session.leave(this.#node);
     this.#node = this.session.node;
     return this.pause(failure.pauseMs);

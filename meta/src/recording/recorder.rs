@@ -86,7 +86,7 @@ impl Recorder {
             return;
         }
         let (ends_ms, seconds) = (now_ms(), LoadHistory::SECONDS);
-        let load = |range| view.reports.loads.of(range).map(|load| load.load.slow.into());
+        let load = |range| view.reports.served_load(range).map(|load| load.load.slow.into());
         let spans = view.state.ranges().iter();
         let spans = spans.map(|d| (&d.span.start()[..], load(d.id).unwrap_or_default()));
         let column = LoadColumn::new(ends_ms, seconds, spans);

@@ -273,6 +273,7 @@ mod tests {
     fn range_without_a_leader_for_long_is_unavailable() {
         let (d, begun) = (descriptor(), Instant::now());
         let mut reports = Reports::new(begun);
+        reports.loads.note(d.id, 1, Default::default());
         let mut after = |seconds: f64, is_leaderless: bool| {
             let now = begun + Duration::from_secs_f64(seconds);
             reports.update_ranges(
@@ -280,7 +281,9 @@ mod tests {
                 std::iter::empty(),
                 now,
             );
-            RangeHealth::of(&d, &reports, &states(&[]), 3).is_unavailable
+            let is_unavailable = RangeHealth::of(&d, &reports, &states(&[]), 3).is_unavailable;
+            assert_eq!(reports.served_load(d.id).is_none(), is_unavailable, "it shows no load");
+            is_unavailable
         };
         assert!(!after(1.0, true) && !after(5.9, true));
         assert!(after(6.0, true) && after(60.0, true));

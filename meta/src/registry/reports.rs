@@ -3,7 +3,7 @@
 use super::activities::Activities;
 use super::heartbeat::{Hosted, NodeReport, Waits};
 use super::leaders::Leaders;
-use super::loads::Loads;
+use super::loads::{Load, Loads};
 use super::nodes::Nodes;
 use crate::metrics as names;
 use isotherm_types::{ClusterVersion, Incarnation, NodeId, RangeId};
@@ -78,6 +78,11 @@ impl Reports {
         for range in &report.gone {
             self.nodes.note_replica(node, *range, None);
         }
+    }
+
+    /// The load that `range` serves. The report of a dead leader is never withdrawn, so it ends when no election has replaced it.
+    pub fn served_load(&self, range: RangeId) -> Option<&Load> {
+        self.loads.of(range).filter(|_| !self.leaders.is_leaderless(range))
     }
 
     /// Updates since when ranges have had problems, see [`Leaders::update_problems`], and removes the loads

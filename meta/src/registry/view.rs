@@ -88,7 +88,7 @@ impl View<'_> {
     /// shared reads cost so little that a short list would leave them out.
     pub fn hottest(&self) -> Vec<(&RangeDescriptor, &RangeLoad)> {
         let loads = self.state.ranges().iter().filter_map(|d| {
-            let load = &self.reports.loads.of(d.id)?.load;
+            let load = &self.reports.served_load(d.id)?.load;
             (load.fast.cores > 0.0 || !load.hot_keys.is_empty()).then_some((d, load))
         });
         let mut loads: Vec<_> = loads.collect();

@@ -77,7 +77,7 @@ impl Service {
         let earlier = earlier.iter().map(entry_message);
         decisions.extend(earlier.filter(|d| !known.contains(&d.reason)));
         let view = self.parts.registry.view();
-        let load = view.reports.loads.of(range);
+        let load = view.reports.served_load(range);
         let load = load.map(|known| load_message(range, &known.load, true));
         Ok(pb::ExplainRangeResponse { error: None, decisions, load })
     }

@@ -51,7 +51,7 @@ fn location(
         leader_term: health.leader.map_or(0, |l| l.term),
         live_replicas: health.live.iter().map(|r| r.get()).collect(),
         size_bytes: reports.leaders.of(d.id).map_or(0, |l| l.size_bytes),
-        load: reports.loads.of(d.id).map(|s| load_message(d.id, &s.load, false)),
+        load: reports.served_load(d.id).map(|s| load_message(d.id, &s.load, false)),
     }
 }
 

@@ -39,6 +39,14 @@ impl LocalNode for Loopback {
         Box::pin(async move { asked?.await.ok() })
     }
 
+    fn note_unserved(&self) {
+        if let Some(ready) = self.ready.upgrade()
+            && let Some(ready) = ready.get()
+        {
+            ready.requests.note_unserved();
+        }
+    }
+
     fn stream(
         &self,
         requests: BoxStream<'static, RangeRequests>,

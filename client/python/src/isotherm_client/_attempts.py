@@ -66,6 +66,7 @@ class Attempts:
     def restart(self) -> None:
         self._deadline = time.monotonic() + self.timeout
         self._pause = PAUSE_MIN_S
+        self._answer = ""
 
     @property
     def address(self) -> str:
@@ -110,6 +111,11 @@ class Attempts:
 
     async def again(self, failure: Failure) -> bool:
         """Turns to the next node, and pauses. False if there is no time for another attempt."""
+        # In an outage the last attempt often goes to a dead node, while a living one has named the cause.
+        if failure.reason != "NO_RESPONSE":
+            self._answer = f". Before that, {self.address} answered: {failure.message}"
+        else:
+            failure.message += self._answer
         self.session.leave(self._node)
         self._node = self.session.node
         return await self.pause(failure.pause)

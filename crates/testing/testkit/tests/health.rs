@@ -2,7 +2,9 @@
 
 use crate::common::operated::{Operated, PATIENCE, with_members};
 use crate::common::script::CommandOutput;
-use crate::common::{client, eventually, metric};
+use crate::common::{channel, client, eventually, metric};
+use isotherm_proto::v1::GetRequest;
+use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_testkit::Member::{self, Meta, Node};
 use std::time::Duration;
 
@@ -39,6 +41,13 @@ async fn ranges_whose_leader_has_no_quorum_are_unavailable() {
         .status_when(|s| s["nodes"].as_array().unwrap().iter().filter(is_down).count() == 2);
     assert_eq!(status["ranges"]["unavailable"], 2, "{status}");
     assert_gauge(&operator, "isotherm_meta_unavailable_ranges", 2.0).await;
+
+    // The node answers before the deadline, which would cancel the call without details.
+    let address = operator.cluster.process(Node(2)).spec().listen;
+    let mut request = tonic::Request::new(GetRequest { key: "k".into(), ..Default::default() });
+    request.set_timeout(Duration::from_secs(4));
+    let refusal = KvClient::new(channel(address).await.unwrap()).get(request).await.unwrap_err();
+    assert!(!refusal.details().is_empty(), "{refusal:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,10 +1,12 @@
-//! Counts gRPC requests toward the memory budget.
+//! Counts gRPC requests toward the memory budget, and limits their time.
 
+use super::deadline;
 use super::refusal::refused;
 use crate::memory::{CallMemory, RequestMemory};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body::Frame;
+use isotherm_client::with_deadline;
 use isotherm_proto::v1::Reason;
 use isotherm_types::limits;
 use parking_lot::Mutex;
@@ -67,11 +69,12 @@ where
             Ok(held) => Arc::new(Mutex::new(held)),
             Err(error) => return Box::pin(async { Ok(Status::from(error).into_http()) }),
         };
+        let deadline = deadline::of(&request);
         let of_body = held.clone();
         let response =
             self.service.call(request.map(|body| Body::new(Counted { body, held: of_body })));
         Box::pin(async move {
-            let response = response.await?;
+            let response = with_deadline(deadline, response).await?;
             drop(held);
             Ok(if is_too_large(&response) { too_large().into_http() } else { response })
         })

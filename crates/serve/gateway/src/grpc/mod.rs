@@ -2,6 +2,7 @@
 
 mod admission;
 mod call;
+mod deadline;
 mod groups;
 mod indexes;
 mod internal;
