@@ -34,6 +34,7 @@
 //! | `call_error` | errors of single requests |
 //! | `node_link` | long-lived streams to nodes |
 //! | `local_node` | the node in whose process a client runs |
+//! | `caller_deadline` | the time that the caller of that node has left |
 //! | `session` | identities of writes, for deduplication |
 //! | `shared_lookup` | lookups shared by concurrent callers |
 //! | `shared_reads` | requests shared by concurrent reads of a key |

@@ -30,6 +30,7 @@ impl ActivityMeter {
             waits.iter().map(|range| range.parked_writes + range.waiting_reads).sum();
         let (timestamps, commits) = store.take_write_times();
         let (quota_periods, throttled_periods) = self.throttling.measure();
+        let requests = self.requests.take();
         Activity {
             micros,
             timestamps,
@@ -39,7 +40,8 @@ impl ActivityMeter {
             long_query_micros: self.running.long_count().saturating_mul(micros),
             quota_periods,
             throttled_periods,
-            ..self.requests.take()
+            refused_no_leader: requests.refused_no_leader + store.take_vain_redirects(),
+            ..requests
         }
     }
 }

@@ -4,11 +4,12 @@
 //! the usual path, which serves, redirects or refuses it. So holding changes when a request runs, and no rule.
 
 use super::Store;
-use super::leader_search::{LeaderSearches, serves};
+use super::leader_search::{LeaderSearches, names_a_leader, serves};
 use crate::context::DiskRoom;
 use crate::replica::Replica;
 use isotherm_types::RangeId;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
@@ -37,11 +38,16 @@ pub struct HeldRequests {
 pub(super) struct Holds {
     bytes: Semaphore,
     searches: Arc<LeaderSearches>,
+    vain_redirects: AtomicU64,
 }
 
 impl Default for Holds {
     fn default() -> Self {
-        Self { bytes: Semaphore::new(HELD_BYTES_MAX), searches: Arc::default() }
+        Self {
+            bytes: Semaphore::new(HELD_BYTES_MAX),
+            searches: Arc::default(),
+            vain_redirects: AtomicU64::new(0),
+        }
     }
 }
 
@@ -73,9 +79,14 @@ impl Store {
             return timeout;
         };
         // Boxed, because it is rare and would be a part of the future of every request.
-        let elected = Box::pin(self.wait_for_elections(&replica, requests.are_writes));
+        let elected = Box::pin(self.wait_for_elections(&replica, requests));
         let _ = tokio::time::timeout(limit, elected).await;
         timeout.saturating_sub(began.elapsed())
+    }
+
+    /// Number of requests since the last call that were redirected to a leader that has not responded for longer than an election.
+    pub fn take_vain_redirects(&self) -> u64 {
+        self.holds.vain_redirects.swap(0, Relaxed)
     }
 
     /// Whether `replica` would learn of a new leader. Otherwise the client had better ask another one.
@@ -86,11 +97,16 @@ impl Store {
         is_voter && has_disk && replica.may_lead()
     }
 
-    async fn wait_for_elections(&self, replica: &Arc<Replica>, needs_timestamps: bool) {
+    async fn wait_for_elections(&self, replica: &Arc<Replica>, requests: HeldRequests) {
         if !serves(replica) {
-            self.holds.searches.join(&self.ctx, replica).cancelled_owned().await;
+            let release = self.holds.searches.join(&self.ctx, replica);
+            // A search that goes on after its release has outlasted an election.
+            if release.is_cancelled() && names_a_leader(replica) {
+                self.holds.vain_redirects.fetch_add(requests.count as u64, Relaxed);
+            }
+            release.cancelled_owned().await;
         }
-        while needs_timestamps && self.ctx.oracle.may_be_electing() && serves(replica) {
+        while requests.are_writes && self.ctx.oracle.may_be_electing() && serves(replica) {
             tokio::time::sleep(ORACLE_POLL_INTERVAL).await;
         }
     }

@@ -60,6 +60,11 @@ pub(super) fn serves(replica: &Replica) -> bool {
     replica.leadership().is_some() && !replica.is_transferring()
 }
 
+/// Whether `replica` redirects requests to another node.
+pub(super) fn names_a_leader(replica: &Arc<Replica>) -> bool {
+    matches!(known_leader(replica), Leader::On(_))
+}
+
 /// The leader, as far as a replica knows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Leader {
