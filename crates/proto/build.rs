@@ -15,6 +15,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "isotherm/internal/v1/operation.proto",
         "isotherm/internal/v1/load.proto",
         "isotherm/internal/v1/activity.proto",
+        "isotherm/internal/v1/health.proto",
         "isotherm/internal/v1/members.proto",
         "isotherm/internal/v1/upgrade.proto",
         "isotherm/internal/v1/witness.proto",

@@ -18,6 +18,7 @@
 //! | `zones` | whether the loss of a zone is survived |
 //! | `nodes` | registration and intent of nodes |
 //! | `upgrade` | the cluster version |
+//! | `health` | which nodes and members are slow or partly cut off, by their reports |
 //! | `steps` | changes of ranges that their leaders execute |
 //! | `operations` | planning and execution of moves and merges |
 //! | `recording` | records those histories |
@@ -44,6 +45,7 @@ mod config;
 mod diagnosis;
 mod error;
 mod events;
+mod health;
 mod history;
 pub mod inspect;
 mod load_history;

@@ -3,7 +3,7 @@
 use crate::can_stop::StopGate;
 use crate::clock_watch::ClockWatch;
 use crate::history::SafePoint;
-use crate::member::{DiskWatch, MemberClient, Meta, Roster, VoterWatch};
+use crate::member::{DiskWatch, LinkWatch, MemberClient, Meta, Roster, VoterWatch};
 use crate::node_logs::LogPositions;
 use crate::nodes::{NodeDirectory, Witnesses};
 use crate::operations::{Driver, Orphans};
@@ -24,6 +24,7 @@ pub(crate) struct Parts {
     pub oracle: Oracle,
     pub clocks: Arc<ClockWatch>,
     pub disk: Arc<DiskWatch>,
+    pub links: Arc<LinkWatch>,
     pub members: Arc<dyn MemberClient>,
     pub voters: Arc<VoterWatch>,
     pub roster: Arc<Roster>,
@@ -61,6 +62,7 @@ impl Parts {
         let Connections { peers, members, history, nodes } = connections;
         let registry = Arc::new(Registry::new(meta.clone()));
         let roster = Arc::new(Roster::new(meta.clone(), members.clone(), zone));
+        let links = Arc::new(LinkWatch::new(meta.clone(), roster.clone()));
         let log_positions = Arc::new(LogPositions::new(meta.clone(), registry.clone()));
         let leaders = Arc::new(RangeLeaders::new(meta.clone(), registry.clone(), nodes));
         let operations = Arc::new(Driver::new(meta.clone(), registry.clone(), leaders.clone()));
@@ -88,11 +90,18 @@ impl Parts {
                 operations.clone(),
                 recorder.clone(),
             )),
-            problems: Arc::new(Problems::new(meta.clone(), oracle.clone(), disk.clone(), peers)),
+            problems: Arc::new(Problems::new(
+                meta.clone(),
+                oracle.clone(),
+                disk.clone(),
+                links.clone(),
+                peers,
+            )),
             meta,
             oracle,
             clocks,
             disk,
+            links,
             registry,
             log_positions,
             operations,

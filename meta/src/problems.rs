@@ -1,7 +1,8 @@
 //! The problems of the cluster for operators, the most serious first. Each names the command that mends it, or that
 //! shows when it has passed.
 
-use crate::member::{DiskWatch, Meta};
+use crate::health::Kind;
+use crate::member::{DiskWatch, LinkWatch, Meta};
 use crate::oracle::Oracle;
 use crate::registry::{NodeState, RangeCounts, RangeHealth, View, Waits};
 use crate::replica_progress::ReplicaProgress;
@@ -29,6 +30,7 @@ pub(crate) struct Problems {
     meta: Arc<Meta>,
     oracle: Oracle,
     disk: Arc<DiskWatch>,
+    links: Arc<LinkWatch>,
     /// Connections to the other members.
     peers: Peers,
 }
@@ -275,8 +277,14 @@ impl Nodes<'_> {
 }
 
 impl Problems {
-    pub(crate) fn new(meta: Arc<Meta>, oracle: Oracle, disk: Arc<DiskWatch>, peers: Peers) -> Self {
-        Self { meta, oracle, disk, peers }
+    pub(crate) fn new(
+        meta: Arc<Meta>,
+        oracle: Oracle,
+        disk: Arc<DiskWatch>,
+        links: Arc<LinkWatch>,
+        peers: Peers,
+    ) -> Self {
+        Self { meta, oracle, disk, links, peers }
     }
 
     /// All problems, each as a sentence for the operator.
@@ -302,6 +310,7 @@ impl Problems {
             problems.extend(unavailable_problem(ranges));
             problems.extend(nodes.down());
             problems.extend(nodes.replaced());
+            problems.extend(view.reports.health.problems(Kind::Nodes));
             problems.extend(wait_problem(&nodes));
             problems.extend(degraded_problem(ranges, &settings));
             problems.extend(catch_up_problem(ranges));
@@ -311,6 +320,7 @@ impl Problems {
         problems.extend(nodes.full(settings.scheduler.disk_full));
         problems.extend(self.disk_problem());
         problems.extend(self.member_problem());
+        problems.extend(self.links.view().problems(Kind::Members));
         problems.extend(self.vote_problem(not_voting));
         problems.extend(self.clock_problem());
         // The end of the window is at most a few seconds ahead of the time.

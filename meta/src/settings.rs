@@ -13,7 +13,8 @@ use isotherm_types::limits::{
 };
 use isotherm_types::settings::{
     BACKUP_LAST, DEFINITIONS, DURATION_MAX, Definition, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE,
-    HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED, HISTORY_RETENTION, REPLICA_COUNT,
+    HEALTH_SLOW_ABOVE, HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED, HISTORY_RETENTION,
+    REPLICA_COUNT,
 };
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -115,6 +116,8 @@ pub struct Settings {
     /// How long older versions are kept.
     pub retention: Duration,
     pub scheduler: isotherm_scheduler::Settings,
+    /// No faster link or disk counts as slow.
+    pub slow_above: Duration,
     /// Time of the rows in the newest backup of all keys.
     pub last_backup: Option<SystemTime>,
     /// The settings that are not at their default, as they were written.
@@ -132,6 +135,7 @@ impl Settings {
         Self {
             retention: HISTORY_RETENTION.try_get(changed).unwrap_or(DURATION_MAX),
             scheduler: isotherm_scheduler::Settings::new(changed, ranges_min),
+            slow_above: HEALTH_SLOW_ABOVE.get(changed),
             last_backup: BACKUP_LAST.get(changed),
             changed: changed.clone(),
             founding: founding.copied(),

@@ -1,8 +1,10 @@
-//! What operators should know although the cluster is healthy. Clients can cause these, so unlike problems they change
+//! What operators should know although the cluster is healthy. Clients can cause these, or they may be intended, so unlike problems they change
 //! no exit code and raise no alert.
 
 use crate::clock_watch::ClockWatch;
+use crate::health::Kind;
 use crate::history::holder_warnings;
+use crate::member::LinkWatch;
 use crate::registry::View;
 use isotherm_types::limits::CLOCK_SKEW_MAX;
 use isotherm_types::{NodeId, Timestamp};
@@ -12,10 +14,14 @@ use std::time::Duration;
 pub(crate) fn warnings(
     view: &View<'_>,
     clocks: &ClockWatch,
+    links: &LinkWatch,
     oldest_read: Option<Timestamp>,
 ) -> Vec<String> {
+    let slow_members = links.view().warnings(Kind::Members);
     differing_clocks(clocks)
         .into_iter()
+        .chain(view.reports.health.warnings(Kind::Nodes))
+        .chain(slow_members)
         .chain(refused_scripts(view))
         .chain(holder_warnings(view, oldest_read))
         .collect()

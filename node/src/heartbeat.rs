@@ -202,6 +202,7 @@ impl Heartbeat {
             activity: Some((&activity.take(&self.store, &self.log, &waits)).into()),
             memory_bytes: memory_bytes.unwrap_or(0),
             log_waiting_ms: self.log.waiting().as_millis() as u64,
+            health: Some((&self.store.health()).into()),
             waits: Self::longest_waits(waits),
             scripts_refused: self.redis.scripts_refused(),
             log_synced: self.log.synced_group(),
@@ -258,7 +259,9 @@ impl Heartbeat {
         // this version.
         self.learn_peers(&response.nodes, version).await;
         // Nodes that are not in the list were removed for good: their connections are closed.
-        self.peers.keep_only(&response.nodes.iter().map(|node| NodeId(node.id)).collect());
+        let nodes = response.nodes.iter().map(|node| NodeId(node.id)).collect();
+        self.peers.keep_only(&nodes);
+        self.store.learn_nodes(&nodes);
         self.apply_settings(&response.settings, catalog);
         self.store.set_cluster_version(version);
         // A new cluster gets its version with its first ranges. Until then it is starting, and not too old.

@@ -2,6 +2,7 @@
 //! conversions cannot fail.
 
 mod activity;
+mod health;
 mod load;
 mod write;
 

@@ -10,6 +10,7 @@
 //! | `disk_watch` | the free space of the member's disk |
 
 mod disk_watch;
+mod link_watch;
 mod member_client;
 mod meta;
 mod roster;
@@ -17,6 +18,7 @@ mod voter_readmission;
 mod voter_watch;
 
 pub(crate) use disk_watch::DiskWatch;
+pub(crate) use link_watch::{LinkWatch, MemberPings};
 pub(crate) use member_client::{MemberClient, MemberReport, ask_all};
 pub(crate) use meta::{Meta, unexpected};
 pub(crate) use roster::Roster;

@@ -9,7 +9,9 @@
 mod driver;
 mod fault;
 mod order;
+mod transfer;
 
 pub(crate) use driver::drive_members;
 pub(crate) use fault::{MemberFault, find_faults};
 pub(crate) use order::{MemberOrder, order_members};
+pub(crate) use transfer::transfer_leader;

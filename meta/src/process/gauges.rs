@@ -15,6 +15,7 @@ pub(super) struct HealthGauges {
     ranges: RangeCounts,
     down_nodes: usize,
     zones: ZoneReport,
+    impaired: usize,
     members_not_voting: usize,
     tolerated_member_failures: u64,
     problems: usize,
@@ -31,6 +32,7 @@ impl HealthGauges {
 
     fn measure(parts: &Parts) -> Self {
         let not_voting = parts.voters.not_voting();
+        let impaired_members = parts.links.view().impaired();
         let view = parts.registry.view();
         let states = view.node_states();
         let ranges = view.range_counts(&states);
@@ -41,6 +43,7 @@ impl HealthGauges {
             down_nodes: down.count(),
             zones: ZoneReport::of(&view, &parts.meta, &parts.roster, &not_voting)
                 .unwrap_or_default(),
+            impaired: view.reports.health.impaired() + impaired_members,
             members_not_voting: not_voting.len(),
             tolerated_member_failures: parts.voters.tolerated_failures(not_voting.len()),
             problems: parts.problems.find(&view, &states, &ranges, &not_voting).len(),
@@ -55,6 +58,7 @@ impl HealthGauges {
             (names::CATCHING_UP_REPLICAS, self.ranges.catching_up),
             (names::TOLERATED_NODE_FAILURES, self.ranges.tolerated_failures),
             (names::DOWN_NODES, self.down_nodes as u64),
+            (names::IMPAIRED_PROCESSES, self.impaired as u64),
             (names::MEMBERS_NOT_VOTING, self.members_not_voting as u64),
             (names::TOLERATED_MEMBER_FAILURES, self.tolerated_member_failures),
             (names::ZONES_CRITICAL_FOR_RANGES, self.zones.ranges.critical.len() as u64),

@@ -92,6 +92,7 @@ impl Leader {
             dispatcher.run(term),
             Backups::new(&self.parts).run(),
             self.parts.voters.run(),
+            registry.judge_health(),
             drive_members(meta, registry, &*self.parts.members, term),
             self.parts.orphans.run(),
             events.run(meta.me(), || self.parts.voters.not_voting()),

@@ -14,10 +14,10 @@ use crate::error::MetaError;
 use crate::member::{DiskWatch, MemberClient, Meta, VoterReadmission, initial_role};
 use crate::oracle::Oracle;
 use crate::parts::{Connections, Parts};
-use crate::service::{GrpcMembers, GrpcNodes, Service, routes};
+use crate::service::{GrpcMembers, GrpcNodes, GrpcPings, Service, routes};
 use crate::state::{Founding, MetaState};
 use axum::Router;
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::{BoxFuture, OptionFuture, join};
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_raft_transport::{Inbox, Outbox};
 use isotherm_storage::{DataDir, Identity, LogEngine};
@@ -184,6 +184,13 @@ impl Member {
             stop.run_until_cancelled(group.watch_disk(limit)).await;
         };
         tasks.spawn(until("watch of syncs", work.clone(), watch));
+        let (group, links, log, stop) =
+            (self.group.clone(), self.parts.links.clone(), self.log.clone(), work.clone());
+        let watch = async move {
+            let both = join(links.run(GrpcPings::default()), group.detector().measure(log));
+            stop.run_until_cancelled(both).await;
+        };
+        tasks.spawn(until("failure detector", work.clone(), watch));
     }
 
     /// Serves until `stop`, or until a server fails.

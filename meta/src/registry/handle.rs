@@ -4,18 +4,21 @@ use super::heartbeat::NodeReport;
 use super::pending_descriptors::PendingDescriptors;
 use super::reports::Reports;
 use super::view::View;
+use crate::health::{Kind, Zones};
 use crate::member::{Meta, unexpected};
 use crate::request_error::{Reason, RequestError};
-use crate::state::{Command, Reply};
+use crate::state::{Command, NodeIntent, Reply};
+use isotherm_types::labels::zone_of;
 use isotherm_types::limits::RANGES_MAX;
 use isotherm_types::{Incarnation, NodeId, RangeDescriptor, RangeId};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// Maximum ids per request.
 const IDS_MAX: u32 = 100_000;
+const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Collects what nodes report, and adds changed descriptors to the map. Only the leader uses it: on other
 /// members the reports are left from when the member last led.
@@ -54,7 +57,28 @@ impl Registry {
 
     /// Notes the start of a node.
     pub(crate) fn register(&self, node: NodeId, incarnation: Incarnation) {
-        self.reports.lock().register(node, incarnation, Instant::now());
+        let mut reports = self.reports.lock();
+        reports.register(node, incarnation, Instant::now());
+        reports.health.note_start(node, Instant::now());
+    }
+
+    /// Keeps the verdicts about the health of the nodes up to date, until dropped.
+    pub(crate) async fn judge_health(&self) {
+        loop {
+            tokio::time::sleep(HEALTH_INTERVAL).await;
+            let slow_above = self.meta.settings().slow_above;
+            let View { state, mut reports, now } = self.view();
+            let nodes = state
+                .nodes()
+                .iter()
+                .filter(|(id, _)| state.intent(**id) != NodeIntent::Decommissioned);
+            let zones: Zones = nodes
+                .map(|(id, node)| (*id, zone_of(&node.details.labels).map(str::to_owned)))
+                .collect();
+            for (id, cause) in reports.health.update(zones, slow_above, now) {
+                tracing::warn!("{} {cause}", Kind::Nodes.name(id));
+            }
+        }
     }
 
     /// Notes a heartbeat, whose sender was checked. Returns whether the node has to report all of its

@@ -3,6 +3,7 @@
 use super::leaders::LeaderReport;
 use super::loads::Load;
 use isotherm_types::activity::Activity;
+use isotherm_types::health::HealthReport;
 use isotherm_types::load::CpuPool;
 use isotherm_types::{
     ClusterVersion, Incarnation, Key, NodeId, RangeDescriptor, RangeId, ReplicaId,
@@ -26,6 +27,8 @@ pub struct NodeReport {
     pub waits: Vec<Waits>,
     /// Since the heartbeat before; `None`: not reported.
     pub activity: Option<Activity>,
+    /// `None`: not reported.
+    pub health: Option<HealthReport>,
 }
 
 /// The intents of a range, and the requests that wait for them.

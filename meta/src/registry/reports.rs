@@ -5,6 +5,7 @@ use super::heartbeat::{Hosted, NodeReport, Waits};
 use super::leaders::Leaders;
 use super::loads::{Load, Loads};
 use super::nodes::Nodes;
+use crate::health::HealthView;
 use crate::metrics as names;
 use isotherm_types::{ClusterVersion, Incarnation, NodeId, RangeId};
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ pub struct Reports {
     pub leaders: Leaders,
     pub loads: Loads,
     pub activities: Activities,
+    pub(crate) health: HealthView,
     /// Nodes that do not start because their data are damaged, with a description.
     pub damaged_nodes: BTreeMap<NodeId, String>,
     /// For each node the ranges whose replicas there cannot be read.
@@ -35,6 +37,7 @@ impl Reports {
             leaders: Leaders::new(now),
             loads: Loads::default(),
             activities: Activities::new(now),
+            health: HealthView::default(),
             damaged_nodes: BTreeMap::new(),
             damaged_ranges: BTreeMap::new(),
             waits: BTreeMap::new(),
@@ -60,6 +63,9 @@ impl Reports {
         self.waits.insert(node, std::mem::take(&mut report.waits));
         if let Some(activity) = report.activity.take() {
             self.activities.note(node, activity, now);
+        }
+        if let Some(health) = report.health.take() {
+            self.health.note_report(node, health, now);
         }
         self.damaged_nodes.remove(&node);
         if report.damaged.is_empty() {
@@ -151,6 +157,7 @@ mod tests {
             damaged: Vec::new(),
             waits: Vec::new(),
             activity: None,
+            health: None,
         }
     }
 

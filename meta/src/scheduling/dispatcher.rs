@@ -11,7 +11,7 @@ use crate::recording::Recorder;
 use crate::registry::Registry;
 use crate::state::{Command, NodeIntent, Reply};
 use crate::steps::RangeLeaders;
-use isotherm_scheduler::{Action, ClusterView, Decision, Liveness, RangeView, Scheduler};
+use isotherm_scheduler::{Action, ClusterView, Decision, Liveness, RangeView, Rule, Scheduler};
 use isotherm_task::guarded;
 use isotherm_types::{Key, NodeId, RangeId};
 use parking_lot::Mutex;
@@ -56,6 +56,17 @@ fn has_silent_replica(range: &RangeView, view: &ClusterView) -> bool {
         && range.descriptor.voters().any(|r| !range.live.contains(&r.id) && is_up(r.node))
 }
 
+/// Whether `decision` takes a leadership from an impaired node.
+fn is_for_health(decision: &Decision, view: &ClusterView) -> bool {
+    let impairment = || {
+        let range = view.ranges.iter().find(|range| range.descriptor.id == decision.range)?;
+        view.nodes.get(&range.leader?)?.impairment
+    };
+    decision.rule == Rule::Evacuate
+        && matches!(decision.action, Some(Action::Transfer { .. }))
+        && impairment().is_some()
+}
+
 impl Dispatcher {
     pub(crate) fn new(
         meta: Arc<Meta>,
@@ -82,21 +93,22 @@ impl Dispatcher {
         *self.scheduler.lock() = Scheduler::new(self.meta.settings().scheduler.clone());
         *self.last_view.lock() = None;
         let mut listening = Listening { was_listening: true, last_round: Instant::now() };
+        let mut round_ended = Instant::now();
         loop {
             let pause = if self.is_idle() && running.is_empty() { TICK_IDLE } else { TICK };
             tokio::select! {
                 Some(Ok((action, result))) = running.join_next(), if !running.is_empty() => {
                     self.note_result(&action, result, views.clock(Instant::now()));
                 }
-                () = tokio::time::sleep(pause) => {
+                () = tokio::time::sleep_until((round_ended + pause).into()) => {
                     // Without a quorum no action can be executed, and nodes send heartbeats to another
                     // leader.
-                    if !self.is_listening(&mut listening) {
-                        continue;
-                    }
-                    if let Some(view) = views.view(&self.registry) {
+                    if self.is_listening(&mut listening)
+                        && let Some(view) = views.view(&self.registry)
+                    {
                         self.round(term, view, &mut running).await;
                     }
+                    round_ended = Instant::now();
                 }
             }
         }
@@ -130,7 +142,7 @@ impl Dispatcher {
         *self.last_view.lock() = Some(view);
     }
 
-    /// Whether no range is warm, no operation runs and no node is being decommissioned.
+    /// Whether no range is warm, no operation runs and no node is impaired or being decommissioned.
     fn is_idle(&self) -> bool {
         let view = self.registry.view();
         let state = &view.state;
@@ -138,7 +150,10 @@ impl Dispatcher {
             state.moves().running().next().is_some() || state.merges().running().next().is_some();
         let leaves = |n| state.intent(n) == NodeIntent::Decommissioning;
         let is_leaving = state.nodes().keys().any(|n| leaves(*n));
-        !is_moving && !is_leaving && !view.reports.loads.has_warm_range(WARM_CORES)
+        !is_moving
+            && !is_leaving
+            && view.reports.health.impaired() == 0
+            && !view.reports.loads.has_warm_range(WARM_CORES)
     }
 
     /// Runs the scheduler, notes its decisions in the journal, and returns the actions.
@@ -161,6 +176,8 @@ impl Dispatcher {
                 let rule = format!("{:?}", decision.rule);
                 tracing::info!(range_id = %decision.range, rule, %action, reason = decision.reason, "decided");
                 metrics::counter!(names::DECISIONS, "rule" => rule).increment(1);
+                metrics::counter!(names::HEALTH_TRANSFERS)
+                    .increment(is_for_health(&decision, view).into());
                 actions.push(action.clone());
             }
             journal.note(decision, started);

@@ -6,7 +6,7 @@ use crate::state::NodeIntent;
 use isotherm_scheduler::{
     ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
 };
-use isotherm_types::{NodeId, RangeDescriptor};
+use isotherm_types::{NodeId, RangeDescriptor, RangeId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,12 +23,14 @@ pub(crate) struct Views {
     /// Zero of the clock.
     began: Instant,
     /// Descriptors of the last view. Unchanged ones are shared with the next.
-    known: HashMap<isotherm_types::RangeId, Arc<RangeDescriptor>>,
+    known: HashMap<RangeId, Arc<RangeDescriptor>>,
+    /// Since when the leader of a range has not heard of the replica that is being built on a node.
+    stalled: HashMap<(RangeId, NodeId), u64>,
 }
 
 impl Views {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { began: now, known: HashMap::new() }
+        Self { began: now, known: HashMap::new(), stalled: HashMap::new() }
     }
 
     /// `at` on the clock of the views, in milliseconds.
@@ -60,11 +62,13 @@ impl Views {
         }
         let (clock, wall) = (self.clock(known.now), now_ms());
         let started = |started_ms: u64| clock.saturating_sub(wall.saturating_sub(started_ms));
+        self.note_stalls(&known);
         let moves = state.moves().running().map(|o| PendingMove {
             range: o.range,
             from: Some(o.from).filter(|from| from.get() != 0),
             to: o.to,
             started_ms: started(o.started_ms),
+            stalled_ms: self.stalled.get(&(o.range, o.to)).map_or(0, |since| clock - since),
         });
         let merges = state.merges().running().map(|m| PendingMerge {
             left: m.left,
@@ -80,6 +84,19 @@ impl Views {
             replicas_wanted: wanted,
             replicas_max: state.replicas_max(),
         })
+    }
+
+    fn note_stalls(&mut self, known: &View<'_>) {
+        let is_stalled = |(range, to): &(RangeId, NodeId)| {
+            let replica = known.state.ranges().get(*range).and_then(|d| d.replica_on(*to));
+            let leader = known.reports.leaders.of(*range);
+            leader.is_some_and(|leader| {
+                replica.is_none_or(|replica| !leader.live.contains(&replica.id))
+            })
+        };
+        let (before, now) = (std::mem::take(&mut self.stalled), self.clock(known.now));
+        let stalled = known.state.moves().running().map(|o| (o.range, o.to)).filter(is_stalled);
+        self.stalled = stalled.map(|key| (key, before.get(&key).copied().unwrap_or(now))).collect();
     }
 
     fn node(&self, id: NodeId, known: &View<'_>, state: NodeState) -> NodeView {
@@ -116,6 +133,8 @@ impl Views {
             disk_free_bytes: heartbeat.disk_free_bytes,
             is_read_only: heartbeat.read_only,
             is_quiet,
+            impairment: known.reports.health.impairment(id),
+            is_reached: known.reports.health.is_reached(id),
         }
     }
 
@@ -138,6 +157,8 @@ impl Views {
             disk_free_bytes: 0,
             is_read_only: false,
             is_quiet: true,
+            impairment: None,
+            is_reached: false,
         }
     }
 

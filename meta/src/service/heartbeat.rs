@@ -89,6 +89,7 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         damaged: damaged.map(RangeId).collect(),
         waits: received_waits(&request.waits),
         activity: request.activity.map(Into::into),
+        health: request.health.map(Into::into),
     })
 }
 

@@ -1,8 +1,9 @@
 //! RPCs that list and change the members.
 
+use super::health::get_health;
 use super::response::respond;
 use super::zones::member_zones;
-use crate::membership::{MemberFault, MemberOrder, find_faults, order_members};
+use crate::membership::{MemberFault, MemberOrder, find_faults, order_members, transfer_leader};
 use crate::parts::Parts;
 use crate::state::MemberTable;
 use isotherm_net::AuditKind;
@@ -98,6 +99,11 @@ impl MembershipRpc {
         tracing::info!(change, "a change of the members was ordered");
         Ok(pb::OrderMembersResponse { error: None })
     }
+
+    async fn transfer(&self, to: NodeId) -> Result<pb::TransferMetaLeaderResponse, WireError> {
+        transfer_leader(&self.0.meta, &*self.0.members, &self.0.links, to).await?;
+        Ok(pb::TransferMetaLeaderResponse { error: None })
+    }
 }
 
 #[tonic::async_trait]
@@ -115,5 +121,27 @@ impl MembershipService for MembershipRpc {
     ) -> Result<Response<pb::OrderMembersResponse>, Status> {
         let sender = Principal::of(&request);
         respond(self.order(request.into_inner(), &sender)).await
+    }
+
+    async fn transfer_meta_leader(
+        &self,
+        request: Request<pb::TransferMetaLeaderRequest>,
+    ) -> Result<Response<pb::TransferMetaLeaderResponse>, Status> {
+        respond(self.transfer(NodeId(request.into_inner().to))).await
+    }
+
+    async fn get_health(
+        &self,
+        _: Request<pb::GetHealthRequest>,
+    ) -> Result<Response<pb::GetHealthResponse>, Status> {
+        respond(async { get_health(&self.0) }).await
+    }
+
+    async fn ping_member(
+        &self,
+        _: Request<pb::PingMemberRequest>,
+    ) -> Result<Response<pb::PingMemberResponse>, Status> {
+        let health = Some((&self.0.meta.group().detector().report()).into());
+        Ok(Response::new(pb::PingMemberResponse { health }))
     }
 }

@@ -13,6 +13,7 @@ mod catalog;
 mod error;
 mod first_within;
 mod grpc;
+mod health;
 mod heartbeat;
 mod hot;
 mod load_history;
@@ -38,6 +39,7 @@ mod witness_client;
 mod zones;
 
 pub use grpc::Service;
+pub(crate) use health::GrpcPings;
 pub(crate) use member_client::GrpcMembers;
 pub(crate) use node_client::GrpcNodes;
 pub(crate) use routes::routes;

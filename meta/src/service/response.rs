@@ -37,6 +37,8 @@ responses! {
     GetRangesResponse: Unavailable,
     ListMembersResponse: Unavailable,
     OrderMembersResponse: Indeterminate,
+    TransferMetaLeaderResponse: Indeterminate,
+    GetHealthResponse: Unavailable,
     ListNodesResponse: Unavailable,
     AllocateIdsResponse: Indeterminate,
     GetSettingsResponse: Unavailable,

@@ -64,7 +64,12 @@ impl Service {
         let progress = ReplicaProgress::of(&view.state);
         let clocks = self.parts.clocks.now_ms().into_iter();
         let zones = ZoneReport::of(&view, &self.parts.meta, &self.parts.roster, &not_voting);
-        let mut warnings = warnings(&view, &self.parts.clocks, self.parts.safe_point.oldest_read());
+        let mut warnings = warnings(
+            &view,
+            &self.parts.clocks,
+            &self.parts.links,
+            self.parts.safe_point.oldest_read(),
+        );
         warnings.extend(zones.iter().flat_map(ZoneReport::warnings));
         Ok(pb::StatusResponse {
             error: None,

@@ -12,6 +12,8 @@ use tokio::time::sleep;
 static SIMULATED: AtomicBool = AtomicBool::new(false);
 /// Longest simulated duration of [`blocking`] work before, and after, it takes effect.
 static WORK_MAX_US: AtomicU64 = AtomicU64::new(0);
+/// What each simulated sync of a log takes in addition.
+static SYNC_DELAY_US: AtomicU64 = AtomicU64::new(0);
 /// Most work finds what it needs in memory, and takes a small part of the longest duration.
 const QUICK_PART: u64 = 64;
 /// One piece of work in so many waits for the disk.
@@ -50,6 +52,16 @@ pub fn may_block() -> bool {
 pub fn simulate(work_max: Duration) {
     WORK_MAX_US.store(u64::try_from(work_max.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     SIMULATED.store(true, Ordering::Relaxed);
+}
+
+/// Sets [`simulated_sync_delay`].
+pub fn simulate_sync_delay(delay: Duration) {
+    SYNC_DELAY_US.store(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+}
+
+/// How much longer the syncs of the simulated host take; zero outside of a simulation.
+pub fn simulated_sync_delay() -> Duration {
+    Duration::from_micros(SYNC_DELAY_US.load(Ordering::Relaxed))
 }
 
 /// Runs `work` while other tasks go on before it, and between its effect and its result.

@@ -20,7 +20,10 @@ mod pause_gate;
 mod spawn;
 mod wakes;
 
-pub use blocking::{Blocking, blocking, is_simulated, may_block, pause_thread, simulate};
+pub use blocking::{
+    Blocking, blocking, is_simulated, may_block, pause_thread, simulate, simulate_sync_delay,
+    simulated_sync_delay,
+};
 pub use pause::pause;
 pub use pause_gate::PauseGate;
 pub use spawn::{AbortOnDropHandle, JoinHandle, TaskTracker, spawn};

@@ -142,7 +142,8 @@ impl MetaLink {
 
     /// A client of the remembered leader for changes of the members. For the `call` of [`Self::ask`].
     pub fn membership(&self) -> Option<MembershipClient> {
-        self.leader_channel().map(MembershipServiceClient::new)
+        let client = MembershipServiceClient::new(self.leader_channel()?);
+        Some(client.max_decoding_message_size(limits::MESSAGE_BYTES_MAX))
     }
 
     /// The same for recoveries of ranges.

@@ -123,7 +123,13 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
     ),
     (
         "isotherm.internal.v1.MembershipService",
-        &[("ListMembers", Role::Admin), ("OrderMembers", Role::Admin)],
+        &[
+            ("ListMembers", Role::Admin),
+            ("OrderMembers", Role::Admin),
+            ("TransferMetaLeader", Role::Admin),
+            ("GetHealth", Role::Admin),
+            ("PingMember", Role::Node),
+        ],
     ),
     (
         "isotherm.internal.v1.QueryService",

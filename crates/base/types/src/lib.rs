@@ -12,6 +12,7 @@ mod descriptor;
 mod epoch;
 mod expiry;
 mod fault;
+pub mod health;
 mod high_water;
 mod history_protection;
 mod http_port;

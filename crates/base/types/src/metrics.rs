@@ -109,6 +109,8 @@ catalogue! {
             "Replicas that were woken, by reason";
         Counter VOTE_REQUESTS = "isotherm_vote_requests_total",
             "Votes requested in elections, without transfers";
+        Counter HEALTH_TRANSFERS = "isotherm_health_transfers_total",
+            "Attempts of this process to replace a leader that is slow or partly cut off";
         Counter REPLICA_REBUILDS = "isotherm_replica_rebuilds_total",
             "Failed consensus instances that were replaced";
         Counter REPLICAS_DAMAGED = "isotherm_replicas_damaged_total",
@@ -266,6 +268,8 @@ catalogue! {
             "Ranges with fewer live replicas than wanted";
         Gauge DOWN_NODES = "isotherm_meta_down_nodes",
             "Nodes that send no heartbeats, without decommissioned ones";
+        Gauge IMPAIRED_PROCESSES = "isotherm_meta_impaired_processes",
+            "Nodes and members that run, but are slow or partly cut off";
         Gauge CATCHING_UP_REPLICAS = "isotherm_meta_catching_up_replicas",
             "Voting replicas that need a snapshot or are far behind their leader";
         Gauge MEMBERS_NOT_VOTING = "isotherm_meta_members_not_voting",

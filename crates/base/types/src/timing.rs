@@ -52,6 +52,12 @@ impl RaftTiming {
         Duration::from_millis(self.election_max_ms * 8 / 10)
     }
 
+    /// The time after which the response to a heartbeat no longer counts, if this is the stored timing. A follower gets
+    /// no further heartbeat meanwhile, so it is well below the lease.
+    pub fn heartbeat_timeout(self) -> Duration {
+        Duration::from_millis(self.shortened().election_max_ms / 2)
+    }
+
     /// How long a replica that has ever voted neither votes nor campaigns after a start. The lease that its
     /// last vote protects is not stored on disk, so the replica waits until it must have expired, plus a
     /// quarter.

@@ -8,7 +8,7 @@ use std::fmt;
 pub enum Rule {
     /// Rebuilds replicas of dead nodes on other nodes, and gives each range the configured number.
     Repair,
-    /// Moves leaders off draining nodes, and replicas too off decommissioned ones.
+    /// Moves leaders off impaired and draining nodes, and replicas too off decommissioned ones.
     Evacuate,
     /// Spreads the replicas of a range over failure domains.
     Placement,

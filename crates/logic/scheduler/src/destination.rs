@@ -17,6 +17,7 @@ pub(crate) struct Refusals {
     has_replica: usize,
     same_address: usize,
     down: usize,
+    unreached: usize,
     leaving: usize,
     full: usize,
     busy: usize,
@@ -32,6 +33,7 @@ impl fmt::Display for Refusals {
             (self.has_replica, "with a replica already"),
             (self.same_address, "at the address of another replica"),
             (self.down, "down or not known yet"),
+            (self.unreached, "that other nodes do not reach"),
             (self.leaving, "draining, leaving or read-only"),
             (self.full, "with too full a disk"),
             (self.zone, "ruled out by labels (replicas would be spread worse)"),
@@ -105,6 +107,8 @@ impl SchedulingRound<'_> {
                 refused.same_address += 1;
             } else if node_state.view.liveness != crate::Liveness::Up {
                 refused.down += 1;
+            } else if !node_state.view.is_reached {
+                refused.unreached += 1;
             } else if !node_state.may_receive || node_state.view.intent != Intent::Active {
                 refused.leaving += 1;
             } else if node_state.is_full_for(bytes, self.settings) {

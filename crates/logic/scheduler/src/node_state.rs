@@ -7,7 +7,9 @@ use isotherm_types::NodeId;
 #[derive(Debug)]
 pub(crate) struct NodeState<'a> {
     pub view: &'a NodeView,
-    /// Whether it may become the leader of ranges.
+    /// Whether it is up and active, and takes writes.
+    pub serves: bool,
+    /// Whether it may become the leader of ranges. An impaired node does so only if there is no better one.
     pub may_lead: bool,
     /// Whether it may receive replicas, apart from its free disk space.
     pub may_receive: bool,
@@ -36,8 +38,9 @@ impl<'a> NodeState<'a> {
         let serves = is_up && view.intent == Intent::Active && !view.is_read_only;
         Self {
             view,
-            may_lead: serves,
-            may_receive: serves,
+            serves,
+            may_lead: serves && view.impairment.is_none(),
+            may_receive: serves && view.is_reached,
             cores: 0.0,
             leaders: 0,
             replicas: 0,

@@ -236,12 +236,17 @@ impl<'a> SchedulingRound<'a> {
     /// Nodes that could take over the leadership of range `i`: nodes that may lead, with another live
     /// voter.
     pub fn candidates(&self, i: usize) -> impl Iterator<Item = u32> + '_ {
+        self.successors(i).filter(|n| self.nodes[*n as usize].may_lead)
+    }
+
+    /// The same, including impaired nodes.
+    pub fn successors(&self, i: usize) -> impl Iterator<Item = u32> + '_ {
         let (range, leader) = (self.range(i), self.leaders[i]);
         let replicas = range.descriptor.replicas.iter();
         replicas.filter(|r| r.role.may_lead() && range.live.contains(&r.id)).filter_map(move |r| {
             let n = *self.ordinals.get(&r.node)?;
             let node_state = &self.nodes[n as usize];
-            (n != leader && node_state.may_lead && !node_state.view.is_quiet).then_some(n)
+            (n != leader && node_state.serves && !node_state.view.is_quiet).then_some(n)
         })
     }
 

@@ -79,6 +79,7 @@ impl Scheduler {
         let settings = self.settings.grown(view);
         let mut round = SchedulingRound::new(view, &settings, &mut self.memory, focus);
         for rule in [
+            evacuate::leave_impaired,
             surplus::run,
             repair::run,
             evacuate::run,

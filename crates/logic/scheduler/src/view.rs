@@ -1,6 +1,7 @@
 //! Known state of the cluster at one instant.
 
 use crate::{CpuPool, RangeCost, RangeLoad};
+use isotherm_types::health::Impairment;
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, ReplicaId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,6 +62,10 @@ pub struct NodeView {
     pub is_read_only: bool,
     /// Whether its last heartbeats are missing. It may be down, so it gets no leaders.
     pub is_quiet: bool,
+    /// Why it should lead nothing while a better node can.
+    pub impairment: Option<Impairment>,
+    /// Whether other nodes get answers at its address. Otherwise it gets no replicas.
+    pub is_reached: bool,
 }
 
 /// One range.
@@ -111,6 +116,8 @@ pub struct PendingMove {
     pub to: NodeId,
     /// When it was ordered, on the clock of the view.
     pub started_ms: u64,
+    /// For how long the leader has not heard of the new replica.
+    pub stalled_ms: u64,
 }
 
 /// A merge that was ordered and has not ended.

@@ -1,12 +1,14 @@
-//! Limits on the messages about the activity of nodes.
+//! Limits on the messages about the activity and the health of processes.
 
 use super::bound::Bound::{Bytes, Cut, Items};
 use super::bound::FieldLimit;
 use super::common::WORD;
 use isotherm_types::activity::Histogram;
+use isotherm_types::health::LINKS_MAX;
 use isotherm_types::limits::{
     ACTIVITY_NODES_MAX, FINDINGS_MAX, HOT_PREFIXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX,
-    LOAD_EVENTS_MAX, NODES_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, TEXT_BYTES_MAX,
+    LOAD_EVENTS_MAX, MEMBERS_MAX, NODES_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX,
+    TEXT_BYTES_MAX,
 };
 
 const COLUMN: &str = "meta/src/load_history/activity_column.rs";
@@ -47,4 +49,20 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.internal.v1.Finding.what", Bytes(TEXT_BYTES_MAX), DIAGNOSIS),
     ("isotherm.internal.v1.Finding.remedy", Bytes(TEXT_BYTES_MAX), DIAGNOSIS),
     ("isotherm.internal.v1.Finding.key", Bytes(KEY_BYTES_MAX), "a key that was used"),
+    (
+        "isotherm.internal.v1.HealthReport.links",
+        Items(LINKS_MAX),
+        "crates/proto/src/convert/health.rs",
+    ),
+    (
+        "isotherm.internal.v1.GetHealthResponse.members",
+        Items(MEMBERS_MAX + 1),
+        "meta/src/membership/order.rs",
+    ),
+    (
+        "isotherm.internal.v1.GetHealthResponse.nodes",
+        Items(NODES_MAX),
+        "meta/src/nodes/node_directory.rs",
+    ),
+    ("isotherm.internal.v1.ProcessHealth.impairment", Bytes(WORD), "one of a few words"),
 ];

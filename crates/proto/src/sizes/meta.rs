@@ -354,7 +354,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     (
         "isotherm.internal.v1.StatusResponse.warnings",
-        Within(SENTENCE + 2 * (TEXT_BYTES_MAX + 8)),
+        Within(17 * SENTENCE + 2 * (TEXT_BYTES_MAX + 8)),
         "meta/src/warnings.rs",
     ),
     ("isotherm.internal.v1.StatusResponse.member_zones", Items(MEMBERS_MAX), "meta/src/config.rs"),

@@ -11,12 +11,14 @@
 //! | `inspect` | the log of a replica in the files of a process that has ended |
 //! | `clock`, `watch`, `runtime` | the clock that openraft reads, its watch channels and its tasks |
 //! | `disk_probe` | detection of a disk that hangs while those of other processes respond |
+//! | `failure_detector` | how fast the peers answer and the disk syncs, and which peers are suspected |
 //! | `sizes` | the maximum encoded size of every record of this crate |
 
 mod clock;
 pub mod consensus;
 pub mod disk_probe;
 pub mod entry_codec;
+pub mod failure_detector;
 #[cfg(test)]
 mod fuzz_tests;
 pub mod group;

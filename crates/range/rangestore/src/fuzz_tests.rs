@@ -93,7 +93,7 @@ fn damaged_payload_is_refused_or_read_the_same_again() {
     let orders: SleepOrders = codec::decode(&[1, 1, 1, 2, 3, 4, 5]).expect("one order");
     let refused: Refused = vec![0, 3];
     let samples = [PayloadForm::Record, PayloadForm::Message].map(|form| {
-        let ping = form.encode(&Ping { boot: 7 });
+        let ping = form.encode(&Ping { boot: 7, lag_us: 0 });
         [ping, form.encode(&creation), form.encode(&orders), form.encode(&refused)]
     });
     fuzz("store_payload", samples.into_iter().flatten(), |input| {

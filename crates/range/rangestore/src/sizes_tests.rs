@@ -161,7 +161,7 @@ fn largest_records_are_read_and_one_more_byte_is_refused() {
     check(&CreationRecord { descriptor: descriptor() }, true);
     check(&Timestamp(MAX), true);
     check(&Tombstone { conf_ver: MAX, phase: DestroyPhase::Swept }, true);
-    check(&Ping { boot: MAX }, true);
+    check(&Ping { boot: MAX, lag_us: 0 }, true);
     check(&vec![MAX; SLEEP_ORDERS_MAX], true);
     check(&applied(ORIGINS_MAX), false);
     let records: Vec<DedupRecord> = vec![(RangeId(MAX), Timestamp(MAX), vec![7; DEDUP_ROW])];

@@ -42,6 +42,8 @@ pub struct Host {
     timers_every: Duration,
     /// Longest duration of work that may wait for its disk.
     pub work_max: Duration,
+    /// What each sync of its log takes in addition.
+    pub sync_delay: Duration,
     /// Time of the next turn at the latest.
     next_turn: Duration,
     /// Difference of its wall clock from that of the other hosts, in nanoseconds.
@@ -59,6 +61,7 @@ impl Host {
             process: None,
             timers_every,
             work_max,
+            sync_delay: Duration::ZERO,
             next_turn: Duration::ZERO,
             wall_offset_ns: 0,
             is_paused: false,
@@ -92,6 +95,7 @@ impl Host {
         self.next_turn = system::now() + self.timers_every;
         set_current(self.id);
         isotherm_task::simulate(self.work_max);
+        isotherm_task::simulate_sync_delay(self.sync_delay);
         WAITED.set(0);
         let turn = poll_fn(|cx| {
             if WAITED.get() >= WAITS {

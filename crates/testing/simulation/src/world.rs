@@ -84,6 +84,8 @@ pub enum Event {
     Wall(HostId, i64),
     /// Sets the longest duration of work of a host that may wait for its disk.
     Disk(HostId, Duration),
+    /// Makes each sync of the log of a host take this much longer.
+    Syncs(HostId, Duration),
     /// Shrinks the disk of a host, so that this many bytes are free.
     LimitDisk(HostId, u64),
     /// Starts a process that may end by itself, because its directory or its arguments are wrong.
@@ -376,6 +378,7 @@ impl World {
             Event::Slow(id) => self.network.set_slow(id),
             Event::Wall(id, ms) => self.host(id)?.wall_offset_ns = ms * 1_000_000,
             Event::Disk(id, work_max) => self.host(id)?.work_max = work_max,
+            Event::Syncs(id, delay) => self.host(id)?.sync_delay = delay,
             Event::LimitDisk(id, free_bytes) => space::limit(self.program(id)?.dir(), free_bytes),
             Event::StartWrongly(id) => {
                 self.started_wrongly.insert(id);

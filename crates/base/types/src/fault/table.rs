@@ -110,6 +110,10 @@ faults! {
     Suite = NEVER_SET_SUITE;
     /// A node that refuses writes keeps its leaderships.
     NoEvacuation = NO_EVACUATION;
+    /// Followers stay with a leader whose answers come too late.
+    FollowSuspects = FOLLOW_SUSPECTS;
+    /// The meta service finds no process impaired.
+    NoImpairments = NO_IMPAIRMENTS;
     /// A flush counts as durable when it returns, also beside another one. A node that is killed then does not start.
     TrustFlushes = TRUST_FLUSHES,
         found by flushed_rows_are_durable_also_beside_other_flushes;

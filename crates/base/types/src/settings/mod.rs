@@ -14,8 +14,8 @@ use crate::redis_settings::{DATABASES, RedisSettings, ScriptAccess};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime};
 use value::{
-    boolean, duration, duration_or_off, hibernation, millis, number, replicas, rfc3339, size, text,
-    time,
+    boolean, duration, duration_or_off, hibernation, latency, millis, number, replicas, rfc3339,
+    size, text, time,
 };
 
 /// Defines a [`Setting`] for each entry, and lists it in [`DEFINITIONS`].
@@ -153,6 +153,13 @@ settings! {
         parse: millis,
         help: "A node that was silent this long is given up: its replicas are rebuilt on other nodes; \
                from 1s to 30d.",
+    }
+    HEALTH_SLOW_ABOVE: Duration {
+        name: "health.slow_above",
+        default: "50ms",
+        parse: latency,
+        help: "A process loses its leaders if its round trips or syncs take longer than this, and three times \
+               as long as those of the others; from 1ms to 1m.",
     }
     SCHEDULER_ENABLED: bool {
         name: "scheduler.enabled",

@@ -58,16 +58,25 @@ pub fn hibernation(value: &str) -> Result<Option<Duration>, String> {
 
 /// From one second to [`DURATION_MAX`].
 pub fn duration(value: &str) -> Result<Duration, String> {
+    duration_in(value, DURATION_MIN..=DURATION_MAX)
+}
+
+/// The time of one round trip or sync.
+pub fn latency(value: &str) -> Result<Duration, String> {
+    duration_in(value, Duration::from_millis(1)..=Duration::from_secs(60))
+}
+
+fn duration_in(value: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, String> {
     let parsed = humantime::parse_duration(value)
         .map_err(|e| format!("{value:?} is not a duration such as 10m: {e}"))?;
-    if (DURATION_MIN..=DURATION_MAX).contains(&parsed) {
+    if allowed.contains(&parsed) {
         return Ok(parsed);
     }
-    let bounds = [DURATION_MIN, DURATION_MAX].map(humantime::format_duration);
+    let bounds = [*allowed.start(), *allowed.end()].map(humantime::format_duration);
     Err(format!("{value:?} is not between {} and {}", bounds[0], bounds[1]))
 }
 
-/// The same in milliseconds.
+/// A [`duration`] in milliseconds.
 pub fn millis(value: &str) -> Result<u64, String> {
     duration(value).map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX))
 }

@@ -2,18 +2,22 @@
 //!
 //! Requires a leader, because a new replica cannot be added without a quorum. Waits until a node has been
 //! down for `dead_after_ms`, so that a restart does not count as a loss. Ranges with the fewest live
-//! replicas are repaired first. A move whose target goes down is cancelled, so that the range is free for
-//! another one.
+//! replicas are repaired first. A move whose target goes down or cannot be reached is cancelled, so that the range
+//! is free for another one. So is a stalled move that a repair waits for.
 
 use crate::destination::Spread;
 use crate::format::Seconds;
 use crate::memory::Order;
 use crate::node_state::NodeState;
 use crate::round::{NO_NODE, SchedulingRound};
-use crate::{Action, Intent, Rule};
+use crate::{Action, Intent, PendingMove, Rule};
+use isotherm_types::health::Impairment;
 
 /// A move to a node that has been down for this long is cancelled; longer than a restart takes.
 const GIVE_UP_AFTER_MS: u64 = 30_000;
+
+/// A stalled move is cancelled after this time if most nodes do not reach its target.
+const UNREACHABLE_AFTER_MS: u64 = 1000;
 
 /// A range that lost a replica or has too few.
 struct Damage {
@@ -25,7 +29,6 @@ struct Damage {
 /// Orders all repairs that are possible now.
 pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     let (now, wanted) = (round.view.now_ms, round.view.replicas_wanted);
-    give_up_moves(round);
     let is_dead: Vec<_> =
         round.nodes.iter().map(|node_state| node_state.is_dead(now, round.settings)).collect();
     let is_silent: Vec<_> =
@@ -56,33 +59,53 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             });
         }
     }
+    give_up_moves(round, &damaged);
     damaged.sort_by_key(|damage| (damage.live, damage.i));
     for damage in damaged {
         repair(round, &damage);
     }
 }
 
-/// Cancels moves to nodes that are down. Nothing else can change such a range before its move ends. A node that is
-/// decommissioned will hardly return: operators do that after they have replaced it.
-fn give_up_moves(round: &mut SchedulingRound<'_>) {
-    let now = round.view.now_ms;
+/// Cancels the moves that get nowhere. Nothing else can change a range before its move ends.
+fn give_up_moves(round: &mut SchedulingRound<'_>, damaged: &[Damage]) {
     for i in (0..round.view.ranges.len()).filter(|_| !round.view.moves.is_empty()) {
         let Some(pending) = round.pending(i) else { continue };
-        let target = round.nodes.iter().find(|node_state| node_state.id() == pending.to);
-        let is_leaving =
-            target.is_some_and(|node_state| node_state.view.intent == Intent::Decommissioning);
-        let patience = if is_leaving { 0 } else { GIVE_UP_AFTER_MS };
-        let silent = target.and_then(|node_state| node_state.silent_ms(now));
-        let Some(silent) = silent.filter(|ms| *ms >= patience) else { continue };
         let range = round.id(i);
         let is_given_up = |o: &Order| matches!(o.action, Action::CancelMove { .. });
         if round.memory.order(range).is_some_and(is_given_up) {
             continue;
         }
-        let (to, silent) = (pending.to, Seconds(silent));
-        let reason = format!("{to}, where its new replica is being built, is silent for {silent}");
-        round.order(i, Rule::Repair, Action::CancelMove { range }, reason);
+        if let Some(why) = why_give_up(round, i, pending, damaged) {
+            let reason = format!("{}, where its new replica is being built, {why}", pending.to);
+            round.order(i, Rule::Repair, Action::CancelMove { range }, reason);
+        }
     }
+}
+
+fn why_give_up(
+    round: &SchedulingRound<'_>,
+    i: usize,
+    pending: &PendingMove,
+    damaged: &[Damage],
+) -> Option<String> {
+    let target = round.nodes.iter().find(|node_state| node_state.id() == pending.to)?;
+    if let Some(silent) = target.silent_ms(round.view.now_ms) {
+        // A node that is decommissioned will hardly return: operators do that after they have replaced it.
+        let is_lost = target.view.intent == Intent::Decommissioning || silent >= GIVE_UP_AFTER_MS;
+        return is_lost.then(|| format!("is silent for {}", Seconds(silent)));
+    }
+    let stalled = Seconds(pending.stalled_ms);
+    if target.view.impairment == Some(Impairment::Unreachable)
+        && pending.stalled_ms >= UNREACHABLE_AFTER_MS
+    {
+        return Some(format!("has been cut off from the leader for {stalled}"));
+    }
+    // The move holds its range, and one of the places in which the leader's node sends replicas.
+    let waits = |damage: &Damage| {
+        damage.i == i || (round.leaders[damage.i] == round.leaders[i] && round.is_sending_enough(i))
+    };
+    (pending.stalled_ms >= GIVE_UP_AFTER_MS && damaged.iter().any(waits))
+        .then(|| format!("has not answered the leader for {stalled}, and a repair waits"))
 }
 
 fn repair(round: &mut SchedulingRound<'_>, damage: &Damage) {

@@ -36,6 +36,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     for (from, _) in over {
         let is_target = |node_state: &NodeState<'_>| {
             node_state.may_receive
+                && node_state.may_lead
                 && node_state.load() < mean - band
                 && !round.is_receiving_enough(node_state)
         };

@@ -19,6 +19,7 @@ pub(super) fn may_move(
 ) -> bool {
     let accepts = round.node(to).is_some_and(|node_state| {
         node_state.may_receive
+            && node_state.may_lead
             && !node_state.view.is_quiet
             && !round.is_address_taken(i, from, node_state)
             && !node_state.is_full_for(round.range(i).size_bytes, round.settings)

@@ -305,7 +305,7 @@ impl Simulation {
                     _ => None,
                 };
                 let (range, to, started_ms) = (*range, *to, self.view.now_ms);
-                self.view.moves.push(PendingMove { range, from, to, started_ms });
+                self.view.moves.push(PendingMove { range, from, to, started_ms, stalled_ms: 0 });
                 let bytes = self.index.get(&range).map_or(0, |&i| self.view.ranges[i].size_bytes);
                 random(self, 200, 500) + bytes * 1000 / self.setup.bytes_per_second
             }

@@ -59,6 +59,8 @@ impl Setup {
             disk_free_bytes: 1 << 40,
             is_read_only: false,
             is_quiet: false,
+            impairment: None,
+            is_reached: true,
         }
     }
 

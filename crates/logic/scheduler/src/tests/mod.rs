@@ -4,6 +4,7 @@ mod balance;
 mod damage;
 mod dashboard;
 mod gains;
+mod health;
 mod memory;
 mod merges;
 mod replica_count;

@@ -59,6 +59,8 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
             disk_free_bytes: disk.1,
             is_read_only: disk.2,
             is_quiet: disk.3,
+            impairment: None,
+            is_reached: true,
         },
     )
 }
@@ -199,6 +201,7 @@ fn view() -> impl Strategy<Value = ClusterView> {
                     from: from.map(NodeId),
                     to: NodeId(to),
                     started_ms,
+                    stalled_ms: 0,
                 })
                 .collect(),
             merges: merges

@@ -54,6 +54,8 @@ impl World {
             disk_free_bytes: 90 << 30,
             is_read_only: false,
             is_quiet: false,
+            impairment: None,
+            is_reached: true,
         };
         self.view.nodes.insert(NodeId(id), node);
     }
@@ -143,6 +145,7 @@ impl World {
             from: Some(NodeId(from)),
             to: NodeId(to),
             started_ms: self.view.now_ms,
+            stalled_ms: 0,
         });
     }
 

@@ -1,8 +1,10 @@
 //! The settings of a consensus instance.
 
 use super::timer::{Schedule, Switches};
+use crate::failure_detector::FailureDetector;
 use isotherm_types::RaftTiming;
 use openraft::{Config, ConfigError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// When an instance builds snapshots and purges its log.
@@ -20,6 +22,7 @@ pub struct InstanceConfig {
     pub(super) raft: Config,
     pub(super) schedule: Schedule,
     pub(super) switches: Switches,
+    pub(super) detector: Option<Arc<FailureDetector>>,
 }
 
 impl InstanceConfig {
@@ -44,8 +47,7 @@ impl InstanceConfig {
             enable_elect: false,
             // `timer.rs` is the clock. Without ticks, the next two are the timeouts of a heartbeat and of a vote.
             enable_tick: false,
-            // A follower gets no heartbeat while one has no response, so this must stay well below the lease.
-            heartbeat_interval: lease_ms / 2,
+            heartbeat_interval: timing.heartbeat_timeout().as_millis() as u64,
             election_timeout_min: lease_ms.saturating_sub(1),
             election_timeout_max: lease_ms,
             snapshot_policy,
@@ -66,12 +68,18 @@ impl InstanceConfig {
             raft: config.validate()?,
             schedule,
             switches: Switches { runs: true, campaigns: true },
+            detector: None,
         })
     }
 
     /// Makes this the group with this `number` among many. Those with one `origin` send their heartbeats together.
     pub fn set_group(&mut self, number: u64, origin: Instant) {
         (self.schedule.group, self.schedule.origin) = (number, origin.into());
+    }
+
+    /// Lets the instance replace a leader that `detector` suspects.
+    pub fn set_detector(&mut self, detector: Arc<FailureDetector>) {
+        self.detector = Some(detector);
     }
 
     /// Sets whether the instance takes part in elections from its start.

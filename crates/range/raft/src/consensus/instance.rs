@@ -6,7 +6,7 @@ use super::error::NotLeader;
 use super::state_machine::ReplicaStateMachine;
 use super::timer::{Switches, Timer};
 use crate::log_store::{LogStore, LogView};
-use crate::network::{Factory, LongLease, Pacing, VoteGate};
+use crate::network::{Factory, IgnoredLeader, LongLease, Pacing, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use futures::future::BoxFuture;
 use isotherm_task::AbortOnDropHandle;
@@ -32,6 +32,7 @@ pub struct Instance {
     pub(super) raft: Raft<Adapter>,
     pub(super) metrics: MetricsReceiver,
     pub(super) long_lease: Arc<LongLease>,
+    pub(super) ignored: Arc<IgnoredLeader>,
     pub(super) vote_requests: Arc<AtomicU64>,
     pub(super) outranks: Arc<Notify>,
     pacing: Arc<Pacing>,
@@ -68,7 +69,7 @@ impl Instance {
     ) -> BoxFuture<'static, Result<Self, String>> {
         Box::pin(async move {
             let view = log.view();
-            let InstanceConfig { raft: config, schedule, switches } = config;
+            let InstanceConfig { raft: config, schedule, switches, detector } = config;
             let (long_lease, pacing) = (network.long_lease(), network.pacing());
             let raft =
                 Raft::new(replica.get(), Arc::new(config), network, log, state_machine).await;
@@ -83,6 +84,7 @@ impl Instance {
             let (switches, watched) = watch::channel(switches);
             let vote_requests = Arc::<AtomicU64>::default();
             let outranks = Arc::<Notify>::default();
+            let ignored = Arc::<IgnoredLeader>::default();
             let timer = Timer {
                 me: replica.get(),
                 raft: raft.clone(),
@@ -91,6 +93,8 @@ impl Instance {
                 vote_requests: vote_requests.clone(),
                 outranks: outranks.clone(),
                 pacing: pacing.clone(),
+                ignored: ignored.clone(),
+                detector,
                 schedule,
             };
             let timer = isotherm_task::guarded("Raft clock", timer.run(watched));
@@ -102,6 +106,7 @@ impl Instance {
                 raft,
                 metrics,
                 long_lease,
+                ignored,
                 vote_requests,
                 outranks,
                 pacing,

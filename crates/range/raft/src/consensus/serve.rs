@@ -32,8 +32,16 @@ impl Instance {
             if matches!(method, Method::PreVote) && self.has_more_than_candidate(&payload) {
                 self.outranks.notify_waiters();
             }
-            network::serve_call(&self.raft, &self.long_lease, method, payload, gate, has_disk_space)
-                .await
+            network::serve_call(
+                &self.raft,
+                &self.long_lease,
+                &self.ignored,
+                method,
+                payload,
+                gate,
+                has_disk_space,
+            )
+            .await
         })
     }
 
@@ -64,6 +72,7 @@ impl Instance {
             network::serve_stream(
                 &self.raft,
                 self.long_lease.clone(),
+                self.ignored.clone(),
                 source,
                 sink,
                 has_disk_space,

@@ -6,13 +6,16 @@
 //! * Leaders on one node beat at the same instants, so that their heartbeats to another node share a message. A leader
 //!   whose followers have just acknowledged entries sends none.
 //! * Followers campaign at the end of the lease, one after the other: the first may lack entries that the second has.
+//! * Followers let the lease of a suspected leader end, if they have a quorum without it (`network/ignored_leader.rs`).
 //!
 //! To ensure correctness: nothing here grants or extends a lease, and every campaign begins with a pre-vote.
 
 use super::adapter::Adapter;
-use crate::network::{LongLease, Pacing};
-use crate::types::{MetricsReceiver, Raft, TypeConfig};
-use isotherm_types::{Backoff, RaftTiming};
+use crate::failure_detector::FailureDetector;
+use crate::metrics as names;
+use crate::network::{IgnoredLeader, LongLease, Pacing};
+use crate::types::{LeaderId, MetricsReceiver, Raft, TypeConfig};
+use isotherm_types::{Backoff, RaftTiming, fault};
 use openraft::RaftState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
@@ -118,6 +121,8 @@ pub(super) struct Timer {
     /// Notified by the pre-vote of a candidate that lacks entries of this replica, as a lazy follower usually does.
     pub outranks: Arc<Notify>,
     pub pacing: Arc<Pacing>,
+    pub detector: Option<Arc<FailureDetector>>,
+    pub ignored: Arc<IgnoredLeader>,
     pub schedule: Schedule,
 }
 
@@ -129,19 +134,58 @@ impl Timer {
             tokio::select! {
                 biased;
                 changed = switches.changed() => if changed.is_err() { return },
-                _ = self.beat(), if runs => return,
+                _ = self.beat(campaigns), if runs => return,
                 _ = self.watch_leader(), if runs && campaigns => return,
             }
         }
     }
 
-    async fn beat(&self) -> Result<(), Fatal<TypeConfig>> {
+    async fn beat(&self, campaigns: bool) -> Result<(), Fatal<TypeConfig>> {
         loop {
             tokio::time::sleep_until(self.schedule.next_beat(Instant::now())).await;
             self.choose_lazy_followers();
+            if campaigns && let Some(detector) = &self.detector {
+                self.judge_leader(detector);
+            }
             if self.needs_heartbeat() {
                 self.raft.trigger().heartbeat().await?;
             }
+        }
+    }
+
+    /// Ignores a suspected leader, as long as the other voters that answer in time are a quorum.
+    fn judge_leader(&self, detector: &FailureDetector) {
+        let metrics = self.metrics.borrow_watched();
+        let Some(leader) = metrics.current_leader.filter(|leader| *leader != self.me) else {
+            return;
+        };
+        let members = metrics.membership_config.membership();
+        let node = |id: &u64| members.get_node(id).map(|host| host.node());
+        let is_suspected = node(&leader).is_some_and(|node| detector.suspects(node));
+        if !is_suspected && self.ignored.check(&metrics.vote).is_ok() {
+            return;
+        }
+        let may_elect =
+            |id: &&u64| **id != leader && node(id).is_some_and(|node| detector.trusts(node));
+        let has_quorum = members.voter_ids().any(|id| id == self.me)
+            && members
+                .get_joint_config()
+                .iter()
+                .all(|voters| voters.iter().filter(may_elect).count() > voters.len() / 2);
+        let leader = metrics.vote.leader_id;
+        drop(metrics);
+        if has_quorum && !fault!(FollowSuspects) {
+            self.ignore(leader);
+        } else {
+            self.ignored.give_up();
+        }
+    }
+
+    fn ignore(&self, leader: LeaderId) {
+        let lease = Duration::from_millis(self.schedule.timing.election_max_ms).max(SILENCE_MIN);
+        if self.ignored.ignore(leader, lease, Instant::now()) {
+            tracing::info!(group = self.schedule.group, %leader, "the leader answers too late: looking for another one");
+            metrics::counter!(names::HEALTH_TRANSFERS).increment(1);
         }
     }
 

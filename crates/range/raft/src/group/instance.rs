@@ -53,6 +53,7 @@ impl<M: StateMachine> Group<M> {
             InstanceConfig::new("isotherm-meta", self.timing, snapshots, SNAPSHOT_TIMEOUT)?;
         // If the member has voted before, `start_elections` enables elections later.
         config.set_elections(!voted && self.votes());
+        config.set_detector(self.detector.clone());
         let started = Instance::start(replica, generation, config, network, log, state_machine);
         let mut instance = started.await.map_err(GroupOpenError::Raft)?;
         self.start_elections(&mut instance, voted).await;

@@ -4,6 +4,7 @@ use super::applied::{Applied, StateMachine};
 use super::error::{GroupError, GroupOpenError};
 use crate::consensus::Instance;
 use crate::disk_probe::DiskProbe;
+use crate::failure_detector::FailureDetector;
 use crate::sender::PeerSender;
 use arc_swap::ArcSwapOption;
 use isotherm_storage::{LogEngine, ReplicaKey};
@@ -71,6 +72,7 @@ pub struct Group<M: StateMachine> {
     pub(super) handed_over_term: AtomicU64,
     pause_gate: PauseGate,
     pub(super) probe: DiskProbe,
+    pub(super) detector: Arc<FailureDetector>,
     has_disk_space: AtomicBool,
     pub(super) tasks: TaskTracker,
     pub(super) stop: CancellationToken,
@@ -105,6 +107,7 @@ impl<M: StateMachine> Group<M> {
             pause_gate: PauseGate::default(),
             has_disk_space: AtomicBool::new(true),
             probe: DiskProbe::new(log.clone()),
+            detector: Arc::new(FailureDetector::new(member, timing)),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         });
@@ -131,6 +134,11 @@ impl<M: StateMachine> Group<M> {
     /// The current leader, as a watch.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
+    }
+
+    /// What this member knows about the speed of the others. The owner of the group feeds it.
+    pub fn detector(&self) -> &FailureDetector {
+        &self.detector
     }
 
     /// Changes the role of the member.

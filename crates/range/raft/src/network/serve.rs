@@ -1,5 +1,6 @@
 //! Server side of the network: passes requests to openraft and returns its responses.
 
+use super::ignored_leader::IgnoredLeader;
 use super::long_lease::LongLease;
 use super::method::Method;
 use crate::entry_codec::{RaftRecords, decode_append, decode_message, encode_message};
@@ -53,6 +54,7 @@ const DISK_FULL: &str = "the disk of this process is full";
 pub async fn serve_call<S>(
     raft: &Raft<S>,
     long_lease: &LongLease,
+    ignored: &IgnoredLeader,
     method: Method,
     payload: Bytes,
     gate: VoteGate,
@@ -67,6 +69,7 @@ where
             if needs_disk_space(&request.entries) && !has_disk_space(&request.entries) {
                 return Err(DISK_FULL.into());
             }
+            ignored.check(&request.vote)?;
             long_lease.renew(&request.vote);
             encode_response(raft.append_entries(request).await.map(AppendEntriesResponse::from))
         }
@@ -127,6 +130,7 @@ fn needs_disk_space(entries: &[Entry]) -> bool {
 pub async fn serve_stream<S>(
     raft: &Raft<S>,
     long_lease: Arc<LongLease>,
+    ignored: Arc<IgnoredLeader>,
     source: FrameSource,
     mut sink: FrameSink,
     has_disk_space: impl Fn(&[Entry]) -> bool + Send + Sync + 'static,
@@ -157,6 +161,8 @@ pub async fn serve_stream<S>(
                 }
             }
         });
+    let requests = requests
+        .take_while(move |request| std::future::ready(ignored.check(&request.vote).is_ok()));
     let requests = requests.inspect(move |request| long_lease.renew(&request.vote));
     let responses = raft.stream_append(requests);
     pin_mut!(responses);

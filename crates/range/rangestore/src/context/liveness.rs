@@ -1,7 +1,7 @@
 //! Liveness of the other nodes: one small request per pair of nodes replaces the heartbeats of sleeping
 //! groups.
 //!
-//! A node pings every node that has followers of its sleeping groups; a response shows that both directions
+//! A node pings every node that shares a range with it, and some more; a response shows that both directions
 //! work. For a sleeping follower the ping replaces the heartbeats of its leader; for a sleeping leader the
 //! response replaces those of the followers. Pings take the same path as these heartbeats: a node that is
 //! stopped, paused or cut off fails both in the same way, even if its connections look intact.
@@ -28,18 +28,21 @@ const INTERVAL_MAX: Duration = Duration::from_millis(400);
 pub struct Ping {
     /// Identifies the start of the sender's store: it changes with every restart.
     pub boot: u64,
+    /// The sender's `HealthReport::lag`. The older form of the payload lacks it.
+    #[serde(skip)]
+    pub lag_us: u32,
 }
 
 impl Payload for Ping {
     type Message = pb::StorePing;
 
     fn to_message(&self) -> pb::StorePing {
-        pb::StorePing { boot: self.boot }
+        pb::StorePing { boot: self.boot, lag_us: self.lag_us }
     }
 
-    fn from_message(pb::StorePing { boot }: pb::StorePing) -> Result<Self, ConvertError> {
+    fn from_message(pb::StorePing { boot, lag_us }: pb::StorePing) -> Result<Self, ConvertError> {
         // 0 would look like a restart.
-        if boot == 0 { Err(ConvertError::Missing("boot")) } else { Ok(Self { boot }) }
+        if boot == 0 { Err(ConvertError::Missing("boot")) } else { Ok(Self { boot, lag_us }) }
     }
 }
 
@@ -135,7 +138,7 @@ impl Liveness {
 
     /// The ping that this store sends.
     pub fn ping(&self) -> Ping {
-        Ping { boot: self.boot }
+        Ping { boot: self.boot, lag_us: 0 }
     }
 
     /// Number of times that the liveness of a node changed.
@@ -243,7 +246,7 @@ mod tests {
     use super::*;
 
     const N: NodeId = NodeId(2);
-    const BOOT: Ping = Ping { boot: 5 };
+    const BOOT: Ping = Ping { boot: 5, lag_us: 0 };
 
     fn liveness() -> (Liveness, Instant) {
         let timing = RaftTiming { heartbeat_ms: 100, election_min_ms: 400, election_max_ms: 700 };
@@ -294,7 +297,7 @@ mod tests {
         liveness.record_ping(N, BOOT, start);
         liveness.record_response(N, BOOT, start);
         assert_eq!(liveness.check(start), []);
-        liveness.record_ping(N, Ping { boot: 6 }, start + ms(100));
+        liveness.record_ping(N, Ping { boot: 6, lag_us: 0 }, start + ms(100));
         let changes = liveness.check(start + ms(100));
         assert_eq!(changes, [LivenessChange::Restarted(N)]);
         assert_eq!(liveness.check(start + ms(100)), []);

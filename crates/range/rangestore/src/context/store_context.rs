@@ -8,6 +8,7 @@ use super::{
 use crate::faults::Faults;
 use isotherm_memory::{ByteBudget, Pool};
 use isotherm_raft::PeerSender;
+use isotherm_raft::failure_detector::FailureDetector;
 use isotherm_raft::network::PeerTimes;
 use isotherm_rangestate::locks::LockMemory;
 use isotherm_rangestate::state::LargeResults;
@@ -64,6 +65,8 @@ pub struct StoreContext {
     pub peer_times: Arc<PeerTimes>,
     /// Which nodes respond.
     pub liveness: Liveness,
+    /// How fast they respond, and how fast the disk syncs.
+    pub detector: Arc<FailureDetector>,
     /// Requests timestamps.
     pub oracle: OracleClient,
     /// When the proposers begin their entries.
@@ -154,6 +157,7 @@ impl StoreContext {
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
             rounds: Rounds::default(),
             peer_times: Arc::default(),
+            detector: Arc::new(FailureDetector::new(node, timing)),
             lock_share: RwLock::default(),
             timestamp_times: TimedMeter::default(),
             commit_times: TimedMeter::default(),

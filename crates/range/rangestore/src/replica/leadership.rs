@@ -42,7 +42,15 @@ impl Replica {
         };
         let live = self.status().live_replicas;
         let others = descriptor.voters().filter(can_lead);
-        others.max_by_key(|v| (live.contains(&v.id), instance.matched_index(v.id))).copied()
+        others
+            .max_by_key(|v| {
+                (
+                    live.contains(&v.id),
+                    !self.ctx.detector.suspects(v.node),
+                    instance.matched_index(v.id),
+                )
+            })
+            .copied()
     }
 
     /// Starts an election in a range without a leader. Leases that this replica has granted in the meantime

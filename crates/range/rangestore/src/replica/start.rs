@@ -69,6 +69,7 @@ impl Replica {
                 .map_err(|e| StoreError::Raft { range: self.range, reason: e.to_string() })?;
         config.set_elections(!must_wait && self.may_lead());
         config.set_clock(ticks);
+        config.set_detector(ctx.detector.clone());
         config.set_group(self.range.get(), ctx.clock.opened());
         let (engine, current) = (ctx.log.clone(), self.generation.clone());
         let log = LogStore::open(engine, self.key(), current, generation, applied)

@@ -44,6 +44,7 @@ mod find_replicas;
 mod flush;
 mod force;
 mod forget;
+mod health;
 mod hibernation;
 mod hold;
 mod host;

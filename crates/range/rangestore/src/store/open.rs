@@ -133,6 +133,10 @@ impl Store {
         self.spawn_until_stop("removal of old results", Forgetter::new(self).run());
         self.spawn_until_stop("sweeps", Sweeper::new(ctx, replicas).run());
         self.spawn_until_stop("refills of deadlines", Refiller::new(ctx, replicas).run());
+        let own = ctx.clone();
+        self.spawn_until_stop("failure detector", async move {
+            own.stop.run_until_cancelled(own.detector.measure(own.log.clone())).await;
+        });
         self.spawn_until_stop("pings", self.liveness_watch.clone().run());
         self.spawn_until_stop("hibernation", self.hibernator.clone().run());
         self.spawn_until_stop("version raises", raise_ranges(ctx.clone(), replicas.clone()));

@@ -296,6 +296,9 @@ pub trait LogEngine: Send + Sync + 'static {
     /// that the disk hangs.
     fn waiting(&self) -> Duration;
 
+    /// How long the last synced write took.
+    fn last_sync(&self) -> Duration;
+
     /// Approximate size of all logs in bytes, with removed entries whose space is not free yet.
     fn stored_bytes(&self) -> u64;
 

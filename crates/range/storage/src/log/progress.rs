@@ -12,11 +12,26 @@ pub(super) struct Progress {
     began: AtomicU64,
     /// The synced writes that have ended.
     pub syncs: TimedMeter,
+    last_sync_us: AtomicU64,
 }
 
 impl Progress {
     pub fn new() -> Self {
-        Self { opened: Instant::now(), began: AtomicU64::new(0), syncs: TimedMeter::default() }
+        Self {
+            opened: Instant::now(),
+            began: AtomicU64::new(0),
+            syncs: TimedMeter::default(),
+            last_sync_us: AtomicU64::new(0),
+        }
+    }
+
+    pub fn note_sync(&self, took: Duration) {
+        self.syncs.record(1, took);
+        self.last_sync_us.store(took.as_micros() as u64, Ordering::Relaxed);
+    }
+
+    pub fn last_sync(&self) -> Duration {
+        Duration::from_micros(self.last_sync_us.load(Ordering::Relaxed))
     }
 
     /// Marks the start of a write with its sync. It ends when the returned value is dropped.

@@ -333,6 +333,10 @@ impl LogEngine for RocksLog {
         self.progress.waiting()
     }
 
+    fn last_sync(&self) -> Duration {
+        self.progress.last_sync()
+    }
+
     fn stored_bytes(&self) -> u64 {
         shrink::stored_bytes(&self.db)
     }

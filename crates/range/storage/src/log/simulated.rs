@@ -52,7 +52,7 @@ async fn write_all(writer: Weak<SimulatedWriter>, submitted: Arc<Notify>) {
         let is_idle = tokio::time::timeout(IDLE, submitted.notified()).await.is_err();
         if !is_idle {
             let sync = Duration::from_micros(fastrand::u64(50..sync_max_us));
-            tokio::time::sleep(sync).await;
+            tokio::time::sleep(sync + isotherm_task::simulated_sync_delay()).await;
         }
         let Some(writer) = writer.upgrade() else { return };
         let mut writer = writer.writer.lock();

@@ -197,9 +197,9 @@ impl Writer {
         metrics::counter!(names::LOG_BYTES).increment(group.bytes as u64);
         if is_synced {
             metrics::counter!(names::LOG_SYNCS).increment(1);
-            let took = started.elapsed();
+            let took = started.elapsed() + isotherm_task::simulated_sync_delay();
             metrics::histogram!(names::LOG_SYNC_SECONDS).record(took.as_secs_f64());
-            progress.syncs.record(1, took);
+            progress.note_sync(took);
         }
         Ok(())
     }

@@ -81,7 +81,9 @@ impl Placed {
     }
 
     fn disks(self, time: Duration) -> Vec<Event> {
-        self.processes(self.zone).map(|host| Event::Disk(host, time)).collect()
+        self.processes(self.zone)
+            .flat_map(|host| [Event::Disk(host, time), Event::Syncs(host, time)])
+            .collect()
     }
 
     fn processes(self, zone: usize) -> impl Iterator<Item = HostId> {

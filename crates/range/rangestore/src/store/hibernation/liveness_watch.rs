@@ -12,9 +12,11 @@ use crate::replica::{Replica, WakeReason};
 use crate::store::replica_table::ReplicaTable;
 use bytes::Bytes;
 use futures::StreamExt;
+use isotherm_raft::SendError;
+use isotherm_raft::failure_detector::PingOutcome;
 use isotherm_types::{Fault, NodeId};
 use parking_lot::Mutex;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -24,6 +26,8 @@ const ELECTIONS_AT_ONCE: usize = 64;
 pub const WAKES_AT_ONCE: usize = 25;
 /// … and the pause before the next ones.
 const WAKES_PAUSE: Duration = Duration::from_millis(50);
+/// How often the nodes that share ranges with this one are listed.
+const LIST_INTERVAL: Duration = Duration::from_secs(10);
 /// Node id of an unknown leader.
 const UNKNOWN_NODE: NodeId = NodeId(0);
 /// Expected election time per group when thousands of groups need a leader.
@@ -46,19 +50,27 @@ impl LivenessWatch {
     /// Handles a ping of another node.
     pub fn take_ping(&self, from: NodeId, payload: &Bytes) -> Result<Bytes, String> {
         let ping: Ping = decode_payload(payload)?;
-        self.ctx.liveness.record_ping(from, ping, Instant::now());
-        Ok(PayloadForm::of(payload).encode(&self.ctx.liveness.ping()))
+        let StoreContext { liveness, detector, .. } = &*self.ctx;
+        // Followers ignore the heartbeats of a suspect, and for sleeping ones these are its pings.
+        if !(detector.suspects(from) && detector.trusts_most()) {
+            liveness.record_ping(from, ping, Instant::now());
+        }
+        Ok(PayloadForm::of(payload).encode(&self.own_ping()))
     }
 
     /// Pings other nodes and handles changes of their liveness, until the store stops.
     pub async fn run(self: Arc<Self>) {
         let (stop, liveness) = (self.ctx.stop.clone(), &self.ctx.liveness);
-        let mut checked = Instant::now();
+        let (mut checked, mut listed) = (Instant::now(), Instant::now());
         while stop.run_until_cancelled(tokio::time::sleep(liveness.interval())).await.is_some() {
             if checked.elapsed() > liveness.interval() + liveness.silence() / 4 {
                 liveness.restart_timeouts(Instant::now());
             }
             checked = Instant::now();
+            if listed.elapsed() >= LIST_INTERVAL {
+                listed = checked;
+                self.watch_hosts();
+            }
             for node in liveness.watched() {
                 let watch = self.clone();
                 self.ctx.tasks.spawn(async move { watch.ping(node).await });
@@ -78,6 +90,7 @@ impl LivenessWatch {
                     }
                     LivenessChange::Restarted(node) => {
                         tracing::info!(node_id = %node, "a node was restarted");
+                        self.ctx.detector.retain(|peer| peer != node);
                         self.start_failover(node);
                         self.wake_for(node, |_| true);
                     }
@@ -90,17 +103,38 @@ impl LivenessWatch {
         }
     }
 
+    fn own_ping(&self) -> Ping {
+        let lag_us = u32::try_from(self.ctx.detector.lag().as_micros()).unwrap_or(u32::MAX);
+        Ping { lag_us, ..self.ctx.liveness.ping() }
+    }
+
+    fn watch_hosts(&self) {
+        let mut hosts = BTreeSet::new();
+        for replica in self.replicas.all() {
+            hosts.extend(replica.descriptor().replicas.iter().map(|other| other.node));
+        }
+        hosts.remove(&self.ctx.node);
+        hosts.into_iter().for_each(|node| self.ctx.liveness.watch(node, Instant::now()));
+    }
+
     async fn ping(&self, node: NodeId) {
-        let liveness = &self.ctx.liveness;
-        let payload = self.ctx.payload_form().encode(&liveness.ping());
-        let call = self.ctx.sender.call(
+        let StoreContext { liveness, detector, sender, stop, .. } = &*self.ctx;
+        let payload = self.ctx.payload_form().encode(&self.own_ping());
+        let (sent, timeout) = (Instant::now(), liveness.silence() / 2);
+        let call = sender.call(node, StoreMethod::Ping.to_node(), payload, timeout);
+        let Some(response) = stop.run_until_cancelled(call).await else { return };
+        let outcome = match response {
+            Ok(_) | Err(SendError::Refused(_)) => PingOutcome::Answered(sent.elapsed()),
+            Err(SendError::TimedOut) => PingOutcome::TimedOut(timeout),
+            Err(SendError::Unreachable(_)) => PingOutcome::NotSent,
+        };
+        let pong: Option<Ping> = response.ok().and_then(|pong| decode_payload(&pong).ok());
+        detector.note_ping(
             node,
-            StoreMethod::Ping.to_node(),
-            payload,
-            liveness.silence() / 2,
+            outcome,
+            pong.map(|pong| Duration::from_micros(pong.lag_us.into())),
         );
-        let Some(Ok(response)) = self.ctx.stop.run_until_cancelled(call).await else { return };
-        if let Ok(pong) = decode_payload(&response) {
+        if let Some(pong) = pong {
             liveness.record_response(node, pong, Instant::now());
         }
     }

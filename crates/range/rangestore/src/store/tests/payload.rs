@@ -53,7 +53,7 @@ where
 
 #[test]
 fn records_of_older_nodes_have_the_content_of_messages() {
-    check::<_, Ping>(&[1, 7], &pb::StorePing { boot: 7 });
+    check::<_, Ping>(&[1, 7], &pb::StorePing { boot: 7, lag_us: 0 });
     let order = pb::SleepOrder { range_id: 1, follower: 2, leader: 3, term: 4, last_index: 5 };
     check::<_, SleepOrders>(&[1, 1, 1, 2, 3, 4, 5], &pb::SleepOrders { orders: vec![order] });
     let refusals = |positions| pb::SleepRefusals { positions, is_complete: true };
@@ -86,9 +86,12 @@ async fn store_responds_in_the_form_of_the_request() {
         let call = async |method: StoreMethod, payload| {
             store.clone().call(NodeId(2), method.to_node(), payload).await.unwrap()
         };
-        let pong = call(StoreMethod::Ping, form.encode(&Ping { boot: 9 })).await;
+        let pong = call(StoreMethod::Ping, form.encode(&Ping { boot: 9, lag_us: 0 })).await;
         assert_eq!(PayloadForm::of(&pong), form);
-        assert_eq!(decode::<Ping, _>(&pong), Ok(store.ctx.liveness.ping()));
+        assert_eq!(
+            decode::<Ping, _>(&pong).map(|pong| pong.boot),
+            Ok(store.ctx.liveness.ping().boot)
+        );
         let orders: SleepOrders = decode(&[1, 1, 1, 2, 3, 4, 5]).unwrap();
         let refused = call(StoreMethod::Sleep, form.encode(&orders)).await;
         assert_eq!(PayloadForm::of(&refused), form);
