@@ -6,6 +6,7 @@
 | benchmarks | one module for each benchmark |
 | run | parameters, variants and alternated rounds |
 | cluster, peers, quota, process | what a benchmark starts |
+| zones | clusters in three zones, with faults of links and disks |
 | temporary | clusters for the tests of SQL and of the client packages |
 | loads, mixed, players, rows | loads and rows that several benchmarks use |
 | peaks | the memory of a node |

@@ -81,7 +81,7 @@ def main() -> None:
     )
     parser.add_argument("names", nargs="*", metavar="BENCHMARK")
     parser.add_argument("--readme", action="store_true", help="run all benchmarks whose figures the README shows")
-    parser.add_argument("--pages", action="store_true", help="generate RESULTS.md and the tables of both READMEs")
+    parser.add_argument("--pages", action="store_true", help="generate RESULTS.md and the tables of other pages")
     parser.add_argument("--check", action="store_true", help="fail if those pages are out of date")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="also write the tables of this run to a file")
     args = parser.parse_args()

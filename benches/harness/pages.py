@@ -1,4 +1,4 @@
-"""Generates RESULTS.md, the figures of the README and the list of benchmarks without a result from the JSON files."""
+"""Generates RESULTS.md, the figures of the README and the manual, and the list of benchmarks without a result."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -11,6 +11,7 @@ from harness.process import require
 from harness.results import BASELINE, CURRENT, Figures, Result, Series
 
 BEGIN, END = "<!-- figures -->\n", "<!-- /figures -->"
+PRODUCTION = "docs/book/operating/production.md"
 INTRODUCTION = """# Benchmark results
 
 `benches/run --pages` generates this page; do not edit it. A cell shows the median of the rounds, with the lowest and the
@@ -245,6 +246,17 @@ def headlines(found: Mapping[str, Result]) -> str:
     return f"{method}\n{origins(used)}\n\n{table(rows)}"
 
 
+def zone_latencies(result: Result | None) -> str:
+    if result is None:
+        return "No figures are recorded. `benches/run zone-latency` measures them."
+    rows: dict[str, dict[str, str]] = {}
+    for series in published(result).series:
+        round_trip, _, request = series.variant.partition(": ")
+        p50, p99 = (number(median(series.values(name))) for name in ("p50, ms", "p99, ms"))
+        rows.setdefault(round_trip, {"round trip between zones": round_trip})[request] = f"{p50} ms (p99 {p99})"
+    return f"{table(rows.values())}\n\n`{result.command}` measured {built(result)} on {hardware(result)}."
+
+
 def with_generated(path: Path, generated: str) -> str:
     """The text of a page, with `generated` between its markers."""
     before, _, rest = path.read_text(encoding="utf-8").partition(BEGIN)
@@ -262,6 +274,7 @@ def update(root: Path, descriptions: Mapping[str, str], check: bool = False) -> 
         "benches/RESULTS.md": page(descriptions, found),
         "benches/README.md": with_generated(root / "benches/README.md", unmeasured(descriptions, found)),
         "README.md": with_generated(root / "README.md", headlines(found)),
+        PRODUCTION: with_generated(root / PRODUCTION, zone_latencies(found.get("zone-latency"))),
     }
     for name, text in texts.items():
         path = root / name

@@ -44,6 +44,7 @@ from harness.benchmarks import (
     scheduler,
     small_node,
     steady,
+    steady_leaders,
     syncs,
     tls,
     totals,
@@ -51,6 +52,8 @@ from harness.benchmarks import (
     transfers,
     values,
     watch,
+    zone_faults,
+    zone_latency,
 )
 from harness.run import Run
 
@@ -86,6 +89,9 @@ BENCHMARKS: dict[str, Benchmark] = {
     "hot-key": hot_key,
     "failover": failover,
     "no-quorum": no_quorum,
+    "zone-faults": zone_faults,
+    "zone-latency": zone_latency,
+    "steady-leaders": steady_leaders,
     "cpu": cpu,
     "scan": scan,
     "scans": scans,

@@ -5,9 +5,6 @@ afterwards at timestamps within that second, also by a scan. Each must be exact 
 with the sweeps. Then `history.retention` is set to 1 s, and the turn waits up to `BENCH_SECONDS` for nine tenths of the
 space to return. Memory and space are those of the largest node; space is counted above that of a new node. The peak
 memory includes the load. The memory of expiry times ("deadlines") is sampled; its default budget is 32 MiB.
-
-Sweeps wake a hibernating range at most once a minute. So the last sweep can come that much later if a range falls asleep
-while its next deadlines are read.
 """
 
 import re

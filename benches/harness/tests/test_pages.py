@@ -27,6 +27,9 @@ class PagesTest(unittest.TestCase):
         self.readme.write_text(f"before\n{pages.BEGIN}old\n{pages.END}\nafter\n")
         self.method = self.root / "benches/README.md"
         self.method.write_text(pages.BEGIN + pages.END)
+        self.production = self.root / pages.PRODUCTION
+        self.production.parent.mkdir(parents=True)
+        self.production.write_text(pages.BEGIN + pages.END)
         series = [puts("Isotherm", 100, 900, 200), puts("baseline", 50, 450, 100), puts("etcd", 400, 1000, 250)]
         gets = {"Isotherm": 300, "Isotherm, unary": 80, "etcd": 100}
         series += [Series(f"get, 256 clients: {name}", rounds=[{"operations/s": rate}]) for name, rate in gets.items()]
@@ -39,6 +42,13 @@ class PagesTest(unittest.TestCase):
 
     def test_a_table_has_medians_spreads_and_ratios_within_rounds(self) -> None:
         self.assertIn("| put, 1 client: Isotherm | 200 (100–900) | 0.80 (0.25–0.90) × etcd | 0.001 |", self.page)
+
+    def test_the_manual_has_a_row_for_each_round_trip(self) -> None:
+        rounds = [{"p50, ms": p50, "p99, ms": 2 * p50} for p50 in (3.0, 9.0, 4.0)]
+        series = [Series("1 ms: put", rounds=rounds), Series("1 ms: total", rounds=rounds[:1])]
+        results.write(replace(self.result, benchmark="zone-latency", series=series), self.results)
+        pages.update(self.root, DESCRIPTIONS)
+        self.assertIn("| 1 ms | 4 ms (p99 8) | 3 ms (p99 6) |", self.production.read_text())
 
     def test_each_quantity_has_its_own_table(self) -> None:
         quantities = {"put": "operations/s", "restart": "ready, s", "get": "operations/s"}
