@@ -20,6 +20,7 @@ mod activity;
 mod backup;
 mod certificates;
 mod checksum;
+mod health;
 mod hot;
 mod indexes;
 mod load;
@@ -46,6 +47,7 @@ pub use activity::{ActivityColumn, ActivityHistory, ClusterEvent, Diagnosis, Fin
 pub use backup::BackupPiece;
 pub use certificates::ReloadedCertificates;
 pub use checksum::ReplicaChecksum;
+pub use health::{HealthView, ProcessHealth};
 pub use hot::{HotRange, HotReport};
 pub use indexes::{Index, IndexState, RangeIndex};
 pub use load::{HotKey, KeySample, RangeLoad};

@@ -93,7 +93,7 @@ pub use admin::{
     ReloadedCertificates, ReplicaChecksum, ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits,
     UpgradeStatus, User, UserToken, ZoneSurvival, Zones,
 };
-pub use admin::{QueryId, QueryList, RunningQuery};
+pub use admin::{HealthView, ProcessHealth, QueryId, QueryList, RunningQuery};
 #[doc(hidden)]
 pub use caller_deadline::with_deadline;
 pub use client::Client;

@@ -259,6 +259,8 @@ pub enum Command {
         #[arg(long)]
         why_slow: bool,
     },
+    /// Show which members and nodes reach each other, how fast, and how fast their disks sync
+    Health,
     /// Show whether one process serves its clients
     Healthcheck {
         /// Address of its HTTP server: HOST:PORT

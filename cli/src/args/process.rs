@@ -29,6 +29,12 @@ pub enum MetaAdmin {
         #[command(flatten)]
         new: NewMember,
     },
+    /// Transfer the leadership of the meta service to another member
+    TransferLeader {
+        /// Id of the member that is to lead
+        #[arg(value_parser = number(1..=65_535_u64))]
+        id: u64,
+    },
 }
 
 /// The member that `meta add` and `meta replace` add.

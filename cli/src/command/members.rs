@@ -1,4 +1,4 @@
-//! `meta list`, `add`, `remove` and `replace`: the members of the meta service.
+//! `meta list`, `add`, `remove`, `replace` and `transfer-leader`: the members of the meta service.
 
 use super::{client, zones};
 use crate::args::{Global, MetaAdmin};
@@ -19,6 +19,7 @@ pub async fn run(global: &Global, command: MetaAdmin) -> Result<(), Failure> {
     let admin = client.admin();
     let (id, stays, waits) = match command {
         MetaAdmin::List => return show(global.format(), &admin.meta_members().await?),
+        MetaAdmin::TransferLeader { id } => return transfer(&admin, global.format(), id).await,
         MetaAdmin::Add(new) => {
             admin.add_meta_member(NodeId(new.member.0), &new.member.1).await?;
             (new.member.0, true, new.wait)
@@ -38,6 +39,14 @@ pub async fn run(global: &Global, command: MetaAdmin) -> Result<(), Failure> {
     }
     zones::warn_of_members(&members);
     show(global.plain(), &members)
+}
+
+async fn transfer(admin: &Admin<'_>, format: Format, to: u64) -> Result<(), Failure> {
+    admin.transfer_meta_leader(NodeId(to)).await?;
+    match format {
+        Format::Json => output::json(&json!({"leader": to})),
+        Format::Table => output::line(&format!("the meta service is led by member {to}")),
+    }
 }
 
 /// Waits for the change; for a member that does not run only if it `waits`.

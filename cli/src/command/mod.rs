@@ -18,6 +18,7 @@ mod export;
 mod export_resp;
 mod field_warnings;
 mod hash;
+mod health;
 mod healthcheck;
 mod heatmap;
 mod hot;
@@ -137,7 +138,7 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
             UNREACHABLE
         }
         Command::Put { .. } | Command::Cas { .. } | Command::Incr { .. } => UNKNOWN,
-        Command::Ttl { .. } | Command::Query { .. } => UNREACHABLE,
+        Command::Ttl { .. } | Command::Query { .. } | Command::Health => UNREACHABLE,
         Command::Expire { .. } | Command::Persist { .. } => UNKNOWN,
         Command::Delete(delete) => delete.key.as_ref().map(|_| UNKNOWN)?,
         Command::Range { command } => match command {
@@ -239,6 +240,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
             can_stop::process(global, &address, wait).await
         }
         Command::Healthcheck { address, .. } => healthcheck::run(&address).await,
+        Command::Health => health::run(global).await,
         Command::Status { why_slow: false } => admin::status(global).await,
         Command::Status { why_slow: true } => why_slow::run(global).await,
         Command::Range { command } => admin::range(global, command).await,

@@ -12,6 +12,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("meta add", &["meta add 2=10.0.0.2:7400"]),
     ("meta remove", &["meta remove 2"]),
     ("meta replace", &["meta replace 3 4=10.0.0.4:7400 --wait"]),
+    ("meta transfer-leader", &["meta transfer-leader 2"]),
     (
         "node",
         &["node --data-dir node-1 --listen 127.0.0.1:7410 --meta 127.0.0.1:7400 --label zone=a"],
@@ -111,6 +112,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("status", &["status", "status --why-slow"]),
+    ("health", &["health"]),
     (
         "healthcheck",
         &["healthcheck 127.0.0.1:8410", "healthcheck 127.0.0.1:8410 --can-stop --wait"],

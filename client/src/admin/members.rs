@@ -35,11 +35,28 @@ pub struct MetaMember {
     pub problem: Option<String>,
 }
 
+/// A request to the membership service. Each can be repeated, also after an unknown outcome.
+#[derive(Clone)]
+pub(super) enum MembersCall {
+    List,
+    Health,
+    Order(pb::OrderMembersRequest),
+    Transfer(NodeId),
+}
+
+/// The response to a [`MembersCall`]. What was not asked for is empty.
+#[derive(Default)]
+pub(super) struct MembersAnswer {
+    error: Option<pb::Error>,
+    list: pb::ListMembersResponse,
+    pub health: pb::GetHealthResponse,
+}
+
 impl Admin<'_> {
     /// The members of the meta service, by id.
     pub async fn meta_members(&self) -> Result<Vec<MetaMember>, ClientError> {
         let pb::ListMembersResponse { table, leader, faults, zones, .. } =
-            self.ask_members(None).await?;
+            self.ask_members(MembersCall::List).await?.list;
         let pb::MemberTable { members, joining, leaving, .. } = table.unwrap_or_default();
         let member = |member: pb::MemberAddress| {
             let fault = faults.iter().find(|fault| fault.id == member.id);
@@ -82,6 +99,13 @@ impl Admin<'_> {
         self.order_members(Some((new, address)), Some(old)).await
     }
 
+    /// Makes the member `to` the leader of the meta service, and returns once it leads. Writes pause for a moment. Fails
+    /// with `Condition` if it is no voter, does not respond, is behind, or is less healthy than another member.
+    pub async fn transfer_meta_leader(&self, to: NodeId) -> Result<(), ClientError> {
+        // The old leader hands over and responds `NotLeader`, and the new one confirms the repetition.
+        self.ask_members(MembersCall::Transfer(to)).await.map(drop)
+    }
+
     /// Waits until no member is being added or removed, and returns the members. After `limit` it fails with
     /// `Indeterminate`, and the change goes on.
     pub async fn wait_for_meta_members(
@@ -114,31 +138,33 @@ impl Admin<'_> {
         let add = add
             .map(|(id, address)| pb::MemberAddress { id: id.get(), address: address.to_owned() });
         let order = pb::OrderMembersRequest { add, remove: remove.map(NodeId::get) };
-        self.ask_members(Some(order)).await.map(drop)
+        self.ask_members(MembersCall::Order(order)).await.map(drop)
     }
 
-    /// Sends `order`, or else asks for the list. Both can be repeated, also after an unknown outcome.
-    fn ask_members(
+    /// Repeats `request` until a leader accepts or refuses it.
+    pub(super) fn ask_members(
         &self,
-        order: Option<pb::OrderMembersRequest>,
-    ) -> BoxFuture<'_, Result<pb::ListMembersResponse, ClientError>> {
+        request: MembersCall,
+    ) -> BoxFuture<'_, Result<MembersAnswer, ClientError>> {
         Box::pin(async move {
             let (link, mut attempts) = (&self.connection.meta, self.connection.attempts());
+            let is_change = matches!(request, MembersCall::Order(_) | MembersCall::Transfer(_));
             let is_ordered = AtomicBool::new(false);
             loop {
                 let call = |_: isotherm_transport::MetaClient| {
-                    is_ordered.store(order.is_some(), Ordering::Relaxed);
-                    self.call_members(order.clone())
+                    is_ordered.store(is_change, Ordering::Relaxed);
+                    self.call_members(request.clone())
                 };
                 let asked = link.ask(META_TIMEOUT.min(attempts.left()), call).await;
-                let error =
-                    match asked.and_then(|mut list| link.check(list.error.take()).map(|()| list)) {
-                        Ok(list) => {
-                            link.learn_members(list.table.clone().unwrap_or_default());
-                            return Ok(list);
-                        }
-                        Err(error) => error,
-                    };
+                let error = match asked
+                    .and_then(|mut answer| link.check(answer.error.take()).map(|()| answer))
+                {
+                    Ok(answer) => {
+                        link.learn_members(answer.list.table.clone().unwrap_or_default());
+                        return Ok(answer);
+                    }
+                    Err(error) => error,
+                };
                 if !matches!(
                     error.code(),
                     Code::NotLeader | Code::Unavailable | Code::Indeterminate
@@ -157,26 +183,34 @@ impl Admin<'_> {
         })
     }
 
-    async fn call_members(
-        &self,
-        order: Option<pb::OrderMembersRequest>,
-    ) -> Result<Response<pb::ListMembersResponse>, Status> {
+    async fn call_members(&self, request: MembersCall) -> Result<Response<MembersAnswer>, Status> {
         let Some(mut leader) = self.connection.meta.membership() else {
             return Err(Status::unavailable("the leader has changed"));
         };
-        let only = |error: Option<pb::Error>| {
-            Response::new(pb::ListMembersResponse { error, ..Default::default() })
-        };
-        let response = match order {
-            Some(order) => leader.order_members(order).await.map(|r| only(r.into_inner().error)),
-            None => leader.list_members(pb::ListMembersRequest {}).await,
+        let only = |error: Option<pb::Error>| MembersAnswer { error, ..Default::default() };
+        let response = match request {
+            MembersCall::List => leader.list_members(pb::ListMembersRequest {}).await.map(|r| {
+                let mut list = r.into_inner();
+                MembersAnswer { error: list.error.take(), list, ..Default::default() }
+            }),
+            MembersCall::Health => leader.get_health(pb::GetHealthRequest {}).await.map(|r| {
+                let mut health = r.into_inner();
+                MembersAnswer { error: health.error.take(), health, ..Default::default() }
+            }),
+            MembersCall::Order(order) => {
+                leader.order_members(order).await.map(|r| only(r.into_inner().error))
+            }
+            MembersCall::Transfer(to) => {
+                let transfer = pb::TransferMetaLeaderRequest { to: to.get() };
+                leader.transfer_meta_leader(transfer).await.map(|r| only(r.into_inner().error))
+            }
         };
         match response {
             Err(status) if status.code() == tonic::Code::Unimplemented => {
                 let why = "the meta service has older software: upgrade it, and run `isotherm upgrade finalize`";
-                Ok(only(Some(WireError::new(Code::Condition, why).into())))
+                Ok(Response::new(only(Some(WireError::new(Code::Condition, why).into()))))
             }
-            response => response,
+            response => response.map(Response::new),
         }
     }
 }

@@ -116,6 +116,29 @@ async fn node_that_was_down_finds_the_successor_of_the_only_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn leadership_moves_only_to_a_member_that_runs_and_health_shows_which_do() {
+    let mut operator = start(3).await;
+    let old = leader_index(&operator);
+    let new = (old + 1) % 3;
+    let health = operator.until("health", |health| {
+        health.out.matches("round_trip_ms").count() == 6 && !health.out.contains("null")
+    });
+    assert_eq!(health.json()["members"][0]["links"][1]["peer"], 3);
+    assert_eq!(health.json()["nodes"][0]["verdict"], "ok");
+
+    // A member that still catches up is refused.
+    operator.eventually_ok(&format!("meta transfer-leader {}", new + 1));
+    assert_eq!(leader_index(&operator), new);
+    assert_refused(&operator, "meta transfer-leader 9", "member 9 does not exist");
+
+    operator.kill(&[Meta(old)]);
+    assert_refused(&operator, &format!("meta transfer-leader {}", old + 1), "does not respond");
+    let silent = format!("member {}: no answer", old + 1);
+    operator.until("health -o table", |table| table.out.matches(&silent).count() == 2);
+    operator.assert_serves();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn members_are_removed_only_if_a_quorum_remains() {
     let mut operator = start(3).await;
     let leader = leader_index(&operator);

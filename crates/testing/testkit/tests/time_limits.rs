@@ -91,6 +91,8 @@ fn commands(file: &Path) -> Vec<Vec<String>> {
         "import FILE",
         "import FILE --presplit 4",
         "status",
+        "health",
+        "meta transfer-leader 1",
         "hot --once",
         "config show",
         "config set scheduler.enabled true",

@@ -266,6 +266,8 @@ pub const NO_CLUSTER: &[Row] = &[
     row("top i", 3, "", NO_PROCESS),
     row("cert reload", 3, "", NO_PROCESS),
     row("config show", 3, "", NO_PROCESS),
+    row("health", 3, "", NO_PROCESS),
+    row("meta transfer-leader 2", 3, "", NO_PROCESS),
     row("config set split.size 1GiB", 3, "", NO_PROCESS),
     row(
         "bench put --seconds 1 --clients 2",
