@@ -285,13 +285,14 @@ simulate-scheduler: build ## Test: the scheduler with 1,000 nodes
 # members of the meta service; LULLS=1 lets ranges hibernate. Without both: runs every workload under every fault, as
 # far as no result is valid yet, JOBS runs at a time, CELLS runs or MINUTES at most; with LONG=1 the six runs of
 # 10 minutes; with THIS_COMMIT=1 results of other commits do not count (jepsen-like-tests/README.md).
+# FAULTS=A,B selects the runs of the matrix, or of its sample, that have one of these faults.
 JEPSEN := scripts/own-network.sh $(CARGO_TARGET_DIR)/release/jepsen
 RESULTS := jepsen-like-tests/results
 jepsen: build ## Faults: workloads under faults, on real processes
 ifeq ($(WORKLOAD)$(NEMESIS),)
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --results $(RESULTS) $(if $(LONG),--long,--seconds $(SECONDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) $(if $(filter-out 0,$(REDIS)),--redis) \
-	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit)
+	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) $(if $(FAULTS),--faults $(FAULTS))
 else
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} $(JEPSEN) --workload $(or $(WORKLOAD),register) \
 	  --nemesis $(or $(NEMESIS),kill) --seconds $(SECONDS) --seed $(or $(SEED),1) --keep-failed $(RESULTS)/failed \
@@ -304,7 +305,7 @@ endif
 .PHONY: jepsen-sample
 jepsen-sample: build ## Faults: every fault and workload once, in about 20 minutes
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --sample --results $(RESULTS) $(if $(JOBS),--jobs $(JOBS)) \
-	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED))
+	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
 
 # Installs what tests need to disturb the disks of processes. Only root can do that.
 .PHONY: disks
@@ -321,6 +322,7 @@ jepsen jepsen-sample: faults
 # commits do not count. With MISTAKES=1 or MISTAKES=KIND an operator makes a mistake in each cluster.
 # With LOSSES=1 or LOSSES=KIND each cluster loses processes for good, and is recovered.
 # With SHORTAGES=1 or SHORTAGES=KIND each cluster lacks a quorum, room for intents or disk space.
+# With ZONES=1 or ZONES=KIND one of three zones of each cluster is slow or half reachable.
 # With TRANSACTIONS=1 the clients use transactions and expiry, and the run prints what it has covered.
 # With WATCHES=1 watchers and a continuous backup run beside the clients.
 seeds: build ## Faults: simulated clusters under faults
@@ -329,6 +331,7 @@ seeds: build ## Faults: simulated clusters under faults
 	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES))) \
 	  $(if $(filter-out 0,$(LOSSES)),--losses $(filter-out 1,$(LOSSES))) \
 	  $(if $(filter-out 0,$(SHORTAGES)),--shortages $(filter-out 1,$(SHORTAGES))) \
+	  $(if $(filter-out 0,$(ZONES)),--zones $(filter-out 1,$(ZONES))) \
 	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions) $(if $(filter-out 0,$(WATCHES)),--watches)
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.

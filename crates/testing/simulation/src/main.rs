@@ -207,13 +207,15 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
     let without = without.as_deref().map(rule).transpose()?;
     let losses = losses.or(without.and_then(|rule| rule.loss()).map(Some));
     let shortages = shortages.or(without.and_then(|rule| rule.shortage()).map(Some));
+    let zones = zones.or(without.and_then(|rule| rule.zone_fault()).map(Some));
+    let has_plot = losses.is_some() || shortages.is_some() || zones.is_some();
     let frozen_clocks = frozen_clocks || without.is_some_and(|rule| rule.needs_frozen_clocks());
     anyhow::ensure!(
         !(frozen_clocks && (transactions || watches)),
         "this rule has lives of its own: omit --transactions and --watches"
     );
     let transactions = match without {
-        Some(rule) if losses.is_some() || shortages.is_some() || rule.situation().is_some() => {
+        Some(rule) if has_plot || rule.situation().is_some() => {
             anyhow::ensure!(
                 !transactions,
                 "{} has lives of its own: omit --transactions",

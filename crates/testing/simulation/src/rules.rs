@@ -3,6 +3,7 @@
 use crate::losses::Loss;
 use crate::shortages::Shortage;
 use crate::situations::Situation;
+use crate::zones::ZoneFault;
 use anyhow::Context;
 use isotherm_types::Fault;
 
@@ -67,6 +68,15 @@ impl Rule {
             _ => None,
         }
     }
+
+    /// The fault of a zone that every life has while this rule is broken, if the rule matters only then.
+    pub fn zone_fault(&self) -> Option<ZoneFault> {
+        match self.name {
+            SUSPICION => Some(ZoneFault::Slow800),
+            IMPAIRMENTS => Some(ZoneFault::CutLink),
+            _ => None,
+        }
+    }
 }
 
 const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
@@ -79,6 +89,8 @@ const HOME_QUORUM: &str = "home-quorum";
 const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
 const DISK_BUDGET: &str = "disk-budget";
+const SUSPICION: &str = "suspicion";
+const IMPAIRMENTS: &str = "impairments";
 const WATCH_DEADLINES: &str = "watch-deadlines";
 const WATCH_INTENTS: &str = "watch-intents";
 const WATCH_RECOVERY: &str = "watch-recovery";
@@ -124,6 +136,8 @@ const RULES: &[Rule] = &[
     Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
     Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1)] },
     Rule { name: DISK_BUDGET, switches: &[(Fault::NoDiskBudget, 1)] },
+    Rule { name: SUSPICION, switches: &[(Fault::FollowSuspects, 1)] },
+    Rule { name: IMPAIRMENTS, switches: &[(Fault::NoImpairments, 1)] },
 ];
 
 /// The rules of transactions and expiry whose interleavings come about by chance.
