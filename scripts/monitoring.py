@@ -98,6 +98,8 @@ ALERTS = [
      f"max by ({CLUSTER}) (isotherm_meta_under_replicated_ranges) > 0"),
     ("NodeDown", "warning", "2m", "{{ $value }} nodes send no heartbeats",
      f"max by ({CLUSTER}) (isotherm_meta_down_nodes) > 0"),
+    ("ProcessImpaired", "warning", "5m", "{{ $value }} processes are slow or partly cut off; isotherm health names them",
+     f"max by ({CLUSTER}) (isotherm_meta_impaired_processes) > 0"),
     ("MetaWithoutLeader", "critical", "30s", "no member of the meta service leads",
      # `up` still names a cluster of which no process responds.
      f"(group by ({CLUSTER}) (isotherm_meta_is_leader or isotherm_build_info"

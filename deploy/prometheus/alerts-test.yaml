@@ -29,6 +29,19 @@ tests:
           - { labels: '{cluster="ranges"}', value: 1 }
           - { labels: '{cluster="members"}', value: 1 }
 
+  - name: an impaired process raises an alert, also across a change of the leader, unless that passes
+    interval: 1m
+    input_series:
+      - { series: 'isotherm_meta_impaired_processes{cluster="lasting",instance="m1"}', values: 2x7 0x7 }
+      - { series: 'isotherm_meta_impaired_processes{cluster="lasting",instance="m2"}', values: 0x7 2x7 }
+      - { series: 'isotherm_meta_impaired_processes{cluster="passing"}', values: 0x7 1x3 0x3 }
+      - { series: 'isotherm_meta_impaired_processes{cluster="none"}', values: 0x15 }
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="IsothermProcessImpaired",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{cluster="lasting"}', value: 1 }
+
   - name: an old backup and an old safe point raise alerts
     interval: 5m
     input_series:

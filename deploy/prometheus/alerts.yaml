@@ -26,6 +26,14 @@ groups:
         annotations:
           summary: "{{ $value }} nodes send no heartbeats"
           runbook: docs/book/operating/troubleshooting.md#isothermnodedown
+      - alert: IsothermProcessImpaired
+        expr: max by (cluster, namespace) (isotherm_meta_impaired_processes) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} processes are slow or partly cut off; isotherm health names them"
+          runbook: docs/book/operating/troubleshooting.md#isothermprocessimpaired
       - alert: IsothermMetaWithoutLeader
         expr: (group by (cluster, namespace) (isotherm_meta_is_leader or isotherm_build_info or (up and on (cluster, namespace, job, instance) last_over_time(isotherm_build_info[1d]))) unless group by (cluster, namespace) (isotherm_meta_is_leader == 1)) or on () absent(isotherm_meta_is_leader)
         for: 30s
