@@ -23,8 +23,8 @@ pub async fn node(
     reserves: bool,
 ) -> Result<(), Failure> {
     let ask = async || match reserves {
-        true => Ok(client.admin().stop_obstacle(id).await?),
-        false => Ok(client.admin().peek_stop_obstacle(id).await?),
+        true => Ok(client.admin().reserve_stop(id).await?),
+        false => Ok(client.admin().stop_obstacle(id).await?),
     };
     let obstacle = last_obstacle(global, wait, ask).await?;
     match global.format() {
@@ -40,7 +40,7 @@ pub async fn node(
 /// Asks the node or member whose HTTP server listens at `address`.
 pub async fn process(global: &Global, address: &str, wait: bool) -> Result<(), Failure> {
     let limit = HTTP_TIMEOUT.min(global.timeout());
-    let ask = async || match healthcheck::check(address, "/can-stop", limit).await {
+    let ask = async || match healthcheck::check(address, "/can-stop?reserve=true", limit).await {
         Ok((true, _)) => Ok(None),
         Ok((false, why)) if why.trim().is_empty() => {
             Err(Failure::new(UNHEALTHY, format!("{address} has no such check: upgrade it first")))

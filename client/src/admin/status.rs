@@ -107,17 +107,17 @@ impl Admin<'_> {
     }
 
     /// Why `node` must not stop now; `None` if all of its ranges keep a quorum without it. Takes up to two seconds, because
-    /// only nodes count that are heard of after the question. After a `None`, other nodes are judged as if this one were
-    /// down, until it restarts or for 15 seconds.
+    /// only nodes count that are heard of after the question. It respects the reservations of other nodes, and makes none.
     pub async fn stop_obstacle(&self, node: NodeId) -> Result<Option<String>, ClientError> {
-        let request = pb::CanStopRequest { id: node.get(), ..Default::default() };
+        let request =
+            pb::CanStopRequest { id: node.get(), reserves_nothing: true, ..Default::default() };
         Ok(self.read_meta().can_stop(request).await?.obstacle)
     }
 
-    /// Like [`Self::stop_obstacle`], for a node that is not going to stop: it does not change the answers for others.
-    pub async fn peek_stop_obstacle(&self, node: NodeId) -> Result<Option<String>, ClientError> {
-        let request =
-            pb::CanStopRequest { id: node.get(), reserves_nothing: true, ..Default::default() };
+    /// Like [`Self::stop_obstacle`], for a node that is going to stop. After a `None`, other nodes are judged as if this one
+    /// were down, until it restarts or for 15 seconds.
+    pub async fn reserve_stop(&self, node: NodeId) -> Result<Option<String>, ClientError> {
+        let request = pb::CanStopRequest { id: node.get(), ..Default::default() };
         Ok(self.read_meta().can_stop(request).await?.obstacle)
     }
 

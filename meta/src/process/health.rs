@@ -16,11 +16,11 @@ impl Health for MemberHealth {
         Ok(())
     }
 
-    fn can_stop(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn can_stop(&self, reserves: bool) -> BoxFuture<'_, Result<(), String>> {
         let link =
             MetaLink::new(self.0.members().iter().map(|(_, address)| address.clone()).collect());
         link.pin(self.0.cluster().map_or(0, ClusterId::get));
-        Box::pin(async move { link.can_member_stop(self.0.me()).await })
+        Box::pin(async move { link.can_member_stop(self.0.me(), reserves).await })
     }
 
     /// Ready as soon as a leader is known, even while the cluster waits for its first nodes.

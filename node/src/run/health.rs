@@ -31,9 +31,9 @@ impl Health for NodeHealth {
         Ok(())
     }
 
-    fn can_stop(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn can_stop(&self, reserves: bool) -> BoxFuture<'_, Result<(), String>> {
         match self.node.get() {
-            Some(node) => Box::pin(self.meta.can_node_stop(*node)),
+            Some(node) => Box::pin(self.meta.can_node_stop(*node, reserves)),
             // It has no replicas.
             None => Box::pin(async { Ok(()) }),
         }

@@ -5,7 +5,7 @@ use crate::incoming::Incoming;
 use crate::{MetricsHandle, build_info};
 use axum::Router;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::get;
 use futures::future::BoxFuture;
@@ -31,7 +31,8 @@ pub trait Health: Send + Sync + 'static {
     /// Whether the process serves its clients. An error is the reason why it does not.
     fn ready(&self) -> Result<(), String>;
     /// Whether the cluster keeps all of its quorums if the process stops now. An error is the reason why it may not.
-    fn can_stop(&self) -> BoxFuture<'_, Result<(), String>>;
+    /// If the question `reserves`, a yes counts the process as stopped for a while.
+    fn can_stop(&self, reserves: bool) -> BoxFuture<'_, Result<(), String>>;
 }
 
 struct Shared {
@@ -47,9 +48,18 @@ fn response(state: Result<(), String>) -> (StatusCode, String) {
     }
 }
 
-async fn can_stop(State(shared): State<Arc<Shared>>) -> (StatusCode, String) {
+async fn can_stop(State(shared): State<Arc<Shared>>, uri: Uri) -> (StatusCode, String) {
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let reserves = match parameters.find(|one| one.split('=').next() == Some("reserve")) {
+        // A monitor that polls must not hold up the restarts of other processes.
+        None | Some("reserve=false") => false,
+        Some("reserve=true") => true,
+        Some(_) => {
+            return (StatusCode::BAD_REQUEST, "give reserve=true or reserve=false\n".to_owned());
+        }
+    };
     response(match shared.stop_checks.try_acquire() {
-        Ok(_permit) => shared.health.can_stop().await,
+        Ok(_permit) => shared.health.can_stop(reserves).await,
         Err(_) => Err("too many checks are running: ask again".to_owned()),
     })
 }
@@ -138,8 +148,8 @@ mod tests {
     struct Half;
 
     impl Health for Half {
-        fn can_stop(&self) -> BoxFuture<'_, Result<(), String>> {
-            Box::pin(async { Ok(()) })
+        fn can_stop(&self, reserves: bool) -> BoxFuture<'_, Result<(), String>> {
+            Box::pin(async move { if reserves { Err("reserving".to_owned()) } else { Ok(()) } })
         }
 
         fn alive(&self) -> Result<(), String> {
@@ -182,6 +192,10 @@ mod tests {
         let metrics = get_from(address, "/metrics").await;
         assert!(metrics.contains("process_resident_memory_bytes"), "{metrics}");
         assert!(get_from(address, "/nothing").await.starts_with("HTTP/1.1 404"));
+        for (query, code) in [("", 200), ("?a=b&reserve=true", 503), ("?reserve", 400)] {
+            let answer = get_from(address, &format!("/can-stop{query}")).await;
+            assert!(answer.starts_with(&format!("HTTP/1.1 {code}")), "{query}: {answer}");
+        }
         for path in ["/console", "/query"] {
             let console = get_from(address, path).await;
             assert!(console.starts_with("HTTP/1.1 403"), "`x` is no address: {console}");

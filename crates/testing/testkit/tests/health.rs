@@ -6,6 +6,7 @@ use crate::common::{channel, client, eventually, metric};
 use isotherm_proto::v1::GetRequest;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_testkit::Member::{self, Meta, Node};
+use isotherm_types::NodeId;
 use std::time::Duration;
 
 async fn assert_gauge(operator: &Operated, name: &str, expected: f64) {
@@ -115,12 +116,23 @@ fn only_one_may_stop(operator: &Operated, processes: [Member; 3]) -> Member {
 async fn of_processes_that_ask_at_once_only_a_minority_may_stop() {
     let mut operator = Operated::start(with_members(3)).await;
     operator.eventually_ok("status");
+    // A mere question reserves nothing, but respects the reservations of others.
+    let asking = client(&operator.cluster);
+    let obstacle = |id: u64| {
+        let asking = asking.clone();
+        async move { asking.admin().stop_obstacle(NodeId(id)).await.unwrap() }
+    };
+    for id in [1, 2] {
+        let why = obstacle(id).await.unwrap_or_default();
+        assert!(!why.contains("was told"), "{why}");
+    }
     only_one_may_stop(&operator, [0, 1, 2].map(Meta));
     let node = only_one_may_stop(&operator, [0, 1, 2].map(Node));
     let leader = operator.ok("status").json()["meta"]["leader"].as_u64().unwrap();
     // The node may ask again, and the next leader knows of that yes.
     operator.eventually_ok(&format!("node can-stop {}", operator.id(node)));
     let other = operator.id(if node == Node(0) { Node(1) } else { Node(0) });
+    assert!(obstacle(other).await.is_some());
     operator.stop(Meta(leader as usize - 1)).await;
     operator.until(&format!("node can-stop {other}"), |answer| {
         answer.err.contains("was told that it may stop")

@@ -11,14 +11,24 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl MetaLink {
     /// Whether all ranges keep a quorum without this node. The error says why not, or why that is unknown.
-    pub async fn can_node_stop(&self, node: NodeId) -> Result<(), String> {
-        self.can_stop(CanStopRequest { id: node.get(), ..Default::default() }).await
+    pub async fn can_node_stop(&self, node: NodeId, reserves: bool) -> Result<(), String> {
+        self.can_stop(CanStopRequest {
+            id: node.get(),
+            reserves_nothing: !reserves,
+            ..Default::default()
+        })
+        .await
     }
 
     /// Whether the meta service keeps a quorum without this member. The error says why not, or why that is unknown.
-    pub async fn can_member_stop(&self, member: NodeId) -> Result<(), String> {
-        self.can_stop(CanStopRequest { id: member.get(), is_member: true, ..Default::default() })
-            .await
+    pub async fn can_member_stop(&self, member: NodeId, reserves: bool) -> Result<(), String> {
+        self.can_stop(CanStopRequest {
+            id: member.get(),
+            is_member: true,
+            reserves_nothing: !reserves,
+            ..Default::default()
+        })
+        .await
     }
 
     async fn can_stop(&self, request: CanStopRequest) -> Result<(), String> {
