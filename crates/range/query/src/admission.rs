@@ -5,11 +5,10 @@
 use crate::UserShare;
 use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, BRIEF_TIME, WAITING_MAX};
 use crate::metrics as names;
-use futures::FutureExt;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
@@ -23,15 +22,15 @@ struct Queue {
 struct Places {
     indexes: Queue,
     rows: Queue,
+    /// Limits the brief slices that wait, are read or are being sent.
+    passing: Semaphore,
 }
 
 impl Places {
     fn new(count: usize) -> Arc<Self> {
-        let queue = || Queue {
-            active: Arc::new(Semaphore::new(count)),
-            waiting: Semaphore::new(WAITING_MAX * count / ACTIVE_MAX),
-        };
-        Arc::new(Self { indexes: queue(), rows: queue() })
+        let waiting = || Semaphore::new(WAITING_MAX * count / ACTIVE_MAX);
+        let queue = || Queue { active: Arc::new(Semaphore::new(count)), waiting: waiting() };
+        Arc::new(Self { indexes: queue(), rows: queue(), passing: waiting() })
     }
 }
 
@@ -56,11 +55,13 @@ impl Admission {
         Turn {
             places: own.into_iter().chain([self.all.clone()]).collect(),
             brief: self.brief.clone(),
+            own_brief: Semaphore::new(BRIEF_SLICES_MAX / 2),
             brief_time: Mutex::default(),
             for_indexes: tokio::sync::Mutex::default(),
             for_rows: OnceCell::new(),
             is_waiting: AtomicBool::new(false),
             refusal: Notify::new(),
+            running: OnceLock::new(),
         }
     }
 
@@ -80,11 +81,14 @@ pub struct Turn {
     /// Those of the user come first, so that a query beyond the share keeps no place from others.
     places: Vec<Arc<Places>>,
     brief: Arc<Semaphore>,
+    /// Leaves some of `brief` to other queries.
+    own_brief: Semaphore,
     brief_time: Mutex<Duration>,
     for_indexes: tokio::sync::Mutex<Weak<Admitted>>,
     for_rows: OnceCell<Admitted>,
     is_waiting: AtomicBool,
     refusal: Notify,
+    running: OnceLock<Running>,
 }
 
 impl Turn {
@@ -105,20 +109,40 @@ impl Turn {
         self.for_rows.get_or_init(admit).await;
     }
 
-    /// Takes that place if one is free. Returns whether the query has it.
+    /// Takes that place if one is free, without joining the queue. Returns whether the query has it.
     pub fn try_rows(&self) -> bool {
-        // A task that has used its budget of Tokio would find no place.
-        tokio::task::coop::unconstrained(self.rows()).now_or_never().is_some()
+        if self.for_rows.initialized() {
+            return true;
+        }
+        let free: Option<Vec<_>> =
+            self.places.iter().map(|of| of.rows.active.clone().try_acquire_owned().ok()).collect();
+        free.is_some_and(|permits| self.for_rows.set(self.admitted(permits)).is_ok())
     }
 
-    /// Waits until a slice may be read. For [`BRIEF_TIME`], a query without a place gets a permit for each slice.
-    pub async fn slice(&self) -> Option<SemaphorePermit<'_>> {
-        let is_brief = *self.brief_time.lock() < BRIEF_TIME;
-        tokio::select! {
-            biased;
-            () = self.rows() => None,
-            permit = self.brief.acquire(), if is_brief => permit.ok(),
+    /// Waits until a slice may be read. For [`BRIEF_TIME`], a query without a place gets a [`Pass`] for each slice.
+    pub async fn slice(&self) -> Option<Pass<'_>> {
+        if self.try_rows() {
+            return None;
         }
+        let pass = self.pass().await;
+        if pass.is_none() {
+            self.rows().await;
+        }
+        pass
+    }
+
+    async fn pass(&self) -> Option<Pass<'_>> {
+        let own = self.own_brief.acquire().await.ok()?;
+        if *self.brief_time.lock() >= BRIEF_TIME {
+            return None;
+        }
+        let mut passing = Vec::new();
+        for of in &self.places {
+            passing.push(of.passing.try_acquire().ok()?);
+        }
+        let shared = self.brief.acquire().await.ok()?;
+        self.running.get_or_init(Running::new);
+        Some(Pass { reading: Some([own, shared]), _passing: passing })
     }
 
     /// Counts the time of a slice.
@@ -150,7 +174,11 @@ impl Turn {
             permits.push(permit.expect("the semaphore is never closed"));
         }
         self.is_waiting.store(false, Ordering::Relaxed);
-        metrics::gauge!(names::AGGREGATES_ACTIVE).increment(1.0);
+        self.admitted(permits)
+    }
+
+    fn admitted(&self, permits: Vec<OwnedSemaphorePermit>) -> Admitted {
+        self.running.get_or_init(Running::new);
         Admitted { _permits: permits }
     }
 }
@@ -160,7 +188,31 @@ pub struct Admitted {
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
-impl Drop for Admitted {
+/// The right to read and send one slice without a place.
+pub struct Pass<'a> {
+    reading: Option<[SemaphorePermit<'a>; 2]>,
+    _passing: Vec<SemaphorePermit<'a>>,
+}
+
+impl Pass<'_> {
+    /// Lets the next brief slice begin.
+    pub fn make_way(&mut self) {
+        drop(self.reading.take());
+    }
+}
+
+/// Counts a query in the metrics, from its first admission of any kind until its end.
+struct Running;
+
+impl Running {
+    fn new() -> Self {
+        metrics::counter!(names::AGGREGATES).increment(1);
+        metrics::gauge!(names::AGGREGATES_ACTIVE).increment(1.0);
+        Self
+    }
+}
+
+impl Drop for Running {
     fn drop(&mut self) {
         metrics::gauge!(names::AGGREGATES_ACTIVE).decrement(1.0);
     }
@@ -169,6 +221,7 @@ impl Drop for Admitted {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
 
     #[test]
     fn user_gets_only_a_share_of_the_places() {
@@ -193,5 +246,16 @@ mod tests {
         assert_eq!(has_permit(), None);
         drop(scans);
         assert_eq!(has_permit(), Some(false));
+    }
+
+    #[test]
+    fn one_query_leaves_brief_slices_to_others() {
+        let admission = Admission::new();
+        let scans: Vec<_> = (0..ACTIVE_MAX).map(|_| admission.turn(None)).collect();
+        assert!(scans.iter().all(Turn::try_rows));
+        let (wide, other) = (admission.turn(None), admission.turn(None));
+        let held: Vec<_> = (0..BRIEF_SLICES_MAX).map(|_| wide.slice().now_or_never()).collect();
+        assert!(held[0].is_some() && !other.try_rows() && other.running.get().is_none());
+        assert!(other.slice().now_or_never().is_some() && other.running.get().is_some());
     }
 }

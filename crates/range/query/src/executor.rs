@@ -3,7 +3,6 @@
 use crate::admission::{Admission, Turn};
 use crate::gather::send_all;
 use crate::limits::{ACTIVE_MAX, BUSY_PAUSE, PIECES_BYTES_MAX, PIECES_WAITING_MAX, SEND_EVERY};
-use crate::metrics as names;
 use crate::reader::Reader;
 use crate::{Query, QueryError, ResultSink, RowSource};
 use isotherm_memory::ByteBudget;
@@ -31,7 +30,6 @@ impl<S: RowSource> Executor<S> {
     /// Runs a query until all results are sent or the caller is gone. Fails with [`QueryError::Busy`] if too
     /// many queries wait.
     pub async fn run(&self, mut query: Query, sink: &impl ResultSink<S::Error>) {
-        metrics::counter!(names::AGGREGATES).increment(1);
         let turn = Arc::new(self.admission.turn(query.share.take()));
         tokio::select! {
             () = self.read_and_send(query, turn.clone(), sink) => return,

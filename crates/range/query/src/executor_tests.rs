@@ -1,7 +1,7 @@
 //! The executor over rows in memory.
 #![allow(clippy::unwrap_used)]
 
-use crate::limits::{ACTIVE_MAX, WAITING_MAX};
+use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, WAITING_MAX};
 use crate::{
     Executor, Part, Query, QueryError, ResultSink, Results, RowSource, Slice, SliceBudget,
     SliceResult,
@@ -23,6 +23,7 @@ const RANGE: RangeId = RangeId(7);
 /// Ranges with the same rows, which have an index or cached columns.
 const INDEXED: RangeId = RangeId(100);
 const CACHED: RangeId = RangeId(101);
+const CACHED_AND_GATED: RangeId = RangeId(102);
 const SOON: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -118,7 +119,7 @@ impl RowSource for Memory {
     }
 
     fn begins_in_columns(&self, read: crate::ColumnRead<'_>, _: usize, _: &KeyRange) -> bool {
-        read.range == CACHED
+        [CACHED, CACHED_AND_GATED].contains(&read.range)
     }
 
     async fn read_index(
@@ -342,9 +343,19 @@ async fn query_beyond_the_queue_is_refused() {
         caller.rows()
     };
     assert_eq!(rows_of(INDEXED).await, 10);
+    // Neither the full queue nor brief slices that hang keep out cached columns.
+    let (waiting, mut hanging) = (Caller::new(), Vec::new());
+    for _ in 0..BRIEF_SLICES_MAX {
+        let parts = vec![Part { range: CACHED_AND_GATED, version: 1, span: KeyRange::all() }];
+        hanging.push(unconstrained(executor.run(Query { parts, ..count() }, &waiting)));
+    }
+    tokio::select! {
+        biased;
+        _ = futures::future::join_all(hanging) => panic!("they were refused"),
+        rows = rows_of(CACHED) => assert_eq!(rows, 10),
+    }
     // A caller that leaves the queue makes room for another one.
     drop(running.pop());
-    assert_eq!(rows_of(CACHED).await, 10);
     let mut run = Box::pin(unconstrained(executor.run(count(), &next)));
     assert!(futures::poll!(&mut run).is_pending());
     running.push(run);

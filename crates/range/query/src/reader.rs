@@ -1,11 +1,11 @@
 //! Reads the parts of a query slice by slice.
 
-use crate::admission::Turn;
+use crate::admission::{Pass, Turn};
 use crate::gather::blocking;
 use crate::lane::Lane;
 use crate::limits::{
-    ACTIVE_MAX, INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, PIECE_BYTES, PIECES_WAITING_MAX,
-    SEND_EVERY, SLICE_TIMEOUT, SMALL_PIECE_BYTES,
+    ACTIVE_MAX, BRIEF_TIME, INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, PIECE_BYTES,
+    PIECES_WAITING_MAX, SEND_EVERY, SLICE_TIMEOUT, SMALL_PIECE_BYTES,
 };
 use crate::metrics as names;
 use crate::results::{Covered, Piece, Work};
@@ -191,18 +191,17 @@ impl<S: RowSource> Reader<S> {
         let mut lane = self.idle.lock().pop().unwrap_or_else(|| Lane::new(&self.memory));
         let (mut left, mut continues) = (Some(span), false);
         while let Some(span) = left.take() {
-            let brief = self.turn.slice().await;
-            let (work, rest) =
-                match self.read_slice(Part { range, version, span: span.clone() }, &mut lane).await
-                {
-                    Ok(read) => read,
-                    Err(error) => {
-                        // The rows that were read before an error are still sent.
-                        self.send(&mut lane).await;
-                        let _ = self.pieces.send(Piece::Refused(range, error)).await;
-                        return;
-                    }
-                };
+            let mut brief = self.turn.slice().await;
+            let part = Part { range, version, span: span.clone() };
+            let (work, rest) = match self.read_slice(part, &mut lane, brief.as_mut()).await {
+                Ok(read) => read,
+                Err(error) => {
+                    // The rows that were read before an error are still sent.
+                    self.send(&mut lane).await;
+                    let _ = self.pieces.send(Piece::Refused(range, error)).await;
+                    return;
+                }
+            };
             self.turn.spend(work.took);
             let end = rest.as_ref().map_or(span.end(), KeyRange::start);
             let span =
@@ -237,6 +236,7 @@ impl<S: RowSource> Reader<S> {
         &self,
         part: Part,
         lane: &mut Lane,
+        brief: Option<&mut Pass<'_>>,
     ) -> Result<(Work, Option<KeyRange>), QueryError<S::Error>> {
         let lent = Arc::new(Mutex::new(Some(std::mem::take(&mut lane.fold))));
         let slice = Slice {
@@ -248,7 +248,13 @@ impl<S: RowSource> Reader<S> {
             growth_max: (self.memory.spare() / ACTIVE_MAX).max(SMALL_PIECE_BYTES),
         };
         let mut reading = pin!(self.source.read_slice(slice, SLICE_TIMEOUT));
-        let read = match timeout(SEND_EVERY, &mut reading).await {
+        // Other brief slices must wait neither for a range that hangs, nor for a caller that reads slowly.
+        let patience = if brief.is_some() { BRIEF_TIME } else { SEND_EVERY };
+        let early = timeout(patience, &mut reading).await;
+        if let Some(pass) = brief {
+            pass.make_way();
+        }
+        let read = match early {
             Ok(read) => read,
             Err(_) => {
                 // If it still waits for its range, it begins with an empty fold, and the earlier rows need not wait.
