@@ -46,10 +46,12 @@ impl Live {
         check_query(&options)?;
         // Not the text of the span, which different spans can share.
         let AggregateOptions { span, query, no_index, .. } = &options;
-        let name = format!("{:?} {:?} {query:?} {no_index}", span.start(), span.end()).into_bytes();
-        // Later runs can serve several users, so none of them may cancel one.
-        let first = Box::pin(aggregate(gateway.for_sender(sender), options.clone()));
-        let own = gateway.clone();
+        let (start, end) = (span.start(), span.end());
+        // Every run counts toward the share of a user, who can cancel it, so users do not share one.
+        let user = sender.peer().map(|peer| peer.name.clone());
+        let name = format!("{user:?} {start:?} {end:?} {query:?} {no_index}").into_bytes();
+        let own = gateway.for_sender(sender);
+        let first = Box::pin(aggregate(own.clone(), options.clone()));
         let compute = move || -> Computing<_> { Box::pin(aggregate(own.clone(), options.clone())) };
         self.aggregates.subscribe(gateway, name, first, compute)
     }
