@@ -10,17 +10,18 @@ use crate::zones::safe_places;
 use isotherm_types::labels::zone_of;
 use isotherm_types::{Incarnation, NodeId, RangeDescriptor};
 use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 
-/// Refuses to decommission `node` if that cannot finish. `disk_full`: the used share of a disk above which its
-/// node gets no replicas.
+/// Refuses to decommission `node` if that cannot finish.
 pub(super) fn check(
     view: &View<'_>,
     node: NodeId,
-    disk_full: f64,
+    settings: &isotherm_scheduler::Settings,
     allows_zone_risk: bool,
 ) -> Result<(), RequestError> {
-    let survey = Survey::new(view, node, disk_full);
-    let zones = |()| if allows_zone_risk { Ok(()) } else { survey.check_zones() };
+    let survey = Survey::new(view, node, settings.disk_full);
+    let dead_after = Duration::from_millis(settings.dead_after_ms);
+    let zones = |()| if allows_zone_risk { Ok(()) } else { survey.check_zones(dead_after) };
     let Err(why) = survey.check().and_then(zones) else { return Ok(()) };
     // Both states end within seconds, and the client repeats its request meanwhile.
     let awaited = view.state.nodes().keys().find(|id| {
@@ -76,6 +77,14 @@ fn takes_replicas(view: &View<'_>, node: NodeId, disk_full: f64) -> bool {
         && used as f64 <= heartbeat.disk_total_bytes as f64 * disk_full
 }
 
+/// Whether a range needs one more node in `zone` to survive the loss of any zone. `others`: the zones of its other places, and
+/// whether their nodes run. One that is down is no substitute in `zone`. But it may return, so it is no reason to give up either.
+fn needs_node_in(zone: &str, others: &[(&str, bool)], replicas: usize) -> bool {
+    let with = others.iter().map(|(of, _)| *of).chain([zone]);
+    let without = others.iter().filter(|(of, runs)| *runs || *of != zone).map(|(of, _)| *of);
+    safe_places(without, replicas).len() < replicas && safe_places(with, replicas).len() == replicas
+}
+
 /// The nodes of the cluster, as they matter for the one that is to leave.
 struct Survey<'a, 'v> {
     view: &'a View<'v>,
@@ -109,16 +118,12 @@ impl<'a, 'v> Survey<'a, 'v> {
 
     /// Refuses if a range can be placed to survive the loss of any zone with the node, and cannot without it. That includes
     /// ranges that are not on the node: another one that is leaving may count on it.
-    fn check_zones(&self) -> Result<(), String> {
+    fn check_zones(&self, dead_after: Duration) -> Result<(), String> {
         let (state, node, replicas) = (&self.view.state, self.node, self.replicas_wanted);
         let stays =
             |id: NodeId| matches!(state.intent(id), NodeIntent::Active | NodeIntent::Draining);
-        let is_awaited = matches!(
-            self.view.reports.nodes.state(node, self.view.now),
-            NodeState::Joining | NodeState::Unknown
-        );
         // A lost node protects nothing, and its removal is how the cluster is repaired.
-        let counts = stays(node) && (is_awaited || self.running.contains(&node));
+        let counts = stays(node) && !self.is_lost(dead_after);
         let Some(zone) = self.zone(node).filter(|_| counts) else { return Ok(()) };
         let free = safe_places(self.targets.iter().filter_map(|id| self.zone(*id)), replicas);
         for range in state.ranges().iter() {
@@ -127,10 +132,11 @@ impl<'a, 'v> Survey<'a, 'v> {
                 |id: &NodeId| *id != node && stays(*id) && self.targets.binary_search(id).is_err();
             let voters =
                 range.voters().filter(|voter| voter.role.may_lead()).map(|voter| voter.node);
-            let kept = voters.filter(keeps).filter_map(|id| self.zone(id));
-            let without = safe_places(kept.chain(free.iter().copied()), replicas);
-            let with = safe_places(without.iter().copied().chain([zone]), replicas);
-            if without.len() < replicas && with.len() == replicas {
+            let kept = voters
+                .filter(keeps)
+                .filter_map(|id| Some((self.zone(id)?, self.running.contains(&id))));
+            let others: Vec<_> = kept.chain(free.iter().map(|zone| (*zone, true))).collect();
+            if needs_node_in(zone, &others, replicas) {
                 return Err(format!(
                     "without node {node}, {} would no longer survive the loss of a zone: first start or add a node in \
                      zone {zone:?}, or accept that with --allow-zone-risk. Nodes that are down, leaving, draining \
@@ -140,6 +146,20 @@ impl<'a, 'v> Survey<'a, 'v> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the node is not expected back, unlike one that only restarts.
+    fn is_lost(&self, dead_after: Duration) -> bool {
+        let (view, node) = (self.view, self.node);
+        let (records, nodes) = (view.state.nodes(), &view.reports.nodes);
+        let is_superseded = records.get(&node).is_some_and(|own| {
+            records.values().any(|other| {
+                other.details.address == own.details.address && other.incarnation > own.incarnation
+            })
+        });
+        let silent = view.now.saturating_duration_since(nodes.silent_since(node, view.now));
+        let is_dead = nodes.state(node, view.now) == NodeState::Down && silent >= dead_after;
+        is_dead || is_superseded || view.reports.damaged_nodes.contains_key(&node)
     }
 
     fn zone(&self, node: NodeId) -> Option<&str> {
@@ -229,5 +249,21 @@ impl<'a, 'v> Survey<'a, 'v> {
 
     fn address(&self, node: NodeId) -> Option<&str> {
         self.view.state.nodes().get(&node).map(|record| record.details.address.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voter_that_is_down_neither_replaces_a_node_nor_excuses_its_removal() {
+        let [a, b, c] = ["a", "b", "c"].map(|zone| (zone, true));
+        let down = ("c", false);
+        assert!(!needs_node_in("c", &[a, a, b, c], 3));
+        assert!(needs_node_in("c", &[a, a, b, down], 3));
+        assert!(needs_node_in("c", &[a, a, b, down], 5));
+        assert!(needs_node_in("b", &[a, a, down], 3));
+        assert!(!needs_node_in("a", &[a, b, down], 3));
     }
 }

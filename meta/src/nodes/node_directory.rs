@@ -268,8 +268,13 @@ impl NodeDirectory {
         }
         if intent == NodeIntent::Decommissioning {
             // Before the view: both lock the state.
-            let disk_full = self.meta.settings().scheduler.disk_full;
-            decommission::check(&self.registry.view(), node, disk_full, allows_zone_risk)?;
+            let settings = self.meta.settings();
+            decommission::check(
+                &self.registry.view(),
+                node,
+                &settings.scheduler,
+                allows_zone_risk,
+            )?;
         }
         Ok(())
     }

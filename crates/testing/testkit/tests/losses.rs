@@ -82,8 +82,8 @@ async fn node_is_replaced(mut section: Section) {
 }
 
 async fn zone_returns() {
-    let mut options = ClusterOptions { nodes: 4, ..with_members(3) };
-    for (n, zone) in ["zone=a", "zone=a", "zone=b", "zone=c"].into_iter().enumerate() {
+    let mut options = ClusterOptions { nodes: 5, ..with_members(3) };
+    for (n, zone) in ["zone=a", "zone=a", "zone=b", "zone=c", "zone=b"].into_iter().enumerate() {
         options.member_args.insert(Node(n), vec!["--label".into(), zone.into()]);
     }
     for (n, zone) in ["zone=a", "zone=b", "zone=c"].into_iter().enumerate() {
@@ -96,19 +96,31 @@ async fn zone_returns() {
     operator.kill(&zone);
     operator.assert_serves();
     operator.status_when(|status| status["healthy"] == false);
+    let [one, other, last] =
+        [0, 1, 3].map(|n| format!("node decommission {}", operator.id(Node(n))));
+    // A node that has only just gone down is expected back.
+    operator.until(&format!("{one} --dry-run"), |refused| refused.err.contains("zone \"a\""));
     operator.launch(&zone);
     operator.eventually_ok("status");
 
-    // Zone a can spare a node, and zone c cannot.
-    let [spare, last] = [0, 3].map(|n| format!("node decommission {}", operator.id(Node(n))));
-    operator.eventually_ok(&format!("{spare} --dry-run"));
+    // Zone a can spare either node but not both, and zone c none.
+    operator.eventually_ok(&format!("{one} --dry-run"));
+    operator.eventually_ok(&format!("{other} --dry-run"));
+    let script = &operator.script;
+    let mut answers = std::thread::scope(|scope| {
+        let asking = [one, other]
+            .map(|line| scope.spawn(move || script.run(&line.split(' ').collect::<Vec<_>>())));
+        asking.map(|thread| thread.join().unwrap())
+    });
+    answers.sort_by_key(|answer| answer.code);
+    assert!(answers[0].code == 0 && answers[1].err.contains("zone \"a\""), "{answers:?}");
     for command in [&format!("{last} --dry-run"), &last] {
         let refused = operator.run(command);
         assert!(refused.code != 0 && refused.err.contains("zone \"c\""), "{refused:?}");
     }
     operator.ok(&format!("{last} --allow-zone-risk"));
     let status = operator
-        .status_when(|s| s["zones"]["ranges"]["critical"][0] == "a" && s["healthy"] == true);
+        .status_when(|s| s["zones"]["ranges"]["critical"][0] == "b" && s["healthy"] == true);
     assert!(status["warnings"].to_string().contains("add nodes in other zones"), "{status}");
 }
 
