@@ -125,13 +125,15 @@ class Chart(unittest.TestCase):
     def test_only_an_upgrade_that_drops_pods_asks_the_cluster(self) -> None:
         for count in [5, 6]:
             self.assertNotIn(("Job", "db-can-remove"), upgrade_of_five_nodes(node={"count": count}).objects)
-        release = upgrade_of_five_nodes(node={"count": 3}, certificates="tls", meta={"extraArgs": ["--replicas=5"]})
+        node = {"count": 3, "stayingAddresses": ["outside:7410"]}
+        release = upgrade_of_five_nodes(node=node, certificates="tls", meta={"extraArgs": ["--replicas=5"]})
         job = release.objects["Job", "db-can-remove"]
         self.assertEqual(job["metadata"]["annotations"]["helm.sh/hook"], "pre-upgrade")
         [container] = job["spec"]["template"]["spec"]["containers"]
         [address] = [one["value"] for one in release.container("node")["env"] if one["name"] == "ISOTHERM_ADVERTISE"]
         dropped = [address.replace("$(POD_NAME)", f"db-node-{n}") for n in [4, 5]]
-        self.assertEqual(container["args"], ["node", "can-remove", "--output=table", "--timeout=30s", *dropped])
+        staying = ",".join(["--staying=outside:7410", *(address.replace("$(POD_NAME)", f"db-node-{n}") for n in [1, 2, 3])])
+        self.assertEqual(container["args"], ["node", "can-remove", "--output=table", "--timeout=30s", *dropped, staying])
         self.assertIn({"name": "ISOTHERM_CERTS", "value": "/certs"}, container["env"])
         self.assertEqual([mount["mountPath"] for mount in container["volumeMounts"]], ["/certs"])
 
@@ -167,6 +169,17 @@ class Chart(unittest.TestCase):
             zone, labels = (one for one in release.container(kind)["env"] if one["name"] in ["ZONE", "ISOTHERM_LABEL"])
             self.assertIn("['topology.kubernetes.io/zone']", zone["valueFrom"]["fieldRef"]["fieldPath"])
             self.assertEqual(labels["value"], expected)
+
+    def test_default_zone_overrides_no_labels_of_the_user(self) -> None:
+        sources: list[dict[str, object]] = [
+            {"envFrom": [{"configMapRef": {"name": "labels"}}]},
+            {"extraArgs": ["--config=/etc/node.toml"]},
+            {"extraEnv": [{"name": "ISOTHERM_CONFIG", "value": "/etc/node.toml"}]},
+        ]
+        for source in sources:
+            for node, count in [(source, 0), ({**source, "zoneLabel": "zone"}, 2)]:
+                names = {one["name"] for one in Release(node=node).container("node")["env"]}
+                self.assertEqual(len(names & {"ZONE", "ISOTHERM_LABEL"}), count, node)
 
     def test_backup_follows_into_a_place_that_outlasts_its_pod(self) -> None:
         backup = {"extraVolumeMounts": [{"name": "kept", "mountPath": "/backups"}], "extraArgs": ["--gentle"]}

@@ -64,6 +64,9 @@ pub enum NodeAdmin {
         /// HOST:PORT, as `node list` shows it
         #[arg(required = true, value_parser = address)]
         addresses: Vec<String>,
+        /// The addresses of all other nodes; a node that is in neither list is then an obstacle too
+        #[arg(long, value_parser = address, value_delimiter = ',')]
+        staying: Vec<String>,
     },
     /// Cancel the decommissioning of a node
     Recommission {

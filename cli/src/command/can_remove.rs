@@ -6,7 +6,12 @@ use crate::output::{self, Format};
 use isotherm_client::{Client, NodeState, NodeStatus};
 use serde_json::json;
 
-pub async fn run(global: &Global, client: &Client, addresses: &[String]) -> Result<(), Failure> {
+pub async fn run(
+    global: &Global,
+    client: &Client,
+    addresses: &[String],
+    staying: &[String],
+) -> Result<(), Failure> {
     let mut nodes = client.admin().nodes().await?;
     for address in addresses {
         // No obstacle, because a machine that never started has to be removable. But it may be a typing error.
@@ -15,10 +20,20 @@ pub async fn run(global: &Global, client: &Client, addresses: &[String]) -> Resu
         }
     }
     // Also one without replicas, because it can get some at any moment.
-    nodes.retain(|node| {
-        addresses.contains(&node.address) && node.state != NodeState::Decommissioned
-    });
-    let obstacles: Vec<String> = nodes.iter().map(obstacle).collect();
+    nodes.retain(|node| node.state != NodeState::Decommissioned);
+    let mut obstacles = Vec::new();
+    for node in &nodes {
+        if addresses.contains(&node.address) {
+            obstacles.push(obstacle(node));
+        } else if !staying.is_empty() && !staying.contains(&node.address) {
+            obstacles.push(format!(
+                "node {} at {:?} is in neither list, so it may be on a machine that is removed: decommission it, or add its \
+                 address to --staying (node.stayingAddresses in the Helm chart)",
+                node.id.get(),
+                node.address
+            ));
+        }
+    }
     let reason = (!obstacles.is_empty()).then(|| obstacles.join("; "));
     match global.format() {
         Format::Json => output::json(&json!({"can_remove": reason.is_none(), "reason": reason}))?,

@@ -46,7 +46,9 @@ pub fn show_nodes(nodes: &[NodeStatus]) -> Result<(), Failure> {
 pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
     let client = client(global)?;
     match command {
-        NodeAdmin::CanRemove { addresses } => can_remove::run(global, &client, &addresses).await,
+        NodeAdmin::CanRemove { addresses, staying } => {
+            can_remove::run(global, &client, &addresses, &staying).await
+        }
         NodeAdmin::List => {
             let nodes = client.admin().nodes().await?;
             match global.format() {

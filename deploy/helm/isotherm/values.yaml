@@ -29,12 +29,14 @@ meta:
 node:
   # README.md says how to lower it.
   count: 3
+  # When count is lowered: HOST:PORT of the nodes that stay and do not have their address from this chart
+  stayingAddresses: []
   storage: 100Gi
   # Copies of each range, fixed when the cluster is created. With fewer nodes, each node has one.
   replicas: 3
-  # Label of the pod that names its zone, which becomes --label zone=… of nodes and of members. With the feature
-  # PodTopologyLabelsAdmission, Kubernetes copies this one from the machine to the pod. A pod without it has no zone.
-  zoneLabel: topology.kubernetes.io/zone
+  # Label of the pod that names its zone, which becomes --label zone=… of nodes and of members. Empty: none.
+  # auto: topology.kubernetes.io/zone, except for pods that may get labels from envFrom or --config (README.md).
+  zoneLabel: auto
   # Whether nodes serve Redis clients, at NAME-client:6379. With certificates they need TLS, and a token as the password.
   redis: false
   # A node sizes its caches and buffers by requests.memory, unless extraArgs has --memory-bytes.

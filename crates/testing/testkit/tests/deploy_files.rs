@@ -72,6 +72,13 @@ async fn hook_of_the_chart_holds_a_node_until_the_previous_one_is_back() {
     let address = cluster.process(Member::Node(1)).spec().listen.to_string();
     let kept = script.until(&["node", "can-remove", address.as_str()], |ended| ended.code != 3);
     assert!(kept.code == 6 && kept.err.contains("isotherm node decommission"), "{kept:?}");
+    // A node with an unexpected address may be the one that is dropped.
+    let all = [0, 1, 2].map(|n| cluster.process(Member::Node(n)).spec().listen.to_string());
+    for (staying, code) in [(all[..2].join(","), 6), (all.join(","), 0)] {
+        let ended =
+            script.run(&["node", "can-remove", "127.0.0.1:1", "--staying", staying.as_str()]);
+        assert_eq!(ended.code, code, "{ended:?}");
+    }
     cluster.start_member(Member::Node(1)).unwrap();
     ends_with(0);
 }

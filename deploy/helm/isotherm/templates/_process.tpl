@@ -26,10 +26,14 @@
 {{- $sized := and (eq .kind "node") ((.settings.resources).requests).memory -}}
 {{- $hasOwnLabels := false -}}
 {{- $zoneLabel := .root.Values.node.zoneLabel -}}
+{{- /* The chart cannot see into these sources, and its own variables would override them. */ -}}
+{{- $mayHaveLabels := or .settings.envFrom (contains "\"--config" (toJson .settings.extraArgs)) -}}
 {{- range .settings.extraEnv -}}
+{{- if has .name (list "ISOTHERM_CONFIG" "ZONE") }}{{ $mayHaveLabels = true }}{{ end -}}
 {{- if eq .name "ISOTHERM_LABEL" }}{{ $hasOwnLabels = true }}{{ end -}}
 {{- if eq .name "ISOTHERM_MEMORY_BYTES" }}{{ $sized = false }}{{ end -}}
 {{- end -}}
+{{- if eq (toString $zoneLabel) "auto" }}{{ $zoneLabel = ternary "topology.kubernetes.io/zone" "" (empty $mayHaveLabels) }}{{ end -}}
 {{- $spread := list (dict "topologyKey" "topology.kubernetes.io/zone") (dict "topologyKey" "kubernetes.io/hostname") -}}
 {{- if kindIs "slice" .settings.topologySpreadConstraints }}{{ $spread = .settings.topologySpreadConstraints }}{{ end -}}
 {{- $ownPods := dict "labelSelector" (dict "matchLabels" (dict "app" $name)) -}}

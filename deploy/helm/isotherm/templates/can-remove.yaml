@@ -4,9 +4,12 @@
 {{- if gt $present (int .Values.node.count) -}}
 {{- $name := printf "%s-can-remove" .Release.Name -}}
 {{- $args := list "node" "can-remove" "--output=table" "--timeout=30s" -}}
-{{- range untilStep (int .Values.node.count) $present 1 -}}
-{{- $args = append $args (printf "%s-%d.%s.%s.svc:7410" $nodes (add1 .) $nodes $.Release.Namespace) -}}
+{{- $staying := .Values.node.stayingAddresses | default list -}}
+{{- range until $present -}}
+{{- $address := printf "%s-%d.%s.%s.svc:7410" $nodes (add1 .) $nodes $.Release.Namespace -}}
+{{- if lt . (int $.Values.node.count) }}{{ $staying = append $staying $address }}{{ else }}{{ $args = append $args $address }}{{ end -}}
 {{- end -}}
+{{- with $staying }}{{ $args = append $args (printf "--staying=%s" (join "," .)) }}{{ end -}}
 {{- /* Without the affinity of the members, which may forbid every machine that has one. */ -}}
 {{- $settings := pick .Values.meta "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" "resources" -}}
 apiVersion: batch/v1
