@@ -2,10 +2,20 @@
 //!
 //! It belongs to the task, so that a request needs no client of its own, and shared work in other tasks does not inherit it.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+#[derive(Default)]
+struct Caller {
+    deadline: Option<Instant>,
+    /// Whether the deadline has taken time from an operation.
+    has_shortened: Cell<bool>,
+    /// Whether an operation has run out of time since.
+    is_out_of_time: Cell<bool>,
+}
+
 tokio::task_local! {
-    static DEADLINE: Option<Instant>;
+    static CALLER: Caller;
 }
 
 /// Runs `work`, whose operations give up at `deadline` at the latest. For the gateway of a node; not a stable API.
@@ -14,15 +24,31 @@ pub fn with_deadline<F: Future>(
     deadline: Option<Instant>,
     work: F,
 ) -> impl Future<Output = F::Output> {
-    DEADLINE.scope(deadline, work)
+    CALLER.scope(Caller { deadline, ..Caller::default() }, work)
 }
 
 /// As much of `timeout` as the caller has left.
 pub(crate) fn shorten(timeout: Duration) -> Duration {
-    match DEADLINE.try_with(|deadline| *deadline) {
-        Ok(Some(deadline)) => timeout.min(deadline.saturating_duration_since(Instant::now())),
-        _ => timeout,
-    }
+    let shorter = CALLER.try_with(|caller| {
+        let left = caller.deadline?.saturating_duration_since(Instant::now());
+        caller.has_shortened.set(caller.has_shortened.get() || left < timeout);
+        Some(left.min(timeout))
+    });
+    shorter.ok().flatten().unwrap_or(timeout)
+}
+
+/// Notes that an operation has no time for another attempt, which can be well before the deadline.
+pub(crate) fn note_out_of_time() {
+    let _ = CALLER.try_with(|caller| caller.is_out_of_time.set(caller.has_shortened.get()));
+}
+
+/// Whether the limit of [`with_deadline`] has ended the work of this task. For the gateway of a node; not a stable API.
+#[doc(hidden)]
+pub fn is_deadline_exceeded() -> bool {
+    let is_exceeded = |caller: &Caller| {
+        caller.is_out_of_time.get() || caller.deadline.is_some_and(|at| at <= Instant::now())
+    };
+    CALLER.try_with(is_exceeded).unwrap_or(false)
 }
 
 #[cfg(test)]
@@ -35,5 +61,19 @@ mod tests {
         assert_eq!(with_deadline(Some(now), async { shorten(usual) }).await, Duration::ZERO);
         assert_eq!(with_deadline(Some(now + usual * 100), async { shorten(usual) }).await, usual);
         assert_eq!(shorten(usual), usual);
+    }
+
+    #[tokio::test]
+    async fn deadline_is_exceeded_only_if_it_was_the_shorter_limit() {
+        for (seconds, expected) in [(10, false), (1000, true)] {
+            let work = async {
+                shorten(Duration::from_secs(seconds));
+                assert!(!is_deadline_exceeded());
+                note_out_of_time();
+                is_deadline_exceeded()
+            };
+            let deadline = Instant::now() + Duration::from_secs(100);
+            assert_eq!(with_deadline(Some(deadline), work).await, expected);
+        }
     }
 }

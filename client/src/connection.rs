@@ -346,6 +346,19 @@ impl Connection {
             Ok(link) => link.send(d.id.get(), d.epoch.version, timeout, timed, body).await,
             Err(why) => Err(NoResponse::new(why)),
         };
+        // The callers of a node share its client, and the haste of one says little about `node`. This does not ask for the
+        // deadline of the task, because shared reads run in another.
+        let is_cut_short = self.local.get().is_some() && timeout < self.options.attempt_timeout;
+        let sent = match sent {
+            Err(late) if is_cut_short && attempts.left().is_zero() => {
+                drop(waiting);
+                return Err(match late.is_indeterminate {
+                    true => Failed::Unknown(late.into()),
+                    false => Failed::Definite { error: late.into(), next: Next::PAUSE },
+                });
+            }
+            sent => sent,
+        };
         waiting.disarm();
         self.note_trouble(node, sent.as_ref().err().map(|error| error.why.clone()));
         let (sent, times, step_ts) = match sent {

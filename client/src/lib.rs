@@ -95,7 +95,7 @@ pub use admin::{
 };
 pub use admin::{HealthView, ProcessHealth, QueryId, QueryList, RunningQuery};
 #[doc(hidden)]
-pub use caller_deadline::with_deadline;
+pub use caller_deadline::{is_deadline_exceeded, with_deadline};
 pub use client::Client;
 pub use error::{ClientError, ErrorKind};
 pub use identity::Identity;

@@ -1,6 +1,7 @@
 //! When the next attempt is made: pauses, and the retry budget of a client. `request/write.rs`, `request/leader.rs` and
 //! `request/coordinator.rs` decide whether there is one, by the class of the error (`isotherm_proto::Retry`).
 
+use crate::caller_deadline;
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
 use isotherm_types::Backoff;
@@ -125,7 +126,11 @@ impl<'a> Attempts<'a> {
 
     /// Whether a retry may begin after `pause`. Asked again after the pause, which can last longer than planned.
     fn has_time_after(&self, pause: Duration) -> bool {
-        pause < self.left().saturating_sub(self.reserve)
+        let has_time = pause < self.left().saturating_sub(self.reserve);
+        if !has_time {
+            caller_deadline::note_out_of_time();
+        }
+        has_time
     }
 
     /// Runs `work` until the deadline. For work without side effects: a timeout is reported as `Unavailable`.

@@ -2,6 +2,7 @@
 
 use super::leader::Target;
 use super::types::{Entry, Row};
+use crate::caller_deadline;
 use crate::client::Client;
 use crate::connection::Connection;
 use crate::if_dropped::IfDropped;
@@ -117,9 +118,11 @@ impl Client {
             }
         };
         let ended = timeout_at(readers.deadline.into(), outcome.wait_for(Option::is_some)).await;
-        ended.ok().and_then(|ended| ended.ok()?.clone()).unwrap_or_else(|| {
+        let result = ended.ok().and_then(|ended| ended.ok()?.clone()).unwrap_or_else(|| {
             Err(ClientError::new(ErrorKind::Unavailable, "no response within the time limit"))
-        })
+        });
+        // The task of the group does not know this caller, and returns a temporary error only when its time is over.
+        result.inspect_err(|_| caller_deadline::note_out_of_time())
     }
 }
 

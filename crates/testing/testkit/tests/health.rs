@@ -49,6 +49,7 @@ async fn ranges_whose_leader_has_no_quorum_are_unavailable() {
     request.set_timeout(Duration::from_secs(4));
     let refusal = KvClient::new(channel(address).await.unwrap()).get(request).await.unwrap_err();
     assert!(!refusal.details().is_empty(), "{refusal:?}");
+    assert_eq!(refusal.code(), tonic::Code::DeadlineExceeded, "{refusal:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

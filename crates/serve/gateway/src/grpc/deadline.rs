@@ -6,7 +6,7 @@ use tonic::codegen::http;
 /// The response gets a twentieth of the caller's time limit, within these bounds.
 const MARGIN_MIN: Duration = Duration::from_millis(20);
 const MARGIN_MAX: Duration = Duration::from_millis(250);
-/// Shorter limits are left to the caller: healthy nodes would miss them, and count as silent for all other callers.
+/// Shorter limits are left to the caller, because the margin would take too much of them.
 const LIMIT_MIN: Duration = Duration::from_millis(200);
 
 /// The time at which `request` gives up, if its caller has a deadline.

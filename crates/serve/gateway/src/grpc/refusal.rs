@@ -3,7 +3,7 @@
 
 use crate::error::GatewayError;
 use crate::memory::BUSY_PAUSE;
-use isotherm_client::{ClientError, ErrorKind};
+use isotherm_client::{ClientError, ErrorKind, is_deadline_exceeded};
 use isotherm_proto::v1::Reason;
 use isotherm_types::limits;
 use std::collections::HashMap;
@@ -55,6 +55,12 @@ fn build(
     more: Option<(String, String)>,
 ) -> Status {
     let code = match reason {
+        // With more time the node would have tried again, and the caller's library would have reported this code.
+        Reason::Busy | Reason::NoQuorum | Reason::Unreachable | Reason::OutcomeUnknown
+            if is_deadline_exceeded() =>
+        {
+            Code::DeadlineExceeded
+        }
         Reason::Invalid | Reason::TooLarge => Code::InvalidArgument,
         Reason::Condition => Code::FailedPrecondition,
         Reason::Busy | Reason::DiskFull => Code::ResourceExhausted,
@@ -138,5 +144,18 @@ mod tests {
         assert!(status.message().len() <= TEXT_BYTES_MAX && status.message().ends_with('…'));
         // The details repeat the message; clients accept at most 16 KiB of headers.
         assert!(status.details().len() < TEXT_BYTES_MAX + 512, "{}", status.details().len());
+    }
+
+    #[tokio::test]
+    async fn deadline_changes_only_the_code_of_temporary_errors() {
+        let fail = async {
+            [ErrorKind::Unavailable, ErrorKind::Condition]
+                .map(|kind| status(ClientError::new(kind, "why")))
+        };
+        let [late, refused] =
+            isotherm_client::with_deadline(Some(std::time::Instant::now()), fail).await;
+        assert_eq!((late.code(), late.message()), (Code::DeadlineExceeded, "why"));
+        assert_eq!(late.get_error_details().error_info().unwrap().reason, "NO_QUORUM");
+        assert_eq!(refused.code(), Code::FailedPrecondition);
     }
 }
