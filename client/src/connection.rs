@@ -695,7 +695,9 @@ impl Connection {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use isotherm_proto::internal::{NodeAddress, Transact};
+    use futures::stream::BoxStream;
+    use isotherm_proto::internal::{NodeAddress, RangeRequests, RangeResponses, Transact};
+    use isotherm_types::{KeyRange, RangeDescriptor, RangeId};
 
     #[tokio::test]
     async fn steps_do_not_share_a_stream_with_transactions() {
@@ -708,5 +710,38 @@ mod tests {
         let steps = link(range_request::Body::Step("one".into()));
         assert!(!Arc::ptr_eq(&steps, &link(range_request::Body::Transact(Transact::default()))));
         assert!(Arc::ptr_eq(&steps, &link(range_request::Body::Step("two".into()))));
+    }
+
+    struct Slow;
+
+    impl LocalNode for Slow {
+        fn id(&self) -> NodeId {
+            NodeId(1)
+        }
+
+        fn stream(
+            &self,
+            requests: BoxStream<'static, RangeRequests>,
+        ) -> Result<BoxStream<'static, Result<RangeResponses, Status>>, Status> {
+            Ok(requests.filter_map(|_| std::future::ready(None)).boxed())
+        }
+    }
+
+    #[tokio::test]
+    async fn short_limit_of_one_caller_does_not_count_against_the_leader() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let options = ClientOptions { meta: vec![address.clone()], ..ClientOptions::default() };
+        let connection = Connection::new(options, Credentials::plain());
+        connection.router.note_addresses(&[NodeAddress { id: 1, address, incarnation: 0 }], true);
+        assert!(connection.local.set(Arc::new(Slow)).is_ok());
+        let (node, began) = (NodeId(1), Instant::now());
+        let route = Route::new(RangeDescriptor::first(RangeId(1), KeyRange::all(), &[node]), node);
+        let attempts = connection.attempts_until(began + Duration::from_millis(10));
+        let body = range_request::Body::Transact(Transact::default());
+        assert!(connection.attempt(&route, &attempts, body).await.is_err());
+        let is_trusted = route.leader() == node && connection.troubles.lock().is_empty();
+        // On a stalled machine the wait was long enough to count.
+        assert!(is_trusted || began.elapsed() >= Duration::from_millis(500));
     }
 }
