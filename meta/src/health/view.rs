@@ -10,7 +10,7 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 /// How long a finding must last. When all become slow together, or one ends, their reports say so one after the other.
 const LINKS_LAST: Duration = Duration::from_millis(1200);
 /// The same for disks, whose idle owners notice a change later.
-const DISKS_LAST: Duration = Duration::from_secs(3);
+const DISKS_LAST: Duration = Duration::from_millis(1500);
 /// The time in which all peers connect again to a process that has started or returned.
 const RECONNECT: Duration = Duration::from_secs(4);
 /// How long a process stays without leaders after an impairment. Each relapse doubles it, so that leaders do not flap.

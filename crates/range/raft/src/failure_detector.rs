@@ -24,7 +24,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// A link has the round trip that this many samples reach, and is broken after as many in a row without an answer.
 const LINK_SAMPLES: usize = 8;
 /// The same for the disk. Single syncs are slow on healthy disks, too.
-const DISK_SAMPLES: usize = 15;
+const DISK_SAMPLES: usize = 12;
 /// A peer is suspected with this many late answers, if one of them is recent.
 const LATE_SAMPLES: usize = 5;
 /// Linux waits at least 200 ms before it sends a lost packet again.
