@@ -58,6 +58,7 @@ mod local_node;
 mod node_link;
 mod node_routes;
 mod options;
+mod query_tag;
 mod recent_rows;
 mod relays;
 mod request;
@@ -106,6 +107,8 @@ pub use isotherm_values as values;
 #[doc(hidden)]
 pub use local_node::LocalNode;
 pub use options::ClientOptions;
+#[doc(hidden)]
+pub use query_tag::QueryTag;
 pub use request::{
     Action, ActionResult, AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups,
     BulkPace, CasOutcome, ColumnWork, Deleted, Entry, EntryPage, FailedGuard, GuardReason, Holding,

@@ -91,7 +91,7 @@ impl Admin<'_> {
                 Ok(_) => {}
                 Err(why) => {
                     let why = format!("the query {id} was not found, but may run on {node}: {why}");
-                    error = ClientError::new(ErrorKind::Unreachable, why);
+                    error = ClientError::new(ErrorKind::Unavailable, why);
                 }
             }
         }

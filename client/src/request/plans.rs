@@ -7,12 +7,13 @@ use super::query_memory::{Memory, QueryPool};
 use super::read::{check_at, unexpected_response};
 use super::types::{ColumnWork, RangeWork};
 use crate::client::Client;
+use crate::query_tag::QueryTag;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_aggregate::Job;
 use isotherm_memory::Charge;
 use isotherm_plan::{Partial, Plan, PlanError};
-use isotherm_proto::internal::{AggregateRequest, QueryTag};
+use isotherm_proto::internal::AggregateRequest;
 use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ impl PlanReader {
                 plan: encoded.into(),
                 at: self.at.get(),
                 no_index: self.no_index,
-                tag: Some(tag),
+                tag: Some(tag.into()),
                 ..AggregateRequest::default()
             };
             let job = Job::Select(plan.clone(), Vec::new());

@@ -1,7 +1,7 @@
 //! Shows the queries of this node to users and operators: on request, and in the log.
 
 use super::range::RangeRpc;
-use isotherm_client::QueryId;
+use isotherm_client::{QueryId, QueryTag};
 use isotherm_net::{AuditKind, Role};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::query_service_server::QueryService;
@@ -20,7 +20,9 @@ impl QueryService for QueryRpc {
         let (ready, sender) = (self.0.ready()?, Principal::of(&request));
         let pb::ListQueriesRequest { cluster_id, user } = request.into_inner();
         ready.check_cluster(cluster_id)?;
-        Ok(Response::new(ready.running.list(&sender, user)))
+        let (queries, has_more) = ready.running.list(&sender, user);
+        let queries = queries.into_iter().map(Into::into).collect();
+        Ok(Response::new(pb::ListQueriesResponse { queries, has_more }))
     }
 
     async fn cancel_query(
@@ -43,7 +45,7 @@ impl QueryService for QueryRpc {
 }
 
 /// The texts are quoted, so that they cannot forge a line of the log.
-pub fn log_slow_query(query: &pb::QueryTag, unlogged: u64) {
+pub fn log_slow_query(query: &QueryTag, unlogged: u64) {
     let (id, took_ms) = (QueryId(query.id), query.age_ms);
     tracing::info!(%id, user = ?query.user, took_ms, text = ?query.text, unlogged, "slow query");
 }

@@ -107,7 +107,7 @@ impl RangeService for RangeRpc {
         let request =
             Authorized::new(request, &sender).map_err(|e| RangeError::Condition(e.to_string()));
         let mut query = request.and_then(aggregate::query).map_err(status)?;
-        let running = ready.running.register(tag, &sender, is_logged);
+        let running = ready.running.register(tag.into(), &sender, is_logged);
         query.share = running.share().map(|(user, share)| UserShare { user, share });
         let limits = ready.stream_limits(PARTIALS_WAITING_MAX, ready.queries.unread_bytes_max());
         let (outbound, responses) = response_channel(limits);

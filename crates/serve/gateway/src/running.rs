@@ -3,9 +3,8 @@
 //! They are stopped with a failed condition, because no client of any release repeats a request after that.
 
 use crate::error::GatewayError;
-use isotherm_client::{ErrorKind, QueryId};
+use isotherm_client::{ErrorKind, QueryId, QueryTag};
 use isotherm_net::Role;
-use isotherm_proto::internal::{ListQueriesResponse, QueryTag};
 use isotherm_transport::Principal;
 use isotherm_types::activity::Activity;
 use isotherm_types::limits::{QUERIES_LISTED_MAX, QUERY_TAG_BYTES_MAX, cut_to};
@@ -22,7 +21,7 @@ use tokio::time::{Instant, sleep};
 /// So many cancellations are remembered, for parts and retries that arrive after them.
 const CANCELLED_MAX: usize = 256;
 /// Most slow queries that are logged in one period.
-const LOGGED_MAX: u32 = 60;
+const LOGGED_MAX: usize = 60;
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 
 struct Entry {
@@ -56,24 +55,29 @@ struct State {
     log_after: Option<Duration>,
     log: Option<fn(&QueryTag, u64)>,
     period_began: Option<Instant>,
-    logged: u32,
+    /// The ids that were logged in this period.
+    logged: BTreeSet<u64>,
     unlogged: u64,
 }
 
 impl State {
     /// If a query that took `age_ms` is to be logged: the number of slow ones that were left out before it.
-    fn admit_to_log(&mut self, age_ms: u64) -> Option<u64> {
+    fn admit_to_log(&mut self, id: u64, age_ms: u64) -> Option<u64> {
         if Duration::from_millis(age_ms) < self.log_after? {
             return None;
         }
         if self.period_began.is_none_or(|began| began.elapsed() >= LOG_PERIOD) {
-            (self.period_began, self.logged) = (Some(Instant::now()), 0);
+            (self.period_began, self.logged) = (Some(Instant::now()), BTreeSet::new());
         }
-        if self.logged == LOGGED_MAX {
+        // An aggregate that waits for a range arrives again with each attempt.
+        if self.logged.contains(&id) {
+            return None;
+        }
+        if self.logged.len() == LOGGED_MAX {
             self.unlogged += 1;
             return None;
         }
-        self.logged += 1;
+        self.logged.insert(id);
         Some(std::mem::take(&mut self.unlogged))
     }
 }
@@ -131,8 +135,8 @@ impl RunningQueries {
         Running { all: self.clone(), number, entry, time_max, user_share, is_logged }
     }
 
-    /// The queries of `user`, or of all, as far as `sender` may see them.
-    pub fn list(&self, sender: &Principal, user: Option<String>) -> ListQueriesResponse {
+    /// The queries of `user`, or of all, as far as `sender` may see them, and whether there are more.
+    pub fn list(&self, sender: &Principal, user: Option<String>) -> (Vec<QueryTag>, bool) {
         let user = user_of(sender, Role::Admin, user);
         let mut entries: Vec<_> = self.0.lock().entries.values().cloned().collect();
         entries.retain(|entry| entry.is_of(user.as_deref()));
@@ -140,7 +144,7 @@ impl RunningQueries {
         let mut seen = BTreeSet::new();
         entries.retain(|entry| seen.insert((entry.tag.id, entry.tag.user.clone())));
         let queries = entries.iter().take(QUERIES_LISTED_MAX).map(|entry| entry.tag()).collect();
-        ListQueriesResponse { queries, has_more: entries.len() > QUERIES_LISTED_MAX }
+        (queries, entries.len() > QUERIES_LISTED_MAX)
     }
 
     /// Cancels a query that [`Self::list`] would show, now or later. Returns whether it was running here.
@@ -199,7 +203,7 @@ impl Running {
             biased;
             () = cancelled => format!("the query {id} was cancelled by its user or by an administrator"),
             limit = self.out_of_time() => format!(
-                "the query {id} took more than {limit:?}: read fewer rows, create an index, or raise the setting query.time_max"
+                "the query {id} took more than {limit:?}: check `isotherm status`, read fewer rows, create an index, or raise the setting query.time_max"
             ),
         };
         GatewayError::new(ErrorKind::Condition, why)
@@ -220,7 +224,9 @@ impl Drop for Running {
         let mut state = self.all.0.lock();
         state.entries.remove(&self.number);
         let Some(log) = state.log.filter(|_| self.is_logged) else { return };
-        let Some(unlogged) = state.admit_to_log(self.entry.age_ms()) else { return };
+        let Some(unlogged) = state.admit_to_log(self.entry.tag.id, self.entry.age_ms()) else {
+            return;
+        };
         drop(state);
         log(&self.tag(), unlogged);
     }
@@ -253,7 +259,7 @@ mod tests {
         let running =
             [(1, &ada), (1, &node), (2, &bob)].map(|(id, by)| all.register(of_ada(id), by, true));
         let ids = |by: &Principal, user: Option<&str>| -> Vec<u64> {
-            all.list(by, user.map(str::to_owned)).queries.iter().map(|tag| tag.id).collect()
+            all.list(by, user.map(str::to_owned)).0.iter().map(|tag| tag.id).collect()
         };
         assert_eq!((ids(&ada, None), ids(&bob, Some("ada"))), (vec![1], vec![2]));
         assert_eq!((ids(&admin, None), ids(&node, Some("bob"))), (vec![1, 2], vec![2]));
@@ -281,9 +287,10 @@ mod tests {
     #[test]
     fn log_of_slow_queries_is_bounded_and_counts_the_rest() {
         let mut state = State { log_after: Some(Duration::from_secs(1)), ..State::default() };
-        assert_eq!(state.admit_to_log(999), None);
-        assert_eq!((0..100).filter_map(|_| state.admit_to_log(1000)).count(), 60);
+        assert_eq!(state.admit_to_log(1, 999), None);
+        assert_eq!((0..100).filter_map(|id| state.admit_to_log(id, 1000)).count(), 60);
+        assert_eq!(state.admit_to_log(1, 2000), None, "a retry");
         state.period_began = None;
-        assert_eq!(state.admit_to_log(1000), Some(40));
+        assert_eq!(state.admit_to_log(1, 1000), Some(40));
     }
 }

@@ -63,7 +63,7 @@ async fn send_all(
     tag: QueryTag,
     responses: &Responses,
 ) -> Result<(), GatewayError> {
-    let mut run = gateway.tagged_query(sql_request(request)?, sender, tag).await?;
+    let mut run = gateway.tagged_query(sql_request(request)?, sender, tag.into()).await?;
     let running = run.running.clone();
     let mut next = Some(header(&run));
     while let Some(part) = next {
