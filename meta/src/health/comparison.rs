@@ -88,15 +88,10 @@ impl<'a> Graph<'a> {
         let limit = slow_above.max(fastest.saturating_mul(SLOW_FACTOR));
         let lag = |id| reports.get(&id).map_or(Duration::ZERO, |report| report.lag);
         // Whatever the limit is, a node must get no leaders that their followers would leave.
-        let suspects =
-            |id, peer| reports.get(&id).is_some_and(|report| report.suspects.contains(&peer));
         let links = self.links.iter().map(|(ends, trip)| (*ends, *trip));
         links
             .filter(|&((a, b), trip)| {
-                trip == BROKEN
-                    || trip > limit.max(lag(a) + lag(b))
-                    || suspects(a, b)
-                    || suspects(b, a)
+                trip == BROKEN || trip > limit.max(lag(a) + lag(b)) || is_suspected(reports, (a, b))
             })
             .collect()
     }
@@ -147,6 +142,12 @@ impl<'a> Graph<'a> {
     }
 }
 
+fn is_suspected(reports: &Reports<'_>, (a, b): Ends) -> bool {
+    let suspects =
+        |id, peer| reports.get(&id).is_some_and(|report| report.suspects.contains(&peer));
+    suspects(a, b) || suspects(b, a)
+}
+
 /// What `reports` show. The links of a process that `was_isolated` a moment ago heal one by one, and are not held against its
 /// peers.
 pub(super) fn compare(
@@ -163,6 +164,11 @@ pub(super) fn compare(
     links.retain(|(a, b), trip| {
         !is_to_blame(a) && !is_to_blame(b) && (*trip == BROKEN || !is_usual)
     });
+    // Requests over a link that loses packets stall for seconds, so it is of no more use than a broken one.
+    links
+        .iter_mut()
+        .filter(|(ends, _)| is_suspected(reports, **ends))
+        .for_each(|(_, trip)| *trip = BROKEN);
     let mut impaired = graph.slow_disks(reports, slow_above);
     // One slow link moves nothing: all leaders would crowd into the third zone for as long as the distances are uneven.
     for (&(a, b), _) in links.iter().filter(|(_, trip)| **trip == BROKEN) {

@@ -39,7 +39,7 @@ impl HealthView {
         });
         let broken = self.lasting.links.iter().filter(|(_, trip)| **trip == BROKEN).map(|((a, b), _)| {
             let (a, b) = (kind.name(*a), kind.name(*b));
-            format!("the link between {a} and {b} is broken, so leaders move to where both reach them; check the network. {SEE}")
+            format!("the link between {a} and {b} is broken, lossy or far too slow, so leaders move to where both reach them; check the network. {SEE}")
         });
         unreachable.chain(broken).take(NAMED_MAX).collect()
     }

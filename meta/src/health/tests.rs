@@ -123,3 +123,20 @@ fn short_faults_do_not_count_and_each_relapse_doubles_the_probation() {
         assert_eq!(cluster.after(2, |_, _| Some(1)), "- - -");
     }
 }
+
+#[test]
+fn lossy_link_counts_as_broken() {
+    let mut cluster = Cluster::new("abc");
+    cluster.edit = |zone, report| report.suspects.extend((zone == 'a').then_some(NodeId(2)));
+    assert_eq!(cluster.after(5, |_, _| Some(1)), "broken-link broken-link -");
+}
+
+#[test]
+fn distant_zone_is_prompt_but_not_a_node_with_a_long_sync() {
+    let mut cluster = Cluster::new("abc");
+    cluster.after(5, slow_zone_a(100, 1));
+    cluster.view.note_sync_wait(NodeId(2), MS * 300, cluster.now);
+    assert_eq!([1, 2].map(|id| cluster.view.is_prompt(NodeId(id))), [true, false]);
+    cluster.after(5, slow_zone_a(300, 1));
+    assert_eq!([1, 2].map(|id| cluster.view.is_prompt(NodeId(id))), [false, true]);
+}

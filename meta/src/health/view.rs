@@ -18,6 +18,9 @@ const PROBATION: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_
 /// An impairment after this long without one is no relapse.
 const FORGET_AFTER: Duration = Duration::from_secs(1200);
 
+/// A merge takes about ten syncs and round trips of every replica, and must end within two seconds.
+const PROMPT_MAX: Duration = Duration::from_millis(180);
+
 /// The last impairment of a process.
 #[derive(Debug, Clone, Copy)]
 struct Episode {
@@ -37,6 +40,8 @@ impl Episode {
 pub(crate) struct HealthView {
     reports: BTreeMap<NodeId, (Instant, HealthReport)>,
     starting: BTreeMap<NodeId, Instant>,
+    /// When a process last reported that it waits for a long sync.
+    long_syncs: BTreeMap<NodeId, Instant>,
     /// Since when each comparison has found the process impaired, and the link bad.
     found: BTreeMap<NodeId, Instant>,
     found_links: BTreeMap<Ends, Instant>,
@@ -61,6 +66,11 @@ impl HealthView {
         self.reports.insert(id, (now, report));
     }
 
+    /// Notes how long the current sync of a process has taken so far.
+    pub(crate) fn note_sync_wait(&mut self, id: NodeId, waited: Duration, now: Instant) {
+        self.long_syncs.extend((waited > PROMPT_MAX).then_some((id, now)));
+    }
+
     /// A process that starts is not judged for a moment. If it was impaired, it gets no leaders until then.
     pub(crate) fn note_start(&mut self, id: NodeId, now: Instant) {
         self.starting.insert(id, now);
@@ -80,6 +90,7 @@ impl HealthView {
         self.reports.retain(|id, (at, _)| zones.contains_key(id) && now < *at + REPORT_AGE_MAX);
         self.episodes.retain(|id, last| zones.contains_key(id) && now < last.seen + FORGET_AFTER);
         self.starting.retain(|_, at| now < *at + RECONNECT);
+        self.long_syncs.retain(|_, at| now < *at + REPORT_AGE_MAX);
         self.unreached = self.find_unreached();
         zones.retain(|id, _| !self.starting.contains_key(id) && !fault!(NoImpairments));
         let reports = self.reports.iter().map(|(id, (_, report))| (*id, report)).collect();
@@ -137,6 +148,18 @@ impl HealthView {
     /// The number of impaired processes, without those that are recovering.
     pub(crate) fn impaired(&self) -> usize {
         self.lasting.impaired.values().filter(|cause| **cause != Impairment::Recovering).count()
+    }
+
+    /// Whether work that waits for `id` would end soon. Putting such work off costs little, so the first sign of a fault counts.
+    pub(crate) fn is_prompt(&self, id: NodeId) -> bool {
+        !self.long_syncs.contains_key(&id)
+            && match self.impairment(id) {
+                None => !self.found.contains_key(&id),
+                Some(Impairment::SlowDisk(time) | Impairment::SlowLinks(time)) => {
+                    time <= PROMPT_MAX
+                }
+                Some(_) => false,
+            }
     }
 
     /// Whether peers get answers at the address of `id`, as far as is known.

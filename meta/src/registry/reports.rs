@@ -9,7 +9,7 @@ use crate::health::HealthView;
 use crate::metrics as names;
 use isotherm_types::{ClusterVersion, Incarnation, NodeId, RangeId};
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The reports of nodes. In memory only, and only while this member leads.
 #[derive(Debug)]
@@ -64,6 +64,11 @@ impl Reports {
         if let Some(activity) = report.activity.take() {
             self.activities.note(node, activity, now);
         }
+        self.health.note_sync_wait(
+            node,
+            Duration::from_millis(report.heartbeat.log_waiting_ms),
+            now,
+        );
         if let Some(health) = report.health.take() {
             self.health.note_report(node, health, now);
         }

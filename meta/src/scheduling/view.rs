@@ -135,6 +135,7 @@ impl Views {
             is_quiet,
             impairment: known.reports.health.impairment(id),
             is_reached: known.reports.health.is_reached(id),
+            is_prompt: known.reports.health.is_prompt(id),
         }
     }
 
@@ -159,6 +160,7 @@ impl Views {
             is_quiet: true,
             impairment: None,
             is_reached: false,
+            is_prompt: false,
         }
     }
 

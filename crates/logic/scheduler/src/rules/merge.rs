@@ -116,6 +116,13 @@ fn obstacle(round: &SchedulingRound<'_>, i: usize) -> Option<String> {
             round.why_not_free(i)
         ));
     }
+    let mut hosts = round.members(i).iter().filter_map(|n| round.node(*n));
+    if let Some(slow) = hosts.find(|node| !node.view.is_prompt) {
+        return Some(format!(
+            "cold like its neighbour, but {} is slow: a merge waits for all",
+            slow.id()
+        ));
+    }
     if !round.is_fully_live(i) {
         let (live, all) = (round.range(i).live.len(), round.range(i).descriptor.replicas.len());
         let id = round.id(i);

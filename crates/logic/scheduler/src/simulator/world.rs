@@ -61,6 +61,7 @@ impl Setup {
             is_quiet: false,
             impairment: None,
             is_reached: true,
+            is_prompt: true,
         }
     }
 

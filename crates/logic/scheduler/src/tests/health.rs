@@ -85,3 +85,16 @@ fn move_does_not_keep_a_leader_on_an_impaired_node() {
     assert!(world.actions().contains("hand r1 to n2"));
     assert!(!world.actions().contains("r1"), "it is ordered twice");
 }
+
+#[test]
+fn no_range_is_frozen_for_a_merge_while_one_of_its_nodes_is_slow() {
+    let mut world = three();
+    (1..=6).for_each(|range| world.get(range).size_bytes = 0);
+    let mut merges = |is_prompt| {
+        world.node(3).is_prompt = is_prompt;
+        world.decide();
+        world.wait(3_600_000);
+        world.actions().contains("merge")
+    };
+    assert_eq!([merges(false), merges(true)], [false, true]);
+}

@@ -178,7 +178,11 @@ impl<M: StateMachine> Group<M> {
         if status.membership().voter_ids().eq([self.member.get()]) {
             return true;
         }
-        let window = Duration::from_millis(self.timing.election_max_ms * 2);
+        // After a hand-over, a member with a slow disk learns of its successor only when it has synced the new vote.
+        let window = match self.handed_over_term.load(Ordering::Acquire) >= status.term() {
+            true => self.timing.heartbeat_timeout(),
+            false => Duration::from_millis(self.timing.election_max_ms * 2),
+        };
         status.quorum_silence().is_some_and(|silence| silence < window)
     }
 
