@@ -90,10 +90,10 @@ fn move_does_not_keep_a_leader_on_an_impaired_node() {
 fn no_range_is_frozen_for_a_merge_while_one_of_its_nodes_is_slow() {
     let mut world = three();
     (1..=6).for_each(|range| world.get(range).size_bytes = 0);
+    world.decide();
+    world.wait(300_000);
     let mut merges = |is_prompt| {
         world.node(3).is_prompt = is_prompt;
-        world.decide();
-        world.wait(3_600_000);
         world.actions().contains("merge")
     };
     assert_eq!([merges(false), merges(true)], [false, true]);
