@@ -31,7 +31,7 @@ impl ClientHost {
     ) -> anyhow::Result<T> {
         let (done, output) = oneshot::channel();
         let job = async move {
-            // Nobody waits if the life has failed meanwhile.
+            // The receiver is gone if the life has failed meanwhile.
             let _ = done.send(work.await);
         };
         let is_sent = self.0.send(job.boxed_local()).await.is_ok();
