@@ -135,10 +135,14 @@ struct GroupName {
 impl ExternalFunction for GroupName {
     fn evaluate(&self, batch: &Batch, rows: Option<&[u16]>) -> Vector {
         let column = &*batch.columns[self.column];
-        let Column::Cells(cells) = column else {
-            return Vector::of_cells(column, rows, |cell| {
-                self.of(cell).map_or(Value::Null, Value::text)
-            });
+        let (cells, rows) = match column {
+            Column::Cells(cells) => (cells, rows),
+            Column::Keys(keys) => (&keys.cells(rows), None),
+            _ => {
+                return Vector::of_cells(column, rows, |cell| {
+                    self.of(cell).map_or(Value::Null, Value::text)
+                });
+            }
         };
         // Keys all differ, but neighbours often share their group.
         let (mut names, mut last) = (Vec::new(), None);
@@ -150,7 +154,7 @@ impl ExternalFunction for GroupName {
             }
             (names.len() - 1) as u16
         };
-        Vector::Coded((0..rows.map_or(batch.rows, <[u16]>::len)).map(code).collect(), names)
+        Vector::Coded((0..rows.map_or(cells.count(), <[u16]>::len)).map(code).collect(), names)
     }
 }
 

@@ -42,6 +42,7 @@ impl Batch {
                 self.rows
                     * entries.iter().filter_map(Cell::bytes).map(<[u8]>::len).max().unwrap_or(0)
             }
+            Column::Keys(keys) => keys.text_bytes(),
             Column::Cells(cells) => cells.heap_bytes(),
         };
         expressions <= Self::EXPRESSIONS_MAX

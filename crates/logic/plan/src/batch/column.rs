@@ -2,6 +2,7 @@
 
 use super::cell::{Cell, Cells};
 use super::integers::IntegerColumn;
+use super::keys::KeyColumn;
 use indexmap::IndexSet;
 
 /// The cells of one field, in the form that is quickest to compute with. No form loses a spelling.
@@ -16,6 +17,8 @@ pub enum Column {
         /// The different cells.
         entries: Cells,
     },
+    /// The keys of cached rows.
+    Keys(KeyColumn),
     /// Anything else.
     Cells(Cells),
 }
@@ -33,6 +36,7 @@ impl Column {
         match self {
             Self::Integers(integers) => integers.cell(row, buffer),
             Self::Dictionary { codes, entries } => entries.get(codes[row].into()),
+            Self::Keys(keys) => Cell::Plain(keys.key(row, buffer)),
             Self::Cells(cells) => cells.get(row),
         }
     }
@@ -45,6 +49,7 @@ impl Column {
                 Self::Dictionary { codes, entries } => {
                     size_of_val(&codes[..]) + entries.heap_bytes()
                 }
+                Self::Keys(keys) => keys.heap_bytes(),
                 Self::Cells(cells) => cells.heap_bytes(),
             }
     }

@@ -9,6 +9,7 @@ mod field;
 mod fuzz_tests;
 mod integers;
 mod json;
+mod keys;
 mod shape;
 mod splice;
 #[cfg(test)]
@@ -20,4 +21,5 @@ pub use column::Column;
 pub use extractor::{Extractor, Places, members};
 pub use field::{Field, Records, Step};
 pub use integers::{IntegerColumn, Meaning};
+pub use keys::KeyColumn;
 pub use splice::Run;

@@ -76,7 +76,7 @@ fn dictionary<'a>(runs: &[Run<'a>]) -> Option<Column> {
                 all.extend(codes[rows].iter().map(|code| code_of(entries.get((*code).into()))));
             }
             Column::Cells(cells) => all.extend(rows.map(|row| code_of(cells.get(row)))),
-            Column::Integers(_) => return None,
+            Column::Integers(_) | Column::Keys(_) => return None,
         }
     }
     (entries.len() <= all.len() / 2)

@@ -112,6 +112,9 @@ impl Vector {
                 }
                 integers.values.len()
             }
+            (Column::Keys(keys), _) => {
+                return Self::Values(keys.cells(rows).iter().map(read).collect());
+            }
             (_, Some(rows)) => rows.len(),
             (Column::Cells(cells), None) => cells.count(),
         };
