@@ -24,7 +24,7 @@ impl Place {
     fn after(self, byte: u8) -> Self {
         match (self, byte) {
             (Self::Quoted(quote), _) if byte == quote => Self::Code,
-            (Self::LineComment, b'\n') | (Self::AfterStarInComment, b'/') => Self::Code,
+            (Self::LineComment, b'\n' | b'\r') | (Self::AfterStarInComment, b'/') => Self::Code,
             (Self::Quoted(_) | Self::LineComment, _) => self,
             (Self::BlockComment | Self::AfterStarInComment, b'*') => Self::AfterStarInComment,
             (Self::BlockComment | Self::AfterStarInComment, _) | (Self::AfterSlash, b'*') => {
@@ -112,6 +112,7 @@ mod tests {
 
     #[test]
     fn spaces_and_comments_alone_are_no_statement() {
+        assert_eq!(split("-- x\ra; -- y\rb"), ["a", "b"]);
         assert_eq!(split("\u{feff} ;; -- x\n/* y */ a;\r\n/**/; -- z"), ["a"]);
     }
 

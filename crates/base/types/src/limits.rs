@@ -57,7 +57,7 @@ pub const FILTER_BYTES_MAX: usize = 16 * 1024;
 /// Most functions of one query.
 pub const FUNCTIONS_MAX: usize = 64;
 /// Longest SQL statement, in bytes.
-pub const SQL_BYTES_MAX: usize = 16 * 1024;
+pub const SQL_BYTES_MAX: usize = 64 * 1024;
 /// Most parameters of a statement.
 pub const SQL_PARAMETERS_MAX: usize = 1000;
 /// Largest size of all parameters of a statement, in bytes.

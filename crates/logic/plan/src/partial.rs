@@ -1,7 +1,7 @@
 //! The result of a plan over some rows.
 
 use crate::error::{Result, require};
-use crate::expr::ExprId;
+use crate::expr::{Expr, ExprId};
 use crate::plan::{self, Plan, Sink};
 use crate::sink::{Best, Groups, Summary};
 use crate::value::Value;
@@ -85,7 +85,13 @@ impl Partial {
     /// Adds a group that an index knows. Every row of it has all fields of the plan.
     pub fn add_summary(&mut self, key: &[Value], summary: &Summary, plan: &Plan) -> Result<()> {
         self.findings.rows += summary.rows;
-        self.findings.seen.extend(0..plan.fields.len());
+        // An index knows nothing of a field that no expression reads.
+        self.findings.seen.extend(plan.program.0.iter().filter_map(|expr| match expr {
+            Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
+                Some(*column)
+            }
+            _ => None,
+        }));
         self.groups.add_summary(key, summary, plan.aggregates())
     }
 

@@ -198,7 +198,7 @@ impl Cursor {
                 .is_some_and(|planned| planned.aliases.contains(name))
             {
                 true => {
-                    "an alias works only in GROUP BY, HAVING and ORDER BY, so repeat its expression"
+                    "the alias does not work here: repeat its expression, or use HAVING for a condition on an aggregate"
                         .to_owned()
                 }
                 false => sample.advice(name),
@@ -209,7 +209,10 @@ impl Cursor {
         warnings.extend(self.of_rows.unlisted.as_deref().map(Warning::unlisted));
         match &self.planned {
             Some(planned) => {
-                warnings.extend(planned.warning.clone());
+                warnings.extend(planned.warnings.iter().cloned());
+                let hidden = planned.hidden.iter().filter(|(at, _)| self.of_rows.seen.contains(at));
+                warnings
+                    .extend(hidden.take(SQL_WARNINGS_MAX / 8).map(|(_, warning)| warning.clone()));
                 warnings.extend(invalid(&self.of_rows, &planned.labels));
                 warnings.extend(
                     planned.finish.iter().flat_map(|(_, labels)| invalid(&self.of_groups, labels)),

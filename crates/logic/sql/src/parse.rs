@@ -5,9 +5,9 @@ use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
-use sqlparser::keywords::Keyword;
+use sqlparser::keywords::{Keyword, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE_ALIAS};
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
 use std::any::TypeId;
 use std::cell::Cell;
 
@@ -15,6 +15,27 @@ use std::cell::Cell;
 const ATTEMPTS_MAX: usize = 8 * TOKENS_MAX;
 /// Characters that are shown on each side of a syntax error.
 const CONTEXT_CHARS: usize = 50;
+/// The library takes these for aliases, even without `AS`. They are far more likely the rest of a clause.
+const NO_ALIASES: &[Keyword] = &[
+    Keyword::AND,
+    Keyword::ASC,
+    Keyword::BETWEEN,
+    Keyword::BY,
+    Keyword::DESC,
+    Keyword::DISTINCT,
+    Keyword::ELSE,
+    Keyword::FALSE,
+    Keyword::ILIKE,
+    Keyword::IN,
+    Keyword::IS,
+    Keyword::LIKE,
+    Keyword::NOT,
+    Keyword::NOTNULL,
+    Keyword::NULL,
+    Keyword::OR,
+    Keyword::THEN,
+    Keyword::TRUE,
+];
 
 /// What is asked about a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +104,22 @@ impl Dialect for Bounded {
         true
     }
 
+    fn supports_settings(&self) -> bool {
+        true
+    }
+
+    fn is_column_alias(&self, keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
+        let begins_settings =
+            *keyword == Keyword::SETTINGS && parser.peek_nth_token_ref(1).token == Token::Eq;
+        !(begins_settings
+            || RESERVED_FOR_COLUMN_ALIAS.contains(keyword)
+            || NO_ALIASES.contains(keyword))
+    }
+
+    fn is_table_alias(&self, keyword: &Keyword, _parser: &mut Parser<'_>) -> bool {
+        !(RESERVED_FOR_TABLE_ALIAS.contains(keyword) || NO_ALIASES.contains(keyword))
+    }
+
     /// The library ranks `||` with `*`, and `=` above `LIKE`. These are the ranks of DuckDB and PostgreSQL.
     fn get_next_precedence(
         &self,
@@ -136,6 +173,11 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
     let mut tokens = Tokenizer::new(&dialect, text)
         .tokenize_with_location()
         .map_err(|error| syntax(error.into()))?;
+    if tokens.iter().any(hides_a_line) {
+        return refuse(
+            "a -- comment ends with a lone carriage return: end its line with a line feed",
+        );
+    }
     tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
     // A wrong first word is reported before this, because it explains the rest.
     let checked = check_tokens(&tokens, parameters);
@@ -177,9 +219,20 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
         Token::Div | Token::Colon | Token::Minus => {
             r#"the end of the statement (write a prefix in double quotes, as in FROM "user:")"#
         }
+        Token::Word(word) if matches!(word.keyword, Keyword::ASC | Keyword::DESC) => {
+            "ORDER BY and a column before a direction, or AS before an alias"
+        }
+        Token::Word(word) if NO_ALIASES.contains(&word.keyword) => {
+            "the end of the statement, or AS before an alias that is a keyword"
+        }
         _ => "the end of the statement",
     };
     parser.expected(expected, parser.peek_token()).map_err(syntax)
+}
+
+/// An editor can show a new line after a carriage return, while the library goes on with the comment.
+fn hides_a_line(token: &TokenWithSpan) -> bool {
+    matches!(&token.token, Token::Whitespace(Whitespace::SingleLineComment { comment, .. }) if comment.trim_end().contains('\r'))
 }
 
 /// The position of the parameter `$N`, counted from 0.
@@ -214,8 +267,29 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
                 if next.span.start == token.span.end =>
             {
                 return refuse(format!(
-                    "write the name {} in double quotes, because it begins with a digit",
+                    "write the name {} in double quotes, because it begins with a digit; a number has only decimal digits",
                     excerpt(format_args!("{token}{next}"))
+                ));
+            }
+            (Token::HexStringLiteral(_), _) => {
+                return refuse(
+                    "a hexadecimal literal is not supported: write a decimal number, or text in single quotes",
+                );
+            }
+            // In both cases the parser would take the last text for an alias.
+            (
+                Token::SingleQuotedString(_),
+                Some(TokenWithSpan { token: Token::SingleQuotedString(_), .. }),
+            ) => {
+                return refuse("two texts follow each other: put ||, a comma or AS between them");
+            }
+            (
+                Token::Word(word),
+                Some(TokenWithSpan { token: Token::SingleQuotedString(_), span }),
+            ) if word.keyword == Keyword::NoKeyword && span.start == token.span.end => {
+                return refuse(format!(
+                    "the prefix {} of a text is not supported: write the characters themselves in single quotes, or pass a parameter",
+                    excerpt(word)
                 ));
             }
             _ => {}

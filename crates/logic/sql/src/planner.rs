@@ -26,7 +26,9 @@ pub(crate) struct Planned {
     pub field_names: Vec<Option<String>>,
     pub finish: Option<(Finish, Labels)>,
     pub offset: u64,
-    pub warning: Option<Warning>,
+    pub warnings: Vec<Warning>,
+    /// Fields of the plan that a name was not taken for, each with the warning that is due if a row has it.
+    pub hidden: Vec<(usize, Warning)>,
 }
 
 /// The clauses as nodes.
@@ -95,6 +97,13 @@ pub(crate) fn plan(
         }
         (None, _) => Sink::Best(resolved.ranking(&mut rows)?),
     };
+    // The nodes report which fields they have seen, also those that no expression reads.
+    let room = SQL_COLUMNS_MAX.saturating_sub(rows.fields.len());
+    let hidden = std::mem::take(&mut lowering.names.hidden)
+        .into_iter()
+        .take(room)
+        .map(|(field, warning)| (rows.field(field, None), warning))
+        .collect();
     let (fields, field_names) = rows.fields.into_iter().unzip();
     let plan = Plan { fields, program: rows.program, condition, sink };
     plan.validate()?;
@@ -112,8 +121,40 @@ pub(crate) fn plan(
         field_names,
         finish,
         offset,
-        warning: lowering.warning,
+        warnings: lowering.warnings,
+        hidden,
     })
+}
+
+/// Lets `WHERE` use the aliases that have a value for each row.
+pub(crate) fn offer_aliases(select: &Select, lowering: &mut Lowering) -> Result<()> {
+    outputs(select, lowering, &[])?;
+    lowering.aliases.retain(|alias| !lowering.graph.has_aggregate(alias.id));
+    Ok(())
+}
+
+/// Whether the rows decide what some name means. An error ends the search, and [`plan`] reports it.
+pub(crate) fn is_ambiguous(select: &Select, mut lowering: Lowering) -> bool {
+    let mut search = || -> Result<()> {
+        outputs(select, &mut lowering, &[])?;
+        let (totals, of_rows): (Vec<Alias>, Vec<Alias>) = std::mem::take(&mut lowering.aliases)
+            .into_iter()
+            .partition(|alias| lowering.graph.has_aggregate(alias.id));
+        lowering.aliases = of_rows;
+        if let Some(condition) = &select.condition {
+            lowering.labelled(condition)?;
+        }
+        lowering.aliases.extend(totals);
+        lowering.names.prefers_aliases = true;
+        for term in select.group_by.iter().chain(select.order_by.iter().map(|(term, _)| term)) {
+            if let Term::Expr(expr) = term {
+                lowering.labelled(expr)?;
+            }
+        }
+        select.having.iter().try_for_each(|having| lowering.labelled(having).map(drop))
+    };
+    let _reported_later = search();
+    lowering.names.needs_sample
 }
 
 /// The columns of the result. Their aliases can be used from then on.
@@ -122,7 +163,9 @@ fn outputs(
     lowering: &mut Lowering,
     star: &[(String, Field)],
 ) -> Result<Vec<(String, NodeId)>> {
-    let (mut outputs, mut aliases) = (Vec::new(), Vec::new());
+    let mut outputs = Vec::new();
+    lowering.aliases.clear();
+    lowering.names.expanded = 0;
     for item in &select.items {
         match item {
             Item::Star if select.table.is_none() => return refuse("* needs a table: add FROM"),
@@ -135,8 +178,15 @@ fn outputs(
                 (name.clone(), lowering.label(id, name))
             })),
             Item::Expr(expr, alias) => {
+                let before = lowering.names.expanded;
                 let id = lowering.labelled(expr)?;
-                aliases.extend(alias.as_ref().map(|alias| (alias.value.clone(), id)));
+                let (graph, size) = (&lowering.graph, lowering.names.expanded - before);
+                lowering.aliases.extend(alias.as_ref().map(|alias| Alias {
+                    name: alias.value.clone(),
+                    id,
+                    yields_to_field: !graph.has_aggregate(id) && graph.reads(id, &alias.value),
+                    size,
+                }));
                 let name = match (alias, &**expr) {
                     (Some(name), _) | (None, Expr::Identifier(name)) => name.value.clone(),
                     _ => expr.to_string(),
@@ -151,23 +201,20 @@ fn outputs(
         }
     }
     outputs.iter_mut().for_each(|(name, _)| cut_to(name, SQL_NAME_BYTES_MAX));
-    let graph = &lowering.graph;
-    let alias = |(name, id): (String, NodeId)| Alias {
-        yields_to_field: !graph.has_aggregate(id) && graph.reads(id, &name),
-        name,
-        id,
-    };
-    lowering.aliases = aliases.into_iter().map(alias).collect();
     Ok(outputs)
 }
 
 impl Resolved {
     fn resolve(&mut self, select: &Select, lowering: &mut Lowering) -> Result<()> {
+        lowering.names.prefers_aliases = true;
         self.having = select.having.as_ref().map(|having| lowering.labelled(having)).transpose()?;
+        let in_having = std::mem::take(&mut lowering.names.preferred);
         for (term, direction) in &select.order_by {
             let ids = self.term(term, lowering, "ORDER BY")?;
             self.order.extend(ids.into_iter().map(|id| (id, *direction)));
         }
+        // In `ORDER BY` the standard prefers the alias too.
+        lowering.names.preferred.clear();
         // In `sum(x) AS x … GROUP BY x`, only the field can be meant.
         lowering.aliases.retain(|alias| {
             !(lowering.graph.has_aggregate(alias.id) && lowering.graph.reads(alias.id, &alias.name))
@@ -181,6 +228,12 @@ impl Resolved {
                         || lowering.graph.constant(*id).is_some())
             };
             keys.extend(ids.into_iter().filter(is_key));
+        }
+        let mut ambiguous = std::mem::take(&mut lowering.names.preferred);
+        // `HAVING` could mean a field only if the rows are grouped by it.
+        ambiguous.extend(in_having.into_iter().filter(|name| lowering.is_field_among(name, &keys)));
+        for name in &ambiguous {
+            lowering.hide_field(name);
         }
         let graph = &mut lowering.graph;
         let mut ordered = self.order.iter().map(|(id, _)| id);
@@ -217,9 +270,11 @@ impl Resolved {
             expr = inner;
         }
         if let Expr::Identifier(name) = expr
-            && let Some(alias) = lowering.alias(name)?
+            && let Some(&Alias { id, yields_to_field, .. }) = lowering.alias(name)?
         {
-            return Ok(vec![alias.id]);
+            // The author of `date_trunc('day', ts) AS ts` knows of the field, and means to replace it.
+            lowering.names.preferred.extend((!yields_to_field).then(|| name.clone()));
+            return Ok(vec![id]);
         }
         let unsigned = if let Expr::UnaryOp { expr, .. } = expr { expr } else { expr };
         if !matches!(unsigned, Expr::Value(_)) {

@@ -1,4 +1,4 @@
-//! The fields of the first rows of a span, for `*`, `DESCRIBE` and the advice on an unknown column. No type is guessed from them.
+//! The fields of the first rows of a span, for `*`, `DESCRIBE`, ambiguous names and the advice on an unknown column. No type is guessed from them.
 
 use crate::error::excerpt;
 use indexmap::IndexMap;
@@ -119,6 +119,11 @@ impl Sample {
 
     pub(crate) fn is_partial(&self) -> bool {
         self.is_full() || self.has_left_out
+    }
+
+    /// The paths that can decide what a name means.
+    pub(crate) fn short_paths(&self) -> Vec<Vec<Vec<u8>>> {
+        self.fields.keys().filter(|path| path.len() <= 2).cloned().collect()
     }
 
     /// What `*` stands for.

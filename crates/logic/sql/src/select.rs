@@ -5,7 +5,7 @@ use isotherm_plan::value::tuple::Direction;
 use sqlparser::ast::{
     self, Distinct, Expr, GroupByExpr, Ident, LimitClause, ObjectNamePart, Offset, OrderBy,
     OrderByExpr, OrderByKind, OrderByOptions, OrderBySort, Query, SelectFlavor, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, TableAlias, TableFactor, TableWithJoins,
+    SelectItemQualifiedWildcardKind, SetExpr, Setting, TableAlias, TableFactor, TableWithJoins,
     WildcardAdditionalOptions,
 };
 
@@ -22,6 +22,8 @@ pub(crate) struct Select {
     pub order_by: Vec<(Term, Direction)>,
     pub limit: Option<Expr>,
     pub offset: Option<Expr>,
+    /// What `SETTINGS empty_text` says.
+    pub empty_is_value: Option<bool>,
 }
 
 pub(crate) enum Item {
@@ -54,7 +56,6 @@ impl Select {
             (fetch.is_some(), "FETCH, unlike LIMIT,"),
             (!locks.is_empty(), "FOR UPDATE or FOR SHARE"),
             (for_clause.is_some(), "FOR"),
-            (settings.is_some(), "SETTINGS"),
             (format_clause.is_some(), "FORMAT"),
             (!pipe_operators.is_empty(), "the pipe operator"),
         ])?;
@@ -71,7 +72,14 @@ impl Select {
             SetExpr::SetOperation { op, .. } => return unsupported(op),
             other => return unsupported(other),
         };
-        Ok(Self { order_by: order_by.map_or(Ok(Vec::new()), order)?, limit, offset, ..body })
+        let empty_is_value = settings.as_deref().map(empty_is_value).transpose()?;
+        Ok(Self {
+            order_by: order_by.map_or(Ok(Vec::new()), order)?,
+            limit,
+            offset,
+            empty_is_value,
+            ..body
+        })
     }
 
     fn of_body(select: ast::Select) -> Result<Self> {
@@ -148,6 +156,19 @@ impl Select {
     pub fn has_star(&self) -> bool {
         self.items.iter().any(|item| matches!(item, Item::Star))
     }
+}
+
+fn empty_is_value(settings: &[Setting]) -> Result<bool> {
+    if let [Setting { key, value: Expr::Value(value) }] = settings
+        && key.value.eq_ignore_ascii_case("empty_text")
+        && let ast::Value::SingleQuotedString(text) = &value.value
+        && matches!(text.as_str(), "value" | "null")
+    {
+        return Ok(text == "value");
+    }
+    refuse(
+        "there is one setting: write SETTINGS empty_text = 'value' or SETTINGS empty_text = 'null'",
+    )
 }
 
 fn table(TableWithJoins { relation, joins }: TableWithJoins) -> Result<(Ident, String)> {

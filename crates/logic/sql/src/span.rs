@@ -54,7 +54,7 @@ impl Keys {
             self.span = self.span.take().and_then(|span| span.intersect(&keys));
             rest.extend((!is_exact).then_some(id));
         }
-        self.is_narrowed = self.span != whole;
+        self.is_narrowed |= self.span != whole;
         match rest[..] {
             [] => None,
             [only] => Some(only),

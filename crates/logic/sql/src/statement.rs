@@ -4,7 +4,7 @@ use crate::cursor::Cursor;
 use crate::depth::on_own_stack;
 use crate::error::{Result, refuse};
 use crate::graph::NodeId;
-use crate::lower::{Context, Lowering};
+use crate::lower::{Context, Lowering, Names};
 use crate::parse::{Mode, Parsed, parse};
 use crate::planner;
 use crate::sample::Sample;
@@ -23,6 +23,28 @@ pub struct Statement {
     lowering: Lowering,
     /// What the span leaves of `WHERE`.
     condition: Option<NodeId>,
+    /// Whether the sample decides what some name means.
+    is_ambiguous: bool,
+}
+
+fn lowering_of(select: &Select, context: Context) -> Lowering {
+    let qualifier_can_be_field =
+        select.table.as_ref().map(|table| &table.value) == select.qualifier.as_ref();
+    Lowering {
+        context,
+        qualifier: select.qualifier.clone(),
+        names: Names { qualifier_can_be_field, ..Names::default() },
+        empty_is_value: select.empty_is_value,
+        ..Lowering::default()
+    }
+}
+
+/// Narrows `keys` by `WHERE`, and returns what is left of that.
+fn narrow(select: &Select, lowering: &mut Lowering, keys: &mut Keys) -> Result<Option<NodeId>> {
+    let Some(expr) = &select.condition else { return Ok(None) };
+    let whole = lowering.labelled(expr)?;
+    let rest = keys.narrow(&mut lowering.graph, whole, &lowering.context.namespace);
+    Ok(rest.map(|rest| lowering.label(rest, expr)))
 }
 
 impl Statement {
@@ -49,6 +71,7 @@ impl Statement {
                     select: None,
                     lowering: Lowering::default(),
                     condition: None,
+                    is_ambiguous: false,
                 });
             }
         };
@@ -56,16 +79,10 @@ impl Statement {
             .table
             .as_ref()
             .map_or(Ok(Keys::default()), |table| Keys::of(table, &namespace))?;
-        let mut lowering =
-            Lowering { context, qualifier: select.qualifier.clone(), ..Lowering::default() };
-        let mut condition = None;
-        if let Some(expr) = &select.condition {
-            let whole = lowering.labelled(expr)?;
-            condition = keys
-                .narrow(&mut lowering.graph, whole, &namespace)
-                .map(|rest| lowering.label(rest, expr));
-        }
-        Ok(Self { mode, keys, select: Some(select), lowering, condition })
+        let mut lowering = lowering_of(&select, context.clone());
+        let condition = narrow(&select, &mut lowering, &mut keys)?;
+        let is_ambiguous = planner::is_ambiguous(&select, lowering_of(&select, context));
+        Ok(Self { mode, keys, select: Some(select), lowering, condition, is_ambiguous })
     }
 
     /// What is asked.
@@ -80,19 +97,22 @@ impl Statement {
 
     /// Whether [`Self::plan`] looks at its sample.
     pub fn needs_sample(&self) -> bool {
-        self.select.as_ref().is_none_or(Select::has_star)
+        self.is_ambiguous || self.select.as_ref().is_none_or(Select::has_star)
     }
 
     /// Plans the statement.
     pub fn plan(self, sample: &Sample) -> Result<Cursor> {
         on_own_stack(|| {
-            Ok(match self.select {
-                Some(select) => Cursor::of_query(
-                    self.keys,
-                    planner::plan(&select, self.lowering, self.condition, sample)?,
-                ),
-                None => Cursor::of_description(self.keys, sample),
-            })
+            let Self { mut keys, select, mut lowering, mut condition, is_ambiguous, .. } = self;
+            let Some(select) = select else { return Ok(Cursor::of_description(keys, sample)) };
+            if is_ambiguous {
+                lowering = lowering_of(&select, lowering.context);
+                lowering.names.sampled = sample.short_paths();
+                planner::offer_aliases(&select, &mut lowering)?;
+                // This starts from the authorized span. That still holds, because `_key` has only one meaning.
+                condition = narrow(&select, &mut lowering, &mut keys)?;
+            }
+            Ok(Cursor::of_query(keys, planner::plan(&select, lowering, condition, sample)?))
         })
     }
 }

@@ -84,6 +84,27 @@ impl Warning {
         )
     }
 
+    pub(crate) fn hidden_by_alias(name: &str) -> Self {
+        Self::new(
+            "ambiguous_name",
+            0,
+            format!(
+                "{name} was taken for the alias, but rows also have such a field: rename the alias, or write _value.{name} for the field"
+            ),
+        )
+    }
+
+    pub(crate) fn table_or_field(path: &str, is_field: bool) -> Self {
+        let taken = if is_field { "a field" } else { "the table" };
+        Self::new(
+            "ambiguous_name",
+            0,
+            format!(
+                "the first name in {path} was taken for {taken}, but rows also fit the other meaning: leave it out if it is the table, or else write _value.{path}"
+            ),
+        )
+    }
+
     pub(crate) fn sampled(rows: u64) -> Self {
         Self::new(
             "sampled",

@@ -9,4 +9,4 @@ mod state;
 mod types;
 
 pub use state::Context;
-pub(crate) use state::{Alias, Lowering};
+pub(crate) use state::{Alias, Lowering, Names};

@@ -14,6 +14,51 @@ use sqlparser::ast::{
 };
 use std::fmt::Display;
 
+/// The first and the last operand of a comparison, `LIKE` or `BETWEEN`.
+fn ends(test: &Expr) -> Option<(&Expr, &Expr)> {
+    use BinaryOperator as B;
+    match test {
+        Expr::BinaryOp {
+            left,
+            op: B::Eq | B::NotEq | B::Lt | B::LtEq | B::Gt | B::GtEq,
+            right,
+        }
+        | Expr::Like { expr: left, pattern: right, .. }
+        | Expr::ILike { expr: left, pattern: right, .. }
+        | Expr::Between { expr: left, high: right, .. } => Some((&**left, &**right)),
+        _ => None,
+    }
+}
+
+/// The parser reads `1 < a < 5` and `a = 1 || a = 5` as comparisons of a truth value with 5.
+fn check_chain(expr: &Expr) -> Result<()> {
+    let is_concat =
+        |side: &Expr| matches!(side, Expr::BinaryOp { op: BinaryOperator::StringConcat, .. });
+    let is_operator = |test: &Expr| matches!(test, Expr::BinaryOp { .. });
+    let is_chain = match (expr, ends(expr)) {
+        (Expr::BinaryOp { left, op: BinaryOperator::StringConcat, .. }, _) => {
+            matches!(**left, Expr::In { .. } | Expr::IsNull(_) | Expr::IsNotNull(_))
+        }
+        (_, Some((first, last))) => {
+            // `a < b = TRUE` means what it says, and so does `a LIKE b = c`, whose operators differ in rank.
+            let is_truth =
+                matches!(last, Expr::Value(value) if matches!(value.value, ast::Value::Boolean(_)));
+            let has_one_rank = is_operator(expr) == is_operator(first);
+            ends(first).is_some_and(|(_, middle)| match is_truth {
+                true => has_one_rank && is_concat(middle),
+                false => has_one_rank || is_concat(middle),
+            }) || ends(last).is_some_and(|(middle, _)| is_concat(middle))
+        }
+        _ => false,
+    };
+    if is_chain {
+        return refuse(
+            "comparisons cannot be chained: join them with AND or OR (|| joins texts), or add parentheses",
+        );
+    }
+    Ok(())
+}
+
 impl Lowering {
     pub fn label(&mut self, id: NodeId, text: impl Display) -> NodeId {
         self.graph.labels.entry(id).or_insert_with(|| excerpt(text));
@@ -29,6 +74,8 @@ impl Lowering {
         if self.depth == DEPTH_MAX {
             return refuse(TOO_DEEP);
         }
+        check_chain(expr)?;
+        self.names.expanded += 1;
         self.depth += 1;
         let id = self.any_form(expr)?;
         self.depth -= 1;

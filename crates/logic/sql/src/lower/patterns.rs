@@ -28,7 +28,8 @@ impl Lowering {
             }
             // PostgreSQL and MySQL take the backslash as the escape character by default.
             if escape.is_none() && pattern.windows(2).any(|pair| matches!(pair, br"\_" | br"\%")) {
-                self.warning.get_or_insert_with(|| Warning::backslash(&shown()));
+                let warning = Warning::backslash(&shown());
+                self.warn(warning);
             }
         }
         if ignores_case {

@@ -2,8 +2,12 @@
 
 use crate::graph::{Graph, NodeId};
 use crate::warning::Warning;
+use indexmap::IndexMap;
+use isotherm_plan::batch::Field;
 use isotherm_plan::value::Value;
+use isotherm_types::limits::SQL_WARNINGS_MAX;
 use isotherm_types::{Key, Timestamp};
+use sqlparser::ast::Ident;
 
 /// What a statement depends on beside its text.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +26,27 @@ pub(crate) struct Alias {
     pub id: NodeId,
     /// Within an expression the name means a field, as the second `day` in `date_trunc('month', day) AS day` does.
     pub yields_to_field: bool,
+    /// What its expression has added to [`Names::expanded`].
+    pub size: usize,
+}
+
+/// What is known about names that can have two meanings.
+#[derive(Default)]
+pub(crate) struct Names {
+    /// The paths of the sample.
+    pub sampled: Vec<Vec<Vec<u8>>>,
+    /// Whether a meaning was chosen by these paths.
+    pub needs_sample: bool,
+    /// The table has no alias, so nobody has chosen the qualifier to differ from the fields.
+    pub qualifier_can_be_field: bool,
+    /// Set for `GROUP BY`, `HAVING` and `ORDER BY`.
+    pub prefers_aliases: bool,
+    /// The aliases that these clauses have used.
+    pub preferred: Vec<Ident>,
+    /// The fields that a name was not taken for, each with the warning that is due if a row has it.
+    pub hidden: IndexMap<Field, Warning>,
+    /// The number of expressions so far, if aliases were written out.
+    pub expanded: usize,
 }
 
 #[derive(Default)]
@@ -32,7 +57,19 @@ pub(crate) struct Lowering {
     pub qualifier: Option<String>,
     /// The aliases that the current clause can use.
     pub aliases: Vec<Alias>,
+    pub names: Names,
+    /// What `SETTINGS empty_text` says.
+    pub empty_is_value: Option<bool>,
     pub depth: usize,
     /// About the statement itself, whatever the rows are.
-    pub warning: Option<Warning>,
+    pub warnings: Vec<Warning>,
+}
+
+impl Lowering {
+    /// Adds a warning once, and leaves room for those about the rows.
+    pub fn warn(&mut self, warning: Warning) {
+        if self.warnings.len() < SQL_WARNINGS_MAX / 4 && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Statements over tables in memory.
 
 mod cases;
+mod names;
 mod nesting;
 mod patterns;
 mod refusals;

@@ -13,7 +13,7 @@ fn length_depth_and_digits_are_limited() {
         format!("SELECT {}qty{} FROM t", open.repeat(depth), close.repeat(depth))
     };
     for (sql, expected) in [
-        (nested(" ", "", 20_000), "bytes"),
+        (nested(" ", "", 70_000), "bytes"),
         (nested("1,", "", 3000), "tokens"),
         (nested("1+", "", 2000), "too deeply"),
         (nested("", "::int", 2000), "too deeply"),
@@ -28,6 +28,33 @@ fn length_depth_and_digits_are_limited() {
     }
     let long = format!("SELECT count(*) FROM t WHERE qty = 2{}", " OR qty = 4".repeat(1000));
     assert_eq!(Table::orders().ask(&long).as_deref(), Ok("2"));
+}
+
+#[test]
+fn a_thousand_uuids_fit() {
+    let list = Vec::from_iter((0..1000).map(|at| format!("'abcdefab-0000-4000-8000-{at:012}'")));
+    let table = Table::of([r#"{"id":"abcdefab-0000-4000-8000-000000000999"}"#]);
+    let sql = format!("SELECT count(*) FROM t WHERE id IN ({})", list.join(", "));
+    assert_eq!(table.ask(&sql).as_deref(), Ok("1"));
+}
+
+#[test]
+fn aliases_cannot_double_a_condition_without_end() {
+    let columns = Vec::from_iter((0..50).map(|at| format!("a{at} AND a{at} AS a{}", at + 1)));
+    check(
+        &Table::orders(),
+        &format!("SELECT {} FROM t WHERE a50", columns.join(",")),
+        "written out",
+    );
+}
+
+#[test]
+fn comment_hides_no_line() {
+    check(&Table::orders(), "SELECT qty FROM t -- few\rWHERE qty = 2", "carriage return");
+    assert_eq!(
+        Table::orders().ask("SELECT qty FROM t -- few\r\nWHERE qty = 2").as_deref(),
+        Ok("2")
+    );
 }
 
 #[test]

@@ -67,8 +67,6 @@ CASES = [
     ("tags[1] FROM t", "b, d", "a, c"),
     ('"N" FROM t', REFUSED, "1, 2"),
     ("n * 0 AS n FROM t GROUP BY n", "0", "0, 0"),
-    ("n + 1 AS m FROM t WHERE m = 2", REFUSED, "2"),
-    ("n + 1 AS m, m * 2 FROM t", REFUSED, "2, 4, 3, 6"),
 ]
 
 # What follows SELECT, and the values in both systems.
