@@ -61,6 +61,11 @@ impl PlanReader {
         Ok(Self { client, keeper, at, no_index, timeout, memory })
     }
 
+    /// Whether a node has refused a plan because of its format. It says so only in its message.
+    pub fn is_too_new(error: &ClientError) -> bool {
+        error.kind == ErrorKind::Invalid && error.message.contains(&PlanError::TooNew.to_string())
+    }
+
     pub fn at(&self) -> Timestamp {
         self.at
     }

@@ -109,10 +109,15 @@ impl<'q> Fold<'q> {
     }
 
     pub(crate) fn add_batch(&mut self, batch: &Batch) -> Result<()> {
+        batch
+            .parts(self.query.lowered.program.weight())
+            .try_for_each(|part| self.add_part(batch, part))
+    }
+
+    fn add_part(&mut self, batch: &Batch, part: std::ops::Range<usize>) -> Result<()> {
         let lowered = &self.query.lowered;
-        let (mut rows, _) =
-            Evaluation::filtered(&lowered.program, Input::Batch(batch), lowered.condition)
-                .map_err(AggregateError::of_plan)?;
+        let mut rows = Evaluation::new(&lowered.program, Input::Batch(batch), part);
+        rows.filter(lowered.condition).map_err(AggregateError::of_plan)?;
         let groups = match lowered.group {
             _ if rows.rows() == 0 => return Ok(()),
             Some(id) => {

@@ -41,7 +41,7 @@ fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
         let source = source(plan, column, kind)?;
         // Outside of JSON, `007` is a number for an index, but text for SQL until it is converted.
         let has_same_numbers = is_converted || source.starts_with("json:");
-        functions.insert(match function {
+        functions.insert(match function.in_first_format() {
             Function::Count | Function::Sum => "sum",
             Function::Stddev => "stddev",
             Function::Min if has_same_numbers => "min",
@@ -111,14 +111,17 @@ pub(crate) fn convert(
     plan: &Plan,
 ) -> Option<isotherm_plan::Partial> {
     let mut partial = isotherm_plan::Partial::default();
+    let Sink::Groups { keys, .. } = &plan.sink else { return None };
+    let field = keys.first().and_then(|key| plan.program.0[*key].field());
     for group in &indexed.groups {
         let key = match (&query.group_by, group.name.as_deref()) {
             _ if !query.is_grouped() => None,
             (Some(GroupBy::Split { .. }), name) => Some(Value::text(name.unwrap_or_default())),
             (_, None) => return None,
-            (Some(_), Some(name)) if is_json(name) => Some(Cell::Json(name).value()),
-            (Some(_), Some(name)) => Some(Cell::Plain(name).spelling()),
-            (None, Some(name)) => Some(Cell::Plain(name).value()),
+            (Some(_), Some(name)) if is_json(name) => {
+                Some(partial.key_of(Cell::Json(name), field?, plan))
+            }
+            (_, Some(name)) => Some(partial.key_of(Cell::Plain(name), field?, plan)),
         };
         if group.skipped > 0 || key == Some(Value::Invalid) {
             return None;

@@ -1,10 +1,11 @@
 //! From the merged groups to the rows of the result.
 
 use crate::error::{PlanError, Result};
-use crate::expr::{Evaluation, ExprId, Input, Program};
+use crate::expr::{Checks, Evaluation, Expr, ExprId, Input, Op, Program, Review, Role};
 use crate::partial::{Findings, Page, Partial};
 use crate::plan::{Plan, Sink};
-use crate::sink::{Best, Ranking};
+use crate::remarks::{Remark, Topic};
+use crate::sink::{Aggregate, Best, Groups, Ranking};
 use crate::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +22,14 @@ pub struct Finish {
     pub condition: Option<ExprId>,
     /// Which groups become rows.
     pub ranking: Ranking,
+    /// Which of the expressions are sorted.
+    pub checks: Checks,
 }
 
 impl Finish {
-    /// The result, and the invalid values of this program. It ends early once `is_wanted` returns false.
+    /// The result, and the findings of this program. It ends early once `is_wanted` returns false.
     pub fn run(
-        &self,
+        &mut self,
         plan: &Plan,
         partial: Partial,
         is_wanted: &dyn Fn() -> bool,
@@ -36,7 +39,7 @@ impl Finish {
         };
         let Partial { mut findings, mut groups, .. } = partial;
         if keys.is_empty() {
-            groups.find([], aggregates.len())?;
+            groups.find(&[], aggregates.len())?;
         }
         // `min` and `max` of one expression leave out the same values.
         let left_out =
@@ -44,6 +47,36 @@ impl Finish {
         for (id, count) in BTreeMap::from_iter(left_out.filter(|(_, count)| *count > 0)) {
             findings.add_invalid(id, count);
         }
+        let counted =
+            aggregates.iter().enumerate().map(|(at, one)| (one.argument, groups.counted_twin(at)));
+        for (subject, twin) in
+            keys.iter().copied().zip(groups.key_twins(keys.len())?).chain(counted)
+        {
+            // A cast to text asks for the spellings.
+            let is_checked = plan.checks.is_some()
+                && !matches!(
+                    plan.program.0[subject],
+                    Expr::Call(Op::CastText, _) | Expr::Key { .. }
+                );
+            if let Some(value) = twin.filter(|_| is_checked) {
+                findings.remarks.add(&Remark { subject, topic: Topic::Spellings, value });
+            }
+        }
+        loop {
+            let (best, own) = self.sort(&groups, (keys, aggregates), is_wanted)?;
+            if !self.checks.revise(&own.remarks) {
+                return Ok((Page { rows: best.into_rows(), last_key: None, findings }, own));
+            }
+            self.ranking.follow(&self.checks, &self.program);
+        }
+    }
+
+    fn sort(
+        &self,
+        groups: &Groups,
+        (keys, aggregates): (&[ExprId], &[Aggregate]),
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(Best, Findings)> {
         let (mut best, mut own) = (Best::default(), Findings::default());
         best.allowed_bytes = groups.allowed_bytes.saturating_sub(groups.size_bytes());
         let (mut batch, mut work, weight) = (Vec::new(), 0, self.program.weight());
@@ -60,18 +93,28 @@ impl Finish {
                 work = 0;
             }
         }
-        Ok((Page { rows: best.into_rows(), last_key: None, findings }, own))
+        Ok((best, own))
     }
 
     fn add(&self, groups: &[Vec<Value>], best: &mut Best, findings: &mut Findings) -> Result<()> {
-        let (mut rows, invalid) =
-            Evaluation::filtered(&self.program, Input::Rows(groups), self.condition)?;
-        if let Some(condition) = self.condition {
-            findings.add_invalid(condition, invalid.len() as u64);
+        let mut rows = Evaluation::new(&self.program, Input::Rows(groups), 0..groups.len());
+        let mut review = Review::new(Some(&self.checks), &mut rows, &findings.remarks);
+        if let Some(id) = self.condition {
+            review.check(&mut rows, id, Role::Condition, &mut |_, remark| {
+                findings.remarks.add(remark)
+            })?;
+            findings.add_invalid(id, rows.filter(Some(id))?.len() as u64);
         }
-        for id in BTreeSet::from_iter(self.ranking.order.iter().map(|(id, _)| *id)) {
+        if rows.rows() == 0 {
+            return Ok(());
+        }
+        for id in BTreeSet::from_iter(self.ranking.sorted(&self.program)) {
             findings.add_invalid(id, rows.invalid(id)?);
+            review.check(&mut rows, id, Role::Operand, &mut |_, remark| {
+                findings.remarks.add(remark)
+            })?;
         }
-        best.add(&self.ranking, &mut rows)
+        review.survey(&mut rows, &mut findings.remarks)?;
+        best.add(&self.ranking, &mut rows, &mut review)
     }
 }

@@ -5,18 +5,21 @@
 //! | [`value`] | exact numbers, times, and an encoding of values that keeps their order |
 //! | [`batch`] | finds the fields of rows in one pass, and stores them as columns |
 //! | [`expr`] | expressions: one scalar function defines each operation, and typed loops speed up the usual ones |
+//! | [`remarks`] | what the rows show that can surprise the reader of a result |
 //! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page |
 //!
 //! A node folds batches under a [`Plan`] into a [`Partial`]. Partials of disjoint spans merge in any order, and
 //! [`Finish`] makes rows of their groups. No result depends on how the rows were divided into spans and batches.
 
 pub mod batch;
+mod byte_set;
 mod error;
 pub mod expr;
 mod finish;
 mod fold;
 mod partial;
 mod plan;
+pub mod remarks;
 mod simd;
 pub mod similar;
 pub mod sink;

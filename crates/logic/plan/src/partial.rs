@@ -1,8 +1,10 @@
 //! The result of a plan over some rows.
 
+use crate::batch::Cell;
 use crate::error::{Result, require};
 use crate::expr::{Expr, ExprId};
 use crate::plan::{self, Plan, Sink};
+use crate::remarks::{Remarks, Topic};
 use crate::sink::{Best, Groups, Summary};
 use crate::value::Value;
 use isotherm_types::Key;
@@ -20,6 +22,9 @@ pub struct Findings {
     pub invalid: BTreeMap<ExprId, u64>,
     /// The least name of a field that `*` has left out.
     pub unlisted: Option<String>,
+    /// They are sent after the partial.
+    #[serde(skip)]
+    pub remarks: Remarks,
 }
 
 impl Findings {
@@ -27,6 +32,7 @@ impl Findings {
     pub fn merge(&mut self, other: Self) {
         self.rows = self.rows.saturating_add(other.rows);
         self.seen.extend(other.seen);
+        self.remarks.merge(other.remarks);
         other.invalid.into_iter().for_each(|(id, count)| self.add_invalid(id, count));
         self.unlisted = self.unlisted.take().into_iter().chain(other.unlisted).min();
     }
@@ -41,6 +47,7 @@ impl Findings {
 
     fn size_bytes(&self) -> usize {
         size_of::<Self>()
+            + self.remarks.size_bytes()
             + 16 * self.seen.len()
             + 32 * self.invalid.len()
             + self.unlisted.as_ref().map_or(0, String::len)
@@ -50,7 +57,7 @@ impl Findings {
 /// Rows of a result, in their order.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Page {
-    /// Each is a [tuple](crate::value::tuple).
+    /// Each is for [`decode_row`](crate::sink::decode_row).
     pub rows: Vec<Box<[u8]>>,
     /// If set, the keys after this one are still to be read.
     pub last_key: Option<Key>,
@@ -80,6 +87,30 @@ impl Partial {
     /// Lets it grow to `bytes` when it is merged with partials that may do so too, and when it is finished.
     pub fn allow(&mut self, bytes: usize) {
         (self.groups.allowed_bytes, self.best.allowed_bytes) = (bytes, bytes);
+    }
+
+    /// What its rows have shown, unless it has pages.
+    pub fn remarks(&self) -> &Remarks {
+        &self.findings.remarks
+    }
+
+    /// The key of a group that an index knows by this cell of the `field`. It gets the remarks that its rows would get.
+    pub fn key_of(&mut self, cell: Cell<'_>, field: usize, plan: &Plan) -> Value {
+        match &plan.checks {
+            Some(checks) if cell.is_empty_text() && checks.texts.contains(&field) => {
+                match checks.is_empty_text_a_value {
+                    true => return Value::text(""),
+                    false => self.findings.remarks.note(field, Topic::EmptyText, b""),
+                }
+            }
+            Some(_) if cell.may_be_id() => self.findings.remarks.note(
+                field,
+                Topic::IdAsNumber,
+                cell.bytes().unwrap_or_default(),
+            ),
+            _ => {}
+        }
+        cell.value()
     }
 
     /// Adds a group that an index knows. Every row of it has all fields of the plan.
@@ -147,12 +178,20 @@ impl Partial {
 
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        plan::encode(self)
+        let of_pages = self.pages.values().map(|page| &page.findings.remarks);
+        let remarks = Vec::from_iter([self.remarks()].into_iter().chain(of_pages));
+        plan::encode(self, remarks.iter().any(|some| !some.is_empty()).then_some(&remarks))
     }
 
     /// Decodes a partial, and checks that it belongs to `plan`.
     pub fn decode(bytes: &[u8], plan: &Plan) -> Result<Self> {
-        let mut partial: Self = plan::decode(bytes)?;
+        let (mut partial, remarks): (Self, Option<Vec<Remarks>>) = plan::decode(bytes)?;
+        let of_pages = partial.pages.values_mut().map(|page| &mut page.findings);
+        for (findings, remarks) in
+            [&mut partial.findings].into_iter().chain(of_pages).zip(remarks.unwrap_or_default())
+        {
+            findings.remarks.merge(remarks);
+        }
         let foreign = match plan.sink {
             Sink::Groups { .. } => partial.best.count() + partial.pages.len(),
             Sink::Best(_) => partial.groups.count() + partial.pages.len(),

@@ -2,17 +2,18 @@
 
 use crate::batch::{BatchBuilder, Extractor, Field};
 use crate::error::{PlanError, Result, require};
-use crate::expr::{Expr, ExprId, Program};
+use crate::expr::{Checks, ExprId, Program, Role, TextOrder};
+use crate::remarks::Remarks;
 use crate::sink::{Aggregate, Function, MEMORY_MAX, Ranking};
 use isotherm_codec::decode_prefix;
 use isotherm_types::limits::{PLAN_BYTES_MAX, SQL_COLUMNS_MAX};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The first byte of plans and their partials. A plan with a new operation needs a higher one, which older nodes refuse.
-const FORMAT: u8 = 1;
-/// The highest format that an operation needs.
-const FORMAT_MAX: u8 = 2;
+/// The first byte of plans and their partials. Older nodes refuse a higher one.
+const FIRST_FORMAT: u8 = 1;
+/// It has further operations. A plan is followed by its checks, and a partial by its remarks.
+const SECOND_FORMAT: u8 = 2;
 
 /// The part of a query that runs beside the rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +26,9 @@ pub struct Plan {
     pub condition: Option<ExprId>,
     /// What is kept of them.
     pub sink: Sink,
+    /// `None` in the first format, whose partials have no remarks.
+    #[serde(skip)]
+    pub checks: Option<Checks>,
 }
 
 /// What is kept of the accepted rows.
@@ -50,17 +54,30 @@ pub enum Sink {
     },
 }
 
-pub(crate) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
-    let mut bytes = vec![FORMAT];
-    bincode::serde::encode_into_std_write(value, &mut bytes, bincode::config::standard())
+/// With an `appendix`, it has the second format.
+pub(crate) fn encode(value: &impl Serialize, appendix: Option<&impl Serialize>) -> Result<Vec<u8>> {
+    let (mut bytes, config) = (vec![FIRST_FORMAT], bincode::config::standard());
+    bincode::serde::encode_into_std_write(value, &mut bytes, config)
         .map_err(PlanError::malformed)?;
+    if let Some(appendix) = appendix {
+        bytes[0] = SECOND_FORMAT;
+        bincode::serde::encode_into_std_write(appendix, &mut bytes, config)
+            .map_err(PlanError::malformed)?;
+    }
     Ok(bytes)
 }
 
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let [FORMAT..=FORMAT_MAX, rest @ ..] = bytes else { return Err(PlanError::TooNew) };
+pub(crate) fn decode<T: DeserializeOwned, A: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<A>)> {
+    let [format @ (FIRST_FORMAT | SECOND_FORMAT), rest @ ..] = bytes else {
+        return Err(PlanError::TooNew);
+    };
     let (value, read) = decode_prefix(rest, MEMORY_MAX).map_err(PlanError::malformed)?;
-    require(read == rest.len(), "bytes follow its end").map(|()| value)
+    let appendix = (*format == SECOND_FORMAT).then(|| decode_prefix(&rest[read..], MEMORY_MAX));
+    let (appendix, more) = appendix.transpose().map_err(PlanError::malformed)?.unzip();
+    require(read + more.unwrap_or(0) == rest.len(), "bytes follow its end")
+        .map(|()| (value, appendix))
 }
 
 fn check_size(encoded: &[u8]) -> Result<()> {
@@ -72,19 +89,15 @@ fn check_size(encoded: &[u8]) -> Result<()> {
 impl Plan {
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let mut bytes = encode(self)?;
-        for expr in &self.program.0 {
-            if let Expr::Call(op, _) = expr {
-                bytes[0] = bytes[0].max(op.format());
-            }
-        }
+        let bytes = encode(self, self.checks.as_ref())?;
         check_size(&bytes).map(|()| bytes)
     }
 
     /// Decodes and validates a plan.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         check_size(bytes)?;
-        let plan: Self = decode(bytes)?;
+        let (plan, checks) = decode(bytes)?;
+        let plan = Self { checks, ..plan };
         plan.validate().map(|()| plan)
     }
 
@@ -92,9 +105,9 @@ impl Plan {
     pub fn validate(&self) -> Result<()> {
         self.program.validate(self.fields.len())?;
         let is_too_deep = |field: &Field| matches!(field, Field::Path(steps, _) if steps.len() > Extractor::STEPS_MAX);
-        let mut used = self.deciding();
+        let mut used = Vec::from_iter(self.deciding().into_iter().map(|(id, _)| id));
         // The planner adds these by itself.
-        let added = [Field::Key, Field::Unlisted]
+        let added = [Field::Key, Field::Unlisted, Field::Broken]
             .iter()
             .filter(|field| self.fields.contains(field))
             .count();
@@ -118,6 +131,13 @@ impl Plan {
                 (&outputs[..], self.fields.get(*key) == Some(&Field::Key))
             }
         };
+        if let Some(Checks { sorted, texts, .. }) = &self.checks {
+            require(
+                texts.iter().chain([&self.fields.len()]).is_sorted_by(|a, b| a < b),
+                "an unknown column",
+            )?;
+            used.extend(sorted.keys());
+        }
         used.extend(outputs.iter().chain(&self.condition));
         require(
             is_valid
@@ -127,13 +147,40 @@ impl Plan {
         )
     }
 
+    /// Sorts texts by their bytes where only some have turned out to spell numbers or times. Returns whether it has changed, and
+    /// so has to run again. Only the `remarks` of all rows can tell that.
+    pub fn revise(&mut self, remarks: &Remarks) -> bool {
+        let Some(checks) = &mut self.checks else { return false };
+        let has_changed = checks.revise(remarks);
+        match &mut self.sink {
+            Sink::Groups { aggregates, .. } => {
+                for one in aggregates.iter_mut().filter(|one| one.function.is_extreme()) {
+                    if checks.sorted.get(&one.argument) == Some(&TextOrder::Bytes) {
+                        one.function = one.function.in_first_format();
+                    }
+                }
+            }
+            Sink::Best(ranking) => ranking.follow(checks, &self.program),
+            Sink::Page { .. } => {}
+        }
+        has_changed
+    }
+
     /// The expressions that the sink needs of every accepted row.
-    pub(crate) fn deciding(&self) -> Vec<ExprId> {
+    pub(crate) fn deciding(&self) -> Vec<(ExprId, Role)> {
         match &self.sink {
             Sink::Groups { keys, aggregates } => {
-                keys.iter().copied().chain(aggregates.iter().map(|one| one.argument)).collect()
+                let role = |one: &Aggregate| {
+                    if one.function == Function::CountSet { Role::Identity } else { Role::Operand }
+                };
+                keys.iter()
+                    .map(|id| (*id, Role::Identity))
+                    .chain(aggregates.iter().map(|one| (one.argument, role(one))))
+                    .collect()
             }
-            Sink::Best(ranking) => ranking.order.iter().map(|(id, _)| *id).collect(),
+            Sink::Best(ranking) => {
+                ranking.sorted(&self.program).map(|id| (id, Role::Operand)).collect()
+            }
             Sink::Page { .. } => Vec::new(),
         }
     }

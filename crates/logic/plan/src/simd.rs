@@ -52,6 +52,19 @@ pub(crate) fn gather<T: Copy, R: Copy + Default, F: Fn(T) -> R>(
     results
 }
 
+/// [`gather`] for some `rows`, or else [`map`].
+#[inline]
+pub(crate) fn select<T: Copy, R: Copy + Default>(
+    items: &[T],
+    rows: Option<&[u16]>,
+    function: impl Fn(T) -> R,
+) -> Vec<R> {
+    match rows {
+        Some(rows) => gather(items, rows, function),
+        None => map(items, function),
+    }
+}
+
 /// `if holds { yes } else { no }`. Of captured variables the compiler would choose an address, and that is not vectorized.
 #[inline(always)]
 pub(crate) fn choose(holds: bool, yes: u8, no: u8) -> u8 {

@@ -1,12 +1,14 @@
 //! A running statement: which reads it needs, and the rows that they give.
 
-use crate::emit::Labels;
 use crate::error::Result;
+use crate::first_format::OlderPlan;
 use crate::planner::Planned;
+use crate::remarks::Reviewed;
 use crate::sample::Sample;
 use crate::span::Keys;
 use crate::warning::Warning;
 use isotherm_plan::expr::ExprId;
+use isotherm_plan::sink::decode_row;
 use isotherm_plan::value::{Value, tuple};
 use isotherm_plan::{Findings, Partial, Plan, Sink};
 use isotherm_types::KeyRange;
@@ -23,6 +25,8 @@ pub struct Cursor {
     keys: Keys,
     /// `None` for `DESCRIBE`.
     planned: Option<Planned>,
+    /// What runs in place of its plan.
+    older: Option<OlderPlan>,
     /// The keys that were not read yet.
     left: Option<KeyRange>,
     is_done: bool,
@@ -35,19 +39,18 @@ pub struct Cursor {
 
 impl Cursor {
     pub(crate) fn of_query(keys: Keys, mut planned: Planned) -> Self {
-        let (outputs, order) = match (
-            planned.finish.as_ref().map(|(finish, _)| &finish.ranking),
-            &planned.plan.sink,
-        ) {
-            (Some(ranking), _) | (None, Sink::Best(ranking)) => {
-                (&ranking.outputs[..], &ranking.order[..])
+        let (outputs, order): (_, Vec<_>) = match (&planned.finish, &planned.plan.sink) {
+            (Some((finish, _)), _) => {
+                (&finish.ranking.outputs, finish.ranking.sorted(&finish.program).collect())
             }
-            (None, Sink::Page { outputs, .. }) => (&outputs[..], &[][..]),
+            (None, Sink::Best(ranking)) => {
+                (&ranking.outputs, ranking.sorted(&planned.plan.program).collect())
+            }
+            (None, Sink::Page { outputs, .. }) => (outputs, Vec::new()),
             (None, Sink::Groups { .. }) => unreachable!("groups are finished"),
         };
-        let is_unchecked = |(at, id): &(usize, ExprId)| {
-            !outputs[..*at].contains(id) && order.iter().all(|(key, _)| key != id)
-        };
+        let is_unchecked =
+            |(at, id): &(usize, ExprId)| !outputs[..*at].contains(id) && !order.contains(id);
         let unchecked = outputs.iter().copied().enumerate().filter(is_unchecked).collect();
         let (columns, is_done) = (
             std::mem::take(&mut planned.columns),
@@ -90,10 +93,16 @@ impl Cursor {
 
     /// The plan to run next, and its keys, if there are any. For a [`Sink::Page`], any beginning of them is enough.
     pub fn next_read(&self) -> Option<(&Plan, Option<&KeyRange>)> {
-        self.planned
-            .as_ref()
-            .filter(|_| !self.is_done)
-            .map(|planned| (&planned.plan, self.left.as_ref()))
+        self.planned.as_ref().filter(|_| !self.is_done).map(|planned| {
+            (self.older.as_ref().map_or(&planned.plan, |older| &older.plan), self.left.as_ref())
+        })
+    }
+
+    /// After a node has refused the plan as too new, goes on with one for older nodes. Returns whether there is one.
+    pub fn fall_back(&mut self) -> bool {
+        let planned = self.planned.as_ref().filter(|_| self.older.is_none());
+        let older = planned.and_then(|planned| OlderPlan::of(&planned.plan));
+        older.map(|older| self.older = Some(older)).is_some()
     }
 
     /// How many groups can become rows, which [`Self::accept`] sorts while it still has the groups.
@@ -110,9 +119,13 @@ impl Cursor {
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<()> {
         let Some(planned) = &mut self.planned else { return Ok(()) };
+        let plan = self.older.as_mut().map_or(&mut planned.plan, |older| &mut older.plan);
+        if plan.revise(partial.remarks()) {
+            return Ok(());
+        }
         let mut page;
-        (page, self.of_groups) = match &planned.finish {
-            Some((finish, _)) => finish.run(&planned.plan, partial, is_wanted)?,
+        (page, self.of_groups) = match &mut planned.finish {
+            Some((finish, _)) => finish.run(plan, partial, is_wanted)?,
             None => (partial.into_page(), Findings::default()),
         };
         self.left = self.left.take().and_then(|left| match &page.last_key {
@@ -121,7 +134,7 @@ impl Cursor {
             None => KeyRange::new(read.end().clone(), left.end().clone()).ok(),
         });
         self.is_done = self.left.is_none();
-        if let Sink::Page { limit, .. } = &mut planned.plan.sink {
+        if let Sink::Page { limit, .. } = &mut plan.sink {
             page.rows.truncate(usize::try_from(*limit).unwrap_or(usize::MAX));
             *limit -= page.rows.len() as u64;
             self.is_done |= *limit == 0;
@@ -129,6 +142,7 @@ impl Cursor {
         let skipped = planned.offset.min(page.rows.len() as u64);
         planned.offset -= skipped;
         self.rows.extend(page.rows.drain(skipped as usize..));
+        self.older.iter().for_each(|older| older.translate(&mut page.findings));
         self.of_rows.merge(page.findings);
         Ok(())
     }
@@ -151,7 +165,7 @@ impl Cursor {
         while bytes < SQL_PAGE_BYTES
             && let Some(encoded) = self.rows.pop_front()
         {
-            let mut row = tuple::decode(&encoded, self.columns.len())?;
+            let mut row = decode_row(&encoded, self.columns.len(), &mut findings.remarks)?;
             for (at, id) in &self.unchecked {
                 findings.add_invalid(*id, (row[*at] == Value::Invalid).into());
             }
@@ -180,14 +194,19 @@ impl Cursor {
 
     /// Whether [`Self::warnings`] looks at its sample.
     pub fn needs_sample(&self) -> bool {
-        self.planned.is_none() || self.unseen().next().is_some()
+        self.planned.is_none()
+            || self.unseen().next().is_some()
+            || self.reviewed().any(|part| part.needs_sample())
+    }
+
+    fn reviewed(&self) -> impl Iterator<Item = Reviewed<'_>> {
+        self.planned
+            .iter()
+            .flat_map(|planned| Reviewed::parts(planned, &self.of_rows, &self.of_groups))
     }
 
     /// The warnings, after the last row was taken.
     pub fn warnings(&self, sample: &Sample) -> Vec<Warning> {
-        fn invalid(findings: &Findings, labels: &Labels) -> impl Iterator<Item = Warning> {
-            findings.invalid.iter().map(|(id, count)| Warning::invalid(labels.get(id), *count))
-        }
         let (rows, has_read_all) = (self.of_rows.rows, self.left.is_none());
         let mut warnings =
             Vec::from_iter(Warning::empty(&self.keys).filter(|_| rows == 0 && has_read_all));
@@ -210,13 +229,15 @@ impl Cursor {
         match &self.planned {
             Some(planned) => {
                 warnings.extend(planned.warnings.iter().cloned());
-                let hidden = planned.hidden.iter().filter(|(at, _)| self.of_rows.seen.contains(at));
+                warnings.extend(self.older.as_ref().map(|_| Warning::older_node()));
+                // The index of an older node reports all fields as seen.
+                let hidden = planned
+                    .hidden
+                    .iter()
+                    .filter(|(at, _)| self.older.is_none() && self.of_rows.seen.contains(at));
                 warnings
                     .extend(hidden.take(SQL_WARNINGS_MAX / 8).map(|(_, warning)| warning.clone()));
-                warnings.extend(invalid(&self.of_rows, &planned.labels));
-                warnings.extend(
-                    planned.finish.iter().flat_map(|(_, labels)| invalid(&self.of_groups, labels)),
-                );
+                warnings.extend(self.reviewed().flat_map(|part| part.warnings(sample)));
             }
             None => warnings.extend(sample.is_partial().then(|| Warning::sampled(rows))),
         }

@@ -1,11 +1,10 @@
 //! From the graph to the two programs: one over rows, and one over groups.
 
 use crate::error::{Result, refuse};
-use crate::first_format::in_first_format;
 use crate::graph::{Graph, Node, NodeId};
 use indexmap::{IndexMap, IndexSet};
 use isotherm_plan::batch::Field;
-use isotherm_plan::expr::{Expr, ExprId, Op, Program};
+use isotherm_plan::expr::{Checks, Comparison, Expr, ExprId, Op, Program, Set, TextOrder};
 use isotherm_plan::sink::Function;
 use std::collections::HashMap;
 
@@ -20,6 +19,7 @@ pub(crate) struct Emitter<'g> {
     namespace_bytes: usize,
     emitted: HashMap<NodeId, ExprId>,
     pub program: Program,
+    pub checks: Checks,
     pub labels: Labels,
     /// The columns of the program over rows. Those that the statement names have their spelling.
     pub fields: IndexMap<Field, Option<String>>,
@@ -29,8 +29,18 @@ pub(crate) struct Emitter<'g> {
 
 impl<'g> Emitter<'g> {
     pub fn over_rows(graph: &'g Graph, namespace_bytes: usize) -> Self {
-        let (emitted, program, labels, fields, aggregates) = Default::default();
-        Self { graph, keys: None, namespace_bytes, emitted, program, labels, fields, aggregates }
+        let (emitted, program, checks, labels, fields, aggregates) = Default::default();
+        Self {
+            graph,
+            keys: None,
+            namespace_bytes,
+            emitted,
+            program,
+            checks,
+            labels,
+            fields,
+            aggregates,
+        }
     }
 
     pub fn over_groups(graph: &'g Graph, keys: &'g [NodeId]) -> Self {
@@ -58,6 +68,54 @@ impl<'g> Emitter<'g> {
         Ok(emitted)
     }
 
+    /// Emits an expression whose values are put in order, and has that order checked.
+    pub fn sorted(&mut self, id: NodeId) -> Result<ExprId> {
+        let emitted = self.emit(id)?;
+        self.checks.sorted.extend(self.graph.text_order(id).map(|order| (emitted, order)));
+        Ok(emitted)
+    }
+
+    /// What `ORDER BY` sorts by for an expression.
+    pub fn sort_key(&mut self, id: NodeId) -> Result<ExprId> {
+        let emitted = self.sorted(id)?;
+        Ok(match self.graph.text_order(id) {
+            Some(TextOrder::Typed) => self.program.push(Expr::Call(Op::Ordinal, vec![emitted])),
+            _ => emitted,
+        })
+    }
+
+    /// `OR`, in which the constants that one expression is compared with become sets.
+    fn any_of(&mut self, any: &[NodeId]) -> Result<Expr> {
+        let (graph, mut lists, mut rest) =
+            (self.graph, IndexMap::<_, (Vec<_>, Vec<_>)>::new(), Vec::new());
+        for (at, id) in IndexSet::<&NodeId>::from_iter(any).into_iter().enumerate() {
+            match graph.node(*id) {
+                Node::Call(op, sides)
+                    if op.comparison() == Some(Comparison::Equal)
+                        && self.keys.is_none_or(|keys| graph.position(keys, *id).is_none())
+                        && let Some(constant) = graph.constant(sides[1]) =>
+                {
+                    lists.entry((*op, sides[0])).or_default().extend([((at, *id), constant)]);
+                }
+                _ => rest.push((at, *id)),
+            }
+        }
+        let mut arguments = Vec::new();
+        for ((op, left), (comparisons, constants)) in lists {
+            let (sets, others) = Set::divide(&constants);
+            rest.extend(others.into_iter().map(|at| comparisons[at]));
+            for set in sets {
+                let left = self.emit(left)?;
+                arguments.push(self.program.push(Expr::In(op, left, set)));
+            }
+        }
+        rest.sort_unstable();
+        for (_, id) in rest {
+            arguments.push(self.emit(id)?);
+        }
+        Ok(Expr::Call(Op::Or, arguments))
+    }
+
     fn translate(&mut self, id: NodeId) -> Result<Expr> {
         let (graph, label) = (self.graph, self.graph.labels.get(&id));
         if let Some(key) = self.keys.and_then(|keys| graph.position(keys, id)) {
@@ -65,11 +123,8 @@ impl<'g> Emitter<'g> {
         }
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
-            (Node::Call(op, arguments), _) => {
-                let arguments = self.all(arguments)?;
-                in_first_format(&mut self.program, *op, &arguments)
-                    .unwrap_or(Expr::Call(*op, arguments))
-            }
+            (Node::Call(Op::Or, any), _) => self.any_of(any)?,
+            (Node::Call(op, arguments), _) => Expr::Call(*op, self.all(arguments)?),
             (Node::Key, None) => {
                 Expr::Key { column: self.field(Field::Key, None), skipped: self.namespace_bytes }
             }

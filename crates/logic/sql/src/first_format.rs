@@ -1,14 +1,77 @@
-//! Expresses the usual uses of newer operations by older ones, so that their plans also run during an upgrade.
+//! Expresses a plan by the operations and rules of the first format, so that it also runs during an upgrade.
 
+use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Expr, ExprId, Op, Program};
 use isotherm_plan::value::Value;
+use isotherm_plan::{Findings, Plan, Sink};
 use isotherm_types::KeyRange;
 
-/// The same call in the first format of plans; `None` if it has that format already, or needs a later one.
-pub(crate) fn in_first_format(program: &mut Program, op: Op, arguments: &[ExprId]) -> Option<Expr> {
-    let (Op::LikeEscaped(_) | Op::StartsWith, &[subject, second]) = (op, arguments) else {
-        return None;
-    };
+/// A plan for older nodes. They order all text by its bytes, and make no remarks.
+pub(crate) struct OlderPlan {
+    pub plan: Plan,
+    /// The position in it of each expression of the original.
+    ids: Vec<ExprId>,
+}
+
+impl OlderPlan {
+    /// `None` if the statement uses something that older nodes lack.
+    pub fn of(original: &Plan) -> Option<Self> {
+        original.checks.as_ref().filter(|checks| !checks.is_empty_text_a_value)?;
+        let (mut program, mut ids) = (Program::default(), Vec::new());
+        for expr in &original.program.0 {
+            let arguments = Vec::from_iter(expr.arguments().iter().map(|id| ids[*id]));
+            let expr = match expr {
+                Expr::Call(Op::Ordinal, _) => {
+                    ids.push(arguments[0]);
+                    continue;
+                }
+                Expr::Call(Op::LengthChecked, _) => Expr::Call(Op::Length, arguments),
+                Expr::Call(op, _) if let Some(comparison) = op.comparison() => {
+                    Expr::Call(Op::Compare(comparison), arguments)
+                }
+                Expr::Call(op, _) if op.is_in_first_format() => Expr::Call(*op, arguments),
+                Expr::Call(op, _) => pattern(&mut program, *op, &arguments)?,
+                Expr::In(_, _, set) => {
+                    let equals = |value: &Value| {
+                        let sides = vec![arguments[0], program.push(Expr::Constant(value.clone()))];
+                        program.push(Expr::Call(Op::Compare(Comparison::Equal), sides))
+                    };
+                    Expr::Call(Op::Or, set.values().iter().map(equals).collect())
+                }
+                leaf => leaf.clone(),
+            };
+            ids.push(program.push(expr));
+        }
+        let mut plan = Plan { program, checks: None, ..original.clone() };
+        plan.fields.pop_if(|last| *last == Field::Broken);
+        let used: Vec<&mut ExprId> = match &mut plan.sink {
+            Sink::Groups { keys, aggregates } => {
+                aggregates.iter_mut().for_each(|one| one.function = one.function.in_first_format());
+                aggregates.iter_mut().map(|one| &mut one.argument).chain(keys).collect()
+            }
+            Sink::Best(ranking) => {
+                ranking.order.iter_mut().map(|(id, _)| id).chain(&mut ranking.outputs).collect()
+            }
+            Sink::Page { outputs, .. } => outputs.iter_mut().collect(),
+        };
+        used.into_iter().chain(&mut plan.condition).for_each(|id| *id = ids[*id]);
+        plan.validate().ok().map(|()| Self { plan, ids })
+    }
+
+    /// Lets its findings refer to the original.
+    pub fn translate(&self, findings: &mut Findings) {
+        for (id, count) in std::mem::take(&mut findings.invalid) {
+            findings.add_invalid(
+                self.ids.iter().position(|own| *own == id).unwrap_or(ExprId::MAX),
+                count,
+            );
+        }
+    }
+}
+
+/// The usual uses of `ESCAPE` and `starts_with`.
+fn pattern(program: &mut Program, op: Op, arguments: &[ExprId]) -> Option<Expr> {
+    let &[subject, second] = arguments else { return None };
     let Expr::Constant(second) = &program.0[second] else { return None };
     let second = second.to_text()?;
     let pattern = op.pattern(&second)?;

@@ -16,10 +16,27 @@ const STATEMENTS: [&str; 6] = [
     "SELECT starts_with(day, qty), starts_with(region, 'n_'), zip LIKE '%!_%' ESCAPE '!' FROM t WHERE starts_with(_key, 't/0')",
 ];
 
-fn prepare(sql: &str) -> (Cursor, Plan) {
-    let cursor = Statement::parse(sql, Context::default())
+/// The same for what the first format lacks.
+const NEWER: [&str; 2] = [
+    "SELECT strptime(day, '%Y-%m-%d'), array_length(t.to.tags), zip FROM t WHERE qty IN (0, 1, 2, 4) OR region IN ('a', 'b', 'c', 'd') ORDER BY day",
+    "SELECT zip, max(price), count(DISTINCT qty * 0) FROM t WHERE lower(zip) < '9' GROUP BY 1 SETTINGS empty_text = 'value'",
+];
+
+/// Each statement, and whether it is planned for older nodes if it can be.
+fn cases() -> impl Iterator<Item = (&'static str, bool)> {
+    STATEMENTS
+        .map(|sql| (sql, true))
+        .into_iter()
+        .chain(STATEMENTS.into_iter().chain(NEWER).map(|sql| (sql, false)))
+}
+
+fn prepare((sql, is_older): (&str, bool)) -> (Cursor, Plan) {
+    let mut cursor = Statement::parse(sql, Context::default())
         .and_then(|statement| statement.plan(&Sample::default()))
         .expect(sql);
+    if is_older {
+        cursor.fall_back();
+    }
     let plan = cursor.next_read().expect("a query").0.clone();
     (cursor, plan)
 }
@@ -28,8 +45,8 @@ fn partial_of(plan: &Plan) -> isotherm_plan::Result<Partial> {
     fold(plan, &Table::orders().rows(Some(&KeyRange::all())), 4)
 }
 
-fn encoded(sql: &str) -> [Vec<u8>; 2] {
-    let (_, plan) = prepare(sql);
+fn encoded(case: (&str, bool)) -> [Vec<u8>; 2] {
+    let (_, plan) = prepare(case);
     [plan.encode(), partial_of(&plan).and_then(|partial| partial.encode())]
         .map(|bytes| bytes.expect("encodes"))
 }
@@ -37,7 +54,7 @@ fn encoded(sql: &str) -> [Vec<u8>; 2] {
 #[test]
 fn any_statement_is_refused_or_has_one_result() {
     let table = Table::orders();
-    fuzz("statement", STATEMENTS, |input| {
+    fuzz("statement", STATEMENTS.into_iter().chain(NEWER), |input| {
         if let Err(error) = table.ask(&String::from_utf8_lossy(input)) {
             assert!(!error.0.starts_with("a plan or"), "{error}");
         }
@@ -46,7 +63,7 @@ fn any_statement_is_refused_or_has_one_result() {
 
 #[test]
 fn damaged_plan_is_refused_or_gives_a_valid_partial() {
-    fuzz("plan", STATEMENTS.map(|sql| encoded(sql)[0].clone()), |input| {
+    fuzz("plan", cases().map(|case| encoded(case)[0].clone()), |input| {
         if let Ok(plan) = Plan::decode(input)
             && let Ok(partial) = partial_of(&plan)
         {
@@ -57,11 +74,11 @@ fn damaged_plan_is_refused_or_gives_a_valid_partial() {
 
 #[test]
 fn damaged_partial_of_a_plan_causes_no_panic() {
-    let plans = STATEMENTS.map(|sql| (sql, prepare(sql).1));
-    fuzz("plan_partial", STATEMENTS.map(|sql| encoded(sql)[1].clone()), |input| {
-        for (sql, plan) in &plans {
+    let plans = Vec::from_iter(cases().map(|case| (case, prepare(case).1)));
+    fuzz("plan_partial", cases().map(|case| encoded(case)[1].clone()), |input| {
+        for (case, plan) in &plans {
             let Ok(mut partial) = Partial::decode(input, plan) else { continue };
-            let (mut cursor, _) = prepare(sql);
+            let (mut cursor, _) = prepare(*case);
             if partial.merge(partial_of(plan).expect("intact"), plan).is_ok()
                 && cursor.accept(&KeyRange::all(), partial, &|| true).is_ok()
             {
@@ -72,6 +89,10 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
                         .iter()
                         .all(|row| row.len() == cursor.columns().len())
                 );
+                assert!(
+                    cursor.warnings(&Sample::default()).len()
+                        <= isotherm_types::limits::SQL_WARNINGS_MAX
+                );
             }
         }
     });
@@ -80,7 +101,10 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
 /// Nodes of two releases exchange both during an upgrade.
 #[test]
 fn plans_and_partials_keep_their_bytes() {
-    let lines =
-        STATEMENTS.map(|sql| format!("{sql} = {}", encoded(sql).map(hex::encode).join(" ")));
-    isotherm_compat::Snapshot::open("sent-plans").check(&lines.into());
+    let line = |case @ (sql, is_older)| {
+        let [plan, partial] = encoded(case).map(hex::encode);
+        (is_older == plan.starts_with("01"))
+            .then(|| format!("{}{sql} = {plan} {partial}", if is_older { "" } else { "2: " }))
+    };
+    isotherm_compat::Snapshot::open("sent-plans").check(&cases().filter_map(line).collect());
 }

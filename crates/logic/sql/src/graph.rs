@@ -2,7 +2,7 @@
 
 use indexmap::IndexSet;
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::expr::Op;
+use isotherm_plan::expr::{Comparison, Op, TextOrder};
 use isotherm_plan::sink::Function;
 use isotherm_plan::value::{Interval, Value};
 use std::collections::{HashMap, HashSet};
@@ -30,6 +30,10 @@ enum Origin {
     Field,
     /// All are times or null.
     Time,
+    /// Some are the results of text functions.
+    Text,
+    /// All are keys, or were cast to text, so their reader expects the order of bytes.
+    Bytes,
     Other,
 }
 
@@ -82,12 +86,23 @@ impl Graph {
     fn origin(&self, node: &Node) -> Origin {
         match node {
             Node::Field(_) => Origin::Field,
+            Node::Key | Node::Call(Op::CastText, _) => Origin::Bytes,
+            Node::Call(Op::Concat | Op::Lower | Op::Upper | Op::Substring | Op::SplitPart, _) => {
+                Origin::Text
+            }
             Node::Constant(Value::Time(_))
             | Node::Call(
-                Op::CastDate | Op::CastTimestamp | Op::FromEpoch | Op::Shift(_) | Op::Truncate(_),
+                Op::ParseTime
+                | Op::CastDate
+                | Op::CastTimestamp
+                | Op::FromEpoch
+                | Op::Shift(_)
+                | Op::Truncate(_),
                 _,
             ) => Origin::Time,
-            Node::Aggregate(Function::Min | Function::Max, argument) => self.traits[*argument].2,
+            Node::Aggregate(function, argument) if function.is_extreme() => {
+                self.traits[*argument].2
+            }
             Node::Call(op @ (Op::Case | Op::Coalesce), all) => all
                 .iter()
                 .enumerate()
@@ -97,7 +112,8 @@ impl Graph {
                 .map(|(_, id)| self.traits[*id].2)
                 .reduce(|a, b| match (a, b) {
                     (Origin::Field, _) | (_, Origin::Field) => Origin::Field,
-                    (Origin::Time, Origin::Time) => Origin::Time,
+                    (Origin::Text, _) | (_, Origin::Text) => Origin::Text,
+                    _ if a == b => a,
                     _ => Origin::Other,
                 })
                 .unwrap_or(Origin::Other),
@@ -117,10 +133,6 @@ impl Graph {
                 self.folding_cost += op.cost(&all);
                 self.literal(op.apply(&all))
             }
-            // The typed loops and the narrowing of spans expect the constant on the right.
-            (Op::Compare(comparison), _) if self.constant(arguments[0]).is_some() => self.add(
-                Node::Call(Op::Compare(comparison.flipped()), vec![arguments[1], arguments[0]]),
-            ),
             (Op::Case | Op::Coalesce, _) => {
                 // Beside a time, a field is read as one. As text it would sort after all times.
                 let has_time = arguments.iter().any(|id| self.is_time(*id));
@@ -134,6 +146,37 @@ impl Graph {
                 self.add(Node::Call(op, arguments))
             }
             _ => self.add(Node::Call(op, arguments.to_vec())),
+        }
+    }
+
+    /// The typed loops and the narrowing of spans expect a constant on the right.
+    pub fn compare(
+        &mut self,
+        op: fn(Comparison) -> Op,
+        comparison: Comparison,
+        [a, b]: [NodeId; 2],
+    ) -> NodeId {
+        match self.constant(a) {
+            Some(_) => self.call(op(comparison.flipped()), &[b, a]),
+            None => self.call(op(comparison), &[a, b]),
+        }
+    }
+
+    /// The operation that compares two texts of these sides as their reader expects.
+    pub fn comparison_of(&self, sides: [NodeId; 2]) -> fn(Comparison) -> Op {
+        match sides.map(|id| self.traits[id].2) {
+            origins if origins.contains(&Origin::Bytes) => Op::Compare,
+            origins if origins.contains(&Origin::Field) => Op::CompareTyped,
+            _ => Op::CompareChecked,
+        }
+    }
+
+    /// How the texts of a node are sorted at first; `None` if their order cannot surprise.
+    pub fn text_order(&self, id: NodeId) -> Option<TextOrder> {
+        match self.traits[id].2 {
+            Origin::Field => Some(TextOrder::Typed),
+            Origin::Text => Some(TextOrder::Bytes),
+            Origin::Time | Origin::Bytes | Origin::Other => None,
         }
     }
 

@@ -7,6 +7,7 @@
 //! The parser accepts far more than is executed here. So its nodes are taken apart without `..`, and whatever is not used is
 //! refused: a new clause in the library is then an error of the compiler, and never ignored.
 
+mod checks;
 mod cursor;
 mod depth;
 mod emit;
@@ -18,6 +19,7 @@ mod graph;
 mod lower;
 mod parse;
 mod planner;
+mod remarks;
 mod sample;
 mod select;
 mod span;

@@ -1,5 +1,6 @@
 //! Resolves the clauses of a `SELECT`, and chooses its sink.
 
+use crate::checks::text_fields;
 use crate::emit::{Emitter, Labels};
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId};
@@ -8,8 +9,8 @@ use crate::sample::Sample;
 use crate::select::{Item, Select, Term};
 use crate::warning::Warning;
 use isotherm_plan::batch::Field;
-use isotherm_plan::expr::Op;
-use isotherm_plan::sink::{Aggregate, Ranking};
+use isotherm_plan::expr::{Checks, Op};
+use isotherm_plan::sink::{Aggregate, Function, Ranking};
 use isotherm_plan::value::tuple::Direction;
 use isotherm_plan::{Finish, Plan, Sink};
 use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
@@ -40,6 +41,8 @@ struct Resolved {
     keys: Option<Vec<NodeId>>,
     having: Option<NodeId>,
     order: Vec<(NodeId, Direction)>,
+    /// How many of these keys the statement names. The others only break ties.
+    named_keys: usize,
     /// With the rows that `OFFSET` skips.
     limit: u64,
 }
@@ -79,8 +82,16 @@ pub(crate) fn plan(
                 resolved.having.map(|id| groups.emit(id)).transpose()?,
             );
             groups.program.validate(keys.len() + groups.aggregates.len())?;
-            finish = Some((Finish { program: groups.program, condition, ranking }, groups.labels));
-            let aggregate = |(function, id)| Ok(Aggregate { function, argument: rows.emit(id)? });
+            finish = Some((
+                Finish { program: groups.program, condition, ranking, checks: groups.checks },
+                groups.labels,
+            ));
+            let aggregate = |(function, id): (Function, NodeId)| {
+                Ok(Aggregate {
+                    function,
+                    argument: if function.is_extreme() { rows.sorted(id)? } else { rows.emit(id)? },
+                })
+            };
             Sink::Groups {
                 keys: emitted_keys,
                 aggregates: groups.aggregates.into_iter().map(aggregate).collect::<Result<_>>()?,
@@ -97,6 +108,7 @@ pub(crate) fn plan(
         }
         (None, _) => Sink::Best(resolved.ranking(&mut rows)?),
     };
+    let reads_records = rows.fields.keys().any(|field| matches!(field, Field::Path(..)));
     // The nodes report which fields they have seen, also those that no expression reads.
     let room = SQL_COLUMNS_MAX.saturating_sub(rows.fields.len());
     let hidden = std::mem::take(&mut lowering.names.hidden)
@@ -104,8 +116,14 @@ pub(crate) fn plan(
         .take(room)
         .map(|(field, warning)| (rows.field(field, None), warning))
         .collect();
+    rows.fields.extend(reads_records.then_some((Field::Broken, None)));
     let (fields, field_names) = rows.fields.into_iter().unzip();
-    let plan = Plan { fields, program: rows.program, condition, sink };
+    let mut plan = Plan { fields, program: rows.program, condition, sink, checks: None };
+    plan.checks = Some(Checks {
+        texts: if lowering.empty_is_value == Some(false) { Vec::new() } else { text_fields(&plan) },
+        is_empty_text_a_value: lowering.empty_is_value == Some(true),
+        ..rows.checks
+    });
     plan.validate()?;
     let aliases = lowering
         .aliases
@@ -252,6 +270,7 @@ impl Resolved {
         } else if select.is_distinct || !select.group_by.is_empty() {
             self.keys = Some(self.outputs.clone());
         }
+        self.named_keys = self.order.len();
         // Every result has one order, so that a client can resume it at another node.
         let ties = match &self.keys {
             None => vec![graph.add(Node::Key)],
@@ -293,7 +312,12 @@ impl Resolved {
 
     fn ranking(&self, emitter: &mut Emitter<'_>) -> Result<Ranking> {
         let outputs = emitter.all(&self.outputs)?;
-        let order = self.order.iter().map(|(id, direction)| Ok((emitter.emit(*id)?, *direction)));
+        let order = self.order.iter().enumerate().map(|(at, (id, direction))| {
+            Ok((
+                if at < self.named_keys { emitter.sort_key(*id)? } else { emitter.emit(*id)? },
+                *direction,
+            ))
+        });
         Ok(Ranking { order: order.collect::<Result<_>>()?, outputs, limit: self.limit })
     }
 }

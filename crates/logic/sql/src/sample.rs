@@ -1,8 +1,9 @@
-//! The fields of the first rows of a span, for `*`, `DESCRIBE`, ambiguous names and the advice on an unknown column. No type is guessed from them.
+//! The fields of the first rows of a span, for `*`, `DESCRIBE`, ambiguous names and warnings. No value is converted because of them.
 
 use crate::error::excerpt;
 use indexmap::IndexMap;
 use isotherm_plan::batch::{Cell, Field, Records, Step, members};
+use isotherm_plan::remarks::Need;
 use isotherm_plan::similar;
 use isotherm_plan::value::Value;
 use isotherm_types::ValueKind;
@@ -25,13 +26,37 @@ pub struct Sample {
 }
 
 #[derive(Default)]
-struct Seen {
+pub(crate) struct Seen {
+    /// What the values are or spell. `None` stands for other text.
+    pub readings: BTreeSet<Option<Need>>,
+    /// The places of the numbers with a point, in hashes.
+    pub places: BTreeSet<usize>,
+    /// Whether one of those [may be an id](Cell::may_be_id).
+    pub has_ids: bool,
     types: BTreeSet<&'static str>,
     values: u64,
     example: Option<String>,
 }
 
+/// The digits after the point of a number.
+pub(crate) fn places(number: &[u8]) -> Option<usize> {
+    number.iter().rev().position(|byte| *byte == b'.')
+}
+
 impl Seen {
+    fn read(&mut self, cell: Cell<'_>) {
+        let value = cell.value().ordinal();
+        self.readings.insert(match value {
+            Value::Number(_) => Some(Need::Number),
+            Value::Time(_) => Some(Need::Time),
+            _ => value.to_bool().map(|_| Need::Bool),
+        });
+        if let (Cell::Plain(text), Value::Number(_)) = (cell, value) {
+            self.places.extend(places(text));
+            self.has_ids |= cell.may_be_id();
+        }
+    }
+
     fn add(&mut self, kind: &'static str, text: &Value) {
         self.types.insert(kind);
         self.values += 1;
@@ -103,6 +128,7 @@ impl Sample {
         let seen = self.fields.entry(path.clone()).or_default();
         if let Some(kind) = type_of(cell) {
             seen.add(kind, &cell.spelling());
+            seen.read(cell);
         }
         if let Cell::Json(json) = cell
             && path.len() < DEPTH_MAX
@@ -124,6 +150,19 @@ impl Sample {
     /// The paths that can decide what a name means.
     pub(crate) fn short_paths(&self) -> Vec<Vec<Vec<u8>>> {
         self.fields.keys().filter(|path| path.len() <= 2).cloned().collect()
+    }
+
+    /// What it has of a field.
+    pub(crate) fn seen(&self, field: &Field) -> Option<&Seen> {
+        let steps = if let Field::Path(steps, _) = field { &steps[..] } else { &[] };
+        let path: Vec<Vec<u8>> =
+            steps.iter().map(|step| step.name().map(<[u8]>::to_vec)).collect::<Option<_>>()?;
+        let is_similar = |own: &[Vec<u8>]| {
+            own.len() == path.len() && own.iter().zip(&path).all(|(a, b)| a.eq_ignore_ascii_case(b))
+        };
+        self.fields
+            .get(&path)
+            .or_else(|| self.fields.iter().find(|(own, _)| is_similar(own)).map(|(_, seen)| seen))
     }
 
     /// What `*` stands for.

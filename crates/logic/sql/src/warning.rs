@@ -15,12 +15,12 @@ pub struct Warning {
     pub count: u64,
 }
 
-fn counted(count: u64, noun: &str) -> String {
+pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 impl Warning {
-    fn new(code: &'static str, count: u64, mut message: String) -> Self {
+    pub(crate) fn new(code: &'static str, count: u64, mut message: String) -> Self {
         cut_text(&mut message);
         Self { code, message, count }
     }
@@ -51,16 +51,14 @@ impl Warning {
         }
     }
 
-    pub(crate) fn invalid(label: Option<&String>, count: u64) -> Self {
-        let (label, values) =
-            (label.map_or("an expression", String::as_str), counted(count, "value"));
-        Self::new(
-            "invalid_values",
-            count,
-            format!(
-                "{values} of {label} counted as null, because of a wrong type, a division by zero or a result out of range"
-            ),
-        )
+    pub(crate) fn older_node() -> Self {
+        let message = "a node of an older release has rows of this query, so they were ordered by the bytes of their text, and not checked for surprises: finish the upgrade of the cluster";
+        Self::new("older_node", 0, message.to_owned())
+    }
+
+    pub(crate) fn rounded_quotient() -> Self {
+        let message = "a quotient is rounded to 18 places, so 1 / 3 * 3 does not equal 1: multiply before you divide, or round both sides of the comparison";
+        Self::new("rounded_quotient", 0, message.to_owned())
     }
 
     pub(crate) fn unlisted(name: &str) -> Self {

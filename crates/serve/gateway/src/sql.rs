@@ -254,7 +254,13 @@ impl SqlRun {
             let mut read = match cursor.next_read() {
                 _ if cursor.has_rows() => None,
                 Some((plan, Some(span))) => {
-                    Some(self.reader.read(plan, span, copies, self.running.tag()).await?)
+                    let read = self.reader.read(plan, span, copies, self.running.tag()).await;
+                    if read.as_ref().is_err_and(PlanReader::is_too_new)
+                        && self.cursor.as_mut().is_some_and(Cursor::fall_back)
+                    {
+                        continue;
+                    }
+                    Some(read?)
                 }
                 Some((_, None)) => Some(PlanResult::default()),
                 None => return Ok(None),

@@ -1,65 +1,17 @@
-//! Batches, and how rows become one.
+//! How rows become a batch.
 
 use super::cell::{Cell, Cells};
 use super::column::Column;
 use super::extractor::{Extractor, Places};
 use super::field::Field;
 use super::json;
+use super::rows::{Batch, limits};
 use crate::error::{PlanError, Result};
 use isotherm_types::ValueKind;
 use std::sync::Arc;
 
-/// Most rows of a batch.
-pub const ROWS_MAX: usize = 4096;
-/// A batch is full at so many bytes, divided by its number of expressions.
-const BYTES: usize = 8 << 20;
-/// The same for its rows.
-const VALUES: usize = 1 << 17;
 /// Most bytes of the fields of one row. Only paths that overlap can reach it.
 const ROW_BYTES_MAX: usize = 160 << 20;
-
-/// Some rows, with a column for each [`Field`] of a query.
-#[derive(Debug, Clone)]
-pub struct Batch {
-    /// Number of rows.
-    pub rows: usize,
-    /// In the order of the fields.
-    pub columns: Vec<Arc<Column>>,
-    /// Rows that do not count, ascending and each once.
-    pub hidden: Vec<u16>,
-}
-
-impl Batch {
-    /// Most expressions that a batch of [`ROWS_MAX`] rows [suits](Self::suits).
-    pub const EXPRESSIONS_MAX: usize = 256;
-
-    /// Whether so many expressions can be computed of a batch that was not built for them, in bounded memory and time. It
-    /// may have no more text than a builder would give it, or a query could reach the limit on work only when it is cached.
-    pub fn suits(&self, expressions: usize) -> bool {
-        let text_bytes = |column: &Arc<Column>| match &**column {
-            Column::Integers(_) => 0,
-            Column::Dictionary { entries, .. } => {
-                self.rows
-                    * entries.iter().filter_map(Cell::bytes).map(<[u8]>::len).max().unwrap_or(0)
-            }
-            Column::Keys(keys) => keys.text_bytes(),
-            Column::Cells(cells) => cells.heap_bytes(),
-        };
-        expressions <= Self::EXPRESSIONS_MAX
-            && self.columns.iter().map(text_bytes).sum::<usize>() * expressions.max(8) <= BYTES
-    }
-
-    /// Number of rows that count.
-    pub fn visible_rows(&self) -> usize {
-        self.rows - self.hidden.len()
-    }
-
-    /// The rows that count.
-    pub fn visible(&self) -> impl Iterator<Item = u16> {
-        let mut hidden = self.hidden.iter().peekable();
-        (0..self.rows as u16).filter(move |row| hidden.next_if_eq(&row).is_none())
-    }
-}
 
 /// Where a builder takes a field from.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,6 +21,11 @@ enum Source {
     StringValue,
     Slot(usize),
     Unlisted { has_value: bool },
+    Broken,
+}
+
+fn begins_like_object(value: &[u8]) -> bool {
+    value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(value).trim_ascii_start().starts_with(b"{")
 }
 
 /// Copies the fields of rows, until they make a batch.
@@ -95,6 +52,10 @@ impl BatchBuilder {
             Field::Path(steps, records) => {
                 Source::Slot(extractor.get_or_insert_default().add(steps, *records))
             }
+            Field::Broken => {
+                extractor.get_or_insert_default();
+                Source::Broken
+            }
             Field::Unlisted => {
                 extractor.get_or_insert_default().note_unlisted();
                 Source::Unlisted { has_value: fields[..at].contains(&Field::Value) }
@@ -106,8 +67,7 @@ impl BatchBuilder {
             .map(source)
             .map(|source| (source, Cells::default()))
             .collect();
-        let weight = expressions.max(8);
-        let (rows_max, bytes_max) = ((VALUES / weight).min(ROWS_MAX), BYTES / weight);
+        let (rows_max, bytes_max) = limits(expressions);
         Self {
             extractor,
             places: Places::default(),
@@ -141,6 +101,7 @@ impl BatchBuilder {
                     self.places.unlisted.as_deref().map_or(Cell::Missing, Cell::Plain)
                 }
                 (Source::Unlisted { has_value: false }, _) => Cell::Plain(b"_value"),
+                (Source::Broken, _) if !is_record && begins_like_object(value) => Cell::Plain(key),
                 _ => Cell::Missing,
             };
             self.bytes += cell.bytes().map_or(0, <[u8]>::len);

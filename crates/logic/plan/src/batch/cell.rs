@@ -1,10 +1,11 @@
 //! Fields as they are stored, and the values that SQL reads in them.
 
 use super::json;
-use crate::value::{Exact, Value};
+use crate::value::{Exact, Value, is_hexadecimal};
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::OnceLock;
 
 /// One field of one row, as it is spelled there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -17,11 +18,44 @@ pub enum Cell<'a> {
     Plain(&'a [u8]),
 }
 
-/// The cells that are null. Empty text is among them, because that is how an empty cell of a table is imported.
+/// The cells that are null. The last are empty text, because that is how an empty cell of a table is imported.
 pub(super) const NULLS: [Cell<'static>; 4] =
     [Cell::Missing, Cell::Json(b"null"), Cell::Json(b"\"\""), Cell::Plain(b"")];
 
+#[inline]
+fn is_plain_number(text: &[u8]) -> bool {
+    json::number(text, 0) == Some(text.len()) && !is_hexadecimal(text)
+}
+
 impl<'a> Cell<'a> {
+    /// Whether it is text without a character.
+    #[inline]
+    pub fn is_empty_text(self) -> bool {
+        matches!(self, Self::Json(b"\"\"") | Self::Plain(b""))
+    }
+
+    /// Whether it is read as a number, although that loses what tells it from other ids: `1.10` in a hash, or `1234e8` in JSON.
+    pub fn may_be_id(self) -> bool {
+        match self {
+            Self::Plain(text @ [start @ .., _, b'0']) => {
+                is_plain_number(text)
+                    && start.iter().rfind(|byte| !byte.is_ascii_digit()) == Some(&b'.')
+            }
+            Self::Json(text) => is_hexadecimal(text),
+            _ => false,
+        }
+    }
+
+    /// The text of a cell among [simple](Traits::are_simple) ones, unless it is a number or null.
+    #[inline]
+    pub(crate) fn simple_text(self) -> Option<&'a [u8]> {
+        match self {
+            Self::Json([b'"', text @ .., b'"']) if !text.is_empty() => Some(text),
+            Self::Plain(text @ [_, ..]) if !is_plain_number(text) => Some(text),
+            _ => None,
+        }
+    }
+
     /// The stored bytes.
     #[inline]
     pub fn bytes(self) -> Option<&'a [u8]> {
@@ -39,8 +73,7 @@ impl<'a> Cell<'a> {
             Self::Json(text) if json::number(text, 0).is_some() => {
                 Exact::parse(text).map_or(Value::Invalid, Value::Number)
             }
-            // What is beyond the range of numbers here is rather an identifier, such as 12e4567.
-            Self::Plain(text) if json::number(text, 0) == Some(text.len()) => {
+            Self::Plain(text) if is_plain_number(text) => {
                 Exact::parse(text).map_or_else(|| self.spelling(), Value::Number)
             }
             _ => self.spelling(),
@@ -64,11 +97,52 @@ pub struct Cells {
     bytes: Vec<u8>,
     /// The end of each cell in `bytes`, above two bits for its variant.
     ends: Vec<u32>,
+    traits: OnceLock<Traits>,
+}
+
+/// What holds for the cells of a column, so that a query need not look at each.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Traits {
+    /// No cell has more bytes.
+    pub longest: u32,
+    pub has_empty_text: bool,
+    /// Unless this is set, none [may be an id](Cell::may_be_id).
+    pub may_have_ids: bool,
+    /// Each is null, plain, or a JSON string without an escape.
+    pub are_simple: bool,
+    /// They are simple, and none is a number.
+    pub are_texts: bool,
 }
 
 impl Cells {
     pub(super) fn with_capacity(cells: usize, bytes: usize) -> Self {
-        Self { bytes: Vec::with_capacity(bytes), ends: Vec::with_capacity(cells) }
+        Self {
+            bytes: Vec::with_capacity(bytes),
+            ends: Vec::with_capacity(cells),
+            ..Self::default()
+        }
+    }
+
+    /// Only for the cells of a column, to which none is added.
+    pub(super) fn traits(&self) -> Traits {
+        *self.traits.get_or_init(|| {
+            let are_simple = memchr::memchr(b'\\', &self.bytes).is_none();
+            let mut traits = Traits { are_simple, are_texts: are_simple, ..Traits::default() };
+            for cell in self.iter() {
+                traits.longest = traits.longest.max(cell.bytes().map_or(0, <[u8]>::len) as u32);
+                if cell.simple_text().is_none() {
+                    traits.has_empty_text |= cell.is_empty_text();
+                    traits.may_have_ids |= cell.may_be_id();
+                    traits.are_texts &= NULLS.contains(&cell);
+                    traits.are_simple &= NULLS.contains(&cell) || matches!(cell, Cell::Plain(_));
+                }
+            }
+            traits
+        })
+    }
+
+    pub(super) fn are_missing(&self) -> bool {
+        self.bytes.is_empty() && self.ends.iter().fold(0, |all, end| all | end) == 0
     }
 
     /// Where the bytes of `rows` are.
@@ -160,6 +234,7 @@ impl Cells {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.ends.clear();
+        self.traits.take();
     }
 
     /// Memory on the heap, in bytes.

@@ -1,19 +1,37 @@
 //! One field of many rows.
 
-use super::cell::{Cell, Cells};
-use super::integers::IntegerColumn;
+use super::cell::{Cell, Cells, Traits};
+use super::decimals::DecimalColumn;
+use super::integers::{IntegerColumn, Meaning};
 use super::keys::KeyColumn;
+use super::packed::Packed;
+use super::spellings::{PLAIN, QUOTED, Spellings};
+use super::times::TimeColumn;
+use super::uuids::UuidColumn;
 use indexmap::IndexSet;
+
+/// No cell of a packed column is longer.
+const PACKED_BYTES_MAX: u32 = 44;
+/// With so few different UUIDs a dictionary is smaller, and no slower.
+const FEW_UUIDS: usize = 128;
 
 /// The cells of one field, in the form that is quickest to compute with. No form loses a spelling.
 #[derive(Debug, Clone)]
 pub enum Column {
-    /// Numbers or dates.
+    /// Numbers or dates, whose integers determine their values.
     Integers(IntegerColumn),
+    /// Numbers of which some are JSON strings, and so text until they are converted.
+    Quoted(IntegerColumn),
+    /// Texts of times.
+    Times(Box<TimeColumn>),
+    /// Numbers with many digits, in quotes or not.
+    Decimals(DecimalColumn),
+    /// Texts of UUIDs.
+    Uuids(UuidColumn),
     /// Few different cells.
     Dictionary {
         /// The position of each row's cell in `entries`.
-        codes: Vec<u16>,
+        codes: Packed,
         /// The different cells.
         entries: Cells,
     },
@@ -26,37 +44,115 @@ pub enum Column {
 impl Column {
     /// Chooses the form for at most 65,536 cells.
     pub fn of(cells: &Cells) -> Self {
-        let compact = IntegerColumn::of(cells).map(Self::Integers).or_else(|| dictionary(cells));
-        compact.unwrap_or_else(|| Self::Cells(cells.clone()))
+        if cells.are_missing() {
+            let codes = Packed::of(std::iter::repeat_n(0, cells.count()), 0);
+            return Self::Dictionary { codes, entries: Cells::from_iter([Cell::Missing]) };
+        }
+        IntegerColumn::of(cells)
+            .map(Self::of_integers)
+            .or_else(|| Some(Self::Times(TimeColumn::of(cells)?.into())))
+            .or_else(|| DecimalColumn::of(cells).map(Self::Decimals))
+            .or_else(|| dictionary(cells, FEW_UUIDS))
+            .or_else(|| UuidColumn::of(cells).map(Self::Uuids))
+            .or_else(|| dictionary(cells, usize::MAX))
+            .unwrap_or_else(|| Self::Cells(cells.clone()))
+    }
+
+    pub(super) fn of_integers(integers: IntegerColumn) -> Self {
+        let is_quoted = integers.meaning() != Meaning::DateText && integers.spellings.have(QUOTED);
+        if is_quoted { Self::Quoted(integers) } else { Self::Integers(integers) }
+    }
+
+    pub(super) fn of_codes(codes: &[u16], entries: Cells) -> Self {
+        let max = entries.count().saturating_sub(1) as u64;
+        Self::Dictionary {
+            codes: Packed::of(codes.iter().map(|code| u64::from(*code)), max),
+            entries,
+        }
     }
 
     /// The cell of a row. It may be written into `buffer`.
     #[inline]
     pub fn cell<'a>(&'a self, row: usize, buffer: &'a mut Vec<u8>) -> Cell<'a> {
         match self {
-            Self::Integers(integers) => integers.cell(row, buffer),
-            Self::Dictionary { codes, entries } => entries.get(codes[row].into()),
+            Self::Integers(integers) | Self::Quoted(integers) => integers.cell(row, buffer),
+            Self::Times(times) => times.cell(row, buffer),
+            Self::Decimals(decimals) => decimals.cell(row, buffer),
+            Self::Uuids(uuids) => uuids.cell(row, buffer),
+            Self::Dictionary { codes, entries } => entries.get(codes.get(row) as usize),
             Self::Keys(keys) => Cell::Plain(keys.key(row, buffer)),
             Self::Cells(cells) => cells.get(row),
         }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        match self {
+            Self::Integers(integers) | Self::Quoted(integers) => integers.count(),
+            Self::Times(times) => times.instants.count(),
+            Self::Decimals(decimals) => decimals.count(),
+            Self::Uuids(uuids) => uuids.uuids.len(),
+            Self::Dictionary { codes, .. } => codes.count(),
+            Self::Keys(keys) => keys.count(),
+            Self::Cells(cells) => cells.count(),
+        }
+    }
+
+    /// The numbers or times that its cells spell, if it has them as integers.
+    pub(crate) fn integers(&self) -> Option<&IntegerColumn> {
+        match self {
+            Self::Integers(integers) | Self::Quoted(integers) => Some(integers),
+            Self::Times(times) => Some(&times.instants),
+            _ => None,
+        }
+    }
+
+    /// `None` unless it is packed.
+    pub(crate) fn spellings(&self) -> Option<&Spellings> {
+        match self {
+            Self::Decimals(decimals) => Some(&decimals.spellings),
+            Self::Uuids(uuids) => Some(&uuids.spellings),
+            _ => self.integers().map(|integers| &integers.spellings),
+        }
+    }
+
+    /// Whether it is known without a search that no row has the field.
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Self::Dictionary { entries, .. } if entries.are_missing())
+    }
+
+    pub(crate) fn traits(&self) -> Traits {
+        let may_have_ids = match self {
+            Self::Dictionary { entries: cells, .. } | Self::Cells(cells) => return cells.traits(),
+            Self::Keys(keys) => {
+                return Traits { longest: keys.longest() as u32, ..Traits::default() };
+            }
+            Self::Integers(own) | Self::Quoted(own) => {
+                matches!(own.meaning(), Meaning::Scaled(2..)) && own.spellings.have(PLAIN)
+            }
+            Self::Decimals(own) => own.spellings.have(PLAIN),
+            Self::Times(_) | Self::Uuids(_) => false,
+        };
+        let has_empty_text = self.spellings().is_some_and(|spellings| spellings.has_empty_text);
+        Traits { longest: PACKED_BYTES_MAX, has_empty_text, may_have_ids, ..Traits::default() }
     }
 
     /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         size_of::<Self>()
             + match self {
-                Self::Integers(integers) => integers.heap_bytes(),
-                Self::Dictionary { codes, entries } => {
-                    size_of_val(&codes[..]) + entries.heap_bytes()
-                }
+                Self::Integers(integers) | Self::Quoted(integers) => integers.heap_bytes(),
+                Self::Times(times) => times.heap_bytes(),
+                Self::Decimals(decimals) => decimals.heap_bytes(),
+                Self::Uuids(uuids) => uuids.heap_bytes(),
+                Self::Dictionary { codes, entries } => codes.heap_bytes() + entries.heap_bytes(),
                 Self::Keys(keys) => keys.heap_bytes(),
                 Self::Cells(cells) => cells.heap_bytes(),
             }
     }
 }
 
-/// `None` if more than half of the cells are new, or none of the first ones is repeated.
-fn dictionary(cells: &Cells) -> Option<Column> {
+/// `None` if more than half of the cells or more than `entries_max` are new, or none of the first ones is repeated.
+fn dictionary(cells: &Cells, entries_max: usize) -> Option<Column> {
     const PROBED: usize = 256;
     let mut entries: IndexSet<Cell<'_>, foldhash::fast::RandomState> = IndexSet::default();
     let mut codes = Vec::with_capacity(cells.count());
@@ -70,9 +166,11 @@ fn dictionary(cells: &Cells) -> Option<Column> {
             *known = (word.unwrap_or(u64::MAX), entries.insert_full(cells.get(at)).0 as u16);
         }
         codes.push(known.1);
-        if entries.len() > cells.count() / 2 || (entries.len(), codes.len()) == (PROBED, PROBED) {
+        if entries.len() > entries_max.min(cells.count() / 2)
+            || (entries.len(), codes.len()) == (PROBED, PROBED)
+        {
             return None;
         }
     }
-    Some(Column::Dictionary { codes, entries: entries.into_iter().collect() })
+    Some(Column::of_codes(&codes, entries.into_iter().collect()))
 }

@@ -16,6 +16,8 @@ pub enum Field {
     Path(Vec<Step>, Records),
     /// The name of a field of the row that no earlier [`Field`] reads. With it, `SELECT *` notices what it leaves out.
     Unlisted,
+    /// The key, if the value begins like a JSON object but is none. No path finds anything in such a row.
+    Broken,
 }
 
 /// A step of a path.

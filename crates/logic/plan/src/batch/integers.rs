@@ -1,16 +1,13 @@
 //! Columns of numbers or dates, as integers of the smallest width. They keep the spelling of every cell.
 
 use super::cell::{Cell, Cells, NULLS};
-use crate::simd;
-use crate::value::{Exact, Time, Value};
+use super::packed::Packed;
+use super::spellings::{self, FIRST_NULL, QUOTED, Spellings};
+use crate::value::{DAY, Exact, Time, Value};
 use std::ops::{Range, RangeInclusive};
 
 /// So many digits always fit into 64 bits.
 const DIGITS_MAX: usize = 18;
-/// Spellings from this one on stand for the [`NULLS`].
-const FIRST_NULL: u8 = 0x80;
-/// Set in the spelling of a [`Cell::Plain`]. The bits below are the places of a number.
-const PLAIN: u8 = 0x40;
 
 /// What integers stand for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -19,6 +16,13 @@ pub enum Meaning {
     Scaled(u32),
     /// Text of the form `YYYY-MM-DD`, as days since 1970.
     DateText,
+    /// Times since 1970.
+    Time {
+        /// The microseconds of one unit.
+        step: i64,
+        /// Whether they are dates.
+        is_date: bool,
+    },
 }
 
 impl Meaning {
@@ -28,33 +32,29 @@ impl Meaning {
         match self {
             Self::Scaled(scale) => Value::Number(Exact::new(integer.into(), scale)),
             Self::DateText => Value::text(date_text(integer)),
+            Self::Time { step, is_date } => {
+                Value::Time((integer * step, is_date).try_into().expect("between two times"))
+            }
         }
+    }
+
+    /// The microseconds of one unit, and whether they are dates. `None` for numbers.
+    pub(crate) fn time(self) -> Option<(i64, bool)> {
+        match self {
+            Self::Scaled(_) => None,
+            Self::DateText => Some((DAY, true)),
+            Self::Time { step, is_date } => Some((step, is_date)),
+        }
+    }
+
+    /// What the integers stand for as [ordinals](Value::ordinal).
+    pub(crate) fn ordinal(self) -> Self {
+        self.time().map_or(self, |(step, _)| Self::Time { step, is_date: false })
     }
 }
 
 fn date_text(days: i64) -> [u8; 10] {
     Time::of_days(days).expect("between two parsed dates").date_text()
-}
-
-/// The distance of each integer from the smallest.
-#[derive(Debug, Clone)]
-enum Offsets {
-    U8(Vec<u8>),
-    U16(Vec<u16>),
-    U32(Vec<u32>),
-    U64(Vec<u64>),
-}
-
-/// Compiles `$body` once for each width.
-macro_rules! each_width {
-    ($all:expr, $offsets:ident => $body:expr) => {
-        match $all {
-            Offsets::U8($offsets) => $body,
-            Offsets::U16($offsets) => $body,
-            Offsets::U32($offsets) => $body,
-            Offsets::U64($offsets) => $body,
-        }
-    };
 }
 
 /// A column whose cells are null, or all numbers, or all dates. At least one is not null.
@@ -63,10 +63,10 @@ pub struct IntegerColumn {
     meaning: Meaning,
     min: i64,
     max: i64,
-    offsets: Offsets,
-    /// How each cell is spelled; a single entry if all agree.
-    spellings: Vec<u8>,
-    has_nulls: bool,
+    /// The distance of each integer from the smallest.
+    offsets: Packed,
+    /// The low bits are the places of a number.
+    pub(crate) spellings: Spellings,
 }
 
 /// Digits and places of a JSON number that they determine: not `-0`, and without an exponent.
@@ -93,40 +93,49 @@ fn number(text: &[u8]) -> Option<(i64, u8)> {
     }
 }
 
+/// Appends `units / 10^places`.
+pub(super) fn write_number(units: i64, places: usize, text: &mut Vec<u8>) {
+    let mut buffer = itoa::Buffer::new();
+    let digits = buffer.format(units.unsigned_abs());
+    text.extend((units < 0).then_some(b'-'));
+    text.extend(std::iter::repeat_n(b'0', (places + 1).saturating_sub(digits.len())));
+    text.extend(digits.as_bytes());
+    if places > 0 {
+        text.insert(text.len() - places, b'.');
+    }
+}
+
 #[inline]
-fn date(cell: Cell<'_>) -> Option<(i64, u8)> {
-    let (Cell::Json([b'"', text @ .., b'"']) | Cell::Plain(text)) = cell else { return None };
+fn date(text: &[u8]) -> Option<(i64, u8)> {
     Some((Time::parse_date(text)?.days(), 0))
 }
 
 impl IntegerColumn {
     pub(super) fn of(cells: &Cells) -> Option<Self> {
-        let has_dates = date(cells.iter().find(|cell| !NULLS.contains(cell))?).is_some();
+        let first = cells.iter().find(|cell| !NULLS.contains(cell))?;
+        let has_dates = date(spellings::unwrapped(first).0).is_some();
         let (mut integers, mut spellings) =
             (Vec::with_capacity(cells.count()), Vec::with_capacity(cells.count()));
         let mut scale = 0;
         for cell in cells.iter() {
-            let parsed = if has_dates { date(cell) } else { cell.bytes().and_then(number) };
+            let (text, wrapping) = spellings::unwrapped(cell);
+            let parsed = if has_dates { date(text) } else { number(text) };
             let (integer, places) = parsed.unwrap_or_default();
             integers.push(integer);
-            spellings.push(match (parsed, cell) {
-                (None, _) => FIRST_NULL + NULLS.iter().position(|null| *null == cell)? as u8,
-                (_, Cell::Plain(_)) => places | PLAIN,
-                _ => places,
+            spellings.push(if parsed.is_some() {
+                places | wrapping
+            } else {
+                spellings::of_null(cell)?
             });
             scale = scale.max(places);
         }
-        let (mut min, mut max) = (i64::MAX, i64::MIN);
-        for (integer, spelling) in
-            integers.iter_mut().zip(&spellings).filter(|(_, spelling)| **spelling < FIRST_NULL)
-        {
-            if spelling % PLAIN != scale {
-                *integer = integer.checked_mul(10_i64.pow((scale - spelling % PLAIN).into()))?;
+        for (integer, spelling) in integers.iter_mut().zip(&spellings) {
+            if *spelling < FIRST_NULL && spelling % QUOTED != scale {
+                *integer = integer.checked_mul(10_i64.pow((scale - spelling % QUOTED).into()))?;
             }
-            (min, max) = (min.min(*integer), max.max(*integer));
         }
         let meaning = if has_dates { Meaning::DateText } else { Meaning::Scaled(scale.into()) };
-        Some(Self::pack(meaning, &integers, (min, max), spellings))
+        Self::pack(meaning, &integers, &spellings)
     }
 
     /// Some rows of each column. `None` if their meanings differ, or all are null.
@@ -137,41 +146,25 @@ impl IntegerColumn {
             if column.meaning != meaning {
                 return None;
             }
-            each_width!(&column.offsets, offsets => {
-                integers.extend(offsets[rows.clone()].iter().map(|offset| column.min.wrapping_add(*offset as i64)));
-            });
-            match column.spellings[..] {
-                [only] => spellings.resize(integers.len(), only),
-                ref each => spellings.extend_from_slice(&each[rows.clone()]),
-            }
+            column
+                .offsets
+                .append(rows.clone(), &mut integers, |offset| column.min.wrapping_add(offset));
+            column.spellings.append(rows.clone(), &mut spellings);
         }
+        Self::pack(meaning, &integers, &spellings)
+    }
+
+    /// `None` if all are null.
+    pub(super) fn pack(meaning: Meaning, integers: &[i64], spellings: &[u8]) -> Option<Self> {
         let present =
-            integers.iter().zip(&spellings).filter(|(_, spelling)| **spelling < FIRST_NULL);
+            integers.iter().zip(spellings).filter(|(_, spelling)| **spelling < FIRST_NULL);
         let (min, max) = present.fold((i64::MAX, i64::MIN), |(min, max), (integer, _)| {
             (min.min(*integer), max.max(*integer))
         });
-        (min <= max).then(|| Self::pack(meaning, &integers, (min, max), spellings))
-    }
-
-    fn pack(
-        meaning: Meaning,
-        integers: &[i64],
-        (min, max): (i64, i64),
-        mut spellings: Vec<u8>,
-    ) -> Self {
+        let spellings = Spellings::of(spellings)?;
         // The integer of a null is any within the bounds, so that loops need not skip it.
         let offsets = integers.iter().map(|integer| (*integer).max(min).min(max).abs_diff(min));
-        let offsets = match max.abs_diff(min) {
-            ..=0xff => Offsets::U8(offsets.map(|offset| offset as u8).collect()),
-            0x100..=0xffff => Offsets::U16(offsets.map(|offset| offset as u16).collect()),
-            0x1_0000..=0xffff_ffff => Offsets::U32(offsets.map(|offset| offset as u32).collect()),
-            _ => Offsets::U64(offsets.collect()),
-        };
-        if spellings[1..] == spellings[..spellings.len() - 1] {
-            spellings = vec![spellings[0]];
-        }
-        let has_nulls = spellings.iter().any(|spelling| *spelling >= FIRST_NULL);
-        Self { meaning, min, max, offsets, spellings, has_nulls }
+        Some(Self { meaning, min, max, offsets: Packed::of(offsets, max.abs_diff(min)), spellings })
     }
 
     /// What the integers stand for.
@@ -186,70 +179,47 @@ impl IntegerColumn {
 
     /// Whether any cell is null.
     pub fn has_nulls(&self) -> bool {
-        self.has_nulls
+        self.spellings.has_nulls
     }
 
-    /// Whether equal integers are equal cells.
-    pub(crate) fn has_one_spelling(&self) -> bool {
-        self.spellings.len() == 1
+    pub(super) fn count(&self) -> usize {
+        self.offsets.count()
+    }
+
+    #[inline]
+    pub(crate) fn integer(&self, row: usize) -> i64 {
+        self.min.wrapping_add(self.offsets.get(row))
     }
 
     /// The integers of ascending `rows`, or of all.
     pub(crate) fn integers(&self, rows: Option<&[u16]>) -> Vec<i64> {
         let min = self.min;
-        each_width!(&self.offsets, offsets => match rows {
-            None => simd::map(offsets, move |offset| min.wrapping_add(offset as i64)),
-            Some(rows) => simd::gather(offsets, rows, move |offset| min.wrapping_add(offset as i64)),
-        })
+        self.offsets.map(rows, move |offset| min.wrapping_add(offset))
     }
 
     /// Whether each of `rows`, or of all, is null. `None` if the column has no nulls.
     pub(crate) fn nulls(&self, rows: Option<&[u16]>) -> Option<Vec<bool>> {
-        self.has_nulls.then(|| match rows {
-            None => self.spellings.iter().map(|spelling| *spelling >= FIRST_NULL).collect(),
-            Some(rows) => simd::gather(&self.spellings, rows, |spelling| spelling >= FIRST_NULL),
-        })
+        self.spellings.nulls(rows)
     }
 
-    /// For each row, `inside` if its integer is in `range`, which lies within the bounds. It reads the narrow form.
+    /// For each row, `inside` if its integer is in `range`, which lies within the bounds.
     pub(crate) fn classify(&self, range: RangeInclusive<i64>, inside: u8, outside: u8) -> Vec<u8> {
-        let (start, width) =
-            (range.start().abs_diff(self.min), range.end().abs_diff(*range.start()));
-        each_width!(&self.offsets, offsets => {
-            simd::map(offsets, move |offset| simd::choose(offset.wrapping_sub(start as _) <= width as _, inside, outside))
-        })
+        let (start, end) = range.into_inner();
+        self.offsets.classify((start.abs_diff(self.min), end.abs_diff(start)), inside, outside)
     }
 
-    pub(super) fn cell<'a>(&self, row: usize, text: &'a mut Vec<u8>) -> Cell<'a> {
-        let spelling = self.spellings[if self.has_one_spelling() { 0 } else { row }];
-        if let Some(null) = spelling.checked_sub(FIRST_NULL) {
-            return NULLS[usize::from(null)];
-        }
-        let integer =
-            self.min.wrapping_add(each_width!(&self.offsets, offsets => offsets[row] as i64));
-        let (is_plain, places) = (spelling >= PLAIN, usize::from(spelling % PLAIN));
-        text.clear();
-        match self.meaning {
-            Meaning::DateText => {
-                let quote = (!is_plain).then_some(b'"');
-                text.extend(quote.into_iter().chain(date_text(integer)).chain(quote));
-            }
+    pub(super) fn cell<'a>(&self, row: usize, buffer: &'a mut Vec<u8>) -> Cell<'a> {
+        let (spelling, integer) = (self.spellings.get(row), self.integer(row));
+        let places = spelling % QUOTED;
+        spellings::wrapped(spelling, buffer, |text| match self.meaning {
             Meaning::Scaled(scale) => {
-                let mut buffer = itoa::Buffer::new();
-                let digits =
-                    buffer.format(integer.unsigned_abs() / 10_u64.pow(scale - places as u32));
-                text.extend((integer < 0).then_some(b'-'));
-                text.extend(std::iter::repeat_n(b'0', (places + 1).saturating_sub(digits.len())));
-                text.extend(digits.as_bytes());
-                if places > 0 {
-                    text.insert(text.len() - places, b'.');
-                }
+                write_number(integer / 10_i64.pow(scale - u32::from(places)), places.into(), text)
             }
-        }
-        if is_plain { Cell::Plain(text) } else { Cell::Json(text) }
+            _ => text.extend(date_text(integer)),
+        })
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.spellings.capacity() + each_width!(&self.offsets, offsets => size_of_val(&offsets[..]))
+        self.spellings.heap_bytes() + self.offsets.heap_bytes()
     }
 }

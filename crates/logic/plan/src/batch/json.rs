@@ -157,3 +157,10 @@ pub(super) fn of_hash(hash: &[u8], out: &mut Vec<u8>) {
     out.pop_if(|last| *last == b',');
     out.push(b'}');
 }
+
+/// The number of elements, if `text` is an array.
+pub(crate) fn array_length(text: &[u8]) -> Option<u64> {
+    let (text, mut count) = (text.trim_ascii(), 0);
+    let counted = |at| value(text, at).inspect(|_| count += 1);
+    (text.first() == Some(&b'[') && items(text, 0, b']', counted)? == text.len()).then_some(count)
+}

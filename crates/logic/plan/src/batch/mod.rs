@@ -3,6 +3,7 @@
 mod builder;
 mod cell;
 mod column;
+mod decimals;
 mod extractor;
 mod field;
 #[cfg(test)]
@@ -10,16 +11,27 @@ mod fuzz_tests;
 mod integers;
 mod json;
 mod keys;
+mod packed;
+mod rows;
 mod shape;
+mod spellings;
 mod splice;
 #[cfg(test)]
 mod tests;
+mod times;
+mod uuids;
 
-pub use builder::{Batch, BatchBuilder, ROWS_MAX};
+pub use builder::BatchBuilder;
 pub use cell::{Cell, Cells};
 pub use column::Column;
+pub use decimals::DecimalColumn;
 pub use extractor::{Extractor, Places, members};
 pub use field::{Field, Records, Step};
 pub use integers::{IntegerColumn, Meaning};
+pub(crate) use json::array_length;
 pub use keys::KeyColumn;
+pub use packed::Packed;
+pub use rows::{Batch, ROWS_MAX};
 pub use splice::Run;
+pub use times::TimeColumn;
+pub use uuids::UuidColumn;

@@ -2,7 +2,10 @@
 
 use super::cell::{Cell, Cells};
 use super::column::Column;
+use super::decimals::DecimalColumn;
 use super::integers::IntegerColumn;
+use super::times::TimeColumn;
+use super::uuids::UuidColumn;
 use indexmap::IndexSet;
 use std::ops::Range;
 
@@ -12,9 +15,7 @@ pub type Run<'a> = (&'a Column, Range<usize>);
 impl Column {
     /// The rows of `runs`, at most 65,536. `None` if they have to be spelled, and take more than `bytes_max` then.
     pub fn splice(runs: &[Run<'_>], bytes_max: usize) -> Option<Self> {
-        integers(runs)
-            .or_else(|| dictionary(runs))
-            .or_else(|| Some(Self::of(&Cells::splice(runs, bytes_max)?)))
+        in_same_form(runs, bytes_max).or_else(|| Some(Self::of(&Cells::splice(runs, bytes_max)?)))
     }
 }
 
@@ -47,38 +48,52 @@ fn count(runs: &[Run<'_>]) -> usize {
     runs.iter().map(|(_, rows)| rows.len()).sum()
 }
 
-fn integers(runs: &[Run<'_>]) -> Option<Column> {
-    let runs = runs.iter().map(|(column, rows)| match column {
-        Column::Integers(integers) => Some((integers, rows.clone())),
-        _ => None,
-    });
-    IntegerColumn::splice(&runs.collect::<Option<Vec<_>>>()?).map(Column::Integers)
+/// The runs in the form of the longest one, if they fit it.
+fn in_same_form(runs: &[Run<'_>], bytes_max: usize) -> Option<Column> {
+    macro_rules! all {
+        ($form:pat => $inner:expr) => {
+            &runs
+                .iter()
+                .map(
+                    |(column, rows)| {
+                        if let $form = column { Some(($inner, rows.clone())) } else { None }
+                    },
+                )
+                .collect::<Option<Vec<_>>>()?
+        };
+    }
+    Some(match runs.iter().max_by_key(|(_, rows)| rows.len())?.0 {
+        Column::Integers(_) | Column::Quoted(_) => Column::of_integers(IntegerColumn::splice(
+            all!(Column::Integers(own) | Column::Quoted(own) => own),
+        )?),
+        Column::Times(_) => {
+            Column::Times(TimeColumn::splice(all!(Column::Times(own) => &**own))?.into())
+        }
+        Column::Decimals(_) => {
+            Column::Decimals(DecimalColumn::splice(all!(Column::Decimals(own) => own))?)
+        }
+        Column::Uuids(_) => Column::Uuids(UuidColumn::splice(all!(Column::Uuids(own) => own))?),
+        main => dictionary(main, runs, bytes_max)?,
+    })
 }
 
-/// Recodes the runs, if the longest is of a dictionary and the cells still repeat. Entries without a row are left out.
-fn dictionary<'a>(runs: &[Run<'a>]) -> Option<Column> {
-    let (main, _) = runs.iter().max_by_key(|(_, rows)| rows.len())?;
-    let Column::Dictionary { entries: main_entries, .. } = main else { return None };
-    let mut entries: IndexSet<Cell<'a>, foldhash::fast::RandomState> = IndexSet::default();
-    let mut code_of = |cell: Cell<'a>| entries.insert_full(cell).0 as u16;
-    let (mut all, mut recoded) =
-        (Vec::with_capacity(count(runs)), vec![None; main_entries.count()]);
+/// Recodes the runs, if `main` is a dictionary and the cells still repeat. Entries without a row are left out.
+fn dictionary(main: &Column, runs: &[Run<'_>], bytes_max: usize) -> Option<Column> {
+    let Column::Dictionary { codes, entries: known } = main else { return None };
+    let others = Vec::from_iter(runs.iter().filter(|run| !std::ptr::eq(run.0, main)).cloned());
+    let others = Cells::splice(&others, bytes_max)?;
+    let mut others = others.iter();
+    let mut entries: IndexSet<Cell<'_>, foldhash::fast::RandomState> = IndexSet::default();
+    let mut code_of = |cell| entries.insert_full(cell).0 as u16;
+    let (mut all, mut recoded) = (Vec::with_capacity(count(runs)), vec![None; known.count()]);
     for (column, rows) in runs.iter().cloned() {
-        match column {
-            Column::Dictionary { codes, entries } if std::ptr::eq(column, *main) => {
-                all.extend(
-                    codes[rows].iter().map(|code| usize::from(*code)).map(|code| {
-                        *recoded[code].get_or_insert_with(|| code_of(entries.get(code)))
-                    }),
-                );
-            }
-            Column::Dictionary { codes, entries } => {
-                all.extend(codes[rows].iter().map(|code| code_of(entries.get((*code).into()))));
-            }
-            Column::Cells(cells) => all.extend(rows.map(|row| code_of(cells.get(row)))),
-            Column::Integers(_) | Column::Keys(_) => return None,
+        if std::ptr::eq(column, main) {
+            codes.append(rows, &mut all, |code| {
+                *recoded[code as usize].get_or_insert_with(|| code_of(known.get(code as usize)))
+            });
+        } else {
+            all.extend(others.by_ref().take(rows.len()).map(&mut code_of));
         }
     }
-    (entries.len() <= all.len() / 2)
-        .then(|| Column::Dictionary { codes: all, entries: entries.into_iter().collect() })
+    (entries.len() <= all.len() / 2).then(|| Column::of_codes(&all, entries.into_iter().collect()))
 }

@@ -26,12 +26,33 @@ fn exact_spelling_of_a_name_wins_and_then_the_first() {
     }
 }
 
+#[test]
+fn fields_of_events_take_few_bytes() {
+    let bytes_per_row = |text: fn(u32) -> String| {
+        let texts = Vec::from_iter((0..4096).map(|at| (text(at), u8::MAX)));
+        Column::of(&cells_of(&texts)).size_bytes() / texts.len()
+    };
+    assert_eq!(
+        bytes_per_row(|at| format!(r#""2026-03-01T10:{:02}:00.{:03}Z""#, at % 60, at % 997)),
+        4
+    );
+    assert_eq!(bytes_per_row(|at| format!(r#""{}.{:02}""#, at / 100, at % 100)), 2);
+    assert_eq!(bytes_per_row(|at| (f64::from(at) * 0.1).to_string()), 9);
+    assert_eq!(bytes_per_row(|at| format!(r#""{at:08x}-0000-4000-8000-000000000000""#)), 16);
+    assert_eq!(bytes_per_row(|at| (at % 2 == 0).to_string()), 1);
+    assert_eq!(bytes_per_row(|_| r#""eu""#.to_owned()), 0);
+}
+
 fn spellings() -> impl Strategy<Value = Vec<(String, u8)>> {
     let patterns = [
         r"-?(0|[1-9][0-9]{0,18})(\.[0-9]{1,4})?|null",
         r"[-.01]{0,4}",
         r#""[0-9]{4}-0[1-3]-[0-3]1"|"""#,
         "2024-01-0[12]|",
+        r#""-?[0-9]{1,2}(\.[0-9]{1,2})?"|7|"""#,
+        r"-?[0-9]{1,2}(\.[0-9]{15,18})?|-?[0-9](\.[0-9]{1,16})?[eE]-[01]?[0-9]|null",
+        r#""(0001|1969|2026)-01-0[12][T ][01][0-9]:[0-5]9(:0[0-9](\.[0-9]{1,9})?)?(Z|| UTC|[-+]0[05](:30)?)"|null"#,
+        r#""[0-9a-f]{8}-0000-4000-8000-00000000000[0-9a-fA]"|"""#,
         r"[ab\x00]{0,2}|c{7,9}",
     ];
     prop::sample::select(patterns.to_vec()).prop_flat_map(|pattern| {
@@ -42,7 +63,7 @@ fn spellings() -> impl Strategy<Value = Vec<(String, u8)>> {
 fn cells_of(texts: &[(String, u8)]) -> Cells {
     let cells = texts.iter().map(|(text, variant)| match variant {
         0 => Cell::Missing,
-        1..4 => Cell::Plain(text.as_bytes()),
+        1..4 => Cell::Plain(text.trim_matches('"').as_bytes()),
         _ => Cell::Json(text.as_bytes()),
     });
     cells.collect()

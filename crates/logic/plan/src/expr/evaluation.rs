@@ -1,13 +1,19 @@
 //! The evaluator: computes expressions for some rows, each at most once.
 
-use super::loops;
+use super::doubts::doubt;
 use super::op::Op;
+use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
-use super::vector::{Integers, Vector, truth};
+use super::set::Set;
+use super::vector::{Vector, truth, truth_of};
+use super::{arithmetic, comparisons, loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
+use crate::remarks::Remark;
 use crate::value::Value;
-use std::ops::RangeInclusive;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
 
 /// Most bytes of texts and long numbers that the operations on one batch may pass over, and so may produce.
@@ -24,43 +30,82 @@ pub enum Input<'a> {
 
 /// The values of a program for the selected rows of an input.
 pub struct Evaluation<'a> {
-    program: &'a Program,
-    input: Input<'a>,
+    pub(super) program: &'a Program,
+    pub(super) input: Input<'a>,
+    /// The columns whose empty text is a value, ascending.
+    pub(crate) keeps_empty: &'a [usize],
     /// `None`: all rows.
     selection: Option<Vec<u16>>,
     known: Vec<Option<Rc<Vector>>>,
+    /// For the expressions that have any, the doubt about each selected row.
+    pub(super) doubts: BTreeMap<ExprId, Vec<Option<Rc<Remark>>>>,
     work: usize,
 }
 
 impl<'a> Evaluation<'a> {
-    /// Selects the visible rows for which `condition` holds. Also returns those for which it is invalid.
-    pub fn filtered(
-        program: &'a Program,
-        input: Input<'a>,
-        condition: Option<ExprId>,
-    ) -> Result<(Self, Vec<u16>)> {
-        let mut this =
-            Self { program, input, selection: None, known: vec![None; program.0.len()], work: 0 };
-        let hidden = if let Input::Batch(batch) = input { &batch.hidden[..] } else { &[] };
+    /// Selects a [part](Batch::parts) of the rows. Hidden ones stay until [`Self::filter`].
+    pub fn new(program: &'a Program, input: Input<'a>, part: Range<usize>) -> Self {
+        let known = vec![None; program.0.len()];
+        let mut this = Self {
+            program,
+            input,
+            keeps_empty: &[],
+            selection: None,
+            known,
+            doubts: BTreeMap::new(),
+            work: 0,
+        };
+        this.selection = (part.len() < this.rows()).then(|| part.map(|row| row as u16).collect());
+        this
+    }
+
+    /// One of the same rows, in which the empty text of these columns is a value.
+    pub(super) fn keeping_empty(&self, keeps_empty: &'a [usize]) -> Self {
+        Self {
+            keeps_empty,
+            selection: self.selection.clone(),
+            ..Self::new(self.program, self.input, 0..0)
+        }
+    }
+
+    /// The rows of the input that do not count.
+    pub(super) fn hidden(&self) -> &'a [u16] {
+        if let Input::Batch(batch) = self.input { &batch.hidden } else { &[] }
+    }
+
+    /// Keeps the visible rows for which `condition` holds. Returns the rows of the input for which it is invalid.
+    pub fn filter(&mut self, condition: Option<ExprId>) -> Result<Vec<u16>> {
+        let hidden: &[u16] = &match &self.selection {
+            None => Cow::Borrowed(self.hidden()),
+            Some(part) => self
+                .hidden()
+                .iter()
+                .filter_map(|row| Some(part.binary_search(row).ok()? as u16))
+                .collect(),
+        };
         let holds = condition.map_or_else(
             || Ok(Rc::new(Vector::Constant(Value::Bool(true)))),
-            |id| this.vector(id),
+            |id| self.vector(id),
         )?;
         let mut invalid = Vec::new();
         match *holds {
             Vector::Constant(Value::Bool(true)) if hidden.is_empty() => {}
-            Vector::Constant(Value::Bool(true)) => this.retain(without(hidden, this.rows() as u16)),
-            Vector::Constant(Value::Bool(false)) => this.retain(Vec::new()),
+            Vector::Constant(Value::Bool(true)) => self.retain(without(hidden, self.rows() as u16)),
+            Vector::Constant(Value::Bool(false)) => self.retain(Vec::new()),
             _ => {
-                let mut truths = holds.truths(this.rows()).into_owned();
+                let mut truths = holds.truths(self.rows()).into_owned();
                 hidden.iter().for_each(|row| truths[usize::from(*row)] = truth::FALSE);
                 if memchr::memchr(truth::INVALID, &truths).is_some() {
-                    invalid = positions(&truths, truth::INVALID);
+                    invalid.extend(
+                        positions(&truths, truth::INVALID)
+                            .into_iter()
+                            .map(|at| self.row(at.into()) as u16),
+                    );
                 }
-                this.retain(positions(&truths, truth::TRUE));
+                self.retain(positions(&truths, truth::TRUE));
             }
         }
-        Ok((this, invalid))
+        Ok(invalid)
     }
 
     /// Keeps the selected rows at these ascending positions.
@@ -71,6 +116,7 @@ impl<'a> Evaluation<'a> {
             }
             self.selection = Some(positions);
             self.known.fill(None);
+            self.doubts.clear();
         }
     }
 
@@ -105,28 +151,106 @@ impl<'a> Evaluation<'a> {
             return Ok(known.clone());
         }
         let vector = match &self.program.0[id] {
-            Expr::Call(op, arguments) => self.call(*op, arguments)?,
+            Expr::Call(op, arguments) => self.call(id, *op, arguments)?,
+            Expr::In(op, argument, set) => {
+                let values = self.vector(*argument)?;
+                let found = comparisons::look_up(*op, &values, set, self.rows());
+                Rc::new(
+                    found.map_or_else(|| self.apply_scalar(id, *op, &[&values], Some(set)), Ok)?,
+                )
+            }
             leaf => Rc::new(self.read(leaf)?),
         };
+        if !self.doubts.is_empty() {
+            self.inherit_doubts(id);
+        }
         Ok(self.known[id].insert(vector).clone())
+    }
+
+    /// The value of an expression for a row, if it was needed.
+    pub(super) fn known(&self, id: ExprId, at: usize) -> Cow<'_, Value> {
+        self.known[id].as_ref().map_or(Cow::Owned(Value::Null), |vector| vector.get(at))
+    }
+
+    /// The first argument of an expression that has a say in its value for a row, and of which `find` finds something.
+    pub(super) fn find_in_arguments<T>(
+        &self,
+        id: ExprId,
+        at: usize,
+        find: impl Fn(ExprId) -> Option<T>,
+    ) -> Option<T> {
+        let truth = |id: &ExprId| truth_of(&self.known(*id, at));
+        let deciding = match &self.program.0[id] {
+            Expr::Call(op @ (Op::And | Op::Or), all)
+                if all
+                    .iter()
+                    .any(|id| truth(id) == truth::of(*op == Op::Or) && find(*id).is_none()) =>
+            {
+                &[]
+            }
+            Expr::Call(Op::Coalesce, all) => {
+                all.split_inclusive(|id| !self.known(*id, at).is_null()).next()?
+            }
+            Expr::Call(Op::Case, all) => {
+                let (branches, otherwise) = all.as_chunks();
+                let ends = |[condition, _]: &&[ExprId; 2]| {
+                    find(*condition).is_some()
+                        || truth(condition) & (truth::TRUE | truth::INVALID) != 0
+                };
+                branches.iter().find(ends).map_or(otherwise, |branch| &branch[..])
+            }
+            other => other.arguments(),
+        };
+        deciding.iter().copied().find_map(find)
+    }
+
+    fn inherit_doubts(&mut self, id: ExprId) {
+        if self.program.0[id].arguments().iter().any(|argument| self.doubts.contains_key(argument))
+        {
+            let of_row = |at: usize| {
+                let doubt = |id| self.doubts.get(&id)?[at].clone();
+                self.find_in_arguments(id, at, doubt).or_else(|| doubt(id))
+            };
+            self.doubts.insert(id, (0..self.rows()).map(of_row).collect());
+        }
+    }
+
+    /// Whether an expression is never invalid or doubtful. As a later part of an order, its values are rarely needed.
+    pub(super) fn is_certain(&self, id: ExprId) -> bool {
+        matches!(self.program.0[id], Expr::Key { .. }) || self.sorted_column(id).is_some()
     }
 
     /// For how many selected rows an expression is invalid.
     pub(crate) fn invalid(&mut self, id: ExprId) -> Result<u64> {
-        // These never are. As later parts of an order, their values are rarely needed.
-        if matches!(self.program.0[id], Expr::Key { .. }) || self.integer_column(id).is_some() {
-            return Ok(0);
-        }
-        Ok(self.vector(id)?.invalid(self.rows()))
+        Ok(if self.is_certain(id) { 0 } else { self.vector(id)?.invalid(self.rows()) })
     }
 
-    /// The column, if the expression is just that and has integers.
-    pub(crate) fn integer_column(&self, id: ExprId) -> Option<&'a IntegerColumn> {
+    fn has_empty_values(&self, batch: &Batch, column: usize) -> bool {
+        self.keeps_empty.binary_search(&column).is_ok()
+            && batch.columns[column].traits().has_empty_text
+    }
+
+    /// The column, if the expression is just the values of its cells.
+    pub(super) fn column(&self, id: ExprId) -> Option<&'a Column> {
         let (Expr::Column(column), Input::Batch(batch)) = (&self.program.0[id], self.input) else {
             return None;
         };
-        let Column::Integers(column) = &*batch.columns[*column] else { return None };
-        Some(column)
+        (!self.has_empty_values(batch, *column)).then(|| &*batch.columns[*column])
+    }
+
+    /// A column whose integers determine the values of an expression, and what they stand for.
+    pub(crate) fn sorted_column(&self, id: ExprId) -> Option<(&'a IntegerColumn, Meaning)> {
+        if let Expr::Call(Op::Ordinal, arguments) = &self.program.0[id] {
+            return self
+                .column(arguments[0])?
+                .integers()
+                .map(|column| (column, column.meaning().ordinal()));
+        }
+        if let Column::Integers(column) = self.column(id)? {
+            Some((column, column.meaning()))
+        } else {
+            None
+        }
     }
 
     /// Keeps the selected rows whose integer in `column` is within `range`, which is not empty and lies within its bounds.
@@ -157,7 +281,13 @@ impl<'a> Evaluation<'a> {
             Input::Batch(batch),
         ) = (leaf, self.input)
         {
-            self.charge(batch.columns[*column].size_bytes())?;
+            let column = &*batch.columns[*column];
+            let bytes = if let Column::Keys(keys) = column {
+                keys.text_bytes()
+            } else {
+                column.size_bytes()
+            };
+            self.charge(bytes * self.rows() / batch.rows.max(1))?;
         }
         let rows = self.selection();
         Ok(match (leaf, self.input) {
@@ -165,10 +295,23 @@ impl<'a> Evaluation<'a> {
             (Expr::Column(column), Input::Rows(all)) => Vector::Values(
                 (0..self.rows()).map(|at| all[self.row(at)][*column].clone()).collect(),
             ),
-            (Expr::Column(column), Input::Batch(batch)) => match &*batch.columns[*column] {
-                Column::Integers(column) => Vector::Integers(Integers::of(column, rows)),
-                column => Vector::of_cells(column, rows, |cell| cell.value()),
-            },
+            (Expr::Column(column) | Expr::Spelling(column), Input::Batch(batch))
+                if self.has_empty_values(batch, *column) =>
+            {
+                Vector::of_cells(&batch.columns[*column], rows, |cell| match leaf {
+                    _ if cell.is_empty_text() => Value::text(""),
+                    Expr::Column(_) => cell.value(),
+                    _ => cell.spelling(),
+                })
+            }
+            (Expr::Column(column), Input::Batch(batch)) => {
+                Vector::of_column(&batch.columns[*column], rows)
+            }
+            (Expr::Spelling(column), Input::Batch(batch))
+                if batch.columns[*column].traits().are_texts =>
+            {
+                Vector::of_column(&batch.columns[*column], rows)
+            }
             (Expr::Spelling(column), Input::Batch(batch)) => {
                 Vector::of_cells(&batch.columns[*column], rows, |cell| cell.spelling())
             }
@@ -187,120 +330,116 @@ impl<'a> Evaluation<'a> {
 
     /// A comparison of a whole column with a constant, which needs no vector of the column.
     fn compare_in_place(&self, op: Op, arguments: &[ExprId]) -> Option<Vector> {
-        let (Op::Compare(comparison), None) = (op, &self.selection) else { return None };
+        let comparison = op.comparison().filter(|_| self.selection.is_none())?;
         let Expr::Constant(constant) = &self.program.0[arguments[1]] else { return None };
-        loops::compare_column(self.integer_column(arguments[0])?, comparison, constant)
+        let column = self
+            .column(arguments[0])
+            .filter(|column| comparisons::converts(op, column, constant))?;
+        comparisons::compare_column(column.integers()?, comparison, constant)
     }
 
-    fn call(&mut self, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {
-        if let Some(compared) = self.compare_in_place(op, arguments) {
-            return Ok(Rc::new(compared));
+    /// Such as `floor(x / 3600)`, whose quotient alone would have 18 places.
+    fn round_quotient(&mut self, op: Op, arguments: &[ExprId]) -> Result<Option<Vector>> {
+        let all = &self.program.0;
+        if let Op::Round(rounding) = op
+            && let (Expr::Call(Op::Divide, sides), Expr::Constant(places)) =
+                (&all[arguments[0]], &all[arguments[1]])
+            && let Expr::Constant(Value::Number(divisor)) = &all[sides[1]]
+        {
+            let dividend = self.vector(sides[0])?;
+            if !self.doubts.contains_key(&sides[0]) {
+                return Ok(arithmetic::rounded_quotient(&dividend, divisor, places, rounding)
+                    .map(Vector::Integers));
+            }
+        }
+        Ok(None)
+    }
+
+    fn call(&mut self, id: ExprId, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {
+        if let Some(result) =
+            self.round_quotient(op, arguments)?.or_else(|| self.compare_in_place(op, arguments))
+        {
+            return Ok(Rc::new(result));
         }
         let mut vectors = Vec::with_capacity(arguments.len());
         for argument in arguments {
             let vector = self.vector(*argument)?;
-            match (op, &*vector) {
-                (Op::And, Vector::Constant(Value::Bool(false)))
-                | (Op::Or, Vector::Constant(Value::Bool(true)))
-                | (
-                    Op::ToNumber | Op::CastNumber,
-                    Vector::Integers(Integers { meaning: Meaning::Scaled(_), .. }),
-                ) => return Ok(vector),
-                (Op::Coalesce, Vector::Integers(Integers { nulls: None, .. }))
-                    if vectors.is_empty() =>
-                {
-                    return Ok(vector);
+            let decides = match (op, &*vector) {
+                (Op::And | Op::Or, Vector::Constant(Value::Bool(holds))) => {
+                    *holds == (op == Op::Or) && !self.doubts.contains_key(argument)
                 }
-                _ => vectors.push(vector),
+                _ => vectors.is_empty() && loops::passes_on(op, &vector),
+            };
+            if decides {
+                return Ok(vector);
             }
+            vectors.push(vector);
         }
         let vectors: Vec<&Vector> = vectors.iter().map(Rc::as_ref).collect();
-        loops::apply(op, &vectors, self.rows())
-            .map_or_else(|| self.apply_scalar(op, &vectors), Ok)
-            .map(Rc::new)
+        let varies = vectors.iter().any(|vector| !matches!(vector, Vector::Constant(_)));
+        let result = if varies { loops::apply(op, &vectors, self.rows()) } else { None };
+        result.map_or_else(|| self.apply_scalar(id, op, &vectors, None), Ok).map(Rc::new)
     }
 
-    fn apply_scalar(&mut self, op: Op, vectors: &[&Vector]) -> Result<Vector> {
-        let (rows, mut arguments, mut varying) =
-            (self.rows(), vec![Value::Null; vectors.len()], Vec::new());
+    /// With a `set`, the second argument is taken from that.
+    fn apply_scalar(
+        &mut self,
+        id: ExprId,
+        op: Op,
+        vectors: &[&Vector],
+        set: Option<&Set>,
+    ) -> Result<Vector> {
+        let (rows, mut varying) = (self.rows(), Vec::new());
+        let mut arguments = vec![Value::Null; vectors.len() + usize::from(set.is_some())];
         for (at, vector) in vectors.iter().enumerate() {
-            match vector {
+            match vector.loaded() {
                 Vector::Constant(value) => arguments[at] = value.clone(),
-                _ => varying.push((at, *vector)),
+                other => varying.push((at, other)),
             }
         }
-        let mut apply = |values: &mut dyn Iterator<Item = (usize, Value)>| {
-            values.for_each(|(at, value)| arguments[at] = value);
-            self.charge(op.cost(&arguments)).map(|()| op.apply(&arguments))
+        // Where values repeat, each different one is computed once.
+        let (codes, different) = match varying[..] {
+            [(_, Vector::Coded(codes, values))] => (Some(codes.clone()), Cow::from(values)),
+            [(_, vector @ Vector::Integers(integers))]
+                if let Some((codes, firsts)) = integers.coded() =>
+            {
+                (Some(codes), firsts.into_iter().map(|row| vector.get(row).into_owned()).collect())
+            }
+            _ => (None, Cow::default()),
         };
-        if let [(at, Vector::Coded(codes, values))] = varying[..] {
-            let results =
-                values.iter().map(|value| apply(&mut std::iter::once((at, value.clone()))));
-            return Ok(Vector::Coded(codes.clone(), results.collect::<Result<_>>()?));
-        }
-        let mut of_row = |row| {
-            apply(&mut varying.iter().map(|(at, vector)| (*at, vector.get(row).into_owned())))
-        };
-        if let [(_, Vector::Integers(integers))] = varying[..]
-            && let Some((codes, firsts)) = integers.coded()
-        {
-            return Ok(Vector::Coded(
-                codes,
-                firsts.into_iter().map(of_row).collect::<Result<_>>()?,
-            ));
-        }
-        if varying.is_empty() {
-            of_row(0).map(Vector::Constant)
+        let count = if codes.is_some() {
+            different.len()
+        } else if varying.is_empty() {
+            1
         } else {
-            (0..rows).map(of_row).collect::<Result<_>>().map(Vector::Values)
+            rows
+        };
+        let (mut results, mut doubts) = (Vec::with_capacity(count), Vec::new());
+        for at in 0..count {
+            for (position, vector) in &varying {
+                arguments[*position] =
+                    different.get(at).map_or_else(|| vector.get(at).into_owned(), Value::clone);
+            }
+            if let Some(set) = set {
+                arguments[1] = set.nearest(&arguments[0]).clone();
+            }
+            self.charge(op.cost(&arguments))?;
+            results.push(op.apply(&arguments));
+            if let Some((topic, value)) = doubt(op, &arguments) {
+                doubts.resize(count, None);
+                doubts[at] = Some(Rc::new(Remark { subject: id, topic, value: value.clone() }));
+            }
         }
-    }
-}
-
-/// The first `rows` positions, without the ascending `hidden` ones.
-fn without(hidden: &[u16], rows: u16) -> Vec<u16> {
-    let (mut kept, mut start) = (Vec::with_capacity(rows.into()), 0);
-    for end in hidden.iter().copied().chain([rows]) {
-        kept.extend(start..end);
-        start = end + 1;
-    }
-    kept
-}
-
-/// For each byte, the positions of its set bits, and their number.
-static OFFSETS: [([u16; 8], usize); 256] = {
-    let (mut table, mut at) = ([([0; 8], 0); 256], 0);
-    while at < 256 * 8 {
-        let (byte, bit) = (at / 8, at % 8);
-        if byte >> bit & 1 == 1 {
-            table[byte].0[table[byte].1] = bit as u16;
-            table[byte].1 += 1;
+        if !doubts.is_empty() {
+            let of_row = |row: usize| {
+                doubts[codes.as_ref().map_or(row % count, |codes| codes[row].into())].clone()
+            };
+            self.doubts.insert(id, (0..rows).map(of_row).collect());
         }
-        at += 1;
+        Ok(match codes {
+            Some(codes) => Vector::Coded(codes, results),
+            None if varying.is_empty() => Vector::Constant(results.swap_remove(0)),
+            None => Vector::Values(results),
+        })
     }
-    table
-};
-
-/// The positions of `wanted`, which is one bit. It takes eight at once, without a branch that the data could mislead.
-fn positions(truths: &[u8], wanted: u8) -> Vec<u16> {
-    let (mut found, mut count) = (vec![0_u16; truths.len()], 0);
-    let all = u64::from_le_bytes([wanted; 8]);
-    let (runs, rest) = truths.as_chunks();
-    for (run, first) in runs.iter().zip((0_u16..).step_by(8)) {
-        let ones = (u64::from_le_bytes(*run) & all) >> wanted.trailing_zeros();
-        // The product has one bit of each byte in its highest byte.
-        let (offsets, hits) = &OFFSETS[(ones.wrapping_mul(0x0102_0408_1020_4080) >> 56) as usize];
-        let next: &mut [u16; 8] =
-            found[count..].first_chunk_mut().expect("no more were found than passed");
-        for at in 0..8 {
-            next[at] = first | offsets[at];
-        }
-        count = count.wrapping_add(*hits);
-    }
-    for (at, bits) in (8 * runs.len()..).zip(rest) {
-        found[count] = at as u16;
-        count += usize::from(*bits == wanted);
-    }
-    found.truncate(count);
-    found
 }

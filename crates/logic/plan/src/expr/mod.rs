@@ -1,18 +1,28 @@
 //! Expressions, and their evaluation for a batch.
 
+mod arithmetic;
+mod comparisons;
+mod doubts;
 mod evaluation;
 mod loops;
 mod op;
 mod pattern;
+mod positions;
 mod program;
+mod review;
+mod set;
 #[cfg(test)]
 mod tests;
 mod text;
+mod time_loops;
 mod vector;
 
+pub use comparisons::compare_column;
 pub use evaluation::{Evaluation, Input};
-pub use loops::compare_column;
 pub use op::{Comparison, Op};
 pub use pattern::Pattern;
 pub use program::{Expr, ExprId, External, ExternalFunction, Program};
-pub use vector::{Integers, Vector};
+pub use review::{Checks, TextOrder};
+pub(crate) use review::{Review, Role};
+pub use set::Set;
+pub use vector::{Integers, Stored, Vector, Wide};

@@ -2,7 +2,8 @@
 
 use super::pattern::Pattern;
 use super::text;
-use crate::value::{Exact, Interval, Rounding, Time, TimeUnit, Value};
+use crate::batch::array_length;
+use crate::value::{Exact, Interval, Rounding, TextKind, Time, TimeFormat, TimeUnit, Value};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -33,6 +34,11 @@ impl Comparison {
         }
     }
 
+    /// Whether it is `=` or `<>`.
+    pub fn is_equality(self) -> bool {
+        matches!(self, Self::Equal | Self::NotEqual)
+    }
+
     /// The operator for exchanged sides.
     pub fn flipped(self) -> Self {
         match self {
@@ -56,6 +62,7 @@ pub enum Op {
     /// Pairs of a condition and its result, and then the result if none holds.
     Case,
     Coalesce,
+    /// Two texts compare by their bytes.
     Compare(Comparison),
     /// Of numbers, or of a date and days.
     Add,
@@ -92,15 +99,58 @@ pub enum Op {
     /// `LIKE` with this escape character.
     LikeEscaped(u8),
     StartsWith,
+    /// Like `Compare`, with a remark where a reader may expect another result.
+    CompareChecked(Comparison),
+    /// The same, but two texts compare as the times that they spell, and are ordered as the numbers that they spell.
+    CompareTyped(Comparison),
+    /// See [`Value::ordinal`].
+    Ordinal,
+    /// Like `Length`, with a remark on an array.
+    LengthChecked,
+    ArrayLength,
+    /// A text, and its [`TimeFormat`].
+    ParseTime,
 }
 
 impl Op {
-    /// The first format of plans that has it.
-    pub(crate) fn format(self) -> u8 {
+    /// Whether the first format of plans has it.
+    pub fn is_in_first_format(self) -> bool {
+        !matches!(
+            self,
+            Self::LikeEscaped(_)
+                | Self::StartsWith
+                | Self::CompareChecked(_)
+                | Self::CompareTyped(_)
+                | Self::Ordinal
+                | Self::LengthChecked
+                | Self::ArrayLength
+                | Self::ParseTime
+        )
+    }
+
+    /// Its operator, if it compares.
+    pub fn comparison(self) -> Option<Comparison> {
         match self {
-            Self::LikeEscaped(_) | Self::StartsWith => 2,
-            _ => 1,
+            Self::Compare(own) | Self::CompareChecked(own) | Self::CompareTyped(own) => Some(own),
+            _ => None,
         }
+    }
+
+    /// How a comparison orders two values that are not null.
+    pub(super) fn order(self, a: &Value, b: &Value) -> Option<Ordering> {
+        let (Self::CompareTyped(comparison), Value::Text(left), Value::Text(right)) = (self, a, b)
+        else {
+            return a.compare(b);
+        };
+        Some(match Time::parse(right).and_then(|right| Some((Time::parse(left)?, right))) {
+            Some((left, right)) => left.micros().cmp(&right.micros()),
+            // The versions 1.10 and 1.1 differ.
+            None if comparison.is_equality() => left.cmp(right),
+            None => match (TextKind::of(left), TextKind::of(right)) {
+                (TextKind::Number(left), TextKind::Number(right)) => left.cmp(&right),
+                _ => left.cmp(right),
+            },
+        })
     }
 
     /// What it matches its first argument with, if `second` is a valid pattern or prefix for it.
@@ -119,6 +169,9 @@ impl Op {
             Self::And | Self::Or | Self::Coalesce => count > 0,
             Self::Case => count % 2 == 1,
             Self::Compare(_)
+            | Self::CompareChecked(_)
+            | Self::CompareTyped(_)
+            | Self::ParseTime
             | Self::Add
             | Self::Subtract
             | Self::Multiply
@@ -176,7 +229,9 @@ impl Op {
             {
                 (text.heap_bytes() + 16) * pattern.len().div_ceil(2)
             }
-            (Self::Compare(_), [Value::Text(a), Value::Text(b)]) => a.len().min(b.len()),
+            (_, [Value::Text(a), Value::Text(b)]) if self.comparison().is_some() => {
+                a.len().min(b.len())
+            }
             _ => arguments.iter().map(Value::heap_bytes).sum(),
         }
     }
@@ -193,13 +248,17 @@ impl Op {
                 Some(self.apply(arguments))
             }
             Self::Not => Some(Value::Bool(!arguments[0].to_bool()?)),
-            Self::Compare(comparison) => match (arguments[0].compare(&arguments[1]), comparison) {
-                (Some(order), _) => Some(Value::Bool(comparison.holds(order))),
-                (None, Comparison::Equal | Comparison::NotEqual) => {
-                    Some(Value::Bool(comparison == Comparison::NotEqual))
+            Self::Compare(comparison)
+            | Self::CompareChecked(comparison)
+            | Self::CompareTyped(comparison) => {
+                match (self.order(&arguments[0], &arguments[1]), comparison) {
+                    (Some(order), _) => Some(Value::Bool(comparison.holds(order))),
+                    (None, Comparison::Equal | Comparison::NotEqual) => {
+                        Some(Value::Bool(comparison == Comparison::NotEqual))
+                    }
+                    (None, _) => None,
                 }
-                (None, _) => None,
-            },
+            }
             Self::Add | Self::Subtract => match number(0).zip(number(1)) {
                 Some((a, b)) => computed(a.plus(&if self == Self::Add { b } else { b.negated() })),
                 None => count_days(&arguments[0], &arguments[1], self == Self::Add),
@@ -213,15 +272,18 @@ impl Op {
                 (number(1)? < number(0)? && number(0)? < number(2)?).then(|| arguments[0].clone())
             }
             Self::ToNumber => number(0).map(Value::Number),
-            Self::CastNumber => number(0)
-                .map(Value::Number)
-                .or_else(|| Some(u64::from(arguments[0].to_bool()?).into())),
+            Self::CastNumber => arguments[0]
+                .to_number_or_bit()
+                .or_else(|| Exact::parse(text(0)?.trim_ascii()))
+                .map(Value::Number),
             Self::CastBool => {
                 arguments[0].to_bool().or_else(|| Some(number(0)?.sign().is_ne())).map(Value::Bool)
             }
             Self::CastText => text(0).map(Value::Text),
-            Self::CastDate => Time::of_days(time()?.days()).map(Value::Time),
-            Self::CastTimestamp => Time::of_micros(time()?.micros()).map(Value::Time),
+            Self::CastDate => Time::of_days(cast_time(&arguments[0])?.days()).map(Value::Time),
+            Self::CastTimestamp => {
+                Time::of_micros(cast_time(&arguments[0])?.micros()).map(Value::Time)
+            }
             Self::FromEpoch => {
                 let micros =
                     number(0)?.times(&Exact::new(1_000_000, 0)).rounded(0, Rounding::Nearest);
@@ -239,7 +301,14 @@ impl Op {
                 (parts[0].len() + parts[1].len() <= VALUE_BYTES_MAX)
                     .then(|| Value::Text(parts.concat().into()))
             }
-            Self::Length => Some((text::starts(&text(0)?).count() as u64).into()),
+            Self::Ordinal => Some(arguments[0].ordinal()),
+            Self::ArrayLength => array_length(&text(0)?).map(Value::from),
+            Self::ParseTime => {
+                Some(Value::Time(TimeFormat::new(&text(1)?).ok()?.parse(&text(0)?)?.instant()))
+            }
+            Self::Length | Self::LengthChecked => {
+                Some((text::starts(&text(0)?).count() as u64).into())
+            }
             Self::Lower | Self::Upper => {
                 Some(Value::Text(text::with_case(&text(0)?, self == Self::Upper).into()))
             }
@@ -254,6 +323,19 @@ impl Op {
             }
         }
     }
+}
+
+/// A cast also takes spaces around a time, and a date such as `2024-1-5` or `2024/01/05`.
+fn cast_time(value: &Value) -> Option<Time> {
+    value.to_time().or_else(|| {
+        let text = value.to_text()?;
+        let text = std::str::from_utf8(&text).ok()?.trim();
+        let (date, clock) = text.split_at(text.find([' ', 'T']).unwrap_or(text.len()));
+        let [year, month, day] = Vec::from_iter(date.splitn(3, ['-', '/']))[..] else {
+            return None;
+        };
+        Time::parse(format!("{year}-{month:0>2}-{day:0>2}{clock}").as_bytes())
+    })
 }
 
 /// `AND` if false is `decisive`, otherwise `OR`.

@@ -1,6 +1,7 @@
 //! Expressions as a flat list, in which each refers to earlier ones.
 
-use super::op::Op;
+use super::op::{Comparison, Op};
+use super::set::Set;
 use super::vector::Vector;
 use crate::batch::Batch;
 use crate::error::{PlanError, Result, require};
@@ -34,9 +35,27 @@ pub enum Expr {
     },
     /// An operation on earlier expressions.
     Call(Op, Vec<ExprId>),
+    /// Whether an earlier expression equals one of the constants, by this comparison.
+    In(Op, ExprId, Set),
     /// Cannot be sent, and so stays the last variant.
     #[serde(skip)]
     External(External),
+}
+
+impl Expr {
+    /// The expressions that it is computed of.
+    pub fn arguments(&self) -> &[ExprId] {
+        match self {
+            Self::Call(_, arguments) => arguments,
+            Self::In(_, argument, _) => std::slice::from_ref(argument),
+            _ => &[],
+        }
+    }
+
+    /// The column, if it is a field as a value or as text.
+    pub fn field(&self) -> Option<usize> {
+        if let Self::Column(column) | Self::Spelling(column) = self { Some(*column) } else { None }
+    }
 }
 
 /// A function of stored cells that a front end defines, because its rules are not those of SQL.
@@ -96,6 +115,13 @@ impl Program {
                 Expr::Constant(_) | Expr::External(_) => {}
                 Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
                     require(*column < columns, "an unknown column")?
+                }
+                Expr::In(op, argument, _) => {
+                    require(
+                        op.comparison() == Some(Comparison::Equal) && *argument < depths.len(),
+                        "wrong arguments",
+                    )?;
+                    depth = depths[*argument] + 1;
                 }
                 Expr::Call(op, arguments) => {
                     require(

@@ -1,8 +1,9 @@
 //! The evaluation of batches against the scalar functions.
 
-use super::{Comparison, Evaluation, Expr, Input, Op, Pattern, Program};
-use crate::batch::{Batch, Cell, Column};
-use crate::value::Value;
+use super::doubts::doubt;
+use super::{Comparison, Evaluation, Expr, Input, Op, Pattern, Program, Set};
+use crate::batch::{Batch, Cell, Cells, Column, UuidColumn};
+use crate::value::{Interval, Rounding, TimeUnit, Value};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
@@ -30,31 +31,124 @@ const CELLS: &[&str] = &[
     "\"2024-03-01\"",
     "\"2024-02-29T12:00\"",
 ];
-const OPS: &[Op] = &[
-    Op::And,
-    Op::Or,
-    Op::Not,
-    Op::IsNull,
-    Op::Case,
-    Op::Coalesce,
-    Op::Add,
-    Op::Subtract,
-    Op::Multiply,
-    Op::Divide,
-    Op::ToNumber,
-    Op::CastTimestamp,
-    Op::Compare(Comparison::Equal),
-    Op::Compare(Comparison::NotEqual),
-    Op::Compare(Comparison::Less),
-    Op::Compare(Comparison::LessOrEqual),
-    Op::Compare(Comparison::Greater),
-    Op::Compare(Comparison::GreaterOrEqual),
+/// Cells that become one kind of column together.
+const FAMILIES: &[&[&str]] = &[
+    CELLS,
+    &["0", "1", "2", "3", "7", "100", "3600", "-7", "0.5", "2.25", "1709251199", "null"],
+    &[r#""8.5""#, r#""8.50""#, r#""100.5""#, r#""-3""#, r#""7""#, r#""1""#, "7", r#""""#],
+    &["0.30000000000000004", "1.5e-7", "-123.45678901234568", r#""2.5E-08""#, "7", "0.5", "null"],
+    &[
+        r#""2024-02-29T23:59:59.999Z""#,
+        r#""2024-03-01T01:00:00+01:00""#,
+        r#""2024-03-01 00:00:00""#,
+        r#""1969-12-31T23:59:59.123456789Z""#,
+        r#""9999-12-31T23:30Z""#,
+        "null",
+    ],
+    &[r#""2024-02-29""#, r#""2024-03-01""#, r#""0001-01-01""#, "null"],
+    &[
+        r#""00000000-0000-0000-0000-000000000000""#,
+        r#""9b2e0c1a-52f4-4c1e-8a77-0123456789ab""#,
+        "null",
+    ],
+    &[
+        r#""a""#,
+        r#""b""#,
+        r#""N/A""#,
+        r#""007""#,
+        r#""7""#,
+        r#""t""#,
+        r#""true""#,
+        r#""12e4""#,
+        r#""1/2/2024""#,
+        r#""""#,
+    ],
 ];
 
-fn column() -> impl Strategy<Value = Vec<Cell<'static>>> {
-    let cell = |text: &'static str| Cell::Json(text.as_bytes());
-    prop::collection::vec(select(CELLS).prop_map(cell), 1..4)
+fn ops() -> Vec<Op> {
+    use Comparison::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual};
+    use TimeUnit::{Day, Epoch, Hour, Minute, Month, Second, Week};
+    let mut ops = vec![
+        Op::And,
+        Op::Or,
+        Op::Not,
+        Op::IsNull,
+        Op::Case,
+        Op::Coalesce,
+        Op::Add,
+        Op::Subtract,
+        Op::Multiply,
+        Op::Divide,
+        Op::Remainder,
+        Op::Within,
+    ];
+    ops.extend([
+        Op::ToNumber,
+        Op::CastNumber,
+        Op::CastText,
+        Op::CastDate,
+        Op::CastTimestamp,
+        Op::FromEpoch,
+        Op::Ordinal,
+        Op::Extract(Epoch),
+    ]);
+    ops.extend(ROUNDINGS.map(Op::Round));
+    ops.extend(ops.clone());
+    for unit in [Month, Week, Day, Hour, Minute, Second] {
+        ops.extend([
+            Op::Extract(unit),
+            Op::Truncate(unit),
+            Op::Shift(Interval::default().plus(1, unit).expect("a length")),
+        ]);
+    }
+    for comparison in [Equal, NotEqual, Less, LessOrEqual, Greater, GreaterOrEqual] {
+        ops.extend([Op::Compare, Op::CompareChecked, Op::CompareTyped].map(|op| op(comparison)));
+    }
+    ops
+}
+
+const ROUNDINGS: [Rounding; 3] = [Rounding::Nearest, Rounding::Floor, Rounding::Ceiling];
+
+fn cell(family: &'static [&'static str]) -> impl Strategy<Value = Cell<'static>> {
+    select(family).prop_map(|text| Cell::Json(text.as_bytes()))
+}
+
+fn column(family: &'static [&'static str]) -> impl Strategy<Value = Vec<Cell<'static>>> {
+    prop::collection::vec(cell(family), 1..4)
         .prop_flat_map(|few| prop::collection::vec(select(few), ROWS))
+}
+
+/// Two columns and a constant, which are often of one family.
+fn input() -> impl Strategy<Value = ([Vec<Cell<'static>>; 2], Value)> {
+    (select(FAMILIES), select(FAMILIES), any::<[bool; 3]>()).prop_flat_map(
+        |(own, other, [a, b, converts])| {
+            let constant = cell(if b { own } else { other })
+                .prop_map(move |cell| if converts { cell.value().ordinal() } else { cell.value() });
+            ([column(own), column(if a { own } else { other })], constant)
+        },
+    )
+}
+
+/// With so few rows, only a repeated cell would make a dictionary. The first column has the form that many different ones get.
+fn batch_of(columns: &[Vec<Cell<'_>>], hidden: Vec<u16>) -> Batch {
+    let column = |(at, cells): (usize, &Vec<Cell<'_>>)| {
+        let cells: Cells = cells.iter().copied().collect();
+        Arc::new(match Column::of(&cells) {
+            Column::Dictionary { .. } if at == 0 => {
+                UuidColumn::of(&cells).map_or(Column::Cells(cells), Column::Uuids)
+            }
+            column => column,
+        })
+    };
+    Batch { rows: ROWS, columns: columns.iter().enumerate().map(column).collect(), hidden }
+}
+
+fn last_values(program: &Program, column: &[Cell<'_>]) -> Vec<Value> {
+    let batch = batch_of(&[column.to_vec()], Vec::new());
+    let vector = Evaluation::new(program, Input::Batch(&batch), 0..ROWS)
+        .vector(program.0.len() - 1)
+        .expect("little work");
+    (0..ROWS).map(|row| vector.get(row).into_owned()).collect()
 }
 
 fn is_like(text: &[char], pattern: &[char]) -> bool {
@@ -76,12 +170,11 @@ proptest! {
 
     #[test]
     fn typed_loops_agree_with_the_scalar_functions(
-        columns in [column(), column()],
-        constant in select(CELLS),
-        calls in prop::collection::vec((select(OPS), any::<[usize; 3]>()), 1..10),
+        (columns, constant) in input(),
+        first in select(&[0, 0, 3]),
+        calls in prop::collection::vec((select(ops()), any::<[usize; 3]>()), 1..10),
         hidden in prop::collection::btree_set(0..ROWS as u16, 0..2),
     ) {
-        let constant = Cell::Json(constant.as_bytes()).value();
         let mut program = Program(vec![Expr::Column(0), Expr::Column(1), Expr::Constant(constant.clone())]);
         let mut expected: Vec<Vec<Value>> = (0..ROWS).map(|row| vec![columns[0][row].value(), columns[1][row].value(), constant.clone()]).collect();
         for (op, picks) in calls {
@@ -90,14 +183,40 @@ proptest! {
             expected.iter_mut().for_each(|row| row.push(op.apply(&Vec::from_iter(arguments.iter().map(|id| row[*id].clone())))));
             program.push(Expr::Call(op, arguments));
         }
-        let columns = columns.map(|cells| Arc::new(Column::of(&cells.into_iter().collect()))).into();
-        let batch = Batch { rows: ROWS, columns, hidden: Vec::from_iter(hidden) };
+        let batch = batch_of(&columns, Vec::from_iter(hidden));
         for condition in [None, Some(3)] {
-            let (mut evaluation, _) = Evaluation::filtered(&program, Input::Batch(&batch), condition)?;
+            let mut evaluation = Evaluation::new(&program, Input::Batch(&batch), first..ROWS);
+            evaluation.filter(condition)?;
             let vectors = evaluation.vectors(&Vec::from_iter(0..program.0.len()))?;
             let found: Vec<Vec<Value>> = (0..evaluation.rows()).map(|at| vectors.iter().map(|vector| vector.get(at).into_owned()).collect()).collect();
-            let visible = batch.visible().map(|row| expected[usize::from(row)].clone());
+            for (id, expr) in program.0.iter().enumerate() {
+                for (at, row) in found.iter().enumerate() {
+                    let Expr::Call(op, arguments) = expr else { continue };
+                    let has_doubt = doubt(*op, &Vec::from_iter(arguments.iter().map(|id| row[*id].clone()))).is_some();
+                    prop_assert!(!has_doubt || evaluation.doubts.get(&id).is_some_and(|all| all[at].is_some()), "a loop hides a doubt: {:?} of {:?}", expr, row);
+                }
+            }
+            let visible = batch.visible().filter(|row| usize::from(*row) >= first).map(|row| expected[usize::from(row)].clone());
             prop_assert_eq!(found, Vec::from_iter(visible.filter(|row| condition.is_none_or(|id| row[id].to_bool() == Some(true)))));
+        }
+    }
+
+    #[test]
+    fn rounded_quotient_is_that_of_two_steps(cells in select(&FAMILIES[..3]).prop_flat_map(column), divisor in cell(FAMILIES[1]), places in 0..3_u64, rounding in select(&ROUNDINGS)) {
+        let leaves = [Expr::Column(0), Expr::Constant(divisor.value()), Expr::Constant(places.into())];
+        let program = Program([&leaves[..], &[Expr::Call(Op::Divide, vec![0, 1]), Expr::Call(Op::Round(rounding), vec![3, 2])]].concat());
+        let expected = cells.iter().map(|cell| Op::Round(rounding).apply(&[Op::Divide.apply(&[cell.value(), divisor.value()]), places.into()]));
+        prop_assert_eq!(last_values(&program, &cells), Vec::from_iter(expected));
+    }
+
+    #[test]
+    fn set_finds_what_comparisons_find(cells in select(FAMILIES).prop_flat_map(column), constants in prop::collection::vec((select(FAMILIES.concat()), any::<bool>()), 20..40)) {
+        let constants = constants.iter().map(|(text, converts)| (Cell::Json(text.as_bytes()).value(), converts));
+        let constants = Vec::from_iter(constants.map(|(value, converts)| if *converts { value.ordinal() } else { value }));
+        let op = Op::CompareTyped(Comparison::Equal);
+        for set in Set::divide(&Vec::from_iter(&constants)).0 {
+            let any = |cell: &Cell<'_>| Op::Or.apply(&Vec::from_iter(set.values().iter().map(|value| op.apply(&[cell.value(), value.clone()]))));
+            prop_assert_eq!(last_values(&Program(vec![Expr::Column(0), Expr::In(op, 0, set.clone())]), &cells), Vec::from_iter(cells.iter().map(any)));
         }
     }
 

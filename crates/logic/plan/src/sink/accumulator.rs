@@ -2,6 +2,7 @@
 
 use super::limits::COUNT_MAX;
 use super::sketches::{Distinct, Quantiles, Reach};
+use super::value_set::ValueSet;
 use crate::error::{PlanError, Result};
 use crate::expr::ExprId;
 use crate::value::{Exact, Value, tuple};
@@ -27,6 +28,32 @@ pub enum Function {
     ApproxCountDistinct,
     /// In millionths.
     ApproxQuantile(u32),
+    /// Like `Min`, but values are compared by their [ordinals](Value::ordinal) first.
+    MinTyped,
+    MaxTyped,
+    /// Like `CountDistinct`, with a smaller and quicker state.
+    CountSet,
+}
+
+impl Function {
+    /// What stands for it in the first format of plans.
+    pub fn in_first_format(self) -> Self {
+        match self {
+            Self::MinTyped => Self::Min,
+            Self::MaxTyped => Self::Max,
+            Self::CountSet => Self::CountDistinct,
+            other => other,
+        }
+    }
+
+    /// Whether it returns the least or the greatest value.
+    pub fn is_extreme(self) -> bool {
+        matches!(self.in_first_format(), Self::Min | Self::Max)
+    }
+
+    pub(super) fn is_min(self) -> bool {
+        self.in_first_format() == Self::Min
+    }
 }
 
 /// A function of an expression.
@@ -62,6 +89,41 @@ pub(super) enum Accumulator {
     Values(Box<Occurrences>),
     Distinct(Box<Distinct>),
     Quantiles(Box<Quantiles>),
+    Ranked(Box<Ranked>),
+    Set(Box<ValueSet>),
+}
+
+/// The value with the best ordinal.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Ranked {
+    ordinal: Value,
+    /// Null if it is the ordinal, which a long text would otherwise be sent beside.
+    value: Value,
+    /// How many ordinals were not numbers.
+    others: u64,
+}
+
+impl Ranked {
+    #[inline]
+    fn offer(
+        &mut self,
+        function: Function,
+        ordinal: Value,
+        others: u64,
+        value: impl FnOnce() -> Value,
+    ) {
+        self.others += others;
+        if !is_better(function, &self.ordinal, &ordinal) {
+            let value = Some(value()).filter(|value| *value != ordinal).unwrap_or(Value::Null);
+            // Of equal ones, a number or a time itself wins.
+            if ordinal != self.ordinal
+                || value.is_null()
+                || (!self.value.is_null() && is_better(function, &value, &self.value))
+            {
+                (self.ordinal, self.value) = (ordinal, value);
+            }
+        }
+    }
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -100,21 +162,53 @@ impl Occurrences {
 fn is_better(function: Function, value: &Value, best: &Value) -> bool {
     match [value, best].map(|value| matches!(value, Value::Number(_))) {
         [is_number, other] if is_number != other => is_number,
-        _ if function == Function::Min => value < best,
+        _ if function.is_min() => value < best,
         _ => value > best,
     }
 }
 
 impl Accumulator {
+    /// The state after so many values of one type, of which `value` is the best.
+    pub fn of_extreme(function: Function, value: Value, count: u64) -> Self {
+        let others = |value: &Value| if let Value::Number(_) = value { 0 } else { count };
+        if let Function::Min | Function::Max = function {
+            let others = others(&value);
+            return Self::Extreme(Box::new((value, others)));
+        }
+        let ordinal = value.ordinal();
+        let value = if value == ordinal { Value::Null } else { value };
+        Self::Ranked(Box::new(Ranked { others: others(&ordinal), ordinal, value }))
+    }
+
+    /// Adds a value of a typed extreme by its ordinal. Most values are then not needed.
+    #[inline]
+    pub fn rank(&mut self, function: Function, ordinal: Value, value: impl FnOnce() -> Value) {
+        let others = u64::from(!matches!(ordinal, Value::Number(_)));
+        match self {
+            Self::Ranked(ranked) => ranked.offer(function, ordinal, others, value),
+            _ => *self = Self::of_extreme(function, value(), 1),
+        }
+    }
+
+    /// The state of [`Function::CountSet`].
+    #[inline]
+    pub fn set(&mut self) -> &mut ValueSet {
+        if !matches!(self, Self::Set(_)) {
+            *self = Self::Set(Box::default());
+        }
+        let Self::Set(set) = self else { unreachable!("it was just made a set") };
+        set
+    }
+
     pub fn of_summary(function: Function, summary: &Summary) -> Option<Self> {
         let extreme = |bound: &Option<Exact>| {
-            Some(Self::Extreme(Box::new((Value::Number(bound.clone()?), 0))))
+            Some(Self::of_extreme(function, Value::Number(bound.clone()?), 1))
         };
         match function {
             Function::Count => Some(Self::Count(summary.rows)),
             Function::Sum => summary.sum.clone().map(Self::Sum),
-            Function::Min => extreme(&summary.min),
-            Function::Max => extreme(&summary.max),
+            Function::Min | Function::MinTyped => extreme(&summary.min),
+            Function::Max | Function::MaxTyped => extreme(&summary.max),
             Function::Stddev => Some(Self::Moments(Box::new((
                 summary.rows,
                 summary.sum.clone()?,
@@ -130,7 +224,10 @@ impl Accumulator {
             *self = match function {
                 Function::Count => Self::Count(0),
                 Function::Sum => Self::Sum(Exact::ZERO),
-                Function::Min | Function::Max => Self::Extreme(Box::new((value.clone(), 0))),
+                Function::Min | Function::Max | Function::MinTyped | Function::MaxTyped => {
+                    Self::of_extreme(function, value.clone(), 0)
+                }
+                Function::CountSet => Self::Set(Box::default()),
                 Function::Stddev => Self::Moments(Box::new((0, Exact::ZERO, Exact::ZERO))),
                 Function::CountDistinct | Function::Median => Self::Values(Box::default()),
                 Function::ApproxCountDistinct => Self::Distinct(Box::default()),
@@ -155,6 +252,8 @@ impl Accumulator {
             (Self::Moments(sums), Value::Number(number)) => {
                 **sums = (sums.0 + 1, sums.1.plus(number), sums.2.plus(&number.times(number)))
             }
+            (own @ Self::Ranked(_), _) => own.rank(function, value.ordinal(), || value.clone()),
+            (Self::Set(set), _) => set.add(value, buffer),
             (Self::Values(values), _) => values.add(buffer, 1),
             (Self::Distinct(sketch), _) => sketch.add(&buffer[..]),
             (Self::Quantiles(sketch), Value::Number(number)) => drop(sketch.add(number.to_f64())),
@@ -180,6 +279,11 @@ impl Accumulator {
             (Self::Values(own), Self::Values(other)) => {
                 other.counts.iter().for_each(|(value, count)| own.add(value, *count))
             }
+            (Self::Ranked(own), Self::Ranked(other)) => {
+                let Ranked { ordinal, value, others } = *other;
+                own.offer(function, ordinal, others, || value);
+            }
+            (Self::Set(own), Self::Set(other)) => own.merge(*other),
             (Self::Distinct(own), Self::Distinct(other)) => own.merge(&other),
             (Self::Quantiles(own), Self::Quantiles(other)) => {
                 own.merge(&other).map_err(PlanError::Malformed)?
@@ -194,9 +298,13 @@ impl Accumulator {
         match (self, function) {
             (Self::Empty, _)
             | (Self::Sum(_), Function::Sum)
+            | (Self::Set(_), Function::CountSet)
             | (Self::Distinct(_), Function::ApproxCountDistinct) => true,
             (Self::Count(count), Function::Count) => *count <= COUNT_MAX,
             (Self::Extreme(extreme), Function::Min | Function::Max) => extreme.1 <= COUNT_MAX,
+            (Self::Ranked(ranked), Function::MinTyped | Function::MaxTyped) => {
+                ranked.others <= COUNT_MAX
+            }
             (Self::Moments(sums), Function::Stddev) => sums.0 <= COUNT_MAX,
             (Self::Values(values), Function::CountDistinct | Function::Median) => {
                 values.bytes
@@ -211,6 +319,9 @@ impl Accumulator {
 
     /// States of about `bytes_max` bytes that merge into this one.
     pub fn split(self, bytes_max: usize) -> Vec<Self> {
+        if let Self::Set(set) = self {
+            return set.split(bytes_max).into_iter().map(|part| Self::Set(part.into())).collect();
+        }
         let Self::Values(values) = self else { return vec![self] };
         let mut parts: Vec<Box<Occurrences>> = Vec::new();
         for (value, count) in values.counts {
@@ -229,6 +340,10 @@ impl Accumulator {
             Self::Sum(sum) => sum.heap_bytes(),
             Self::Extreme(extreme) => size_of_val(&**extreme) + extreme.0.heap_bytes(),
             Self::Moments(sums) => size_of_val(&**sums) + sums.1.heap_bytes() + sums.2.heap_bytes(),
+            Self::Ranked(ranked) => {
+                size_of::<Ranked>() + ranked.ordinal.heap_bytes() + ranked.value.heap_bytes()
+            }
+            Self::Set(set) => set.size_bytes(),
             // The first node of the tree is allocated as a whole.
             Self::Values(values) => 6 * ENTRY_BYTES + values.bytes,
             Self::Distinct(sketch) => sketch.size_bytes(),
@@ -240,6 +355,7 @@ impl Accumulator {
     pub fn left_out(&self) -> u64 {
         match self {
             Self::Extreme(extreme) if matches!(extreme.0, Value::Number(_)) => extreme.1,
+            Self::Ranked(ranked) if matches!(ranked.ordinal, Value::Number(_)) => ranked.others,
             _ => 0,
         }
     }
@@ -248,11 +364,17 @@ impl Accumulator {
         match (self, function) {
             (
                 Self::Empty,
-                Function::Count | Function::CountDistinct | Function::ApproxCountDistinct,
+                Function::Count
+                | Function::CountSet
+                | Function::CountDistinct
+                | Function::ApproxCountDistinct,
             ) => 0.into(),
             (Self::Count(count), _) => (*count).into(),
             (Self::Sum(sum), _) => Value::Number(sum.clone()),
             (Self::Extreme(extreme), _) => extreme.0.clone(),
+            (Self::Ranked(ranked), _) if ranked.value.is_null() => ranked.ordinal.clone(),
+            (Self::Ranked(ranked), _) => ranked.value.clone(),
+            (Self::Set(set), _) => (set.count() as u64).into(),
             (Self::Moments(sums), _) => {
                 Exact::stddev(sums.0, &sums.1, &sums.2).map_or(Value::Null, Value::Number)
             }

@@ -1,14 +1,14 @@
 //! The first rows in some order. The best of a table are among the best of its parts, so only those are sent.
 
 use super::limits::{MEMORY_MAX, check_row};
+use super::outputs::Outputs;
 use crate::batch::{IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
-use crate::expr::{Evaluation, ExprId, Vector};
+use crate::expr::{Checks, Evaluation, Expr, ExprId, Op, Program, Review, TextOrder, Vector};
 use crate::value::tuple::{self, Direction};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::rc::Rc;
 
 /// Memory of a row in the tree, beside its bytes.
 const ROW_BYTES: usize = 80;
@@ -25,6 +25,27 @@ pub struct Ranking {
     pub limit: u64,
 }
 
+impl Ranking {
+    /// The expressions that it sorts by, whether by their ordinals or not.
+    pub fn sorted(&self, program: &Program) -> impl Iterator<Item = ExprId> {
+        self.order.iter().map(|(id, _)| match program.0.get(*id) {
+            Some(Expr::Call(Op::Ordinal, arguments)) => arguments[0],
+            _ => *id,
+        })
+    }
+
+    /// Sorts by bytes where `checks` says so.
+    pub(crate) fn follow(&mut self, checks: &Checks, program: &Program) {
+        for (id, _) in &mut self.order {
+            if let Expr::Call(Op::Ordinal, arguments) = &program.0[*id]
+                && checks.sorted.get(&arguments[0]) == Some(&TextOrder::Bytes)
+            {
+                *id = arguments[0];
+            }
+        }
+    }
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Best {
     /// Encoded outputs by their sort key.
@@ -34,15 +55,6 @@ pub(crate) struct Best {
     /// Replaces [`MEMORY_MAX`] if it is larger.
     #[serde(skip)]
     pub allowed_bytes: usize,
-}
-
-pub(crate) fn encode_row(outputs: &[Rc<Vector>], row: usize) -> Result<Box<[u8]>> {
-    let mut encoded = Vec::new();
-    for output in outputs {
-        tuple::push(&output.get(row), &mut encoded);
-        check_row(&encoded)?;
-    }
-    Ok(encoded.into())
 }
 
 fn row_bytes(key: &[u8], row: &[u8]) -> usize {
@@ -86,14 +98,14 @@ impl Best {
     /// The integers of a first key that can be among the best; `None` if there are none.
     fn admitted(
         &self,
-        column: &IntegerColumn,
+        (column, meaning): (&IntegerColumn, Meaning),
         direction: Direction,
         limit: u64,
     ) -> Option<RangeInclusive<i64>> {
         let mut start = Vec::new();
         let mut admits = |integer| {
             start.clear();
-            tuple::push_key(&column.meaning().value(integer), direction, &mut start);
+            tuple::push_key(&meaning.value(integer), direction, &mut start);
             self.admits(&start, limit)
         };
         let (min, max) = column.bounds();
@@ -124,6 +136,15 @@ impl Best {
             self.admits(&start, limit)
         };
         let all = 0..rows as u16;
+        if let Vector::Wide(wide) = first
+            && wide.nulls.is_none()
+        {
+            let best =
+                (0..rows).min_by_key(|row| wide.units[*row] ^ -i128::from(direction.descending));
+            if !best.is_some_and(|row| admits(&first.get(row))) {
+                return Vec::new();
+            }
+        }
         let Vector::Integers(integers) = first else {
             return all.filter(|row| admits(&first.get(usize::from(*row)))).collect();
         };
@@ -154,10 +175,17 @@ impl Best {
     }
 
     /// Adds the selected rows. Further keys and the outputs are computed only for candidates.
-    pub fn add(&mut self, ranking: &Ranking, rows: &mut Evaluation<'_>) -> Result<()> {
+    pub fn add<'a>(
+        &mut self,
+        ranking: &Ranking,
+        rows: &mut Evaluation<'a>,
+        review: &mut Review<'a>,
+    ) -> Result<()> {
         let (first, direction) = ranking.order[0];
-        if let Some(column) = rows.integer_column(first).filter(|column| !column.has_nulls()) {
-            match self.admitted(column, direction, ranking.limit) {
+        if let Some((column, meaning)) =
+            rows.sorted_column(first).filter(|(column, _)| !column.has_nulls())
+        {
+            match self.admitted((column, meaning), direction, ranking.limit) {
                 None => return Ok(()),
                 Some(range) if (*range.start(), *range.end()) == column.bounds() => {}
                 Some(range) => rows.retain_within(column, range),
@@ -172,7 +200,7 @@ impl Best {
         }
         let keys: Vec<_> =
             ranking.order.iter().map(|(id, _)| rows.vector(*id)).collect::<Result<_>>()?;
-        let (outputs, mut key) = (rows.vectors(&ranking.outputs)?, Vec::new());
+        let (outputs, mut key) = (Outputs::of(&ranking.outputs, rows, review)?, Vec::new());
         for row in 0..rows.rows() {
             key.clear();
             for (values, (_, direction)) in keys.iter().zip(&ranking.order) {
@@ -180,7 +208,7 @@ impl Best {
                 check_row(&key)?;
             }
             if self.admits(&key, ranking.limit) {
-                self.insert(key[..].into(), encode_row(&outputs, row)?, ranking.limit)?;
+                self.insert(key[..].into(), outputs.encode(rows, row)?, ranking.limit)?;
             }
         }
         Ok(())

@@ -2,15 +2,26 @@
 
 use super::groups::Groups;
 use super::limits::check_row;
-use crate::batch::Meaning;
+use crate::batch::{Column, Meaning};
 use crate::error::Result;
 use crate::expr::{Integers, Vector};
-use crate::value::tuple;
 use std::rc::Rc;
 
 const UNKNOWN: u32 = u32::MAX;
 /// Most integers whose groups are remembered.
 const REMEMBERED_MAX: u64 = 1 << 20;
+
+/// The same for keys that are far apart.
+const TOKENS_MAX: usize = 1 << 16;
+
+/// What the numbers stand for by which groups are remembered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tokens {
+    Integers(Meaning),
+    /// Each with its spelling.
+    Quoted(Meaning),
+    Uuids,
+}
 
 /// Belongs to one [`Groups`].
 #[derive(Default)]
@@ -18,9 +29,40 @@ pub(crate) struct GroupFinder {
     /// For a key of one integer: what it means, and the integer of the first entry of `by_integer`.
     first: Option<(Meaning, i64)>,
     by_integer: Vec<u32>,
+    tokens: Option<Tokens>,
+    /// As two halves, which need less padding.
+    by_token: foldhash::HashMap<(u64, u64), u32>,
 }
 
 impl GroupFinder {
+    /// Its memory that grows with the groups, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.by_token.capacity() * size_of::<(u64, u64, u32)>()
+    }
+
+    /// For a key that a number determines. Only the first row with a number is looked up.
+    fn find_tokens(
+        &mut self,
+        (kind, nulls): (Tokens, Option<&[bool]>),
+        tokens: impl ExactSizeIterator<Item = (u64, u64)>,
+        mut look_up: impl FnMut(usize) -> Result<u32>,
+    ) -> Result<Vec<u32>> {
+        if self.tokens.replace(kind) != Some(kind) || self.by_token.len() > TOKENS_MAX {
+            self.by_token.clear();
+        }
+        let (mut groups, mut null) = (vec![0; tokens.len()], None);
+        for ((row, group), token) in groups.iter_mut().enumerate().zip(tokens) {
+            *group = match self.by_token.get(&token) {
+                _ if nulls.is_some_and(|nulls| nulls[row]) => {
+                    *null.insert(null.map_or_else(|| look_up(row), Ok)?)
+                }
+                Some(known) => *known,
+                None => *self.by_token.entry(token).or_insert(look_up(row)?),
+            };
+        }
+        Ok(groups)
+    }
+
     pub fn find(
         &mut self,
         groups: &mut Groups,
@@ -32,12 +74,16 @@ impl GroupFinder {
         let mut look_up = |row: usize| {
             encoded.clear();
             for key in keys {
-                tuple::push_key(&key.get(row), tuple::Direction::default(), &mut encoded);
+                key.push_key(row, &mut encoded);
                 check_row(&encoded)?;
             }
             groups.find(&encoded[..], aggregates)
         };
-        if keys.is_empty() {
+        let is_constant = |key: &Rc<Vector>| match &**key {
+            Vector::Integers(Integers { bounds: (min, max), nulls: None, .. }) => min == max,
+            other => matches!(other, Vector::Constant(_)),
+        };
+        if keys.iter().all(is_constant) {
             return Ok(vec![look_up(0)?; rows]);
         }
         if let [key] = keys
@@ -46,6 +92,37 @@ impl GroupFinder {
         {
             let null = self.by_integer.len() - 1;
             return resolve(offsets(integers, first, null as u32), &mut self.by_integer, look_up);
+        }
+        if let [key] = keys {
+            match &**key {
+                Vector::Integers(all) => {
+                    let tokens = all.values.iter().map(|value| (*value as u64, 0));
+                    return self.find_tokens(
+                        (Tokens::Integers(all.meaning), all.nulls.as_deref()),
+                        tokens,
+                        look_up,
+                    );
+                }
+                Vector::Stored(stored) if let Some(uuids) = stored.uuids() => {
+                    let tokens = uuids.iter().map(|uuid| (*uuid as u64, (uuid >> 64) as u64));
+                    return self.find_tokens(
+                        (Tokens::Uuids, key.nulls(rows).as_deref()),
+                        tokens,
+                        look_up,
+                    );
+                }
+                Vector::Stored(stored) if let Column::Quoted(all) = &*stored.column => {
+                    let tokens = (0..rows)
+                        .map(|at| stored.row(at))
+                        .map(|row| (all.integer(row) as u64, all.spellings.get(row).into()));
+                    return self.find_tokens(
+                        (Tokens::Quoted(all.meaning()), None),
+                        tokens,
+                        look_up,
+                    );
+                }
+                _ => {}
+            }
         }
         match combined_codes(keys, rows) {
             Some((codes, count)) => resolve(codes, &mut vec![UNKNOWN; count], look_up),
@@ -102,8 +179,22 @@ fn resolve(
 fn combined_codes(keys: &[Rc<Vector>], rows: usize) -> Option<(Vec<u32>, usize)> {
     let (mut combined, mut count) = (vec![0_u32; rows], 1_usize);
     for key in keys {
-        let (codes, own): (Vec<u32>, usize) = match &**key {
+        let is_quoted =
+            matches!(&**key, Vector::Stored(stored) if matches!(*stored.column, Column::Quoted(_)));
+        let key = if is_quoted { key.loaded() } else { key };
+        let (codes, own): (Vec<u32>, usize) = match key {
             Vector::Constant(_) => continue,
+            Vector::Stored(stored)
+                if let Column::Dictionary { codes, entries } = &*stored.column =>
+            {
+                (codes.map(stored.rows.as_deref(), |code| code as u32), entries.count())
+            }
+            Vector::Integers(integers)
+                if integers.bounds.1.abs_diff(integers.bounds.0) >= rows as u64 / 2 =>
+            {
+                let (codes, firsts) = integers.coded()?;
+                (codes.into_iter().map(u32::from).collect(), firsts.len())
+            }
             Vector::Coded(codes, values) => {
                 (codes.iter().map(|code| u32::from(*code)).collect(), values.len())
             }
@@ -114,7 +205,7 @@ fn combined_codes(keys: &[Rc<Vector>], rows: usize) -> Option<(Vec<u32>, usize)>
                         + 1;
                 (offsets(integers, integers.bounds.0, null), null as usize + 1)
             }
-            Vector::Values(_) => return None,
+            Vector::Values(_) | Vector::Wide(_) | Vector::Stored(_) => return None,
         };
         count = Some(count * own).filter(|count| *count <= 4 * rows)?;
         for (combined, code) in combined.iter_mut().zip(codes) {

@@ -12,6 +12,16 @@ const WHOLE_DIGITS_MAX: u32 = 309;
 /// No sum of squares has more digits on either side of the point.
 pub(super) const DECODED_DIGITS_MAX: u32 = 700;
 
+/// The powers of ten that have 128 bits.
+pub(crate) static POWERS: [i128; 39] = {
+    let (mut powers, mut at) = ([1; 39], 1);
+    while at < powers.len() {
+        powers[at] = 10 * powers[at - 1];
+        at += 1;
+    }
+    powers
+};
+
 /// A decimal of any size. Its scale is invisible: 1.0 equals 1.00, and both are written as 1.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(try_from = "Encoded", into = "Encoded")]
@@ -40,7 +50,7 @@ fn power(exponent: u32) -> BigInt {
 }
 
 fn shifted(units: i128, places: u32) -> Option<i128> {
-    if places == 0 { Some(units) } else { units.checked_mul(10_i128.checked_pow(places)?) }
+    if places == 0 { Some(units) } else { units.checked_mul(*POWERS.get(places as usize)?) }
 }
 
 impl Exact {
@@ -184,12 +194,13 @@ impl Exact {
         })
     }
 
-    /// Adds `units / 10^scale` if that takes only an addition of integers; returns whether it did.
+    /// Adds `units / 10^scale` if that needs neither more places nor more bits; returns whether it did.
     #[inline]
     pub(crate) fn try_add(&mut self, units: i128, scale: u32) -> bool {
         match &mut self.0 {
-            Form::Small(sum, own) if *own == scale => {
-                sum.checked_add(units).map(|new| *sum = new).is_some()
+            Form::Small(sum, own) if *own >= scale => {
+                let new = shifted(units, *own - scale).and_then(|units| sum.checked_add(units));
+                new.map(|new| *sum = new).is_some()
             }
             _ => false,
         }
@@ -286,6 +297,9 @@ impl Exact {
 
     /// The number as an integer, if it is one that fits.
     pub fn to_i64(&self) -> Option<i64> {
+        if let Form::Small(units, 0) = self.0 {
+            return units.try_into().ok();
+        }
         let whole = self.rounded(0, Rounding::Nearest);
         whole.small().filter(|_| whole == *self)?.0.try_into().ok()
     }

@@ -5,11 +5,16 @@ mod exact;
 mod scalar;
 #[cfg(test)]
 mod tests;
+mod text_kind;
 mod time;
 mod time_format;
 pub mod tuple;
+pub(crate) mod uuid;
 
+pub(crate) use exact::POWERS;
 pub use exact::{Exact, Rounding};
 pub use scalar::Value;
+pub use text_kind::{TextKind, is_hexadecimal};
+pub(crate) use time::{DAY, HOUR, MINUTE, SECOND};
 pub use time::{Interval, Time, TimeUnit};
 pub use time_format::TimeFormat;

@@ -1,12 +1,13 @@
 //! One value, and its conversions.
 
 use super::exact::Exact;
+use super::text_kind::TextKind;
 use super::time::Time;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-/// A value. `Ord` is the order of `ORDER BY`, which converts nothing.
+/// A value. `Ord` converts nothing.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Value {
     /// True or false.
@@ -52,8 +53,43 @@ impl Value {
         }
     }
 
-    /// A boolean, or text that spells one.
+    /// What it is sorted by: the number or the instant that a text spells, or else the value itself.
+    pub fn ordinal(&self) -> Self {
+        match self {
+            Self::Text(text) => match TextKind::of(text) {
+                TextKind::Number(number) => Self::Number(number),
+                TextKind::Time(time) => Self::Time(time.instant()),
+                _ => self.clone(),
+            },
+            Self::Time(time) => Self::Time(time.instant()),
+            _ => self.clone(),
+        }
+    }
+
+    /// A boolean, the numbers 0 and 1, or text that PostgreSQL takes for a boolean.
     pub fn to_bool(&self) -> Option<bool> {
+        const WORDS: [&str; 12] =
+            ["false", "true", "f", "t", "0", "1", "no", "yes", "n", "y", "off", "on"];
+        match self {
+            Self::Bool(truth) => Some(*truth),
+            Self::Number(number) => {
+                number.to_i64().filter(|bit| matches!(bit, 0 | 1)).map(|bit| bit == 1)
+            }
+            Self::Text(text) => WORDS
+                .iter()
+                .position(|word| text.eq_ignore_ascii_case(word.as_bytes()))
+                .map(|at| at % 2 == 1),
+            _ => None,
+        }
+    }
+
+    /// Like [`Self::to_number`], but true and false are 1 and 0.
+    pub(crate) fn to_number_or_bit(&self) -> Option<Exact> {
+        self.to_number().or_else(|| Some(u64::from(self.to_certain_bool()?).into()))
+    }
+
+    /// A boolean, or text that can mean nothing else, unlike `f` and `no`.
+    pub(crate) fn to_certain_bool(&self) -> Option<bool> {
         match self {
             Self::Bool(truth) => Some(*truth),
             Self::Text(text) if text.eq_ignore_ascii_case(b"true") => Some(true),
@@ -77,8 +113,10 @@ impl Value {
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Text(a), Self::Text(b)) => Some(a.cmp(b)),
-            (Self::Text(_), _) => other.compare(self).map(Ordering::reverse),
-            (Self::Number(a), _) => Some(a.cmp(&other.to_number()?)),
+            (Self::Text(_), _) | (Self::Bool(_), Self::Number(_)) => {
+                other.compare(self).map(Ordering::reverse)
+            }
+            (Self::Number(a), _) => Some(a.cmp(&other.to_number_or_bit()?)),
             (Self::Time(a), _) => Some(a.micros().cmp(&other.to_time()?.micros())),
             (Self::Bool(a), _) => Some(a.cmp(&other.to_bool()?)),
             (Self::Null | Self::Invalid, _) => None,

@@ -5,10 +5,10 @@ use chrono::{Datelike, Months, NaiveDate};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-const SECOND: i64 = 1_000_000;
-const MINUTE: i64 = 60 * SECOND;
-const HOUR: i64 = 60 * MINUTE;
-const DAY: i64 = 24 * HOUR;
+pub(crate) const SECOND: i64 = 1_000_000;
+pub(crate) const MINUTE: i64 = 60 * SECOND;
+pub(crate) const HOUR: i64 = 60 * MINUTE;
+pub(crate) const DAY: i64 = 24 * HOUR;
 /// The years 1 to 9999, in days since 1970.
 const DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
 
@@ -50,6 +50,11 @@ pub struct Interval {
 }
 
 impl Interval {
+    /// Its length, unless it has months.
+    pub(crate) fn micros(self) -> Option<i64> {
+        (self.months == 0).then_some(self.micros)
+    }
+
     /// This interval and `count` times `unit`. `None` after an overflow, or if the unit is no length of time.
     pub fn plus(self, count: i64, unit: TimeUnit) -> Option<Self> {
         let (months, micros) = match unit {
@@ -122,7 +127,12 @@ impl Time {
         self.is_date
     }
 
-    pub(crate) fn is_midnight(self) -> bool {
+    /// A date as its midnight.
+    pub(crate) fn instant(self) -> Self {
+        Self { is_date: false, ..self }
+    }
+
+    fn is_midnight(self) -> bool {
         self.micros % DAY == 0
     }
 

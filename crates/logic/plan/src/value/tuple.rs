@@ -2,7 +2,7 @@
 
 use super::exact::{DECODED_DIGITS_MAX, Exact};
 use super::scalar::Value;
-use crate::error::{PlanError, Result};
+use crate::error::{PlanError, Result, require};
 use serde::{Deserialize, Serialize};
 
 const NULL_FIRST: u8 = 0;
@@ -52,17 +52,32 @@ pub fn push(value: &Value, out: &mut Vec<u8>) {
             out.extend((time.micros() ^ i64::MIN).to_be_bytes());
             out.push(time.is_date().into());
         }
-        Value::Text(text) => {
-            out.push(TEXT);
-            // A zero is followed by 1 within the text, and by 0 at its end.
-            for part in text.split(|byte| *byte == 0) {
-                out.extend(part);
-                out.extend([0, 1]);
-            }
-            *out.last_mut().expect("every text has a part") = 0;
-        }
+        Value::Text(text) => push_text(text, out),
         Value::Null => out.push(NULL),
         Value::Invalid => out.push(INVALID),
+    }
+}
+
+/// Appends a text.
+#[inline]
+pub(crate) fn push_text(mut text: &[u8], out: &mut Vec<u8>) {
+    out.push(TEXT);
+    // A zero is followed by 1 within the text, and by 0 at its end.
+    while let Some(part) = take_until(&mut text, 0) {
+        out.extend_from_slice(part);
+        out.extend([0, 1]);
+    }
+    out.extend_from_slice(text);
+    out.extend([0, 0]);
+}
+
+/// Whether an encoded value can differ from its [ordinal](Value::ordinal).
+pub(crate) fn may_convert(encoded: &[u8]) -> bool {
+    match encoded {
+        [TEXT, text @ ..] => {
+            text.iter().take(10).all(|byte| matches!(byte, 0..=b'9' | b'e' | b'E'))
+        }
+        _ => matches!(encoded, [TIME, .., 1]),
     }
 }
 
@@ -80,8 +95,17 @@ pub fn push_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
 
 /// Decodes exactly `count` values.
 pub fn decode(mut bytes: &[u8], count: usize) -> Result<Vec<Value>> {
-    let values: Option<Vec<Value>> = (0..count).map(|_| take(&mut bytes)).collect();
-    values.filter(|_| bytes.is_empty()).ok_or_else(|| PlanError::malformed("a damaged row"))
+    let mut values = Vec::with_capacity(count);
+    take_into(&mut bytes, count, &mut values)?;
+    require(bytes.is_empty(), "a damaged row").map(|()| values)
+}
+
+/// Moves the first `count` values of `bytes` to `values`.
+pub(crate) fn take_into(bytes: &mut &[u8], count: usize, values: &mut Vec<Value>) -> Result<()> {
+    for _ in 0..count {
+        values.push(take(bytes).ok_or_else(|| PlanError::malformed("a damaged row"))?);
+    }
+    Ok(())
 }
 
 fn take_until<'a>(bytes: &mut &'a [u8], end: u8) -> Option<&'a [u8]> {

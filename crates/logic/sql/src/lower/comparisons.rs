@@ -1,8 +1,9 @@
-//! Comparisons. Two texts compare by their bytes, so a constant that is meant as something else gets its type here.
+//! Comparisons. A constant text that is meant as something else gets its type here.
 
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId};
+use crate::warning::Warning;
 use isotherm_plan::batch::Cell;
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Time, Value};
@@ -16,6 +17,12 @@ fn resembles_date(text: &[u8]) -> bool {
         Vec::from_iter(date.splitn(3, |byte| matches!(byte, b'-' | b'/')).map(digits))[..],
         [4, 1 | 2, 1 | 2]
     )
+}
+
+/// Whether a row could have this text as a number, even as one that is out of range, such as `66e47927`.
+fn is_code(text: &[u8]) -> bool {
+    let mut parts = text.splitn(2, |byte| matches!(byte, b'e' | b'E'));
+    parts.all(|part| Exact::parse(part).is_some())
 }
 
 fn is_parameter(expr: &Expr) -> bool {
@@ -45,7 +52,11 @@ impl Lowering {
         has_parameter: bool,
     ) -> Result<NodeId> {
         let at = usize::from(self.graph.constant(sides[1]).is_some());
-        let other = sides[1 - at];
+        let (other, mut op) = (sides[1 - at], self.graph.comparison_of(sides));
+        if comparison.is_equality() && sides.iter().any(|id| self.quotients.get(id) == Some(&true))
+        {
+            self.warn(Warning::rounded_quotient());
+        }
         if *self.graph.node(other) == Node::Key
             && matches!(self.graph.constant(sides[at]), Some(Value::Number(_)))
         {
@@ -55,8 +66,7 @@ impl Lowering {
         }
         if let Some(Value::Text(text)) = self.graph.constant(sides[at]).cloned() {
             let (is_field, is_time) = (self.graph.is_field(other), self.graph.is_time(other));
-            let orders_field =
-                is_field && !matches!(comparison, Comparison::Equal | Comparison::NotEqual);
+            let orders_field = is_field && !comparison.is_equality();
             let typed = match (Time::parse(&text), Cell::Plain(&text).value()) {
                 (Some(time), _) if is_field || is_time => Value::Time(time),
                 (None, _) if is_time || (orders_field && resembles_date(&text)) => {
@@ -68,26 +78,26 @@ impl Lowering {
                 // The command and the Redis port can only send text.
                 (_, number @ Value::Number(_)) if orders_field && has_parameter => number,
                 // In a row, `007` is text, and so another value than the number 7.
-                (_, code @ Value::Text(_))
-                    if is_field && !orders_field && Exact::parse(&text).is_some() =>
-                {
+                (_, code @ Value::Text(_)) if is_field && !orders_field && is_code(&text) => {
                     sides[1 - at] = self.cast(other, &DataType::Text)?;
+                    op = Op::CompareChecked;
                     code
                 }
                 // A program must not fail because its user has typed nothing.
                 (_, Value::Null)
                     if matches!(self.graph.node(other), Node::Field(_))
                         && comparison == Comparison::Equal
+                        && self.empty_is_value != Some(true)
                         && !self.context.parameters.contains(&Value::text("")) =>
                 {
                     return refuse(
-                        "a field never equals '', because empty text in a row is null: write IS NULL",
+                        "a field never equals '', because empty text in a row is null: write IS NULL, or end the statement with SETTINGS empty_text = 'value'",
                     );
                 }
                 _ => Value::Text(text),
             };
             sides[at] = self.graph.literal(typed);
         }
-        Ok(self.graph.call(Op::Compare(comparison), &sides))
+        Ok(self.graph.compare(op, comparison, sides))
     }
 }

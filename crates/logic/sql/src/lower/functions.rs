@@ -4,9 +4,10 @@ use super::state::Lowering;
 use super::types::time_unit;
 use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
 use crate::graph::{Node, NodeId};
+use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::sink::Function;
-use isotherm_plan::value::{Exact, Interval, Rounding, Time, TimeUnit, Value};
+use isotherm_plan::value::{Exact, Interval, Rounding, Time, TimeFormat, TimeUnit, Value};
 use sqlparser::ast::{
     self, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentList,
     FunctionArguments,
@@ -32,6 +33,7 @@ const USAGE: &[&str] = &[
     "lower(text)",
     "upper(text)",
     "length(text)",
+    "array_length(array)",
     "substr(text, start [, length])",
     "split_part(text, separator, number)",
     "starts_with(text, prefix)",
@@ -39,6 +41,8 @@ const USAGE: &[&str] = &[
     "date_part('unit', time)",
     "extract(unit FROM time)",
     "to_timestamp(seconds)",
+    "strptime(text, 'format')",
+    "try_strptime(text, 'format')",
     "now()",
 ];
 
@@ -100,7 +104,7 @@ impl Lowering {
         let (arguments, is_distinct) = arguments(&name, args)?;
         let function = match (name.as_str(), &arguments[..]) {
             ("count", [] | [_]) if !is_distinct => Function::Count,
-            ("count", [_]) => Function::CountDistinct,
+            ("count", [_]) => Function::CountSet,
             ("sum" | "avg", [_]) => Function::Sum,
             ("min", [_]) => Function::Min,
             ("max", [_]) => Function::Max,
@@ -117,6 +121,11 @@ impl Lowering {
             }
         };
         let argument = self.aggregated(function, arguments.first().copied(), filter.as_deref())?;
+        let function = match function {
+            Function::Min if self.graph.is_field(argument) => Function::MinTyped,
+            Function::Max if self.graph.is_field(argument) => Function::MaxTyped,
+            other => other,
+        };
         let result = self.graph.add(Node::Aggregate(function, argument));
         if name == "avg" {
             let count = self.graph.add(Node::Aggregate(Function::Count, argument));
@@ -175,6 +184,19 @@ impl Lowering {
         ))
     }
 
+    fn parsed_time(&mut self, text: &Expr, format: &Expr) -> Result<NodeId> {
+        let format = self.constant(format, "the format of strptime")?;
+        TimeFormat::new(&format.to_text().unwrap_or_default()).or_else(refuse)?;
+        let arguments = [self.text(text)?, self.graph.literal(format)];
+        Ok(self.graph.call(Op::ParseTime, &arguments))
+    }
+
+    /// Null without a warning where the node is invalid.
+    pub(super) fn quietly(&mut self, id: NodeId) -> NodeId {
+        let cases = [self.graph.call(Op::IsNull, &[id]), self.graph.literal(Value::Null), id];
+        self.graph.call(Op::Case, &cases)
+    }
+
     fn now(&mut self) -> NodeId {
         let now = Time::of_micros(self.context.at.physical_ms() as i64 * 1000);
         self.graph.literal(now.map_or(Value::Invalid, Value::Time))
@@ -209,7 +231,22 @@ impl Lowering {
             ("abs", [number]) => (Op::Abs, vec![self.expr(number)?]),
             ("lower", [text]) => (Op::Lower, vec![self.text(text)?]),
             ("upper", [text]) => (Op::Upper, vec![self.text(text)?]),
-            ("length", [text]) => (Op::Length, vec![self.text(text)?]),
+            ("length", [text]) => {
+                let id = self.expr(text)?;
+                let can_be_array =
+                    self.graph.is_field(id) && *self.graph.node(id) != Node::Field(Field::Value);
+                (
+                    if can_be_array { Op::LengthChecked } else { Op::Length },
+                    vec![self.graph.as_text(id)],
+                )
+            }
+            ("array_length" | "json_array_length", [array]) => {
+                (Op::ArrayLength, vec![self.text(array)?])
+            }
+            ("strptime", [text, format]) => return self.parsed_time(text, format),
+            ("try_strptime", [text, format]) => {
+                return self.parsed_time(text, format).map(|time| self.quietly(time));
+            }
             ("split_part", [text, separator, number]) => {
                 (Op::SplitPart, vec![self.text(text)?, self.text(separator)?, self.expr(number)?])
             }

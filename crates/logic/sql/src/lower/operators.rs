@@ -129,12 +129,10 @@ impl Lowering {
             }
             Expr::Cast { kind, expr, data_type, format: None } => {
                 let cast = self.expr(expr).and_then(|id| self.cast(id, data_type))?;
-                let quiet =
-                    [self.graph.call(Op::IsNull, &[cast]), self.graph.literal(Value::Null), cast];
                 Ok(if matches!(kind, CastKind::Cast | CastKind::DoubleColon) {
                     cast
                 } else {
-                    self.graph.call(Op::Case, &quiet)
+                    self.quietly(cast)
                 })
             }
             Expr::UnaryOp { op: UnaryOperator::Not, expr } => self.apply(Op::Not, &[expr]),
@@ -315,7 +313,24 @@ impl Lowering {
             }
             _ => return unsupported(format_args!("the operator {operator}")),
         };
-        self.apply(op, &[left, right])
+        let sides = [self.expr(left)?, self.expr(right)?];
+        let id = self.graph.call(op, &sides);
+        let ends = |divisor: &Value| {
+            Op::Multiply.apply(&[Op::Divide.apply(&[1.into(), divisor.clone()]), divisor.clone()])
+                == 1.into()
+        };
+        // A short constant is exact, and its node also stands for the equal literals.
+        let is_short = self.graph.constant(id).is_some_and(|value| {
+            Op::Round(Rounding::Floor).apply(&[value.clone(), 12.into()]) == *value
+        });
+        let is_rounded = match op {
+            Op::Divide => !self.graph.constant(sides[1]).is_some_and(ends),
+            _ => op == Op::Multiply && sides.iter().any(|side| self.quotients.contains_key(side)),
+        };
+        if is_rounded && !is_short {
+            self.quotients.insert(id, op == Op::Multiply);
+        }
+        Ok(id)
     }
 
     fn case(

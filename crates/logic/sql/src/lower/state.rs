@@ -8,6 +8,7 @@ use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_WARNINGS_MAX;
 use isotherm_types::{Key, Timestamp};
 use sqlparser::ast::Ident;
+use std::collections::HashMap;
 
 /// What a statement depends on beside its text.
 #[derive(Debug, Clone, Default)]
@@ -37,7 +38,7 @@ pub(crate) struct Names {
     pub sampled: Vec<Vec<Vec<u8>>>,
     /// Whether a meaning was chosen by these paths.
     pub needs_sample: bool,
-    /// The table has no alias, so nobody has chosen the qualifier to differ from the fields.
+    /// The table has no alias, so the qualifier was not chosen to differ from the fields.
     pub qualifier_can_be_field: bool,
     /// Set for `GROUP BY`, `HAVING` and `ORDER BY`.
     pub prefers_aliases: bool,
@@ -60,6 +61,8 @@ pub(crate) struct Lowering {
     pub names: Names,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
+    /// The quotients that may be rounded, and with `true` their multiples.
+    pub quotients: HashMap<NodeId, bool>,
     pub depth: usize,
     /// About the statement itself, whatever the rows are.
     pub warnings: Vec<Warning>,

@@ -1,0 +1,112 @@
+//! What a packed column keeps beside its values, so that it can write each cell as it was: one byte for each row.
+
+use super::cell::{Cell, NULLS};
+use crate::simd;
+use std::ops::Range;
+
+/// Spellings from this one on stand for the [`NULLS`].
+pub(super) const FIRST_NULL: u8 = 0x80;
+/// Set for a [`Cell::Plain`].
+pub(super) const PLAIN: u8 = 0x40;
+/// Set for a JSON string. Each kind of column has its own use for the bits below.
+pub(super) const QUOTED: u8 = 0x20;
+
+/// The text of a cell without its quotes, and the bits that tell how it was wrapped.
+#[inline]
+pub(super) fn unwrapped(cell: Cell<'_>) -> (&[u8], u8) {
+    match cell {
+        Cell::Json([b'"', text @ .., b'"']) => (text, QUOTED),
+        Cell::Json(text) => (text, 0),
+        Cell::Plain(text) => (text, PLAIN),
+        Cell::Missing => (&[], 0),
+    }
+}
+
+/// The spelling of a cell that is null.
+pub(super) fn of_null(cell: Cell<'_>) -> Option<u8> {
+    Some(FIRST_NULL + NULLS.iter().position(|null| *null == cell)? as u8)
+}
+
+/// The cell with this spelling. Unless it is null, `write` appends its text.
+#[inline]
+pub(super) fn wrapped(
+    spelling: u8,
+    buffer: &mut Vec<u8>,
+    write: impl FnOnce(&mut Vec<u8>),
+) -> Cell<'_> {
+    if let Some(null) = spelling.checked_sub(FIRST_NULL) {
+        return NULLS[usize::from(null)];
+    }
+    let quote = (spelling & QUOTED != 0).then_some(b'"');
+    buffer.clear();
+    // Enough for any, so that a new buffer grows only once.
+    buffer.reserve(48);
+    buffer.extend(quote);
+    write(buffer);
+    buffer.extend(quote);
+    if spelling & PLAIN != 0 { Cell::Plain(buffer) } else { Cell::Json(buffer) }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Spellings {
+    /// Empty if all are `bits`.
+    each: Box<[u8]>,
+    /// The union of all that are not null.
+    bits: u8,
+    pub has_nulls: bool,
+    pub has_empty_text: bool,
+}
+
+impl Spellings {
+    /// `None` if all are null.
+    pub(super) fn of(each: &[u8]) -> Option<Self> {
+        if *each.first()? < FIRST_NULL && each[1..] == each[..each.len() - 1] {
+            return Some(Self {
+                each: Box::default(),
+                bits: each[0],
+                has_nulls: false,
+                has_empty_text: false,
+            });
+        }
+        let bits =
+            each.iter().copied().filter(|spelling| *spelling < FIRST_NULL).reduce(|a, b| a | b)?;
+        let last_null =
+            each.iter().max()?.checked_sub(FIRST_NULL).map(|null| NULLS[usize::from(null)]);
+        Some(Self {
+            each: each.into(),
+            bits,
+            has_nulls: last_null.is_some(),
+            has_empty_text: last_null.is_some_and(Cell::is_empty_text),
+        })
+    }
+
+    #[inline]
+    pub fn get(&self, row: usize) -> u8 {
+        self.each.get(row).copied().unwrap_or(self.bits)
+    }
+
+    pub fn are_equal(&self) -> bool {
+        self.each.is_empty()
+    }
+
+    /// Whether any has one of these bits.
+    pub(super) fn have(&self, bits: u8) -> bool {
+        self.bits & bits != 0
+    }
+
+    /// Whether each of `rows`, or of all, is null. `None` if the column has no nulls.
+    pub fn nulls(&self, rows: Option<&[u16]>) -> Option<Vec<bool>> {
+        self.has_nulls.then(|| simd::select(&self.each, rows, |spelling| spelling >= FIRST_NULL))
+    }
+
+    pub(super) fn append(&self, rows: Range<usize>, out: &mut Vec<u8>) {
+        match self.are_equal() {
+            true => out.resize(out.len() + rows.len(), self.bits),
+            false => out.extend_from_slice(&self.each[rows]),
+        }
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.each.len()
+    }
+}

@@ -1,0 +1,163 @@
+//! Columns of ISO times, as integers with the layout of each text.
+
+use super::cell::{Cell, Cells};
+use super::integers::{IntegerColumn, Meaning};
+use super::packed::Packed;
+use super::spellings::{self, FIRST_NULL};
+use crate::value::{DAY, HOUR, MINUTE, SECOND, Time};
+use std::ops::Range;
+
+/// Where the seconds of `2026-01-05T12:30:00` end.
+const SECONDS_END: usize = 19;
+
+/// All of a cell but its digits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Layout {
+    wrapping: u8,
+    separator: u8,
+    /// The length of the text before the zone.
+    clock_end: u8,
+    /// Filled up with zeros.
+    zone: [u8; 8],
+}
+
+/// A column whose cells are null or times. At least one is not null.
+#[derive(Debug, Clone)]
+pub struct TimeColumn {
+    /// Its spellings are positions in `layouts`.
+    pub(crate) instants: IntegerColumn,
+    /// Each with the offset of its zone in microseconds.
+    layouts: Box<[(Layout, i64)]>,
+    /// The digits below microseconds, which only the text has.
+    nanos: Packed,
+}
+
+#[derive(Default)]
+struct Builder {
+    micros: Vec<i64>,
+    nanos: Vec<u16>,
+    spellings: Vec<u8>,
+    layouts: Vec<(Layout, i64)>,
+}
+
+impl Builder {
+    #[inline]
+    fn spelling(&mut self, layout: Layout, offset: impl FnOnce() -> Option<i64>) -> Option<u8> {
+        let at =
+            self.layouts.iter().position(|known| known.0 == layout).unwrap_or(self.layouts.len());
+        if at == self.layouts.len() {
+            self.layouts.push((layout, offset()?));
+        }
+        Some(at as u8).filter(|at| *at < FIRST_NULL)
+    }
+
+    #[inline]
+    fn push(&mut self, micros: i64, nanos: u16, spelling: u8) {
+        self.micros.push(micros);
+        self.nanos.push(nanos);
+        self.spellings.push(spelling);
+    }
+
+    #[inline]
+    fn parse(&mut self, cell: Cell<'_>) -> Option<()> {
+        let (text, wrapping) = spellings::unwrapped(cell);
+        let Some(time) = Time::parse(text).filter(|time| !time.is_date()) else {
+            self.push(0, 0, spellings::of_null(cell)?);
+            return Some(());
+        };
+        let clock_end =
+            16 + text[16..].iter().take_while(|byte| matches!(byte, b'0'..=b':' | b'.')).count();
+        let (local, mut zone) = (&text[..clock_end], [0; 8]);
+        zone.get_mut(..text.len() - clock_end)?.copy_from_slice(&text[clock_end..]);
+        let layout = Layout { wrapping, separator: text[10], clock_end: clock_end as u8, zone };
+        let spelling =
+            self.spelling(layout, || Some(Time::parse(local)?.micros() - time.micros()))?;
+        let digit = |place: usize| {
+            local.get(SECONDS_END + place).map_or(0, |digit| u16::from(digit - b'0'))
+        };
+        self.push(time.micros(), 100 * digit(7) + 10 * digit(8) + digit(9), spelling);
+        Some(())
+    }
+
+    fn finish(mut self) -> Option<TimeColumn> {
+        let longest = self.layouts.iter().map(|(layout, _)| usize::from(layout.clock_end)).max()?;
+        let mut step = 1;
+        // Coarser units take fewer bytes.
+        for _ in [SECONDS_END + 4, SECONDS_END].into_iter().filter(|end| longest <= *end) {
+            self.micros.iter_mut().for_each(|units| *units /= 1000);
+            step *= 1000;
+        }
+        let nanos = || self.nanos.iter().map(|nanos| u64::from(*nanos));
+        Some(TimeColumn {
+            instants: IntegerColumn::pack(
+                Meaning::Time { step, is_date: false },
+                &self.micros,
+                &self.spellings,
+            )?,
+            nanos: Packed::of(nanos(), nanos().max()?),
+            layouts: self.layouts.into(),
+        })
+    }
+}
+
+impl TimeColumn {
+    pub(super) fn of(cells: &Cells) -> Option<Self> {
+        let mut builder = Builder::default();
+        cells.iter().try_for_each(|cell| builder.parse(cell))?;
+        builder.finish()
+    }
+
+    /// Some rows of each column. `None` if they have too many layouts, or all are null.
+    pub(super) fn splice(runs: &[(&Self, Range<usize>)]) -> Option<Self> {
+        let mut builder = Builder::default();
+        for (column, rows) in runs {
+            for row in rows.clone() {
+                let own = column.instants.spellings.get(row);
+                let spelling = match column.layouts.get(usize::from(own)) {
+                    Some((layout, offset)) => builder.spelling(*layout, || Some(*offset))?,
+                    None => own,
+                };
+                builder.push(column.micros(row), column.nanos.get(row) as u16, spelling);
+            }
+        }
+        builder.finish()
+    }
+
+    #[inline]
+    fn micros(&self, row: usize) -> i64 {
+        self.instants.integer(row) * self.instants.meaning().time().map_or(1, |(step, _)| step)
+    }
+
+    pub(super) fn cell<'a>(&self, row: usize, buffer: &'a mut Vec<u8>) -> Cell<'a> {
+        let spelling = self.instants.spellings.get(row);
+        let Some((layout, offset)) = self.layouts.get(usize::from(spelling)) else {
+            return spellings::wrapped(spelling, buffer, |_| ());
+        };
+        let local = Time::of_micros(self.micros(row) + offset).expect("it was parsed");
+        let (micros, mut clock) = (local.micros().rem_euclid(DAY), *b"00:00:00.000000000");
+        let nanos = micros % SECOND * 1000 + self.nanos.get(row);
+        for (places, mut number) in [
+            (0..2, micros / HOUR),
+            (3..5, micros % HOUR / MINUTE),
+            (6..8, micros % MINUTE / SECOND),
+            (9..18, nanos),
+        ] {
+            for digit in clock[places].iter_mut().rev() {
+                (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
+            }
+        }
+        spellings::wrapped(layout.wrapping, buffer, |text| {
+            text.extend(local.date_text());
+            text.push(layout.separator);
+            text.extend(&clock[..usize::from(layout.clock_end) - 11]);
+            text.extend(layout.zone.iter().take_while(|byte| **byte != 0));
+        })
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.instants.heap_bytes()
+            + size_of_val(&*self.layouts)
+            + self.nanos.heap_bytes()
+    }
+}

@@ -1,0 +1,93 @@
+//! A set of byte strings in one buffer, so that adding one allocates nothing.
+
+use hashbrown::HashTable;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use std::hash::{BuildHasher, Hasher};
+
+/// Its members are numbered in the order in which they were added. It is encoded as their list.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ByteSet {
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+    /// The number of each member, and its hash, so that growing reads no member.
+    table: HashTable<(u32, u32)>,
+    hasher: foldhash::fast::RandomState,
+}
+
+/// The table looks at both ends of a hash.
+#[inline]
+fn widened(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
+
+impl ByteSet {
+    pub fn count(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// The sum of the lengths of its members.
+    pub fn text_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    #[inline]
+    pub fn get(&self, number: usize) -> &[u8] {
+        &self.bytes[number.checked_sub(1).map_or(0, |before| self.ends[before])..self.ends[number]]
+    }
+
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        (0..self.count()).map(|number| self.get(number))
+    }
+
+    /// The number of a member, or else the hash that it would have.
+    #[inline]
+    fn search(&self, member: &[u8]) -> Result<u32, u32> {
+        let mut hasher = self.hasher.build_hasher();
+        hasher.write(member);
+        let hash = (hasher.finish().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32;
+        let found =
+            self.table.find(widened(hash), |(number, _)| self.get(*number as usize) == member);
+        found.map(|(number, _)| *number).ok_or(hash)
+    }
+
+    #[inline]
+    pub fn contains(&self, member: &[u8]) -> bool {
+        self.search(member).is_ok()
+    }
+
+    /// Returns the number of the member, and whether it is new.
+    #[inline]
+    pub fn insert(&mut self, member: &[u8]) -> (u32, bool) {
+        let hash = match self.search(member) {
+            Ok(number) => return (number, false),
+            Err(hash) => hash,
+        };
+        let number = u32::try_from(self.count()).expect("a query is limited in memory");
+        self.bytes.extend_from_slice(member);
+        self.ends.push(self.bytes.len());
+        self.table.insert_unique(widened(hash), (number, hash), |(_, hash)| widened(*hash));
+        (number, true)
+    }
+}
+
+impl Serialize for ByteSet {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        /// A plain slice would be written byte by byte.
+        struct Member<'a>(&'a [u8]);
+        impl Serialize for Member<'_> {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_bytes(self.0)
+            }
+        }
+        serializer.collect_seq(self.iter().map(Member))
+    }
+}
+
+impl<'de> Deserialize<'de> for ByteSet {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let members = Vec::<&[u8]>::deserialize(deserializer)?;
+        let mut set = Self { table: HashTable::with_capacity(members.len()), ..Self::default() };
+        let are_different = members.into_iter().all(|member| set.insert(member).1);
+        if are_different { Ok(set) } else { Err(de::Error::custom("a set has a member twice")) }
+    }
+}

@@ -1,0 +1,292 @@
+//! Finds the remarks on the values that reach a result. Columns that have only what their type promises cost it nothing.
+
+use super::doubts::culprit;
+use super::evaluation::{Evaluation, Input};
+use super::program::{Expr, ExprId};
+use super::vector::{Vector, truth};
+use crate::batch::{Batch, Column, Meaning};
+use crate::error::Result;
+use crate::remarks::{Need, Remark, Remarks, Topic};
+use crate::value::{TextKind, Value, uuid};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How the texts of an expression are sorted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TextOrder {
+    /// By their [ordinals](Value::ordinal).
+    Typed,
+    /// By their bytes.
+    Bytes,
+}
+
+/// What a program is checked for beside its doubts and invalid values.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checks {
+    /// The expressions that are sorted, or of which an extreme is taken, if they can be text.
+    pub sorted: BTreeMap<ExprId, TextOrder>,
+    /// The fields that are read as text, ascending. Their empty text gets a remark where it matters, …
+    pub texts: Vec<usize>,
+    /// … unless it is a value.
+    pub is_empty_text_a_value: bool,
+}
+
+impl Checks {
+    /// Gives up the typed order of the expressions that have shown other text too. Returns whether there are any.
+    pub(crate) fn revise(&mut self, remarks: &Remarks) -> bool {
+        let mut has_changed = false;
+        for (_, order) in self.sorted.iter_mut().filter(|(id, _)| remarks.has_mixed_texts(**id)) {
+            has_changed |= std::mem::replace(order, TextOrder::Bytes) == TextOrder::Typed;
+        }
+        has_changed
+    }
+}
+
+/// What a result does with an expression.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Role {
+    /// It selects rows.
+    Condition,
+    /// It is sorted by, or aggregated.
+    Operand,
+    /// It tells groups or values apart.
+    Identity,
+    /// It is returned, perhaps only for some of the rows.
+    Output,
+}
+
+/// Belongs to one [`Evaluation`].
+pub(crate) struct Review<'a> {
+    /// `None`: the plan wants no remarks.
+    checks: Option<&'a Checks>,
+    /// The fields with empty text that has no remark yet.
+    unnoted: Vec<usize>,
+    /// The same rows with empty text as a value.
+    standard: Option<Evaluation<'a>>,
+}
+
+impl<'a> Review<'a> {
+    /// Also tells `rows` how to read empty text.
+    pub fn new(checks: Option<&'a Checks>, rows: &mut Evaluation<'a>, known: &Remarks) -> Self {
+        let mut unnoted = Vec::new();
+        match (checks, rows.input) {
+            (Some(checks), _) if checks.is_empty_text_a_value => rows.keeps_empty = &checks.texts,
+            (Some(checks), Input::Batch(batch)) => {
+                unnoted.extend(checks.texts.iter().filter(|field| {
+                    batch.columns[**field].traits().has_empty_text
+                        && known.example(**field, Topic::EmptyText).is_none()
+                }))
+            }
+            _ => {}
+        }
+        Self { checks, unnoted, standard: None }
+    }
+
+    /// Gives each remark on an expression to `note`, with its row of the input.
+    pub fn check(
+        &mut self,
+        rows: &mut Evaluation<'a>,
+        id: ExprId,
+        role: Role,
+        note: &mut dyn FnMut(usize, &Remark),
+    ) -> Result<()> {
+        let Some(checks) = self.checks else { return Ok(()) };
+        let hidden = rows.hidden();
+        let mut note = |row: usize, remark: &Remark| {
+            hidden.binary_search(&(row as u16)).map_err(|_| note(row, remark)).is_err()
+        };
+        if let (Input::Batch(batch), false) = (rows.input, self.unnoted.is_empty()) {
+            // A selection only shrinks.
+            self.standard.take_if(|standard| standard.rows() != rows.rows());
+            let standard = self.standard.get_or_insert_with(|| rows.keeping_empty(&checks.texts));
+            check_empty_text([rows, standard], (batch, &self.unnoted), id, role, &mut note)?;
+        }
+        if let (Role::Identity | Role::Output, Input::Batch(batch), Expr::Column(field)) =
+            (role, rows.input, &rows.program.0[id])
+            && batch.columns[*field].traits().may_have_ids
+        {
+            let ids = Vector::of_cells(&batch.columns[*field], rows.selection(), |cell| {
+                if cell.may_be_id() { cell.spelling() } else { Value::Null }
+            });
+            for at in (0..rows.rows()).filter(|at| !ids.get(*at).is_null()) {
+                note(
+                    rows.row(at),
+                    &Remark {
+                        subject: *field,
+                        topic: Topic::IdAsNumber,
+                        value: ids.get(at).into_owned(),
+                    },
+                );
+            }
+        }
+        if role != Role::Condition && rows.is_certain(id) {
+            return Ok(());
+        }
+        let (values, count) = (rows.vector(id)?, rows.rows());
+        for (at, doubt) in rows.doubts.get(&id).into_iter().flatten().enumerate() {
+            if let Some(doubt) = doubt {
+                note(rows.row(at), doubt);
+            }
+        }
+        let invalid: Vec<usize> = match &*values {
+            Vector::Constant(Value::Bool(_)) => Vec::new(),
+            _ if role == Role::Condition => {
+                memchr::memchr_iter(truth::INVALID, &values.truths(count)).collect()
+            }
+            _ if values.invalid(count) == 0 => Vec::new(),
+            _ => (0..count).filter(|at| *values.get(*at) == Value::Invalid).collect(),
+        };
+        for at in invalid {
+            let (need, value) = cause(rows, id, at);
+            note(rows.row(at), &Remark { subject: id, topic: Topic::Invalid(need), value });
+        }
+        Ok(())
+    }
+
+    /// Notes what kinds of values are sorted. At least one row is selected.
+    pub fn survey(&self, rows: &mut Evaluation<'a>, remarks: &mut Remarks) -> Result<()> {
+        for (&id, &order) in self.checks.iter().flat_map(|checks| &checks.sorted) {
+            let (is_typed, count) = (order == TextOrder::Typed, rows.rows());
+            let of_all = match rows.column(id) {
+                Some(Column::Integers(own)) if own.meaning() != Meaning::DateText => {
+                    Some(Topic::Typed)
+                }
+                Some(Column::Decimals(own)) if !own.has_quotes() => Some(Topic::Typed),
+                Some(
+                    Column::Integers(_)
+                    | Column::Quoted(_)
+                    | Column::Times(_)
+                    | Column::Decimals(_),
+                ) if is_typed => Some(Topic::Spelled),
+                _ => None,
+            };
+            // Beside a word, these texts cause a second pass, which looks at each value.
+            if of_all.is_some_and(|topic| remarks.example(id, topic).is_some()) {
+                continue;
+            }
+            let values = rows.vector(id)?;
+            let mut note = |value: &Value| match value {
+                Value::Number(_) | Value::Time(_) => remarks.note(id, Topic::Typed, b""),
+                Value::Text(text) => survey_text(id, text, is_typed, remarks),
+                _ => {}
+            };
+            match &*values {
+                Vector::Constant(value) => note(value),
+                Vector::Integers(own) if own.meaning != Meaning::DateText => {
+                    (0..count)
+                        .find(|at| own.get(*at).is_some())
+                        .into_iter()
+                        .for_each(|at| note(&values.get(at)));
+                }
+                Vector::Coded(codes, values) => {
+                    let mut are_new = vec![true; values.len()];
+                    let firsts = codes
+                        .iter()
+                        .map(|code| usize::from(*code))
+                        .filter(|code| std::mem::take(&mut are_new[*code]));
+                    firsts.for_each(|code| note(&values[code]));
+                }
+                Vector::Stored(stored)
+                    if let (Some(uuids), None) = (stored.uuids(), values.nulls(count)) =>
+                {
+                    uuids
+                        .iter()
+                        .min()
+                        .into_iter()
+                        .for_each(|least| note(&Value::text(uuid::text(*least))));
+                }
+                _ => {
+                    for value in (0..count).map(|at| values.get(at)) {
+                        note(&value);
+                        if let (Some(Topic::Typed), Value::Number(_)) | (Some(_), Value::Text(_)) =
+                            (of_all, &*value)
+                        {
+                            break;
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn survey_text(id: ExprId, text: &[u8], is_typed: bool, remarks: &mut Remarks) {
+    let kind = TextKind::of(text);
+    if let Some(layout) =
+        kind.layout(text).filter(|_| !is_typed || matches!(kind, TextKind::Code(_)))
+    {
+        remarks.note_ranked((id, Topic::FirstLayout), layout, text);
+        remarks.note_ranked((id, Topic::LastLayout), !layout, text);
+    }
+    match kind {
+        TextKind::Number(_) | TextKind::Time(_) => return remarks.note(id, Topic::Spelled, b""),
+        TextKind::FormattedDate => remarks.note(id, Topic::FormattedDate, text),
+        TextKind::FormattedNumber => remarks.note(id, Topic::FormattedNumber, text),
+        TextKind::Code(_) | TextKind::Word => {}
+    }
+    remarks.note(id, Topic::Word, text);
+}
+
+/// Notes those of the `unnoted` fields that are empty in a row for which the two readings differ. `note` says whether the row counts.
+fn check_empty_text<'a>(
+    [rows, standard]: [&mut Evaluation<'a>; 2],
+    (batch, unnoted): (&Batch, &[usize]),
+    id: ExprId,
+    role: Role,
+    note: &mut dyn FnMut(usize, &Remark) -> bool,
+) -> Result<()> {
+    let (mut open, mut fields) = (BTreeSet::from([id]), BTreeSet::new());
+    while let Some(expr) = open.pop_last().map(|id| &rows.program.0[id]) {
+        fields.extend(expr.field().filter(|field| unnoted.contains(field)));
+        open.extend(expr.arguments());
+    }
+    if fields.is_empty() {
+        return Ok(());
+    }
+    let (own, other, count) = (rows.vector(id)?, standard.vector(id)?, rows.rows());
+    let truths = (role == Role::Condition).then(|| (own.truths(count), other.truths(count)));
+    let differs = |at: &usize| match (&truths, &*own, &*other) {
+        (Some((own, other)), ..) => (own[*at] ^ other[*at]) & truth::TRUE != 0,
+        (_, Vector::Integers(own), Vector::Integers(other)) if own.meaning == other.meaning => {
+            own.get(*at) != other.get(*at)
+        }
+        _ => {
+            let (own, other) = (own.get(*at), other.get(*at));
+            own != other && !(own.is_null() && other.is_null())
+        }
+    };
+    let mut buffer = Vec::new();
+    for row in (0..count).filter(differs).map(|at| rows.row(at)) {
+        fields.retain(|field| {
+            let remark = Remark { subject: *field, topic: Topic::EmptyText, value: Value::Null };
+            let is_noted =
+                batch.columns[*field].cell(row, &mut buffer).is_empty_text() && note(row, &remark);
+            !is_noted || role == Role::Output
+        });
+    }
+    Ok(())
+}
+
+/// The value because of which an expression is invalid for a row, or else is no condition.
+fn cause(rows: &Evaluation<'_>, mut id: ExprId, at: usize) -> (Need, Value) {
+    let if_invalid = |id| (*rows.known(id, at) == Value::Invalid).then_some(id);
+    if if_invalid(id).is_none() {
+        return (Need::Bool, rows.known(id, at).into_owned());
+    }
+    while let Some(argument) = rows.find_in_arguments(id, at, if_invalid) {
+        id = argument;
+    }
+    match (&rows.program.0[id], rows.input) {
+        (Expr::Call(op, arguments), _) => {
+            let arguments =
+                Vec::from_iter(arguments.iter().map(|id| rows.known(*id, at).into_owned()));
+            let (need, value) = culprit(*op, &arguments);
+            (need, value.clone())
+        }
+        (Expr::Column(field), Input::Batch(batch)) => {
+            (Need::Range, batch.columns[*field].cell(rows.row(at), &mut Vec::new()).spelling())
+        }
+        _ => (Need::Range, Value::Null),
+    }
+}

@@ -1,0 +1,286 @@
+//! Adds the values of a batch to the accumulators of their groups.
+
+use super::accumulator::{Accumulator, Function};
+use super::groups::Groups;
+use super::value_set::ValueSet;
+use crate::batch::Meaning;
+use crate::error::Result;
+use crate::expr::{Integers, Vector, Wide};
+use crate::value::{Exact, Value};
+
+/// Up to so many groups are summed in an array, and their accumulators are changed once per batch.
+const FEW: usize = 64;
+
+/// The groups of the rows of a batch.
+pub(crate) struct Assignment {
+    of_rows: Vec<u32>,
+    /// The number of rows in each group, if there are [`FEW`].
+    sizes: Option<[i64; FEW]>,
+}
+
+/// The sum of each of [`FEW`] groups, which must not overflow. Neighbours go to different lanes, so that an addition need not
+/// wait for the one before.
+#[inline]
+fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
+    const LANES: usize = 4;
+    let mut lanes = [[0_i64; LANES]; FEW];
+    for (row, (group, value)) in groups.iter().zip(values).enumerate() {
+        let sum = &mut lanes[*group as usize % FEW][row % LANES];
+        *sum = sum.wrapping_add(value);
+    }
+    lanes.map(|lanes| lanes.iter().sum())
+}
+
+impl Groups {
+    pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
+        let has_few = (2..=FEW).contains(&self.count()) && of_rows.len() >= FEW;
+        Assignment { sizes: has_few.then(|| sums(&of_rows, std::iter::repeat(1))), of_rows }
+    }
+
+    /// Adds each of the `values` to an aggregate of the group of its row.
+    pub fn add(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        rows: &Assignment,
+        values: &Vector,
+    ) -> Result<()> {
+        let groups = &rows.of_rows[..];
+        match (function, values) {
+            (Function::Count, _) => match values.nulls(groups.len()) {
+                None => self.count_rows(aggregate, rows),
+                Some(nulls) => {
+                    let present = groups.iter().zip(&*nulls).filter(|(_, is_null)| !**is_null);
+                    self.count_rows(
+                        aggregate,
+                        &self.assign(present.map(|(group, _)| *group).collect()),
+                    )
+                }
+            },
+            (Function::CountSet, _) => self.collect(aggregate, groups, values),
+            (Function::Sum, Vector::Wide(wide)) => self.sum_wide(aggregate, groups, wide),
+            (Function::MinTyped | Function::MaxTyped, Vector::Stored(stored))
+                if let Some(ordinals) = stored.converted() =>
+            {
+                self.rank(aggregate, function, groups, [&ordinals, values])
+            }
+            (
+                Function::Sum,
+                Vector::Integers(integers @ Integers { meaning: Meaning::Scaled(scale), .. }),
+            ) => self.sum(aggregate, rows, integers, *scale),
+            (_, Vector::Integers(integers))
+                if function.is_extreme() && self.count() < groups.len() =>
+            {
+                self.extremes(aggregate, function, groups, integers)
+            }
+            _ => {
+                let mut buffer = Vec::new();
+                for (row, group) in groups.iter().enumerate() {
+                    let value = values.get(row);
+                    if !value.is_null() {
+                        self.change(aggregate, *group, |state| {
+                            state.add(function, &value, &mut buffer);
+                            Ok(())
+                        })?;
+                    }
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Merges a state into each of few groups that has rows.
+    fn merge_few(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        sizes: &[i64],
+        state: impl Fn(usize) -> Accumulator,
+    ) -> Result<()> {
+        (0..self.count())
+            .filter(|group| sizes[*group] > 0)
+            .try_for_each(|group| self.merge_state(aggregate, group as u32, function, state(group)))
+    }
+
+    fn count_rows(
+        &mut self,
+        aggregate: usize,
+        Assignment { of_rows: groups, sizes }: &Assignment,
+    ) -> Result<()> {
+        if let Some(sizes) = sizes {
+            return self.merge_few(aggregate, Function::Count, sizes, |group| {
+                Accumulator::Count(sizes[group] as u64)
+            });
+        }
+        if self.count() == 1 {
+            return self.merge_state(
+                aggregate,
+                0,
+                Function::Count,
+                Accumulator::Count(groups.len() as u64),
+            );
+        }
+        let states = &mut self.states[aggregate][..];
+        for group in groups {
+            match &mut states[*group as usize] {
+                Accumulator::Count(count) => *count += 1,
+                empty => *empty = Accumulator::Count(1),
+            }
+        }
+        Ok(())
+    }
+
+    fn sum(
+        &mut self,
+        aggregate: usize,
+        Assignment { of_rows: groups, sizes }: &Assignment,
+        integers: &Integers,
+        scale: u32,
+    ) -> Result<()> {
+        let of = |units: i128| Accumulator::Sum(Exact::new(units, scale));
+        let fits = |bound: i64| bound.checked_mul(groups.len() as i64).is_some();
+        if let (Some(sizes), None) = (sizes, &integers.nulls)
+            && fits(integers.bounds.0)
+            && fits(integers.bounds.1)
+        {
+            let sums = sums(groups, integers.values.iter().copied());
+            return self.merge_few(aggregate, Function::Sum, sizes, |group| of(sums[group].into()));
+        }
+        if self.count() == 1 && integers.nulls.is_none() {
+            let sum = match fits(integers.bounds.0) && fits(integers.bounds.1) {
+                true => {
+                    integers.values.iter().fold(0_i64, |sum, value| sum.wrapping_add(*value)).into()
+                }
+                false => integers
+                    .values
+                    .iter()
+                    .fold(0_i128, |sum, value| sum.wrapping_add((*value).into())),
+            };
+            return self.merge_state(aggregate, 0, Function::Sum, of(sum));
+        }
+        self.sum_each(aggregate, groups, scale, |row| integers.get(row).map(i128::from))
+    }
+
+    fn sum_wide(&mut self, aggregate: usize, groups: &[u32], wide: &Wide) -> Result<()> {
+        if self.count() == 1 && wide.nulls.is_none() {
+            let sum = wide.units.iter().fold(0_i128, |sum, units| sum.wrapping_add(*units));
+            return self.merge_state(
+                aggregate,
+                0,
+                Function::Sum,
+                Accumulator::Sum(Exact::new(sum, wide.scale)),
+            );
+        }
+        self.sum_each(aggregate, groups, wide.scale, |row| wide.get(row))
+    }
+
+    fn sum_each(
+        &mut self,
+        aggregate: usize,
+        groups: &[u32],
+        scale: u32,
+        units_of: impl Fn(usize) -> Option<i128>,
+    ) -> Result<()> {
+        let mut rows =
+            groups.iter().enumerate().filter_map(|(row, group)| Some((*group, units_of(row)?)));
+        loop {
+            let states = &mut self.states[aggregate][..];
+            let needs_more = |(group, units): &(u32, i128)| match &mut states[*group as usize] {
+                Accumulator::Sum(sum) => !sum.try_add(*units, scale),
+                _ => true,
+            };
+            let Some((group, units)) = rows.find(needs_more) else { return Ok(()) };
+            self.merge_state(
+                aggregate,
+                group,
+                Function::Sum,
+                Accumulator::Sum(Exact::new(units, scale)),
+            )?;
+        }
+    }
+
+    fn collect(&mut self, aggregate: usize, groups: &[u32], values: &Vector) -> Result<()> {
+        let (nulls, mut buffer) = (values.nulls(groups.len()), Vec::new());
+        let rows = (groups, nulls.as_deref());
+        match values {
+            Vector::Integers(Integers { meaning: Meaning::Scaled(0), values, .. }) => {
+                self.add_to_sets(aggregate, rows, |set, row| set.integers.insert(values[row]))
+            }
+            Vector::Stored(stored) if let Some(uuids) = stored.uuids() => {
+                self.add_to_sets(aggregate, rows, |set, row| set.uuids.insert(uuids[row]))
+            }
+            _ => self.add_to_sets(aggregate, rows, |set, row| match values {
+                Vector::Stored(stored) if let Some(text) = stored.text(row) => {
+                    set.add_text(text, &mut buffer)
+                }
+                _ => set.add(&values.get(row), &mut buffer),
+            }),
+        }
+    }
+
+    fn add_to_sets<T>(
+        &mut self,
+        aggregate: usize,
+        (groups, nulls): (&[u32], Option<&[bool]>),
+        mut add: impl FnMut(&mut ValueSet, usize) -> T,
+    ) -> Result<()> {
+        let mut rows = 0..0;
+        groups.chunk_by(u32::eq).try_for_each(|run| {
+            rows = rows.end..rows.end + run.len();
+            self.change(aggregate, run[0], |state| {
+                let set = state.set();
+                for row in rows.clone().filter(|row| nulls.is_none_or(|nulls| !nulls[*row])) {
+                    add(set, row);
+                }
+                Ok(())
+            })
+        })
+    }
+
+    fn rank(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        groups: &[u32],
+        [ordinals, values]: [&Vector; 2],
+    ) -> Result<()> {
+        for at in 0..groups.len() {
+            // Times mostly ascend, and only a new best one is spelled.
+            let row = if function.is_min() { at } else { groups.len() - 1 - at };
+            let ordinal = ordinals.get(row).into_owned();
+            if ordinal != Value::Null {
+                self.change(aggregate, groups[row], |state| {
+                    state.rank(function, ordinal, || values.get(row).into_owned());
+                    Ok(())
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn extremes(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        groups: &[u32],
+        integers: &Integers,
+    ) -> Result<()> {
+        let mut found = vec![(i64::MAX, i64::MIN, 0_u64); self.count()];
+        for (row, group) in groups.iter().enumerate() {
+            if let Some(value) = integers.get(row) {
+                let (min, max, count) = &mut found[*group as usize];
+                (*min, *max, *count) = (value.min(*min), value.max(*max), *count + 1);
+            }
+        }
+        for (group, (min, max, count)) in (0..).zip(found).filter(|(_, found)| found.2 > 0) {
+            let best = integers.meaning.value(if function.is_min() { min } else { max });
+            self.merge_state(
+                aggregate,
+                group,
+                function,
+                Accumulator::of_extreme(function, best, count),
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,62 @@
+//! The rows of a result. Each is a tuple that is followed by its remarks, so a row that is not returned causes no warning.
+
+use super::limits::check_row;
+use crate::error::{PlanError, Result, require};
+use crate::expr::{Evaluation, ExprId, Review, Role, Vector};
+use crate::remarks::Remarks;
+use crate::value::{Value, tuple};
+use isotherm_codec::decode_prefix;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// The columns of the result for the selected rows.
+pub(crate) struct Outputs {
+    columns: Vec<Rc<Vector>>,
+    /// By the row of the input.
+    remarks: BTreeMap<usize, Remarks>,
+}
+
+impl Outputs {
+    pub fn of<'a>(
+        ids: &[ExprId],
+        rows: &mut Evaluation<'a>,
+        review: &mut Review<'a>,
+    ) -> Result<Self> {
+        let mut remarks = BTreeMap::<_, Remarks>::new();
+        for id in ids {
+            review.check(rows, *id, Role::Output, &mut |row, remark| {
+                remarks.entry(row).or_default().add(remark)
+            })?;
+        }
+        Ok(Self { columns: rows.vectors(ids)?, remarks })
+    }
+
+    pub fn encode(&self, rows: &Evaluation<'_>, at: usize) -> Result<Box<[u8]>> {
+        let mut encoded = Vec::new();
+        for column in &self.columns {
+            tuple::push(&column.get(at), &mut encoded);
+            check_row(&encoded)?;
+        }
+        if let Some(remarks) = self.remarks.get(&rows.row(at)) {
+            bincode::serde::encode_into_std_write(
+                remarks,
+                &mut encoded,
+                bincode::config::standard(),
+            )
+            .map_err(PlanError::malformed)?;
+        }
+        Ok(encoded.into())
+    }
+}
+
+/// Decodes a row of so many columns, and adds its remarks to `remarks`.
+pub fn decode_row(mut encoded: &[u8], columns: usize, remarks: &mut Remarks) -> Result<Vec<Value>> {
+    let mut row = Vec::with_capacity(columns);
+    tuple::take_into(&mut encoded, columns, &mut row)?;
+    if !encoded.is_empty() {
+        let (own, read) = decode_prefix(encoded, usize::MAX).map_err(PlanError::malformed)?;
+        require(read == encoded.len(), "a damaged row")?;
+        remarks.merge(own);
+    }
+    Ok(row)
+}

@@ -1,0 +1,57 @@
+//! Finds values that count as different although they spell the same number or time, such as 8.5 and `"8.50"`.
+
+use crate::value::Value;
+use std::collections::BTreeSet;
+use std::hash::BuildHasher;
+
+/// Keeps only hashes, so it takes far less memory than the values. A collision could only cause a needless warning.
+#[derive(Default)]
+pub(super) struct Twins {
+    /// A spelling of each ordinal.
+    spellings: foldhash::HashMap<u64, u64>,
+    /// The least ordinal that has several.
+    pub least: Option<Value>,
+}
+
+fn hash(value: &Value) -> u64 {
+    let mut encoded = Vec::new();
+    crate::value::tuple::push(value, &mut encoded);
+    foldhash::quality::FixedState::default().hash_one(encoded)
+}
+
+impl Twins {
+    /// Notes a value that may spell another.
+    pub fn add(&mut self, value: &Value) {
+        let ordinal = value.ordinal();
+        if ordinal != *value
+            && *self.spellings.entry(hash(&ordinal)).or_insert_with(|| hash(value)) != hash(value)
+        {
+            self.found(ordinal);
+        }
+    }
+
+    /// Whether a value has spelled another, so that all should be given to [`Self::compare`].
+    pub fn has_spellings(&self) -> bool {
+        !self.spellings.is_empty()
+    }
+
+    /// Notes whether one of the added values spells this one.
+    pub fn compare(&mut self, value: Value) {
+        if !matches!(value, Value::Text(_)) && self.spellings.contains_key(&hash(&value)) {
+            self.found(value);
+        }
+    }
+
+    fn found(&mut self, ordinal: Value) {
+        self.least = self.least.take().into_iter().chain([ordinal]).min();
+    }
+}
+
+/// The least boolean with several spellings, if all `values` are flags such as `true`, 1 and `t`.
+pub(super) fn of_flags(values: impl Iterator<Item = Value>) -> Option<Value> {
+    let mut spellings = [BTreeSet::new(), BTreeSet::new()];
+    for value in values.filter(|value| !value.is_null()) {
+        spellings[usize::from(value.to_bool()?)].insert(value);
+    }
+    spellings.iter().position(|all| all.len() > 1).map(|truth| Value::Bool(truth == 1))
+}
