@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 const POLL: Duration = Duration::from_millis(5);
 
 impl<M: StateMachine> Group<M> {
-    /// Transfers leadership to the voter with the longest log, if this member leads. Returns when it no
-    /// longer leads, or after a timeout.
+    /// Transfers leadership to the voter with the longest log, if this member leads. Returns when it has
+    /// heard from its successor, or after a timeout.
     pub async fn transfer_away(&self) {
         self.transfer_to_any(|_| true).await;
     }
@@ -37,7 +37,7 @@ impl<M: StateMachine> Group<M> {
         if !self.hand_over(&instance, target).await {
             return;
         }
-        if self.lost_leadership(&instance, timeout).await {
+        if self.wait_for_successor(&instance, timeout).await || instance.leadership().is_none() {
             return;
         }
         tracing::warn!(
@@ -49,7 +49,7 @@ impl<M: StateMachine> Group<M> {
         if let Err(error) = response.await {
             tracing::warn!(error = %error, "target does not campaign");
         }
-        self.lost_leadership(&instance, timeout * 2).await;
+        self.wait_for_successor(&instance, timeout * 2).await;
     }
 
     /// The other eligible voter with the longest log, and whether that log is complete.
@@ -66,9 +66,11 @@ impl<M: StateMachine> Group<M> {
         Some((closest, index(&closest) >= status.last_log_index()))
     }
 
-    async fn lost_leadership(&self, instance: &Instance, timeout: Duration) -> bool {
+    /// Returns whether another member leads within `timeout`. To have stepped down is not enough: the vote has not left
+    /// the process then, and is lost if it stops.
+    async fn wait_for_successor(&self, instance: &Instance, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
-        while instance.status().is_leader() {
+        while instance.leader().is_none_or(|leader| leader.get() == self.member.get()) {
             if Instant::now() >= deadline {
                 return false;
             }

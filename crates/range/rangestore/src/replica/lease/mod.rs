@@ -101,6 +101,14 @@ impl Replica {
         self.lease.handed_over_term.load(Ordering::Acquire) == term
     }
 
+    /// Whether this replica has stepped down in a transfer, and has not heard who won the election that followed.
+    pub(crate) fn awaits_successor(&self) -> bool {
+        let Some(instance) = self.instance() else { return false };
+        let handed_over = self.lease.handed_over_term.load(Ordering::Acquire);
+        let status = instance.status();
+        handed_over != 0 && status.term() <= handed_over + 1 && status.leader().is_none()
+    }
+
     /// Stops serving because the disk does not respond.
     pub(crate) fn yield_leadership(self: &Arc<Self>) -> YieldGuard {
         self.lease.yielded.store(true, Ordering::Release);

@@ -100,11 +100,29 @@ impl RangeAdmin {
 
     /// Transfers all leaderships of this node to other nodes, until `timeout` has passed. Returns how many
     /// could not be transferred.
+    ///
+    /// Also waits to hear from the successors. A leader steps down before its vote has left the node, and a successor
+    /// that needs this vote is never elected if the node stops then.
     pub async fn transfer_all_away(&self, timeout: Duration) -> usize {
-        self.transfer_all(None, timeout).await
+        let started = Instant::now();
+        let left = self.transfer_all(None, timeout).await;
+        // All replicas, because a transfer that the scheduler has ordered can be at the same point.
+        let mut waiting = self.replicas.all();
+        let are_elected = || {
+            waiting.retain(|replica| replica.awaits_successor());
+            waiting.is_empty()
+        };
+        let election = Duration::from_millis(self.ctx.timing.election_max_ms);
+        if !wait_until(election.min(timeout.saturating_sub(started.elapsed())), are_elected).await {
+            tracing::warn!(
+                ranges = waiting.len(),
+                "leaderships were handed over, but no new leader is known yet"
+            );
+        }
+        left
     }
 
-    /// As [`Self::transfer_all_away`], but only to `nodes`, if they are given. Then each of them is tried only once
+    /// Transfers all leaderships, but only to `nodes`, if they are given. Then each of them is tried only once
     /// for a range, so that ranges without a successor do not use up the time of the others.
     pub(super) async fn transfer_all(
         &self,

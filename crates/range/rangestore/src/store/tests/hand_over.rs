@@ -172,6 +172,20 @@ async fn late_campaign_order_does_not_break_a_lease() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn successor_gets_the_vote_of_a_node_that_stops_after_its_transfers() {
+    let cluster = Cluster::start(2, StoreTuning::default()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.write(vec![put("k", "1")]).await;
+    let old = cluster.leader(R).await;
+    // The vote travels this long after the leader has stepped down, and the isolation would drop it.
+    *cluster.net.round_trip.lock() = Duration::from_millis(100);
+    assert_eq!(cluster.store(old).admin().transfer_all_away(Duration::from_secs(10)).await, 0);
+    cluster.net.isolate(NodeId(old), true);
+    assert_ne!(cluster.leader(R).await, old);
+    cluster.stop().await;
+}
+
 /// All followers have all entries, and the one that was chosen otherwise is lossy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_leaves_the_node_for_an_intact_voter() {
