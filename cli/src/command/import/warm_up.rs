@@ -1,8 +1,7 @@
 //! Leaves the columns of imported records in the memory of the nodes, so that the first total is fast.
 
 use isotherm_client::aggregate::QueryText;
-use isotherm_client::{AggregateOptions, Client, KeyRange, ScanOptions};
-use serde_json::{Map, Value};
+use isotherm_client::{AggregateOptions, Client, KeyRange};
 use std::time::Duration;
 
 /// Nodes do not cache fewer rows.
@@ -13,23 +12,16 @@ const TIME_MIN: Duration = Duration::from_secs(1);
 /// by then stays cached. A failure only makes the first total slower.
 pub async fn run(client: &Client, prefix: &[u8], took: Duration) {
     tokio::select! {
-        _ = tokio::time::timeout(took.max(TIME_MIN), sum_any_field(client, KeyRange::prefix(prefix))) => {}
+        _ = tokio::time::timeout(took.max(TIME_MIN), cache_usual_fields(client, KeyRange::prefix(prefix))) => {}
         _ = tokio::signal::ctrl_c() => {}
     }
 }
 
-/// A total of one field caches the other usual ones too.
-async fn sum_any_field(client: &Client, span: KeyRange) -> Option<()> {
-    let first = client
-        .scan(ScanOptions { span: span.clone(), limit: Some(1), ..ScanOptions::default() })
-        .collect()
-        .await
-        .ok()?;
-    let record: Map<String, Value> = serde_json::from_slice(&first.first()?.1.value).ok()?;
-    let (name, _) = record.iter().min_by_key(|(_, value)| value.to_string().len())?;
+/// Nodes take a total of the field with the empty name as the request to cache the usual fields.
+async fn cache_usual_fields(client: &Client, span: KeyRange) -> Option<()> {
     let query = QueryText {
         functions: "sum".to_owned(),
-        value: format!("json:[\"{name}\"]"),
+        value: r#"json:[""]"#.to_owned(),
         ..QueryText::default()
     };
     client

@@ -1,7 +1,7 @@
 //! The memory for the columns of one node.
 //!
 //! Evicting the least recently used chunk would give a repeated scan of a larger table no hit at all. So what is cached stays,
-//! and makes room only after it was idle for a while.
+//! and makes room only after it was idle for a while. Only columns that no query has read make room at once.
 
 use isotherm_plan::batch::{Field, ROWS_MAX};
 use isotherm_types::Fault;
@@ -19,6 +19,11 @@ pub(crate) const IDLE_TICKS: u64 = 60;
 /// After so many it is not worth keeping up with writes.
 pub(crate) const ABANDONED_TICKS: u64 = 15 * IDLE_TICKS;
 
+/// A cache that may have columns which no query has read.
+pub(crate) trait HoldsUnread: Send + Sync {
+    fn drop_unread(&self);
+}
+
 /// The limits of all caches of a node.
 #[derive(Debug, Default)]
 pub struct Budget {
@@ -30,6 +35,10 @@ pub struct Budget {
     /// The largest size that was refused lately, so that no query parses a chunk again that will not fit.
     refused: AtomicUsize,
     is_short: AtomicBool,
+    /// Until this tick, a column that no query needs would only be dropped again.
+    tight_until: AtomicU64,
+    /// Oldest first. It is locked before any cache.
+    holders: Mutex<VecDeque<Weak<dyn HoldsUnread>>>,
     ticks: AtomicU64,
     /// The lists of fields that were shared last.
     fields: Mutex<VecDeque<Weak<[Field]>>>,
@@ -39,7 +48,7 @@ pub struct Budget {
 #[derive(Debug)]
 pub(crate) struct Charge {
     pub budget: Arc<Budget>,
-    bytes: usize,
+    bytes: AtomicUsize,
 }
 
 impl Budget {
@@ -58,7 +67,7 @@ impl Budget {
         self.used.load(Relaxed)
     }
 
-    /// To be called every second. Returns whether a read has lacked room since the last call.
+    /// To be called every second. Returns whether room was lacking since the last call.
     pub fn tick(&self) -> bool {
         if self.ticks.fetch_add(1, Relaxed).is_multiple_of(IDLE_TICKS) {
             self.refused.store(0, Relaxed);
@@ -83,15 +92,46 @@ impl Budget {
         self.ticks.load(Relaxed)
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.used() + self.refused.load(Relaxed).max(self.limit / PARTS) >= self.limit
     }
 
-    /// Whether another chunk should be built. If not, idle ones make room soon.
-    pub(crate) fn has_room(&self) -> bool {
-        let has_room = !self.is_full();
-        self.is_short.fetch_or(!has_room, Relaxed);
-        has_room
+    /// Whether columns should be built that no query has asked for.
+    pub(crate) fn has_spare_room(&self) -> bool {
+        !self.is_full() && self.tight_until.load(Relaxed) <= self.now()
+    }
+
+    /// Whether [`Self::make_room`] can succeed. It never waits.
+    pub(crate) fn may_have_room(&self) -> bool {
+        self.holders.try_lock().is_none_or(|holders| !holders.is_empty()) || !self.is_full()
+    }
+
+    /// Drops unread columns until another chunk should be built. If that fails, idle ones make room after the next tick.
+    pub(crate) fn make_room(&self) -> bool {
+        if !self.is_full() {
+            return true;
+        }
+        self.tight_until.store(self.now() + IDLE_TICKS, Relaxed);
+        // Other reads wait here, or they would scan although room is coming.
+        let mut holders = self.holders.lock();
+        while self.is_full() {
+            let Some(holder) = holders.pop_front() else {
+                self.is_short.store(true, Relaxed);
+                return false;
+            };
+            if let Some(holder) = holder.upgrade() {
+                holder.drop_unread();
+                // The next chunks have fewer columns than the one that was refused.
+                self.refused.store(0, Relaxed);
+            }
+        }
+        true
+    }
+
+    pub(crate) fn note_unread(&self, holder: Weak<dyn HoldsUnread>) {
+        let mut holders = self.holders.lock();
+        holders.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&holder));
+        holders.push_back(holder);
     }
 
     pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
@@ -103,14 +143,24 @@ impl Budget {
             .is_err()
         {
             self.refused.fetch_max(bytes, Relaxed);
+            self.is_short.store(true, Relaxed);
             return None;
         }
-        Some(Charge { budget: self.clone(), bytes })
+        Some(Charge { budget: self.clone(), bytes: bytes.into() })
+    }
+}
+
+impl Charge {
+    /// Moves up to so many `bytes` into a new charge, which therefore needs no room.
+    pub fn split_off(&self, bytes: usize) -> Self {
+        let (Ok(had) | Err(had)) =
+            self.bytes.fetch_update(Relaxed, Relaxed, |had| Some(had.saturating_sub(bytes)));
+        Self { budget: self.budget.clone(), bytes: bytes.min(had).into() }
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.budget.used.fetch_sub(self.bytes, Relaxed);
+        self.budget.used.fetch_sub(*self.bytes.get_mut(), Relaxed);
     }
 }

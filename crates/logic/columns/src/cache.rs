@@ -1,6 +1,6 @@
 //! The chunks of one replica. Its lock is held only for moments, because apply waits for it.
 
-use crate::budget::{ABANDONED_TICKS, Budget, IDLE_TICKS};
+use crate::budget::{ABANDONED_TICKS, Budget, HoldsUnread, IDLE_TICKS};
 use crate::chunk::{Base, Chunk};
 use crate::tail::{Change, Tail};
 use isotherm_plan::batch::Field;
@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 /// A read builds no chunks once the changes since its snapshot have this [weight](Tail::weight).
 const WATCHED_MAX: usize = 16_384;
+/// A read takes up to so many chunks with one lock and one search.
+const FOUND_MAX: usize = 32;
 
 /// The cached columns of a replica. They are no part of its replicated state.
 #[derive(Default)]
@@ -28,6 +30,7 @@ struct State {
 
 /// Collects what the snapshot of a read may lack, for the tails of the chunks that it builds.
 struct Watch {
+    /// The span of the read, and the rest of the chunks that it cuts.
     span: KeyRange,
     budget: Arc<Budget>,
     /// `None` after too many, or if there is no room for a chunk.
@@ -39,14 +42,16 @@ pub struct Ticket {
     cache: Arc<ColumnCache>,
     number: u64,
     pub(crate) budget: Arc<Budget>,
-    /// The span of the read, and the rest of the chunks that it cuts.
-    pub(crate) watched: KeyRange,
 }
 
 /// What the cache has at the start of a span.
 pub(crate) enum Found {
-    Chunk(Chunk),
-    Gap { span: KeyRange, has_neighbour: bool },
+    /// At least one, and each begins where the last ends.
+    Chunks(Vec<Chunk>),
+    Gap {
+        span: KeyRange,
+        has_neighbour: bool,
+    },
 }
 
 /// Only for negative controls.
@@ -63,16 +68,18 @@ impl State {
         &'a self,
         span: &'a KeyRange,
     ) -> impl DoubleEndedIterator<Item = &'a Arc<Base>> {
+        self.chunks_in(span).map(|chunk| &chunk.base)
+    }
+
+    fn chunks_in<'a>(&'a self, span: &'a KeyRange) -> impl DoubleEndedIterator<Item = &'a Chunk> {
         let first = self
             .chunks
             .range::<Key, _>(..=span.start())
             .next_back()
+            .filter(|(_, chunk)| chunk.base.span.is_before_end(span.start()))
             .map_or(span.start(), |(start, _)| start);
         let end = if span.end().is_empty() { Unbounded } else { Excluded(span.end()) };
-        self.chunks
-            .range::<Key, _>((Included(first), end))
-            .map(|(_, chunk)| &chunk.base)
-            .filter(|base| base.span.overlaps(span))
+        self.chunks.range::<Key, _>((Included(first), end)).map(|(_, chunk)| chunk)
     }
 
     fn chunk_of(&mut self, key: &Key) -> Option<&mut Chunk> {
@@ -161,6 +168,31 @@ impl ColumnCache {
         self.drop_if(|chunk| chunk.base.unused_ticks() >= IDLE_TICKS);
     }
 
+    /// Drops each column that no query has read within the last minute, and the chunks that none has read.
+    pub fn drop_idle_columns(&self, budget: &Budget) {
+        self.keep_columns_read_since((budget.now() + 1).saturating_sub(IDLE_TICKS));
+    }
+
+    fn keep_columns_read_since(&self, tick: u64) {
+        let starts: Vec<Key> = self
+            .0
+            .lock()
+            .chunks
+            .iter()
+            .filter(|(_, chunk)| !chunk.base.usage.are_all_read_since(tick))
+            .map(|(start, _)| start.clone())
+            .collect();
+        for start in starts {
+            let mut state = self.0.lock();
+            let Some(old) = state.chunks.remove(&start) else { continue };
+            if let Some(base) = old.base.with_columns_read_since(tick) {
+                state.chunks.insert(start, Chunk { base, tail: old.tail });
+            }
+            // Apply need not wait until the columns are freed.
+            drop(state);
+        }
+    }
+
     /// Drops the chunks that are written but have served no read for a long time, so that writers stop paying for them.
     pub fn drop_abandoned(&self) {
         self.drop_if(|chunk| {
@@ -189,7 +221,9 @@ impl ColumnCache {
     ) -> bool {
         let base = self.0.lock().chunk_of(key).map(|chunk| chunk.base.clone());
         base.filter(|base| base.valid_from <= at)
-            .and_then(|base| base.segment.batch(fields, at, None, &[]))
+            .and_then(|base| {
+                Some(base.segment.batch(&base.segment.positions(fields)?, at, None, &[]))
+            })
             .is_some_and(|batch| batch.suits(expressions))
     }
 
@@ -209,7 +243,7 @@ impl ColumnCache {
             .get(bases.len() / 2)
             .filter(|base| base.valid_from <= at)?
             .segment
-            .columns_of(fields)?;
+            .positions(fields)?;
         let all: Vec<&KeyRange> = bases.iter().map(|base| &base.span).collect();
         let gaps = all.windows(2).filter(|pair| pair[0].end() != pair[1].start()).count();
         KeyRange::new(all.first()?.start().clone(), all.last()?.end().clone())
@@ -234,24 +268,37 @@ impl ColumnCache {
         state.watches.insert(
             number,
             Watch {
-                span: watched.clone(),
+                span: watched,
                 budget: budget.clone(),
-                changes: (!budget.is_full()).then(Tail::default),
+                changes: budget.may_have_room().then(Tail::default),
             },
         );
-        Ticket { cache: self.clone(), number, budget: budget.clone(), watched }
+        Ticket { cache: self.clone(), number, budget: budget.clone() }
+    }
+}
+
+impl HoldsUnread for ColumnCache {
+    fn drop_unread(&self) {
+        self.keep_columns_read_since(0);
     }
 }
 
 impl Ticket {
     /// A chunk may be younger than the ticket: it still has every change that the snapshot has.
     pub(crate) fn find(&self, span: &KeyRange) -> Found {
-        let mut state = self.cache.0.lock();
+        let state = self.cache.0.lock();
         if !state.watches.contains_key(&self.number) {
             return Found::Gap { span: span.clone(), has_neighbour: false };
         }
-        if let Some(chunk) = state.chunk_of(span.start()) {
-            return Found::Chunk(chunk.clone());
+        let mut chunks = state.chunks_in(span);
+        if let Some(first) = chunks.next().filter(|first| first.base.span.start() <= span.start()) {
+            let mut end = first.base.span.end();
+            // Apply has to copy a tail that a read holds, so none is taken ahead of its turn.
+            let quiet = chunks.take(FOUND_MAX - 1).take_while(|next| {
+                next.tail.changes().is_empty()
+                    && std::mem::replace(&mut end, next.base.span.end()) == next.base.span.start()
+            });
+            return Found::Chunks([first].into_iter().chain(quiet).cloned().collect());
         }
         let before = state
             .chunks
@@ -264,8 +311,16 @@ impl Ticket {
         Found::Gap { span: gap, has_neighbour: next.is_some() || before == Some(span.start()) }
     }
 
+    /// Whether it has all changes that a new chunk of `span` needs.
+    pub(crate) fn watches(&self, span: &KeyRange) -> bool {
+        let state = self.cache.0.lock();
+        let watch = state.watches.get(&self.number);
+        watch.is_some_and(|watch| watch.changes.is_some() && watch.span.covers(span))
+    }
+
     /// Adds a base of the read's snapshot, in place of the chunks that it covers. It yields to those that it would cut.
     pub(crate) fn add(&self, base: Arc<Base>) {
+        let has_unread = !base.usage.are_all_read_since(0);
         let mut state = self.cache.0.lock();
         let replaced: Vec<Arc<Base>> = state.overlapping(&base.span).cloned().collect();
         let watch = state.watches.get(&self.number).filter(|watch| watch.span.covers(&base.span));
@@ -274,6 +329,10 @@ impl Ticket {
         {
             replaced.iter().for_each(|old| drop(state.chunks.remove(old.span.start())));
             state.insert(base, &changes);
+            drop(state);
+            if has_unread {
+                self.budget.note_unread(Arc::<ColumnCache>::downgrade(&self.cache));
+            }
         }
     }
 

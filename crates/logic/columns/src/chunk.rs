@@ -4,6 +4,7 @@ use crate::budget::{Budget, Charge, IDLE_TICKS};
 use crate::delta::Delta;
 use crate::segment::Segment;
 use crate::tail::{Tail, effect};
+use crate::usage::Usage;
 use isotherm_plan::batch::{Batch, Field};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::Mutex;
@@ -24,6 +25,7 @@ pub(crate) struct Base {
     /// No row of the span was written or deleted above this timestamp until that moment.
     pub valid_from: Timestamp,
     pub segment: Segment,
+    pub usage: Usage,
     /// What the last read has made of the tail.
     delta: Mutex<Option<(Arc<Delta>, Charge)>>,
     charge: Charge,
@@ -46,20 +48,20 @@ impl Base {
         span: KeyRange,
         valid_from: Timestamp,
         mut segment: Segment,
+        usage: Usage,
         budget: &Arc<Budget>,
     ) -> Option<Arc<Self>> {
         // The bounds can be parts of a request.
         let span =
             KeyRange::new(Key::copy_from_slice(span.start()), Key::copy_from_slice(span.end()))
                 .ok()?;
-        let charge = budget.charge(
-            2 * size_of::<Self>() + span.start().len() + span.end().len() + segment.size_bytes(),
-        )?;
+        let charge = budget.charge(Self::size_bytes(&span, &segment, &usage))?;
         budget.share(&mut segment.fields);
         Some(Arc::new(Self {
             span,
             valid_from,
             segment,
+            usage,
             delta: Mutex::default(),
             charge,
             built_at: budget.now(),
@@ -67,12 +69,36 @@ impl Base {
         }))
     }
 
+    fn size_bytes(span: &KeyRange, segment: &Segment, usage: &Usage) -> usize {
+        let bounds = span.start().len() + span.end().len();
+        2 * size_of::<Self>() + bounds + segment.size_bytes() + usage.heap_bytes()
+    }
+
+    /// Its successor with only the columns that were read since a tick, which takes over their charge. `None` if there are none.
+    pub fn with_columns_read_since(&self, tick: u64) -> Option<Arc<Self>> {
+        let stays = |column| self.usage.is_read_since(column, tick);
+        let mut segment = stays(0).then(|| self.segment.with_columns(stays))?;
+        let usage = self.usage.carried(&self.segment.fields, &segment.fields);
+        self.budget().share(&mut segment.fields);
+        Some(Arc::new(Self {
+            charge: self.charge.split_off(Self::size_bytes(&self.span, &segment, &usage)),
+            span: self.span.clone(),
+            segment,
+            usage,
+            delta: Mutex::default(),
+            used_at: self.used_at.load(Relaxed).into(),
+            ..*self
+        }))
+    }
+
     pub fn budget(&self) -> &Arc<Budget> {
         &self.charge.budget
     }
 
-    pub fn note_use(&self) {
-        self.used_at.store(self.budget().now(), Relaxed);
+    pub fn note_use(&self, columns: &[usize]) {
+        let now = self.budget().now();
+        self.used_at.store(now, Relaxed);
+        self.usage.note(columns, now);
     }
 
     pub fn unused_ticks(&self) -> u64 {
@@ -101,22 +127,23 @@ impl Chunk {
         self.tail.changes().iter().map(|change| change.ts)
     }
 
-    /// Its rows within `span` at `at`, which is not below [`Base::valid_from`]. `None` if it lacks one of the fields.
+    /// Its rows `within` a span at `at`, which is not below [`Base::valid_from`]. The base has the `fields` at `positions`.
+    /// `None` if those of the tail are too large.
     pub(crate) fn batches(
         &self,
         fields: &[Field],
+        positions: &[usize],
         at: Timestamp,
-        span: &KeyRange,
+        within: Option<&KeyRange>,
     ) -> Option<Vec<Batch>> {
-        let (base, within) = (&self.base.segment, (!span.covers(&self.base.span)).then_some(span));
+        let base = &self.base.segment;
         if self.tail.changes().is_empty() {
-            return Some(vec![base.batch(fields, at, within, &[])?]);
+            return Some(vec![base.batch(positions, at, within, &[])]);
         }
-        base.columns_of(fields)?;
         let delta = self.delta(fields, at)?;
         Some(vec![
-            base.batch(fields, at, within, &delta.replaced)?,
-            delta.segment.batch(fields, at, within, &[])?,
+            base.batch(positions, at, within, &delta.replaced),
+            delta.segment.batch(&delta.segment.positions(fields)?, at, within, &[]),
         ])
     }
 
@@ -158,7 +185,7 @@ impl Chunk {
 
     /// Bases for the same span that contain the changes up to `until`; several if it has grown. `None` without memory.
     pub(crate) fn merged(&self, until: Timestamp) -> Option<Vec<Arc<Base>>> {
-        let (Base { span, segment: old, valid_from, .. }, budget) =
+        let (Base { span, segment: old, valid_from, usage, .. }, budget) =
             (&*self.base, self.base.budget());
         let (keys, rows) = effect(self.tail.until(until));
         let whole = old.updated(&keys, &rows)?;
@@ -167,17 +194,17 @@ impl Chunk {
         let count =
             rows.div_ceil(budget.chunk_rows).max(old.size_bytes().div_ceil(BYTES_MAX)).min(rows);
         if count <= 1 {
-            return Some(vec![Base::new(span.clone(), valid_from, whole, budget)?]);
+            return Some(vec![Base::new(span.clone(), valid_from, whole, usage.clone(), budget)?]);
         }
         let bound = |row: usize| match row {
             0 => span.start().clone(),
             _ if row == rows => span.end().clone(),
-            _ => Key::copy_from_slice(whole.key(row)),
+            _ => whole.key(row),
         };
         let base = |part: usize| {
             let (first, end) = (rows * part / count, rows * (part + 1) / count);
             let span = KeyRange::new(bound(first), bound(end)).ok()?;
-            Base::new(span, valid_from, whole.part(first..end)?, budget)
+            Base::new(span, valid_from, whole.part(first..end)?, usage.clone(), budget)
         };
         (0..count).map(base).collect()
     }

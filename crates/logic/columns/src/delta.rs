@@ -27,7 +27,7 @@ impl Delta {
     ) -> Option<Self> {
         let (keys, rows) = effect(tail.until(at));
         let replaced = keys.iter().filter_map(|key| base.find(key)).collect();
-        Some(Self::new(tail, at, replaced, Segment::parse_for(&rows, fields, kept, &[])?))
+        Some(Self::new(tail, at, replaced, Segment::parse_for(&rows, fields, kept, &[], false)?))
     }
 
     /// Adds the changes up to `at` that it lacks. `None` if it may have others, or would be too large.
@@ -56,7 +56,7 @@ impl Delta {
     }
 
     pub fn has(&self, fields: &[Field]) -> bool {
-        self.segment.columns_of(fields).is_some()
+        self.segment.positions(fields).is_some()
     }
 
     pub fn size_bytes(&self) -> usize {

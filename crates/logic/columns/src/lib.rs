@@ -11,7 +11,7 @@
 //! | `cache.rs` | the chunks of a replica; all that apply calls |
 //! | `read.rs`, `fill.rs` | reads a span from chunks, and from stored rows that become chunks |
 //! | `check.rs` | compares a chunk with the stored rows |
-//! | `budget.rs` | the memory of a node |
+//! | `budget.rs`, `usage.rs` | the memory of a node, and which columns deserve it |
 
 mod budget;
 mod cache;
@@ -19,6 +19,8 @@ mod check;
 mod chunk;
 mod delta;
 mod fill;
+#[cfg(test)]
+mod keys_tests;
 mod miss;
 mod read;
 mod rows;
@@ -27,6 +29,7 @@ mod source;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub use budget::Budget;
 pub use cache::{ColumnCache, Ticket};

@@ -14,6 +14,7 @@ pub enum Miss {
     NoMemory,
     TooOld,
     TooHeavy,
+    TooLarge,
     Wrong,
 }
 
@@ -31,6 +32,7 @@ impl Miss {
             Self::NoMemory => ("no_memory", "the memory for columns is full"),
             Self::TooOld => ("too_old", "the columns do not reach back to this time"),
             Self::TooHeavy => ("too_heavy", "the values are too long for so many expressions"),
+            Self::TooLarge => ("too_large", "a field is too large to be cached"),
             Self::Wrong => ("wrong", "the columns differed from the rows"),
         }
     }

@@ -5,11 +5,13 @@ use crate::check;
 use crate::chunk::{Base, Chunk};
 use crate::fill::Filling;
 use crate::miss::Miss;
-use crate::segment::Segment;
+use crate::segment::{Lookup, Segment};
 use crate::source::{Consumer, StoredRow, StoredRows};
-use isotherm_plan::batch::{Batch, Field};
+use crate::usage::Usage;
+use isotherm_plan::batch::{Batch, Field, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 /// Rows that fill less than this part of a chunk are cached only beside other chunks.
 const SMALLEST_PART: usize = 4;
@@ -84,16 +86,26 @@ fn after(key: &[u8]) -> Reached {
     KeyRange::point(key).end().clone()
 }
 
+/// What new chunks inherit from the one that they replace.
+#[derive(Default)]
+struct Former {
+    /// Empty in a gap.
+    fields: Arc<[Field]>,
+    usage: Usage,
+    too_large: Vec<Field>,
+}
+
 impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     /// Reads the beginning of `span` until the consumer breaks, and returns the rest.
     pub fn run(&mut self, mut span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
+        let mut lookup = Lookup::new(self.fields);
         loop {
             let reached = match self.ticket.find(&span) {
-                Found::Chunk(chunk) => self.read_chunk(&chunk, &span)?,
+                Found::Chunks(chunks) => self.read_chunks(chunks, &span, &mut lookup)?,
                 Found::Gap { span: gap, .. } if self.fields.is_empty() => {
                     self.scan(&gap, Miss::NoField)?
                 }
-                Found::Gap { span: gap, .. } if !self.ticket.budget.has_room() => {
+                Found::Gap { span: gap, .. } if !self.make_room() => {
                     self.scan(&gap, Miss::NoMemory)?
                 }
                 Found::Gap { span: gap, has_neighbour } => self.fill(&gap, has_neighbour)?,
@@ -114,31 +126,80 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         Ok(last.map_or_else(|| span.end().clone(), |last| after(&last)))
     }
 
-    fn read_chunk(&mut self, chunk: &Chunk, span: &KeyRange) -> Result<Reached, S::Error> {
-        let Base { span: whole, valid_from, segment, .. } = &*chunk.base;
-        let part = whole.intersect(span).expect("the chunk has the start");
-        if self.at < *valid_from {
-            return self.scan(&part, Miss::TooOld);
-        }
-        let batches = match chunk.batches(self.fields, self.at, &part) {
-            Some(batches) if batches.iter().all(|batch| batch.suits(self.weight)) => batches,
-            Some(_) => return self.scan(&part, Miss::TooHeavy),
-            None if self.ticket.watched.covers(whole) && self.ticket.budget.has_room() => {
-                return self.refill(whole, &part, &segment.fields);
+    /// Whether it only asks for the usual fields to be cached, as the end of an import does. Its sign is the field with the
+    /// empty name, which older nodes accept too.
+    fn is_warm_up(&self) -> bool {
+        matches!(self.fields, [Field::Path(steps, _)] if steps[..] == [Step::Exact(Vec::new())])
+    }
+
+    /// Whether it should build another chunk.
+    fn make_room(&self) -> bool {
+        let budget = &self.ticket.budget;
+        if self.is_warm_up() { budget.has_spare_room() } else { budget.make_room() }
+    }
+
+    /// Reads neighbouring chunks from the start of `span`, until one cannot serve the read or the consumer breaks.
+    fn read_chunks(
+        &mut self,
+        chunks: Vec<Chunk>,
+        span: &KeyRange,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<Reached, S::Error> {
+        let (last, mut chunks) = (chunks.len() - 1, chunks.into_iter().enumerate());
+        loop {
+            let (at, chunk) = chunks.next().expect("the last chunk ends the loop");
+            let whole = &chunk.base.span;
+            let is_cut = (at == 0 || at == last) && !span.covers(whole);
+            let cut = if is_cut { whole.intersect(span) } else { None };
+            let part = cut.as_ref().unwrap_or(whole);
+            if let Some(why) = self.read_chunk(&chunk, cut.as_ref(), lookup)? {
+                // Their memory could not be freed meanwhile.
+                drop(chunks);
+                let part = part.clone();
+                return match why {
+                    Miss::OtherFields => self.refill(chunk, &part),
+                    _ => self.scan(&part, why),
+                };
             }
-            None => return self.scan(&part, Miss::OtherFields),
-        };
-        if self.verifies && !check::are_equal(&batches, self.fields, self.stored, &part, self.at)? {
-            self.outcome.has_mismatch = true;
-            return self.scan(&part, Miss::Wrong);
+            if at == last || self.consumer.spend(CHUNK_COST).is_break() {
+                return Ok(part.end().clone());
+            }
         }
-        chunk.base.note_use();
+    }
+
+    /// Gives a chunk to the consumer, or only the part that is `cut` out of it. Returns why it could not.
+    fn read_chunk(
+        &mut self,
+        chunk: &Chunk,
+        cut: Option<&KeyRange>,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<Option<Miss>, S::Error> {
+        let Base { span: whole, valid_from, segment, .. } = &*chunk.base;
+        let part = cut.unwrap_or(whole);
+        let positions = match lookup.positions(segment) {
+            _ if self.at < *valid_from => return Ok(Some(Miss::TooOld)),
+            Some(positions) => positions,
+            None if segment.refuses(self.fields) => return Ok(Some(Miss::TooLarge)),
+            None => return Ok(Some(Miss::OtherFields)),
+        };
+        let batches = match chunk.batches(self.fields, positions, self.at, cut) {
+            Some(batches) if batches.iter().all(|batch| batch.suits(self.weight)) => batches,
+            Some(_) => return Ok(Some(Miss::TooHeavy)),
+            None => return Ok(Some(Miss::OtherFields)),
+        };
+        if self.verifies && !check::are_equal(&batches, self.fields, self.stored, part, self.at)? {
+            self.outcome.has_mismatch = true;
+            return Ok(Some(Miss::Wrong));
+        }
+        if !self.is_warm_up() {
+            chunk.base.note_use(positions);
+        }
         for batch in &batches {
             self.outcome.cached_rows += batch.visible_rows() as u64;
             self.consumer.batch(batch);
         }
         self.outcome.chunk_starts.push(part.start().clone());
-        if part == *whole
+        if cut.is_none()
             && chunk.base.is_sparse(batches.iter().map(Batch::visible_rows).sum())
             && let Some(before) = self.outcome.last_sparse.replace(part.clone())
             && before.end() == part.start()
@@ -149,23 +210,30 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         } else if let Some(until) = chunk.merge_due(self.at) {
             self.ticket.merge(chunk, until);
         }
-        Ok(part.end().clone())
+        Ok(None)
     }
 
-    /// Builds a chunk again with further fields. The read wants only its `part`.
-    fn refill(
-        &mut self,
-        whole: &KeyRange,
-        part: &KeyRange,
-        kept: &[Field],
-    ) -> Result<Reached, S::Error> {
+    /// Builds a chunk again with further fields, if there is room. The read wants only its `part`.
+    fn refill(&mut self, chunk: Chunk, part: &KeyRange) -> Result<Reached, S::Error> {
+        let Base { span, segment, usage, .. } = &*chunk.base;
+        let whole = span.clone();
+        let former = Former {
+            fields: segment.fields.clone(),
+            usage: usage.clone(),
+            too_large: segment.too_large.clone(),
+        };
+        // Its successor may need its memory.
+        drop(chunk);
+        if !self.make_room() || !self.ticket.watches(&whole) {
+            return self.scan(part, Miss::OtherFields);
+        }
         self.outcome.why.get_or_insert(Miss::OtherFields);
         self.ticket.remove(whole.start());
-        self.build(whole, part, kept, true)
+        self.build(&whole, part, &former, true)
     }
 
     fn fill(&mut self, gap: &KeyRange, has_neighbour: bool) -> Result<Reached, S::Error> {
-        let reached = self.build(gap, gap, &[], has_neighbour)?;
+        let reached = self.build(gap, gap, &Former::default(), has_neighbour)?;
         self.outcome.why.get_or_insert(Miss::NotYet);
         Ok(reached)
     }
@@ -175,7 +243,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         &mut self,
         span: &KeyRange,
         wanted: &KeyRange,
-        kept: &[Field],
+        former: &Former,
         has_neighbour: bool,
     ) -> Result<Reached, S::Error> {
         let (mut filling, mut start, ticket) =
@@ -188,11 +256,11 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
                     std::mem::replace(&mut start, end.clone()),
                     end,
                     wanted,
-                    kept,
+                    former,
                 );
                 filling.clear();
                 if start > wanted.start()
-                    && (self.consumer.spend(CHUNK_COST).is_break() || !ticket.budget.has_room())
+                    && (self.consumer.spend(CHUNK_COST).is_break() || !self.make_room())
                 {
                     return ControlFlow::Break(());
                 }
@@ -208,7 +276,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             || start != span.start()
             || filling.is_full(ticket.budget.chunk_rows.div_ceil(SMALLEST_PART))
         {
-            self.finish_chunk(&filling, start, span.end().clone(), wanted, kept);
+            self.finish_chunk(&filling, start, span.end().clone(), wanted, former);
         } else {
             self.outcome.why.get_or_insert(Miss::TooFew);
             filling.pass_on(wanted, self.at, self.consumer);
@@ -222,23 +290,46 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         start: Key,
         end: Key,
         wanted: &KeyRange,
-        kept: &[Field],
+        former: &Former,
     ) {
-        let reads_records = self.fields.iter().any(|field| matches!(field, Field::Path(..)));
-        let usual = if reads_records { filling.rows.usual_fields().collect() } else { Vec::new() };
-        let segment = Segment::parse_for(&filling.rows, self.fields, kept, &usual);
-        let batch = segment.as_ref().and_then(|segment| {
-            segment.batch(self.fields, self.at, Some(wanted), &filling.too_new)
-        });
-        match batch.filter(|batch: &Batch| batch.suits(self.weight)) {
-            Some(batch) => self.consumer.batch(&batch),
+        let Some(parsed) = self.parse(filling, former) else {
+            return filling.pass_on(wanted, self.at, self.consumer);
+        };
+        let batch = parsed
+            .positions(self.fields)
+            .map(|positions| parsed.batch(&positions, self.at, Some(wanted), &filling.too_new))
+            .filter(|batch| batch.suits(self.weight));
+        match &batch {
+            Some(batch) => self.consumer.batch(batch),
             None => filling.pass_on(wanted, self.at, self.consumer),
         }
-        let span = KeyRange::new(start, end).expect("keys ascend");
-        if let Some(base) = segment
-            .and_then(|segment| Base::new(span, filling.valid_from, segment, &self.ticket.budget))
+        let (segment, budget) =
+            (parsed.without_large_columns(&former.too_large), &self.ticket.budget);
+        let usage = former.usage.carried(&former.fields, &segment.fields);
+        // The columns count as read only if they can serve the same query again.
+        if batch.is_some()
+            && !self.is_warm_up()
+            && let Some(positions) = segment.positions(self.fields)
         {
+            usage.note(&positions, budget.now());
+        }
+        let span = KeyRange::new(start, end).expect("keys ascend");
+        if let Some(base) = Base::new(span, filling.valid_from, segment, usage, budget) {
             self.ticket.add(base);
         }
+    }
+
+    /// The first query of some rows waits only for its own fields. One that needs others shows that questions vary, so it
+    /// adds the usual fields too.
+    fn parse(&self, filling: &Filling, former: &Former) -> Option<Segment> {
+        let has_spare_room = self.ticket.budget.has_spare_room();
+        let kept: Vec<Field> = (0..former.fields.len())
+            .filter(|column| has_spare_room || former.usage.read_at(*column).is_some())
+            .map(|column| former.fields[column].clone())
+            .collect();
+        let reads_records = self.fields.iter().any(|field| matches!(field, Field::Path(..)));
+        let usual = if reads_records { filling.rows.usual_fields().collect() } else { Vec::new() };
+        let adds_usual = has_spare_room && (self.is_warm_up() || !former.fields.is_empty());
+        Segment::parse_for(&filling.rows, self.fields, &kept, &usual, adds_usual)
     }
 }

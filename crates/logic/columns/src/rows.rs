@@ -8,8 +8,8 @@ use isotherm_types::{Timestamp, ValueKind};
 /// The usual fields are taken from so many rows.
 const SAMPLED: usize = 8;
 const USUAL_FIELDS_MAX: usize = 24;
-/// Longer values are rarely summed or grouped by.
-const USUAL_BYTES_MAX: usize = 32;
+/// Longer values are rarely summed or grouped by. A quoted UUID has 38 bytes, and a time with nanoseconds and an offset 37.
+const USUAL_BYTES_MAX: usize = 38;
 const USUAL_NAME_BYTES_MAX: usize = 64;
 
 /// Copies of rows, in key order.

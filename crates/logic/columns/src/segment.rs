@@ -2,8 +2,8 @@
 
 use crate::rows::Rows;
 use indexmap::IndexSet;
-use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Cells, Column, Field, Records, Run, Step};
-use isotherm_types::{KeyRange, Timestamp, ValueKind};
+use isotherm_plan::batch::{Batch, BatchBuilder, Column, Field, KeyColumn, Records, Run, Step};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,12 +11,16 @@ use std::sync::Arc;
 const FIELDS_MAX: usize = 64;
 /// Most bytes of the columns of a segment. Only paths that overlap can reach it.
 const BYTES_MAX: usize = 16 << 20;
+/// A column with so many bytes per row is cheap to keep, even if the rows have nothing else.
+const SHORT_BYTES: usize = 64;
 
 /// Rows in key order. It never changes.
 pub(crate) struct Segment {
     /// The first is [`Field::Key`].
     pub fields: Arc<[Field]>,
     columns: Vec<Arc<Column>>,
+    /// Fields that were parsed and not kept, so that no query builds the chunk again for them. A merge forgets them.
+    pub too_large: Vec<Field>,
     /// The rows that expire, by their deadline.
     deadlines: Vec<(Timestamp, u16)>,
     mixture: Mixture,
@@ -25,11 +29,47 @@ pub(crate) struct Segment {
 }
 
 /// What can make two spellings of a field differ.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 struct Mixture {
     has_strings: bool,
     has_hashes: bool,
     has_other_case: bool,
+}
+
+/// Finds the columns of the same fields in many segments. Most share their list of fields, so names are rarely compared.
+pub(crate) struct Lookup<'a> {
+    fields: &'a [Field],
+    last: Option<(Arc<[Field]>, Mixture)>,
+    positions: Option<Vec<usize>>,
+}
+
+impl<'a> Lookup<'a> {
+    pub fn new(fields: &'a [Field]) -> Self {
+        Self { fields, last: None, positions: None }
+    }
+
+    /// The same as [`Segment::positions`].
+    pub fn positions(&mut self, segment: &Segment) -> Option<&[usize]> {
+        if !self.last.as_ref().is_some_and(|(fields, mixture)| {
+            Arc::ptr_eq(fields, &segment.fields) && *mixture == segment.mixture
+        }) {
+            self.last = Some((segment.fields.clone(), segment.mixture));
+            self.positions = segment.positions(self.fields);
+        }
+        self.positions.as_deref()
+    }
+}
+
+/// Consecutive rows of one of two segments, with the number of that segment.
+type SourceRun = (usize, Range<usize>);
+
+/// Leaves out an empty run, and joins one that continues the last.
+fn push_run(runs: &mut Vec<SourceRun>, source: usize, rows: Range<usize>) {
+    match runs.last_mut() {
+        _ if rows.is_empty() => {}
+        Some((own, last)) if *own == source && last.end == rows.start => last.end = rows.end,
+        _ => runs.push((source, rows)),
+    }
 }
 
 /// The form in which a field is kept, so that `price`, `"price"` and `json:price` can share a column.
@@ -74,7 +114,7 @@ impl Segment {
         let fields =
             Vec::from_iter(IndexSet::<Field>::from_iter([Field::Key].into_iter().chain(fields)));
         let (mut builder, mut deadlines, mut mixture) =
-            (BatchBuilder::new(&fields, 0), Vec::new(), Mixture::default());
+            (BatchBuilder::new(&fields[1..], 0), Vec::new(), Mixture::default());
         for (at, (key, row)) in (0..).zip(rows.iter()) {
             builder
                 .push(key, row.value, row.kind)
@@ -88,22 +128,27 @@ impl Segment {
         deadlines.sort_unstable();
         let row_bytes = rows.iter().map(|(key, row)| key.len() + row.value.len()).sum::<usize>()
             / rows.count().max(1);
+        let keys = Column::Keys(KeyColumn::of(rows.iter().map(|(key, _)| key)));
         Some(Self {
             row_bytes,
             fields: fields.into(),
-            columns: builder.take().columns,
+            columns: [Arc::new(keys)].into_iter().chain(builder.take().columns).collect(),
+            too_large: Vec::new(),
             deadlines,
             mixture,
         })
     }
 
-    /// Parses the `needed` fields, then those that were `kept` so far, and `optional` ones that turn out to be compact.
+    /// Parses the `needed` fields, then those that were `kept` so far, and if it `adds_usual`, the `usual` ones that turn out
+    /// to be compact.
     pub fn parse_for(
         rows: &Rows,
         needed: &[Field],
         kept: &[Field],
-        optional: &[Field],
+        usual: &[Field],
+        adds_usual: bool,
     ) -> Option<Self> {
+        let optional = if adds_usual { usual } else { &[] };
         let parse = |needed: Vec<Field>| {
             let room = FIELDS_MAX.saturating_sub(needed.len());
             let others = IndexSet::<&Field>::from_iter(
@@ -111,63 +156,106 @@ impl Segment {
             );
             let segment =
                 Self::parse(rows, needed.iter().chain(others.into_iter().take(room)).cloned())?;
-            let is_worthwhile = |(field, column): &(Field, Arc<Column>)| {
-                *field == Field::Key
-                    || needed.contains(field)
-                    || kept.contains(field)
-                    || !matches!(**column, Column::Cells(_))
-            };
-            let (fields, columns): (Vec<_>, _) =
-                segment.fields.iter().cloned().zip(segment.columns).filter(is_worthwhile).unzip();
-            Some(Self { fields: fields.into(), columns, ..segment })
+            Some(segment.with_columns(|at| {
+                needed.contains(&segment.fields[at])
+                    || kept.contains(&segment.fields[at])
+                    || !matches!(*segment.columns[at], Column::Cells(_))
+            }))
         };
         // In the case that the rows have, so that `price` and `"Price"` share a column.
         let spelled = |field: &Field| {
             kept.iter()
-                .chain(optional)
+                .chain(usual)
                 .find(|own| is_same_member(field, own))
                 .cloned()
                 .unwrap_or_else(|| general(field))
         };
         parse(needed.iter().map(spelled).collect())
-            .filter(|segment| segment.columns_of(needed).is_some())
+            .filter(|segment| segment.positions(needed).is_some())
             .or_else(|| parse(needed.to_vec()))
+    }
+
+    /// The same rows with their keys, and with the columns whose position `stays`.
+    pub fn with_columns(&self, stays: impl Fn(usize) -> bool) -> Self {
+        let left: Vec<usize> = (0..self.fields.len()).filter(|at| *at == 0 || stays(*at)).collect();
+        Self {
+            fields: left.iter().map(|at| self.fields[*at].clone()).collect(),
+            columns: left.iter().map(|at| self.columns[*at].clone()).collect(),
+            too_large: self.too_large.clone(),
+            deadlines: self.deadlines.clone(),
+            ..*self
+        }
+    }
+
+    /// Leaves out the columns that no query can use, and those that would be a second copy of the rows. It remembers their
+    /// fields, and those that are `known` to be too large.
+    pub fn without_large_columns(&self, known: &[Field]) -> Self {
+        let (rows, bytes_max) = (self.rows(), (self.row_bytes * 3 / 4).max(SHORT_BYTES));
+        let is_large = |at: &usize| {
+            let column = self.columns[*at].clone();
+            column.size_bytes() > size_of::<Column>() + rows.max(1) * bytes_max
+                || !Batch { rows, columns: vec![column], hidden: Vec::new() }.suits(1)
+        };
+        let large: Vec<usize> = (1..self.fields.len()).filter(is_large).collect();
+        let fields = large.iter().map(|at| &self.fields[*at]).chain(known);
+        Self {
+            too_large: fields.take(FIELDS_MAX).cloned().collect(),
+            ..self.with_columns(|at| !large.contains(&at))
+        }
+    }
+
+    /// Whether it lacks one of the `fields` because that is too large.
+    pub fn refuses(&self, fields: &[Field]) -> bool {
+        fields.iter().any(|field| self.position_in(&self.too_large, field).is_some())
     }
 
     /// Replaces the rows of the ascending `keys` by `rows`, which have some of these keys. `None` if the result is too large.
     pub fn updated(&self, keys: &[&[u8]], rows: &Rows) -> Option<Self> {
         let new = Self::parse(rows, self.fields.iter().cloned())?;
-        let (mut runs, mut next_old, mut next_new) = (Vec::new(), 0, 0);
+        let (mut runs, mut key_runs, mut next_old, mut next_new) = (Vec::new(), Vec::new(), 0, 0);
         for key in keys {
-            let rank = self.rank(key);
-            let taken = next_new..next_new + usize::from(new.has_at(next_new, key));
-            next_new = taken.end;
-            runs.extend([(0, next_old..rank), (1, taken)]);
-            next_old = rank + usize::from(self.has_at(rank, key));
+            let found = self.keys().search(key);
+            let (Ok(rank) | Err(rank)) = found;
+            push_run(&mut runs, 0, next_old..rank);
+            push_run(&mut key_runs, 0, next_old..rank);
+            next_old = rank + usize::from(found.is_ok());
+            if next_new < rows.count() && rows.get(next_new).0 == *key {
+                push_run(&mut runs, 1, next_new..next_new + 1);
+                // A key that stays is not encoded again.
+                let (source, row) = found.map_or((1, next_new), |row| (0, row));
+                push_run(&mut key_runs, source, row..row + 1);
+                next_new += 1;
+            }
         }
-        runs.push((0, next_old..self.rows()));
-        runs.retain(|(_, rows)| !rows.is_empty());
-        Self::splice([self, &new], &runs)
+        push_run(&mut runs, 0, next_old..self.rows());
+        push_run(&mut key_runs, 0, next_old..self.rows());
+        Self::splice([self, &new], &runs, &key_runs)
     }
 
     /// A copy of some of its `rows`. `None` if it is too large.
     pub fn part(&self, rows: Range<usize>) -> Option<Self> {
-        Self::splice([self, self], &[(0, rows)])
+        let runs = [(0, rows)];
+        Self::splice([self, self], &runs, &runs)
     }
 
-    /// Rows of two segments with the same fields. Each run has the number of its segment.
-    fn splice(sources: [&Self; 2], runs: &[(usize, Range<usize>)]) -> Option<Self> {
+    /// Rows of two segments with the same fields. The `key_runs` have the same keys as the `runs`.
+    fn splice(sources: [&Self; 2], runs: &[SourceRun], key_runs: &[SourceRun]) -> Option<Self> {
+        let keys = if key_runs == [(0, 0..sources[0].rows())] {
+            sources[0].columns[0].clone()
+        } else {
+            let runs =
+                key_runs.iter().map(|(source, rows)| (sources[*source].keys(), rows.clone()));
+            Arc::new(Column::Keys(KeyColumn::splice(&Vec::from_iter(runs))))
+        };
         let column = |at: usize| {
             let runs: Vec<Run<'_>> = runs
                 .iter()
                 .map(|(source, rows)| (&*sources[*source].columns[at], rows.clone()))
                 .collect();
-            Some(Arc::new(match at {
-                0 => Column::Cells(Cells::splice(&runs, BYTES_MAX)?),
-                _ => Column::splice(&runs, BYTES_MAX)?,
-            }))
+            Column::splice(&runs, BYTES_MAX).map(Arc::new)
         };
-        let columns = (0..sources[0].fields.len()).map(column).collect::<Option<_>>()?;
+        let others = (1..sources[0].fields.len()).map(column);
+        let columns = [Some(keys)].into_iter().chain(others).collect::<Option<_>>()?;
         let mut deadlines = Vec::new();
         if sources.iter().any(|source| !source.deadlines.is_empty()) {
             let by_row = sources.map(Self::deadlines_by_row);
@@ -184,6 +272,7 @@ impl Segment {
         Some(Self {
             fields: sources[0].fields.clone(),
             columns,
+            too_large: Vec::new(),
             deadlines,
             mixture,
             row_bytes: sources[0].row_bytes,
@@ -198,8 +287,8 @@ impl Segment {
         by_row
     }
 
-    fn keys(&self) -> &Cells {
-        let Column::Cells(keys) = &*self.columns[0] else { unreachable!("keys are kept as cells") };
+    fn keys(&self) -> &KeyColumn {
+        let Column::Keys(keys) = &*self.columns[0] else { unreachable!("the keys come first") };
         keys
     }
 
@@ -207,69 +296,55 @@ impl Segment {
         self.keys().count()
     }
 
-    pub fn key(&self, row: usize) -> &[u8] {
-        Cell::bytes(self.keys().get(row)).unwrap_or_default()
-    }
-
-    /// The number of rows before `key`.
-    fn rank(&self, key: &[u8]) -> usize {
-        let (mut low, mut high) = (0, self.rows());
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.key(middle) < key { low = middle + 1 } else { high = middle }
-        }
-        low
-    }
-
-    fn has_at(&self, row: usize, key: &[u8]) -> bool {
-        row < self.rows() && self.key(row) == key
+    pub fn key(&self, row: usize) -> Key {
+        Key::copy_from_slice(self.keys().key(row, &mut Vec::new()))
     }
 
     pub fn find(&self, key: &[u8]) -> Option<u16> {
-        let row = self.rank(key);
-        self.has_at(row, key).then_some(row as u16)
+        self.keys().search(key).ok().map(|row| row as u16)
     }
 
-    /// `None` if it lacks one of the fields.
-    pub fn columns_of(&self, fields: &[Field]) -> Option<Vec<Arc<Column>>> {
-        let column = |field: &Field| {
-            let at = self.fields.iter().position(|own| own == field).or_else(|| {
-                self.fields
-                    .iter()
-                    .position(|own| is_same_member(field, own))
-                    .filter(|_| self.mixture.allows_general(field))
-            })?;
-            Some(self.columns[at].clone())
-        };
-        fields.iter().map(column).collect()
+    /// The column of each field. `None` if it lacks one.
+    pub fn positions(&self, fields: &[Field]) -> Option<Vec<usize>> {
+        fields.iter().map(|field| self.position_in(&self.fields, field)).collect()
     }
 
-    /// The batch without the `hidden` rows, those that have expired by `at`, and those that are not `within` a span.
+    fn position_in(&self, list: &[Field], field: &Field) -> Option<usize> {
+        list.iter().position(|own| own == field).or_else(|| {
+            list.iter()
+                .position(|own| is_same_member(field, own))
+                .filter(|_| self.mixture.allows_general(field))
+        })
+    }
+
+    /// The columns at `positions` without the `hidden` rows, those that have expired by `at`, and those that are not `within` a span.
     pub fn batch(
         &self,
-        fields: &[Field],
+        positions: &[usize],
         at: Timestamp,
         within: Option<&KeyRange>,
         hidden: &[u16],
-    ) -> Option<Batch> {
-        let (columns, mut hidden) = (self.columns_of(fields)?, hidden.to_vec());
+    ) -> Batch {
+        let columns = positions.iter().map(|at| self.columns[*at].clone()).collect();
+        let (keys, mut hidden) = (self.keys(), hidden.to_vec());
         hidden.extend(
             self.deadlines.iter().take_while(|(deadline, _)| *deadline <= at).map(|(_, row)| row),
         );
         if let Some(span) = within {
-            let end = if span.end().is_empty() { self.rows() } else { self.rank(span.end()) };
+            let end = if span.end().is_empty() { self.rows() } else { keys.rank(span.end()) };
             hidden
-                .extend((0..self.rank(span.start())).chain(end..self.rows()).map(|row| row as u16));
+                .extend((0..keys.rank(span.start())).chain(end..self.rows()).map(|row| row as u16));
         }
         hidden.sort_unstable();
         hidden.dedup();
-        Some(Batch { rows: self.rows(), columns, hidden })
+        Batch { rows: self.rows(), columns, hidden }
     }
 
     pub fn size_bytes(&self) -> usize {
         let steps = self
             .fields
             .iter()
+            .chain(&self.too_large)
             .flat_map(|field| if let Field::Path(steps, _) = field { &steps[..] } else { &[] });
         let names: usize = steps
             .map(|step| size_of::<Field>() + size_of::<Step>() + step.name().map_or(0, <[u8]>::len))

@@ -60,6 +60,6 @@ pub trait Consumer {
     /// Takes the rows of a batch.
     fn batch(&mut self, batch: &Batch);
 
-    /// Notes work, in units of one byte read. Breaks when the read should end.
+    /// Notes work, in units of one byte read. Breaks when the read should end, and from then on.
     fn spend(&mut self, cost: u64) -> ControlFlow<()>;
 }

@@ -52,29 +52,30 @@ impl Change {
 /// A copy is cheap, and does not see later changes.
 #[derive(Clone, Default)]
 pub(crate) struct Tail {
-    changes: Arc<Vec<Change>>,
+    /// `None` while it is empty, so that a read of a quiet chunk follows no pointer.
+    changes: Option<Arc<Vec<Change>>>,
     bytes: usize,
 }
 
 impl Tail {
     pub fn push(&mut self, change: Change) {
         self.bytes += change.row.bytes.len();
-        Arc::make_mut(&mut self.changes).push(change);
+        Arc::make_mut(self.changes.get_or_insert_default()).push(change);
     }
 
     pub fn changes(&self) -> &[Change] {
-        &self.changes
+        self.changes.as_deref().map_or(&[], Vec::as_slice)
     }
 
     /// The number of changes, where large ones count for several.
     pub fn weight(&self) -> usize {
         const USUAL_BYTES: usize = 512;
-        self.changes.len().max(self.bytes / USUAL_BYTES)
+        self.changes().len().max(self.bytes / USUAL_BYTES)
     }
 
     /// The changes up to `at`.
     pub fn until(&self, at: Timestamp) -> impl Iterator<Item = &Change> {
-        self.changes.iter().filter(move |change| change.ts <= at)
+        self.changes().iter().filter(move |change| change.ts <= at)
     }
 }
 

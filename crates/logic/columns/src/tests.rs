@@ -1,12 +1,15 @@
 //! Random histories with tiny chunks: every read must give the rows that a scan of its snapshot gives.
 
 use crate::budget::{ABANDONED_TICKS, IDLE_TICKS};
-use crate::{Budget, ColumnCache, Consumer, Outcome, Read, StoredRow, StoredRows, Ticket, Version};
+use crate::{
+    Budget, ColumnCache, Consumer, Miss, Outcome, Read, StoredRow, StoredRows, Ticket, Version,
+};
 use fastrand::Rng;
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Records, Step};
 use isotherm_types::{Key, KeyRange, RowChange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -46,10 +49,10 @@ impl StoredRows for History {
     }
 }
 
-/// Collects rows as text, and lets something else happen whenever it gets some.
+/// Collects rows as hashes, and lets something else happen whenever it gets some.
 struct Collector<'a> {
     fields: &'a [Field],
-    rows: Vec<String>,
+    rows: Vec<u64>,
     meanwhile: &'a mut dyn FnMut() -> ControlFlow<()>,
 }
 
@@ -61,14 +64,14 @@ impl Consumer for Collector<'_> {
     }
 
     fn batch(&mut self, batch: &Batch) {
-        let text = |row: u16| {
-            batch
-                .columns
-                .iter()
-                .map(|column| format!("{:?}", column.cell(row.into(), &mut Vec::new())))
-                .collect::<String>()
+        let hash = |row: u16| {
+            let mut hasher = DefaultHasher::new();
+            for column in &batch.columns {
+                column.cell(row.into(), &mut Vec::new()).hash(&mut hasher);
+            }
+            hasher.finish()
         };
-        self.rows.extend(batch.visible().map(text));
+        self.rows.extend(batch.visible().map(hash));
         let _ = (self.meanwhile)();
     }
 
@@ -116,6 +119,27 @@ impl World {
         world
     }
 
+    /// One whose rows never change by themselves, in chunks of `chunk_rows`.
+    fn with_rows(rows: u32, chunk_rows: usize, memory: usize, value: fn(u32) -> String) -> Self {
+        let mut world = Self::new(1, memory, true);
+        let model = world.change(0);
+        let row = |number| {
+            let (key, new) = (Key::from(format!("row/a{number:09}")), Some(value(number).into()));
+            (key.clone(), vec![RowChange { key, new, ..model.clone() }])
+        };
+        let history = History((0..rows).map(row).collect());
+        Self { history, budget: Budget::new(memory, chunk_rows, None), ..world }
+    }
+
+    fn wait(&self, ticks: u64) {
+        (0..ticks).for_each(|_| _ = self.budget.tick());
+    }
+
+    fn warm_up(&mut self) {
+        let field = Field::Path(vec![Step::Exact(Vec::new())], Records::Json);
+        self.read(&KeyRange::all(), second(self.now), &[field]);
+    }
+
     /// Often below the timestamps of earlier changes.
     fn change(&mut self, number: u32) -> RowChange {
         let (key, rng) = (key(number), &mut self.rng);
@@ -132,7 +156,13 @@ impl World {
             6 => (Some(isotherm_values::hash::encode([("a", a)])), ValueKind::Hash),
             7 => (Some(format!(r#"{{"A":{a}}}"#).into()), ValueKind::String),
             8 => (Some(a.into()), ValueKind::String),
-            _ => (Some(format!(r#"{{"a":{a},"b":"x","c":"t{a}"}}"#).into()), ValueKind::String),
+            14 if rng.u8(..4) == 0 => {
+                (Some(format!(r#"{{"c":"{a:>900}"}}"#).into()), ValueKind::String)
+            }
+            _ => (
+                Some(format!(r#"{{"a":{a},"b":"x","d":{a},"c":"t{a}"}}"#).into()),
+                ValueKind::String,
+            ),
         };
         let expires_at = (9..14).contains(&shape).then(|| second(self.now + rng.u64(1..9)));
         changes.push(RowChange {
@@ -170,6 +200,9 @@ impl World {
             20..80 => self.now += 1,
             80..280 => self.write(number),
             280..320 => return ControlFlow::Break(()),
+            320..324 => self.wait(IDLE_TICKS / 2),
+            324 => self.cache.drop_idle_columns(&self.budget),
+            325 if self.reads.len() < 2 => self.warm_up(),
             _ => {}
         }
         ControlFlow::Continue(())
@@ -219,8 +252,8 @@ impl World {
             row.visible.inspect(|version| expected.row(row.key, *version));
             ControlFlow::Continue(())
         });
-        found.sort();
-        expected.rows.sort();
+        found.sort_unstable();
+        expected.rows.sort_unstable();
         assert_eq!(found, expected.rows, "{fields:?} of {span:?} at {at}");
         outcome
     }
@@ -253,18 +286,94 @@ fn reads_equal_scans_beside_late_writes_expiry_splits_and_other_reads() {
 }
 
 #[test]
-fn first_read_caches_the_usual_fields_and_later_ones_add_theirs() {
+fn first_read_caches_its_own_fields_and_the_next_miss_adds_the_usual_ones() {
     let mut world = World::new(1, 1 << 20, true);
     assert_eq!(
-        ["a", "b", "c", "c", "a"].map(|field| world.cached_rows(field)),
-        [0, KEYS, 0, KEYS, KEYS]
+        ["a", "a", "b", "d", "c", "c", "a"].map(|field| world.cached_rows(field)),
+        [0, KEYS, 0, KEYS, 0, KEYS, KEYS]
     );
+}
+
+#[test]
+fn warm_up_caches_the_usual_fields() {
+    let mut world = World::with_rows(KEYS, 8, 1 << 20, |n| {
+        let (id, at) =
+            ("123e4567-e89b-12d3-a456-426614174000", "2026-01-02T03:04:05.123456789+01:00");
+        format!(r#"{{"id":"{id}","at":"{at}","text":"t{n}"}}"#)
+    });
+    world.warm_up();
+    assert_eq!(["id", "at", "text"].map(|field| world.cached_rows(field)), [KEYS, KEYS, 0]);
+}
+
+#[test]
+fn row_with_a_counted_key_and_an_amount_takes_eight_bytes() {
+    let mut world = World::with_rows(4096, 4096, 1 << 20, |n| {
+        format!(r#"{{"id":{n},"amount":{}}}"#, n * 7919 % 100_000)
+    });
+    assert_eq!(["amount"; 2].map(|field| world.cached_rows(field)), [0, 4096]);
+    assert!(world.budget.used() <= 8 * 4096, "{}", world.budget.used());
+}
+
+/// Six fields that take eight bytes each as columns.
+fn wide_row(number: u32) -> String {
+    let n = u64::from(number) << 32;
+    format!(r#"{{"a":{n},"b":{n},"c":{n},"d":{n},"e":{n},"f":{n}}}"#)
+}
+
+#[test]
+fn unread_columns_of_any_replica_make_room_at_once() {
+    let mut world = World::with_rows(1000, 100, 80_000, wide_row);
+    world.warm_up();
+    world.cached_rows("a");
+    let first = std::mem::take(&mut world.cache);
+    assert_eq!(["b"; 2].map(|field| world.cached_rows(field)), [0, 1000]);
+    let _second = std::mem::replace(&mut world.cache, first);
+    assert_eq!(["a", "b", "b", "c"].map(|field| world.cached_rows(field)), [1000, 0, 1000, 0]);
+}
+
+#[test]
+fn missing_field_gets_its_place_in_a_budget_full_of_unread_columns() {
+    let mut world = World::with_rows(1000, 100, 30_000, wide_row);
+    world.warm_up();
+    assert!(!world.budget.has_spare_room());
+    assert_eq!(["other"; 2].map(|field| world.cached_rows(field)), [0, 1000]);
+}
+
+#[test]
+fn idle_column_leaves_a_chunk_that_is_read_and_merged() {
+    let mut world = World::new(1, 1 << 20, true);
+    assert_eq!(["a", "b", "c"].map(|field| world.cached_rows(field)), [0; 3]);
+    for ticks in [IDLE_TICKS - 1, 1] {
+        world.wait(ticks);
+        (0..200).for_each(|_| world.write(0));
+        assert_eq!(world.cached_rows("a"), KEYS);
+        let used = world.budget.used();
+        world.cache.drop_idle_columns(&world.budget);
+        assert!(world.budget.used() < used);
+        let has = |field| world.cache.serves(&key(0), (&[named(field)], 1), second(world.now));
+        assert_eq!(["a", "b", "d"].map(has), [true, ticks > 1, false]);
+    }
+}
+
+#[test]
+fn column_as_large_as_its_rows_is_neither_kept_nor_built_again() {
+    let mut world =
+        World::with_rows(KEYS, 8, 1 << 20, |n| format!(r#"{{"a":{n},"note":"{n:0400}"}}"#));
+    world.cached_rows("a");
+    let used = world.budget.used();
+    for why in [Miss::OtherFields, Miss::TooLarge] {
+        for field in [Field::Value, named("note")] {
+            assert_eq!(world.read(&KeyRange::all(), second(world.now), &[field]).why, Some(why));
+        }
+    }
+    assert!(world.budget.used() < used + 1000);
+    assert_eq!(world.cached_rows("a"), KEYS);
 }
 
 #[test]
 fn name_in_another_case_uses_the_same_column() {
     let mut world = World::new(1, 1 << 20, true);
-    assert_eq!(["A", "B", "a", "b"].map(|field| world.cached_rows(field)), [0, KEYS, KEYS, KEYS]);
+    assert_eq!(["A", "B", "a", "b"].map(|field| world.cached_rows(field)), [0, 0, KEYS, KEYS]);
 }
 
 #[test]
@@ -285,7 +394,7 @@ fn only_written_chunks_are_abandoned() {
     world.cached_rows("a");
     world.write(0);
     for (ticks, cached) in [(ABANDONED_TICKS - 1, KEYS), (ABANDONED_TICKS, KEYS - 8)] {
-        (0..ticks).for_each(|_| _ = world.budget.tick());
+        world.wait(ticks);
         assert_eq!(world.cache.has_used_rows(KEYS as usize), cached == KEYS);
         world.cache.drop_abandoned();
         assert_eq!(world.cached_rows("a"), cached);
@@ -334,7 +443,7 @@ fn emptied_chunks_become_one() {
         world.cache.apply(&changes[1..]);
     }
     let chunks = [0; 4].map(|_| {
-        (0..IDLE_TICKS).for_each(|_| _ = world.budget.tick());
+        world.wait(IDLE_TICKS);
         world.read(&KeyRange::all(), second(world.now), &[named("a")]).chunk_starts.len()
     });
     assert_eq!(chunks, [5, 1, 2, 2]);

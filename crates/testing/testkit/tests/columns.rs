@@ -79,8 +79,12 @@ async fn imported_columns_follow_writes_expiry_splits_and_merges() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_beyond_the_memory_are_scanned() {
-    let (_operator, client) = start(200_000).await;
+    let (_operator, client) = start(60_000).await;
+    // It replaces the columns of the import that no query reads.
+    answer(&client, TOTAL).await;
     for _ in 0..2 {
-        check(&client, "columns 8192 of 20000 rows; storage 11808 of 20000 rows: the memory for columns is full", "20000 20000").await;
+        check(&client, "of 20000 rows: the memory for columns is full", "20000 20000").await;
     }
+    let explanation = answer(&client, Sql::new(format!("EXPLAIN ANALYZE {TOTAL}"))).await;
+    assert!(!explanation.contains("storage 20000 of"), "{explanation}");
 }

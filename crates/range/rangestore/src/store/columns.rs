@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// Drops idle chunks on followers, and everywhere while a query lacks room. Otherwise it drops only abandoned ones. Runs until the
+/// Drops idle columns while room is lacking, and idle chunks on followers. Otherwise it drops only abandoned chunks. Runs until the
 /// store stops.
 pub async fn trim_columns(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
     while ctx.stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_some() {
@@ -17,9 +17,11 @@ pub async fn trim_columns(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
         let mut trimmed = if ctx.columns.used() == 0 { Vec::new() } else { replicas.all() };
         trimmed.retain(|replica| !replica.columns.is_empty());
         if !trimmed.is_empty() {
-            let trim = move |replica: &Arc<Replica>| match is_short || !replica.may_lead() {
-                true => replica.columns.drop_idle(),
-                false => replica.columns.drop_abandoned(),
+            let budget = ctx.columns.clone();
+            let trim = move |replica: &Arc<Replica>| match (is_short, replica.may_lead()) {
+                (true, _) => replica.columns.drop_idle_columns(&budget),
+                (false, false) => replica.columns.drop_idle(),
+                (false, true) => replica.columns.drop_abandoned(),
             };
             // An error means that the process is ending.
             let _ = isotherm_task::blocking(move || trimmed.iter().for_each(trim)).await;
