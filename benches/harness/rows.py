@@ -94,12 +94,17 @@ def by_index(cluster: Cluster, seconds: int, *query: object) -> Figures:
     return latencies | {"rows read beside the index": check_index(cluster, *query)}
 
 
+def record_letter(n: int, count: int) -> str:
+    """What precedes the number `n` in the keys of `records`."""
+    return LETTERS[(n - n % CHUNK_ROWS) * len(LETTERS) // count]
+
+
 def records(path: Path, count: int, prefix: str = "row/") -> Rows:
     """JSON records of about 100 bytes, whose keys are spread like those of `bench`. The total is that of `amount`."""
     total = 0
     with path.open("w") as file:
         for begin in range(0, count, CHUNK_ROWS):
-            letter = LETTERS[begin * len(LETTERS) // count]
+            letter = record_letter(begin, count)
             mixed = [(n, n * 0x9E3779B97F4A7C15 % (1 << 64)) for n in range(begin, min(begin + CHUNK_ROWS, count))]
             total += sum(bits % 100_000 for _, bits in mixed)
             file.writelines(

@@ -31,6 +31,8 @@ KEYS = (*rows.ALL, "--keys", 10_000)
 # The garbage collector looks at every range in this time.
 SURVEY_S = 7
 MEMORY_BYTES, OUTAGE_S = 2 << 30, 10
+# The rows of the puts are not JSON.
+TOTAL = ("--fn", "count,sum", "--value", "json:amount", "--where", "json:amount >= 0", "--timeout", "10m")
 TIMESTAMP_REQUESTS = "isotherm_timestamp_requests_total"
 
 
@@ -52,9 +54,7 @@ def cpu_of_members(cluster: Cluster) -> list[float]:
 
 def total(cluster: Cluster, imported: rows.Rows, prefix: str = "row/") -> Figures:
     begun = time.monotonic()
-    # The rows of the puts are not JSON.
-    query = ("--fn", "count,sum", "--value", "json:amount", "--where", "json:amount >= 0")
-    found = cluster.run("aggregate", "--prefix", prefix, *query, "--timeout", "10m")
+    found = cluster.run("aggregate", "--prefix", prefix, *TOTAL)
     imported.check(found["count"], found["sum"])
     return {"total, s": time.monotonic() - begun}
 

@@ -12,15 +12,15 @@ import os
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from functools import partial
 
 from harness import pages, peers
 from harness.cluster import Cluster
 from harness.process import require
-from harness.results import BASELINE, CURRENT, Figures, Series
+from harness.results import BASELINE, CURRENT, Series
 from harness.run import Run, Variant
 from harness.sql import duck, isotherm, lineitem, postgres, queries
-from harness.sql.queries import Query
 from harness.sql.updates import COST, P99, RATE, Updates
 
 PARTS = ("import", "repeated", "updates", "restart")
@@ -71,8 +71,21 @@ class Comparison:
                 if "repeated" in self.parts or (name == postgres.JSONB and query.name in queries.OFFICIAL):
                     yield Variant(f"{query.name}: {name}", partial(session.measure, query, QUIET_TURN_S), base)
 
+    def baseline_variants(self, cluster: Cluster) -> Iterator[Variant]:
+        self.data.import_into(cluster)
+        for query in self.queries:
+            turn = partial(isotherm.measure, cluster, self.data.count, query, QUIET_TURN_S)
+            turn()
+            yield Variant(f"{query.name}: repeated", turn, f"{query.name}: DuckDB")
+
     def quiet(self) -> None:
-        self.run.take_turns({CURRENT: self.quiet_variants()}, self.rounds)
+        """The cluster of a baseline runs only in this step, so it takes no CPU time from the others."""
+        with ExitStack() as stack:
+            variants = {CURRENT: self.quiet_variants()}
+            if BASELINE in self.run.binaries and "repeated" in self.parts:
+                older = stack.enter_context(self.run.new_cluster(self.run.binaries[BASELINE], "--redis", ranges=None))
+                variants[BASELINE] = self.baseline_variants(older)
+            self.run.take_turns(variants, self.rounds)
 
     def beside_updates(self) -> None:
         updates = Updates(self.cluster, self.data, self.rate)
@@ -88,12 +101,7 @@ class Comparison:
             self.run.series.append(Series(f"updates: beside {series.variant.split(':')[0]}", CURRENT, ALONE, rounds))
 
     def after_restarts(self) -> None:
-        def turn(query: Query) -> Figures:
-            restart(self.cluster)
-            self.run.wait_for_idle()
-            require(not self.cluster.metric(isotherm.COLUMN_BYTES), "the columns are not empty after a restart")
-            return self.ask(query, 0)
-
+        turn = partial(isotherm.after_restart, self.run, self.cluster, self.data.count)
         variants = [
             Variant(f"{query.name}: first after a restart", partial(turn, query), f"{query.name}: DuckDB")
             for query in self.queries
@@ -103,20 +111,8 @@ class Comparison:
         self.run.take_turns({CURRENT: variants}, self.restarts)
 
 
-def restart(cluster: Cluster) -> None:
-    """Returns when every range serves, so that no election counts as the time of a query."""
-    cluster.down()
-    cluster.up()
-    # A bound can have a zero byte, which no argument can.
-    for part in cluster.run("range", "list", "--hex"):
-        start = ["--hex", f"--from={part['start']}"] if part.get("start") else []
-        require(cluster.succeeds("scan", *start, "--limit", 1, "--timeout", "120s"), f"range {part['id']} is down")
-
-
 def measure(run: Run) -> None:
     require(isotherm.has_sql(run.binaries[CURRENT]), "BIN has no SQL: `make dist` builds a newer one")
-    if BASELINE in run.binaries:
-        print("tpch does not measure BASELINE", file=sys.stderr)
     run.keeps_going = True
     comparison = Comparison(run)
     comparison.after_import()

@@ -3,6 +3,7 @@
 | module | contents |
 |---|---|
 | lineitem | the rows of TPC-H's largest table |
+| events | usage events, and the queries over them |
 | queries | the queries, and the checks of their answers |
 | session | an open connection, through a program that reads statements |
 | isotherm, postgres, duck | the session of each system |

@@ -24,15 +24,20 @@ class Duck(Session):
         return [[queries.cell(value) if isinstance(value, str) else value for value in row] for row in rows]
 
     def query(self, name: str, scale: float) -> Query:
-        return Query(name, scale, self.rows(self.ask(queries.text(name))))
+        return queries.of_lineitem(name, scale, self.rows(self.ask(queries.text(name))))
 
 
-def start(run: Run, data: Lineitem) -> Duck:
+def empty(run: Run) -> Duck:
     argv = [lineitem.tools() / "python", "-I", Path(__file__).with_name("duck_shell.py"), run.folder() / "rows.duckdb"]
     duck = run.stack.enter_context(closing(Duck(argv)))
     duck.ask(f"set threads = {len(os.sched_getaffinity(0))}")
+    run.note(f"DuckDB {duck.rows(duck.ask('select version()'))[0][0]}")
+    return duck
+
+
+def start(run: Run, data: Lineitem) -> Duck:
+    duck = empty(run)
     duck.ask(f"create table lineitem ({lineitem.DEFINITION})")
     duck.ask(f"copy lineitem from '{data.path}' (header)")
     duck.ask("checkpoint")
-    run.note(f"DuckDB {duck.rows(duck.ask('select version()'))[0][0]}")
     return duck

@@ -7,6 +7,12 @@ import importlib
 import json
 import sys
 import time
+from datetime import datetime
+
+
+def spelled(value: object) -> str:
+    """As Isotherm prints it."""
+    return f"{value.isoformat()}Z" if isinstance(value, datetime) else str(value)
 
 
 def main() -> None:
@@ -18,7 +24,7 @@ def main() -> None:
         # This returns when the first rows are ready, so after all grouping and sorting, and makes no Python objects.
         connection.execute(statement)
         ms = (time.perf_counter() - started) * 1000
-        print(ms, json.dumps(connection.fetchall(), default=str), flush=True)
+        print(ms, json.dumps(connection.fetchall(), default=spelled), flush=True)
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 import json
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from decimal import Decimal
 from pathlib import Path
@@ -11,6 +11,7 @@ from pathlib import Path
 from harness.cluster import Cluster
 from harness.process import output, require
 from harness.results import Figures
+from harness.run import Run
 from harness.sql.queries import Query, Table
 from harness.sql.session import ANSWER_MAX_S, Answer, Session
 from harness.sql.updates import Updates
@@ -39,17 +40,24 @@ def has_sql(binary: Path) -> bool:
     return bool(re.search(r"^\s+sql\s", output(binary, "--help"), re.MULTILINE))
 
 
+def placeholders(parameters: Sequence[str]) -> str:
+    return ", ".join(f"${n + 1}" for n in range(len(parameters)))
+
+
 @contextmanager
-def connect(cluster: Cluster, *flags: object) -> Iterator[Shell]:
+def connect(cluster: Cluster, *flags: object, parameters: Sequence[str] = ()) -> Iterator[Shell]:
+    """Every statement of the shell must use all `parameters`."""
+    flags += tuple(f"--param={value}" for value in parameters)
+    condition = f" and id in ({placeholders(parameters)})" if parameters else ""
     with closing(Shell([cluster.binary, "sql", "--timeout", f"{ANSWER_MAX_S}s", *flags], cluster.env)) as shell:
         # The command connects at its first statement. An absent key fills no cache.
-        shell.ask("select count(*) from absent where _key = 'absent/0'")
+        shell.ask(f"select count(*) from absent where _key = 'absent/0'{condition}")
         yield shell
 
 
 def measure(cluster: Cluster, count: int, query: Query, seconds: float, updates: Updates | None = None) -> Figures:
     """Repeats a query over `count` rows. Each call has its own shell, because an error ends one."""
-    with connect(cluster) as shell:
+    with connect(cluster, parameters=query.parameters) as shell:
         before = cluster.metric(COLUMN_ROWS)
         if updates:
             answers, writers = updates.beside(lambda: shell.repeat(query, seconds))
@@ -57,3 +65,20 @@ def measure(cluster: Cluster, count: int, query: Query, seconds: float, updates:
             answers, writers = shell.repeat(query, seconds), {}
         share = (cluster.metric(COLUMN_ROWS) - before) / (count * len(answers))
         return shell.checked(query, answers) | {FROM_COLUMNS: 100 * share} | writers
+
+
+def restart(cluster: Cluster) -> None:
+    """Returns when every range serves, so that no election counts as the time of a query."""
+    cluster.down()
+    cluster.up()
+    # A bound can have a zero byte, which no argument can.
+    for part in cluster.run("range", "list", "--hex"):
+        start = ["--hex", f"--from={part['start']}"] if part.get("start") else []
+        require(cluster.succeeds("scan", *start, "--limit", 1, "--timeout", "120s"), f"range {part['id']} is down")
+
+
+def after_restart(run: Run, cluster: Cluster, count: int, query: Query) -> Figures:
+    restart(cluster)
+    run.wait_for_idle()
+    require(not cluster.metric(COLUMN_BYTES), "the columns are not empty after a restart")
+    return measure(cluster, count, query, 0)

@@ -2,11 +2,13 @@
 
 import math
 import re
+from collections.abc import Sequence
+from dataclasses import dataclass
 from decimal import ROUND_HALF_UP, Decimal
 
 from harness.process import ROOT, Failed, require
 
-# Only DuckDB's averages are floats.
+# Only DuckDB's averages and doubles are floats.
 Cell = Decimal | float | str
 Table = list[list[Cell]]
 
@@ -27,6 +29,7 @@ PUBLISHED = {
     """,
     "query 6": "123141078.23",
 }
+TOLERANCE = 1e-14
 NUMBER = re.compile(r"-?\d+(\.\d+)?")
 
 
@@ -50,16 +53,16 @@ def table(lines: str) -> Table:
     return [list(map(cell, line.strip().split("|"))) for line in lines.strip().splitlines()]
 
 
-def agrees(found: Cell, expected: Cell) -> bool:
+def agrees(found: Cell, expected: Cell, tolerance: float) -> bool:
     if isinstance(expected, float) and isinstance(found, Decimal | float):
-        return math.isclose(found, expected, rel_tol=1e-14)
+        return math.isclose(found, expected, rel_tol=tolerance)
     return found == expected
 
 
-def compare(found: Table, expected: Table, source: str) -> None:
+def compare(found: Table, expected: Table, source: str, tolerance: float = TOLERANCE) -> None:
     require(len(found) == len(expected), f"wrong answer: {len(found)} rows, but {source} has {len(expected)}")
     for own, other in zip(found, expected, strict=True):
-        if len(own) != len(other) or not all(map(agrees, own, other)):
+        if len(own) != len(other) or not all(agrees(a, b, tolerance) for a, b in zip(own, other, strict=True)):
             raise Failed(f"wrong answer: {own}, but {source} has {other}")
 
 
@@ -67,15 +70,24 @@ def rounded(value: Cell) -> Cell:
     return value if isinstance(value, str) else Decimal(value).quantize(Decimal("0.01"), ROUND_HALF_UP)
 
 
+@dataclass
 class Query:
     """A statement, and the answer that it must have."""
 
-    def __init__(self, name: str, scale: float, expected: Table) -> None:
-        self.name, self.text, self.expected = name, text(name), expected
-        self.published = PUBLISHED.get(name) if scale == 1 else None
-        self.check(expected)
+    name: str
+    text: str
+    expected: Table
+    published: str | None = None
+    parameters: Sequence[str] = ()
+    tolerance: float = TOLERANCE
 
     def check(self, found: Table) -> None:
-        compare(found, self.expected, "DuckDB")
+        compare(found, self.expected, "DuckDB", self.tolerance)
         if self.published:
             compare([list(map(rounded, row)) for row in found], table(self.published), "the published answer")
+
+
+def of_lineitem(name: str, scale: float, expected: Table) -> Query:
+    query = Query(name, text(name), expected, PUBLISHED.get(name) if scale == 1 else None)
+    query.check(expected)
+    return query

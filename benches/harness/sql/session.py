@@ -65,6 +65,8 @@ class Session(ABC):
         return self.checked(query, self.repeat(query, seconds))
 
     def close(self) -> None:
+        if self.process.returncode is not None:
+            return
         self.process.kill()
         with suppress(BrokenPipeError):
             self.process.communicate()
