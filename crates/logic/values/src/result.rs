@@ -72,7 +72,10 @@ pub enum ValueError {
     #[error("string exceeds maximum allowed size ({} bytes)", VALUE_BYTES_MAX)]
     ValueTooLarge,
     /// The encoded hash would be too long.
-    #[error("hash exceeds maximum allowed size ({} bytes): use several keys", HASH_BYTES_MAX)]
+    #[error(
+        "hash exceeds maximum allowed size ({} bytes): use several keys, such as one for each field",
+        HASH_BYTES_MAX
+    )]
     HashTooLarge,
     /// The result would be too long.
     #[error(

@@ -114,6 +114,8 @@ async fn import_reports_what_it_leaves_out_and_keeps_databases_apart() {
     let half = vec![1; VALUE_BYTES_MAX];
     let lines = [
         line([b"SET", b"zero", b"0"]),
+        line([b"PFADD", b"visitors", b"ada"]),
+        line([b"SET", b"text", b"HYLL is only how this text begins"]),
         line([b"SELECT", b"3"]),
         line([b"SET", b"kept", b"1"]),
         line([b"RPUSH", b"list\x1b[2J", b"a"]),
@@ -151,6 +153,8 @@ async fn import_reports_what_it_leaves_out_and_keeps_databases_apart() {
     }
     let mistyped = operator.run(&format!("import REDIS://:other@{address}"));
     assert!(mistyped.code == 2 && !mistyped.err.contains(":other"), "{mistyped:?}");
+    let warned = operator.ok(&format!("import redis://:other@{address}/0 --dry-run"));
+    assert!(warned.err.contains("1 × HyperLogLog, such as visitors"), "{warned:?}");
     let url = format!("redis://:other@{address}/3");
     assert_eq!(operator.run(&format!("import {url} --record")).code, 2);
     assert_eq!(operator.run(&format!("import {url} --dry-run")).json()["rows"], 1);

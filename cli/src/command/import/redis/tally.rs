@@ -14,30 +14,47 @@ use std::time::Duration;
 /// Most reasons that are told apart. Modules of Redis bring their own types.
 const REASONS_MAX: usize = 32;
 
+/// Redis stores a HyperLogLog as a string, whose header of 16 bytes begins with a mark, an encoding and three unused bytes.
+fn is_hyperloglog(value: &[u8]) -> bool {
+    value.len() >= 16 && matches!(value.strip_prefix(b"HYLL"), Some([0 | 1, 0, 0, 0, ..]))
+}
+
 pub struct Tally {
     encoding: Encoding,
     strings: u64,
     hashes: u64,
     expiring: u64,
+    /// Their number, and the first key.
+    hyperloglogs: Option<(u64, String)>,
     /// For each reason, the number of keys and the first one.
     left_out: BTreeMap<String, (u64, String)>,
 }
 
 impl Tally {
     pub fn new(encoding: Encoding) -> Self {
-        Self { encoding, strings: 0, hashes: 0, expiring: 0, left_out: BTreeMap::new() }
+        Self {
+            encoding,
+            strings: 0,
+            hashes: 0,
+            expiring: 0,
+            hyperloglogs: None,
+            left_out: BTreeMap::new(),
+        }
     }
 
     /// Counts a key, and returns the number of rows so far.
     pub fn add(&mut self, key: &[u8], content: &Content) -> u64 {
+        let first = || (0, self.encoding.show(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)]));
         match content {
-            Content::Row { kind, expires_ms, .. } => {
+            Content::Row { value, kind, expires_ms } => {
                 *if *kind == ValueKind::Hash { &mut self.hashes } else { &mut self.strings } += 1;
                 self.expiring += u64::from(expires_ms.is_some());
+                if *kind == ValueKind::String && is_hyperloglog(value) {
+                    self.hyperloglogs.get_or_insert_with(first).0 += 1;
+                }
             }
             Content::LeftOut(why) => {
                 let has_room = self.left_out.len() < REASONS_MAX || self.left_out.contains_key(why);
-                let first = || (0, self.encoding.show(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)]));
                 self.left_out
                     .entry(if has_room { why.clone() } else { "other".to_owned() })
                     .or_insert_with(first)
@@ -56,6 +73,12 @@ impl Tally {
         took: Duration,
         is_dry_run: bool,
     ) -> Result<(), Failure> {
+        if let Some((count, first)) = &self.hyperloglogs {
+            output::stderr_line(&format!(
+                "warning: {count} × HyperLogLog, such as {first}: only the bytes are copied, because Isotherm has no PFADD, PFCOUNT \
+                 or PFMERGE. Keep such keys in Redis, or store a key for each member and count those in SQL"
+            ));
+        }
         let Self { strings, hashes, expiring, .. } = self;
         let (rows, seconds) = (strings + hashes, took.as_secs_f64());
         match global.format() {
