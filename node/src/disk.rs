@@ -8,6 +8,7 @@
 //! | below the reserve | deletes, and log entries from other leaders; the node transfers its leaderships |
 //! | below a quarter of the reserve | sweeps and the ends of transactions: otherwise the replicas fall behind until garbage is collected or space is freed |
 
+use crate::disk_usage::allocated_bytes;
 use crate::metrics as names;
 use isotherm_rangestore::{DiskRoom, Store, disk_margin};
 use isotherm_storage::{COMPACTION_BYTES_MAX, DataDir, DataOptions, DiskSpace, free_space};
@@ -19,6 +20,8 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// As long as a point of a chart.
+const USAGE_INTERVAL: Duration = Duration::from_secs(10);
 const RESERVE_MAX: u64 = 1 << 30;
 /// With less free space than the reserve divided by this the node accepts nothing.
 const LAST_RESERVE_DIVISOR: u64 = 4;
@@ -79,6 +82,7 @@ fn set_spare(dir: &DataDir, bytes: u64) {
 pub struct Disk {
     total_bytes: AtomicU64,
     free_bytes: AtomicU64,
+    used_bytes: AtomicU64,
     level: Mutex<DiskRoom>,
 }
 
@@ -88,6 +92,22 @@ impl Disk {
         DiskSpace {
             total_bytes: self.total_bytes.load(Ordering::Relaxed),
             free_bytes: self.free_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    /// The last measured size of the data directory.
+    pub fn used_bytes(&self) -> u64 {
+        self.used_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Measures the size of `dir` until it is dropped. It is apart from [`watch`], which many files must not delay.
+    pub async fn watch_usage(&self, dir: &Path) {
+        loop {
+            let dir = dir.to_owned();
+            if let Ok(bytes) = isotherm_task::blocking(move || allocated_bytes(&dir)).await {
+                self.used_bytes.store(bytes, Ordering::Relaxed);
+            }
+            tokio::time::sleep(USAGE_INTERVAL).await;
         }
     }
 

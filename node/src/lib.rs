@@ -15,7 +15,7 @@
 //! | `loads` | CPU load of the node and of its ranges |
 //! | `request_meter`, `activity` | latencies, failures and waits, for heartbeats |
 //! | `witness` | what the node keeps for a recovery of the meta service |
-//! | `disk` | the free-space watermarks |
+//! | `disk`, `disk_usage` | the free-space watermarks, and the size of the data directory |
 //! | `damage` | damaged data directories |
 //! | `redis` | the Redis port, and what its front end needs from the node |
 //! | `service` | the RPCs: range services for clients that route, `isotherm.v1` for all others |
@@ -25,6 +25,7 @@ mod catalog;
 mod config;
 mod damage;
 mod disk;
+mod disk_usage;
 mod error;
 mod exclusions;
 mod expiry_notice;

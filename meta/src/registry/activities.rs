@@ -102,12 +102,11 @@ impl NodeActivity {
     }
 
     pub fn figures(&self) -> Figures {
-        let Heartbeat { load, memory_bytes, disk_total_bytes, disk_free_bytes, .. } =
-            self.heartbeat;
+        let Heartbeat { load, memory_bytes, disk_used_bytes, disk_free_bytes, .. } = self.heartbeat;
         let mut figures = self.activity.figures();
         figures.cores = if load.is_finite() { load as f32 } else { 0.0 };
         figures.memory_bytes = memory_bytes as f32;
-        figures.disk_used_bytes = disk_total_bytes.saturating_sub(disk_free_bytes) as f32;
+        figures.disk_used_bytes = disk_used_bytes as f32;
         figures.disk_free_bytes = disk_free_bytes as f32;
         figures
     }

@@ -82,6 +82,8 @@ pub struct Heartbeat {
     pub scripts_refused: u64,
     /// Resident memory of the process.
     pub memory_bytes: u64,
+    /// Size of the data directory; 0: not reported.
+    pub disk_used_bytes: u64,
     /// How long the current write of the log has taken so far.
     pub log_waiting_ms: u64,
 }

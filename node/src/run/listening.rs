@@ -124,6 +124,13 @@ fn watch_disk(process: &Process, store: &Arc<Store>) -> Arc<Disk> {
     let (dir, reserve) = (process.dir.clone(), process.disk_plan.reserve);
     let watch = disk::watch(disk.clone(), store.clone(), dir, reserve, stop.clone());
     isotherm_task::spawn(until("disk watch", stop.clone(), watch));
+    // The sizes of real files would make two simulations differ.
+    if !isotherm_task::is_simulated() {
+        let (disk, dir, stop) = (disk.clone(), process.dir.path().to_owned(), stop.clone());
+        isotherm_task::spawn(until("disk usage", stop.clone(), async move {
+            stop.run_until_cancelled(disk.watch_usage(&dir)).await
+        }));
+    }
     let (store, stop) = (store.clone(), stop.clone());
     isotherm_task::spawn(until("reports of disk shortages", stop.clone(), async move {
         stop.run_until_cancelled(store.admin().report_disk_shortages()).await

@@ -65,7 +65,8 @@ const CHARTS = [
     { title: "Time of a sync of the log", text: time, lines: { mean: (of) => of.sync_ms } },
     { title: "CPU", text: rough, lines: { cores: (of) => of.cores } },
     { title: "Memory", text: bytes, lines: { resident: (of) => of.memory_bytes } },
-    { title: "Disk", text: bytes, lines: { used: (of) => of.disk_used_bytes, free: (of) => of.disk_free_bytes } },
+    { title: "Disk", text: bytes, lines: { "data directories": (of) => of.disk_used_bytes } },
+    { title: "Free disk space", text: bytes, lines: { free: (of) => of.disk_free_bytes } },
 ];
 
 /** The chosen span. It stays when another node is chosen. */

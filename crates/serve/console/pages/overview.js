@@ -12,7 +12,7 @@ function total(column, metric) {
     return column[metric].reduce((sum, load) => sum + load, 0);
 }
 
-/** Reads and writes per second over the last half hour. */
+/** The keys that were read and written per second over the last half hour. One request can have many. */
 function chart(root, columns) {
     const style = getComputedStyle(root);
     const axis = { stroke: style.getPropertyValue("--dim"), grid: { stroke: style.getPropertyValue("--line") } };
@@ -25,7 +25,7 @@ function chart(root, columns) {
     ];
     const options = {
         ...size(),
-        series: [timeSeries(), line("writes/s", "#de4968"), line("reads/s", "#7a6ff0")],
+        series: [timeSeries(), line("keys written/s", "#de4968"), line("keys read/s", "#7a6ff0")],
         axes: [timeAxis(), { ...axis, values: (_, numbers) => numbers.map(short) }],
         scales: { y: { range: (_, least, most) => [0, Math.max(most * 1.1, 1)] } },
     };
@@ -78,8 +78,8 @@ export function overview(root) {
                 ["meta members that may fail", status.tolerated_failures.meta_members ?? "–"],
                 ...zoneTiles(status.zones),
                 ["CPU of the nodes", `${cores.toFixed(1)} cores`],
-                ["writes/s", last ? short(total(last, "writes")) : "–"],
-                ["reads/s", last ? short(total(last, "reads")) : "–"],
+                ["keys written/s", last ? short(total(last, "writes")) : "–"],
+                ["keys read/s", last ? short(total(last, "reads")) : "–"],
             ];
             const tile = ([name, number]) => element("div", {}, element("b", {}, String(number)), element("span", {}, name));
             tiles.replaceChildren(element("div", { class: "tiles" }, ...numbers.map(tile)));

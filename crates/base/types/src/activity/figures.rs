@@ -37,9 +37,9 @@ pub struct Figures {
     pub cores: f32,
     /// Resident memory.
     pub memory_bytes: f32,
-    /// Used space of the file systems with the data directories.
+    /// Size of the data directories of the nodes.
     pub disk_used_bytes: f32,
-    /// Their free space.
+    /// Free space of their file systems.
     pub disk_free_bytes: f32,
 }
 
