@@ -5,7 +5,7 @@ import { COLORS, UPlot, axis, line, plot, rough, timeAxis, timeSeries } from "./
 
 /**
  * @typedef {{boolean?: boolean, number?: string, text?: string, date?: string, timestamp?: string, binary?: string} | null} Cell
- * @typedef {{at_ms: number, columns: string[], rows: Cell[][], is_cut: boolean, warnings: {message: string}[]}} Result
+ * @typedef {{at_ms: number, columns: string[], rows: Cell[][], is_cut: boolean, is_unchecked: boolean, warnings: {message: string}[]}} Result
  */
 
 const LABEL_CHARACTERS_MAX = 14;

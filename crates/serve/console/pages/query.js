@@ -83,6 +83,10 @@ export function query(root) {
         warnings.replaceChildren(...(result?.warnings ?? []).map(({ message }) => element("p", { class: "warning" }, `Warning: ${message}`)));
         summarize();
         if (!result) return;
+        if (result.is_unchecked) {
+            const why = "Warning: the statement was not read to its end, so its warnings are unknown. Add LIMIT 1000, or use isotherm sql.";
+            warnings.append(element("p", { class: "warning" }, why));
+        }
         if (view.value === "chart" && result.rows.length > 0) {
             closeChart = resultChart(shown, result, course);
             if (closeChart) return;

@@ -34,6 +34,8 @@ const ROWS_BYTES_MAX: usize = 2 << 20;
 /// A character can take six in JSON.
 const REQUEST_BYTES_MAX: usize = 6 * SQL_BYTES_MAX + 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Warnings follow the last row. For their sake, rows that are not shown are read for so long.
+const REST_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
 /// The pause between the results of a live statement that reads no keys.
 const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
@@ -118,7 +120,8 @@ struct Shown {
     rows: Vec<String>,
     bytes: usize,
     is_cut: bool,
-    /// Unknown if the rows are cut.
+    /// The statement was not read to its end, so its warnings are unknown.
+    is_unchecked: bool,
     warnings: Vec<QueryWarning>,
 }
 
@@ -136,6 +139,7 @@ impl Shown {
         let [codes, others] =
             [self, other].map(|of| of.warnings.iter().map(|warning| &warning.code));
         (&self.columns, &self.rows, self.is_cut) == (&other.columns, &other.rows, other.is_cut)
+            && self.is_unchecked == other.is_unchecked
             && codes.eq(others)
     }
 
@@ -145,12 +149,13 @@ impl Shown {
             .map(|warning| json!({"code": warning.code, "message": warning.message}))
             .collect();
         format!(
-            "{{\"at\":{},\"at_ms\":{},\"columns\":{},\"rows\":[{}],\"is_cut\":{},\"warnings\":{warnings}}}\n",
+            "{{\"at\":{},\"at_ms\":{},\"columns\":{},\"rows\":[{}],\"is_cut\":{},\"is_unchecked\":{},\"warnings\":{warnings}}}\n",
             json::digits(self.at.get()),
             self.at.physical_ms(),
             json!(self.columns),
             self.rows.join(","),
             self.is_cut,
+            self.is_unchecked,
         )
     }
 }
@@ -183,12 +188,15 @@ impl Statement {
         let span = authorize_statement(self.sql.clone(), at, &self.viewer).await?;
         let mut result = self.client.query_stream(Sql::new(&self.sql).at(at)).await?;
         let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
-        // The rest of a large table would be read for nothing.
         while !shown.is_cut
             && let Some(rows) = result.next_rows().await?
         {
             rows.iter().for_each(|row| shown.add(row));
         }
+        // A failure among the other rows does not make the shown ones wrong.
+        let rest = async { while let Ok(Some(_)) = result.next_rows().await {} };
+        let _ = timeout(REST_TIMEOUT, rest).await;
+        shown.is_unchecked = result.summary().is_none();
         shown.warnings =
             result.summary().map(|summary| summary.warnings.clone()).unwrap_or_default();
         self.has_keys = span.inspect(|span| self.refresh.note(span, at, began.elapsed())).is_some();

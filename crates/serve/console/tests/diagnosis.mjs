@@ -250,6 +250,8 @@ test("a live query resumes after its process has restarted, and ends with its pa
     bench("get --prefix many/ --keys 1100 --rate 1 --accept-delays");
     await ask("SELECT _key FROM many");
     await sees("#query-state", "Only the first 1,000 rows are shown");
+    await ask("SELECT _key, nowhere FROM many");
+    await sees(".warning", /nowhere|warnings are unknown/);
     const aborted = page.waitForEvent("requestfailed", (request) => request.url().endsWith("/api/query"));
     await page.click("nav >> text=Nodes");
     await aborted;
