@@ -95,6 +95,7 @@ pub use admin::{
     UpgradeStatus, User, UserToken, ZoneSurvival, Zones,
 };
 pub use admin::{HealthView, ProcessHealth, QueryId, QueryList, RunningQuery};
+pub use admin::{StatementCost, StatementList};
 #[doc(hidden)]
 pub use caller_deadline::{is_deadline_exceeded, with_deadline};
 pub use client::Client;

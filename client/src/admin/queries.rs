@@ -62,13 +62,17 @@ pub struct QueryList {
 }
 
 /// The response of each node, or why there is none.
-type Answers<T> = Vec<(NodeId, Result<T, String>)>;
+pub(super) type Answers<T> = Vec<(NodeId, Result<T, String>)>;
 
 impl Admin<'_> {
     /// The running queries of one `user`, or of all. A caller who is no administrator always gets its own.
     pub async fn queries(&self, user: Option<&str>) -> Result<QueryList, ClientError> {
         let answers = self.ask_about_queries(|mut rpc, cluster_id| {
-            let request = pb::ListQueriesRequest { cluster_id, user: user.map(str::to_owned) };
+            let request = pb::ListQueriesRequest {
+                cluster_id,
+                user: user.map(str::to_owned),
+                wants_costs: false,
+            };
             async move { rpc.list_queries(request).await }
         });
         Ok(merge(answers.await?))
@@ -98,7 +102,7 @@ impl Admin<'_> {
         Err(error)
     }
 
-    async fn ask_about_queries<T, F: Future<Output = Result<Response<T>, Status>>>(
+    pub(super) async fn ask_about_queries<T, F: Future<Output = Result<Response<T>, Status>>>(
         &self,
         ask: impl Fn(QueryServiceClient<Channel>, u64) -> F,
     ) -> Result<Answers<T>, ClientError> {
@@ -160,7 +164,7 @@ mod tests {
     #[test]
     fn query_of_several_nodes_is_listed_once_and_a_silent_node_is_named() {
         let tag = |id, age_ms| pb::QueryTag { id, age_ms, ..Default::default() };
-        let answer = |queries| Ok(pb::ListQueriesResponse { queries, has_more: false });
+        let answer = |queries| Ok(pb::ListQueriesResponse { queries, ..Default::default() });
         let list = merge(vec![
             (NodeId(1), answer(vec![tag(8, 30), tag(7, 20)])),
             (NodeId(2), Err("silent".to_owned())),

@@ -18,11 +18,15 @@ impl QueryService for QueryRpc {
         request: Request<pb::ListQueriesRequest>,
     ) -> Result<Response<pb::ListQueriesResponse>, Status> {
         let (ready, sender) = (self.0.ready()?, Principal::of(&request));
-        let pb::ListQueriesRequest { cluster_id, user } = request.into_inner();
+        let pb::ListQueriesRequest { cluster_id, user, wants_costs } = request.into_inner();
         ready.check_cluster(cluster_id)?;
+        if wants_costs {
+            let costs = ready.running.costs(&sender, user);
+            return Ok(Response::new(pb::ListQueriesResponse { costs, ..Default::default() }));
+        }
         let (queries, has_more) = ready.running.list(&sender, user);
         let queries = queries.into_iter().map(Into::into).collect();
-        Ok(Response::new(pb::ListQueriesResponse { queries, has_more }))
+        Ok(Response::new(pb::ListQueriesResponse { queries, has_more, costs: Vec::new() }))
     }
 
     async fn cancel_query(

@@ -70,6 +70,8 @@ pub const SQL_NAME_BYTES_MAX: usize = 256;
 pub const QUERY_TAG_BYTES_MAX: usize = 1024;
 /// Most running queries that one node lists.
 pub const QUERIES_LISTED_MAX: usize = 1000;
+/// Most statements whose cost one node remembers.
+pub const STATEMENT_COSTS_MAX: usize = 256;
 /// Largest row of a result, in bytes.
 pub const SQL_ROW_BYTES_MAX: usize = 2 * 1024 * 1024 + 64 * 1024;
 /// A page of a result ends with the row that reaches this size, in bytes.

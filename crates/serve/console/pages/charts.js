@@ -2,7 +2,7 @@
 
 import { diagnosisBox } from "./diagnosis.js";
 import { ago, bytes, element, read, repeat, table, timeText } from "./elements.js";
-import { axis, line, plot, rough, timeAxis, timeSeries } from "./plot.js";
+import { axis, line, plot, rough, roughTime, timeAxis, timeSeries } from "./plot.js";
 
 /**
  * @typedef {{rate: number, p50_ms: number | null, p99_ms: number | null}} Latency
@@ -45,10 +45,9 @@ const MARKS = {
 const BINARY_STEPS = Array.from({ length: 60 }, (_, power) => 2 ** power);
 
 const mark = (/** @type {string} */ kind) => MARKS[kind] ?? { sign: "○", color: "--dim" };
-const time = (/** @type {number} */ ms) => (ms >= 1000 ? `${rough(ms / 1000)} s` : `${rough(ms)} ms`);
 
 /** @type {(title: string, kind: "reads" | "writes" | "queries") => Chart} */
-const latency = (title, kind) => ({ title, text: time, lines: { p50: (of) => of[kind].p50_ms, p99: (of) => of[kind].p99_ms } });
+const latency = (title, kind) => ({ title, text: roughTime, lines: { p50: (of) => of[kind].p50_ms, p99: (of) => of[kind].p99_ms } });
 
 /** @type {Chart[]} */
 const CHARTS = [
@@ -62,7 +61,7 @@ const CHARTS = [
     },
     { title: "Errors and refusals per second", text: rough, lines: { refusals: (of) => of.refusals, errors: (of) => of.errors } },
     { title: "Requests that wait for transactions", text: rough, lines: { waiting: (of) => of.waiting } },
-    { title: "Time of a sync of the log", text: time, lines: { mean: (of) => of.sync_ms } },
+    { title: "Time of a sync of the log", text: roughTime, lines: { mean: (of) => of.sync_ms } },
     { title: "CPU", text: rough, lines: { cores: (of) => of.cores } },
     { title: "Memory", text: bytes, lines: { resident: (of) => of.memory_bytes } },
     { title: "Disk", text: bytes, lines: { "data directories": (of) => of.disk_used_bytes } },

@@ -1,5 +1,6 @@
 // The frame of the console: pages, and the state of the cluster, which all of them get every two seconds.
 
+import { backups } from "./backups.js";
 import { charts } from "./charts.js";
 import { ago, element, timeText } from "./elements.js";
 import { lines, pause } from "./lines.js";
@@ -11,10 +12,11 @@ import { query } from "./query.js";
 import { ranges } from "./ranges.js";
 import { running } from "./running.js";
 import { settings } from "./settings.js";
+import { statements } from "./statements.js";
 import { totals } from "./totals.js";
 
 // Each page gets its element, and returns what to call with every new state, and when it is closed.
-const PAGES = { overview, charts, load, ranges, nodes, operations, totals, query, running, settings };
+const PAGES = { overview, charts, load, ranges, nodes, operations, totals, query, running, statements, backups, settings };
 const OVERDUE_MS = 6000;
 const RETRY_MS = 3000;
 
@@ -79,7 +81,7 @@ function showAge() {
 function admit(asAdministrator) {
     if (isAdministrator === asAdministrator) return;
     isAdministrator = asAdministrator;
-    pages = isAdministrator ? PAGES : { query, running };
+    pages = isAdministrator ? PAGES : { query, running, statements };
     const titles = Object.keys(pages).map((name) => element("a", { href: `#${name}` }, name[0].toUpperCase() + name.slice(1)));
     document.getElementById("pages").replaceChildren(...titles);
     if (!isAdministrator) {

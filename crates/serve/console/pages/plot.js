@@ -84,3 +84,6 @@ export function plot(root, options, data) {
     };
     return { chart, close };
 }
+
+/** The time that something took. */
+export const roughTime = (/** @type {number} */ ms) => (ms >= 1000 ? `${rough(ms / 1000)} s` : `${rough(ms)} ms`);

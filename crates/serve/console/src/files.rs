@@ -22,6 +22,7 @@ pub const INDEX: PageFile =
     PageFile { name: "index.html", kind: HTML, text: include_str!("../pages/index.html") };
 
 const FILES: &[PageFile] = files! {
+    "backups.js": SCRIPT,
     "charts.js": SCRIPT,
     "console.css": STYLE,
     "console.js": SCRIPT,
@@ -40,6 +41,7 @@ const FILES: &[PageFile] = files! {
     "ranges.js": SCRIPT,
     "running.js": SCRIPT,
     "settings.js": SCRIPT,
+    "statements.js": SCRIPT,
     "totals.js": SCRIPT,
     "vendor/uPlot.iife.min.js": SCRIPT,
     "vendor/uPlot.min.css": STYLE,

@@ -4,7 +4,7 @@ use isotherm_client::aggregate::{Figure, GroupResult};
 use isotherm_client::{
     ActivityColumn, ActivityHistory, ClusterHealth, Decision, HotKey, HotPrefix, Index, LoadEvent,
     LoadHistory, NodeStatus, Operation, QueryList, RangeIndex, RangeLoad, RangeLocation, Rates,
-    Rule, Setting, SpanLoad, ZoneSurvival,
+    Rule, Setting, SpanLoad, StatementList, ZoneSurvival,
 };
 use isotherm_types::labels::zone_of;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
@@ -33,6 +33,22 @@ pub fn queries(list: &QueryList) -> Value {
     });
     let missing = list.missing.iter().map(|(node, why)| json!({"node": node.get(), "why": why}));
     json!({"queries": queries.collect::<Value>(), "missing": missing.collect::<Value>()})
+}
+
+/// The costs of statements, and the nodes whose statements are missing.
+pub(crate) fn statements(list: &StatementList) -> Value {
+    let statements = list.statements.iter().map(|cost| {
+        json!({
+            "user": cost.user,
+            "text": cost.text,
+            "runs": cost.runs,
+            "total_ms": cost.total.as_micros() as f64 / 1000.0,
+            "longest_ms": cost.longest.as_micros() as f64 / 1000.0,
+            "rows_read": cost.rows_read,
+        })
+    });
+    let missing = list.missing.iter().map(|(node, why)| json!({"node": node.get(), "why": why}));
+    json!({"statements": statements.collect::<Value>(), "missing": missing.collect::<Value>()})
 }
 
 /// The state of the whole cluster.

@@ -11,6 +11,7 @@
 //! | `/api/activity/MS` | latencies, failures, resources, hot prefixes and events since such a time |
 //! | `/api/query` | the results of a SQL statement (`POST`), for every user |
 //! | `/api/running`, `/api/running/ID` | the running queries, of which users see their own; `DELETE` cancels one |
+//! | `/api/statements` | the SQL statements that have taken the most time, of which users see their own |
 //! | `/api/ranges` | the first ranges, the hottest before the others, with their hot keys and the last decision about each |
 //! | `/api/ranges/ID` | the hot keys of a range, and the recent decisions about it |
 //! | `/api/keys/KEY` | the range of a key, which is given in hexadecimal |

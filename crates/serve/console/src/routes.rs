@@ -42,7 +42,9 @@ const GROUPS_LISTED_MAX: usize = 20;
 const GROUPS_READ_MAX: u32 = 100_000;
 /// Most totals that are computed at the same time.
 const TOTALS_MAX: usize = 2;
-/// Most lists of running queries that are gathered at the same time.
+/// Most statements in the list of costs.
+const STATEMENTS_LISTED_MAX: usize = 200;
+/// Most lists of running queries or of costs that are gathered at the same time.
 const LISTS_MAX: usize = 4;
 /// Headers of every response: the page uses nothing but its own files, and no other site may show it.
 const HEADERS: [(HeaderName, &str); 4] = [
@@ -114,6 +116,7 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<(Router, Router), ClientE
         .route(&path("/api/query"), post(query::run).with_state(queries))
         .route(&path("/api/running"), get(running))
         .route(&path("/api/running/{id}"), delete(cancel))
+        .route(&path("/api/statements"), get(statements))
         .with_state(console.clone());
     let for_administrators = Router::new()
         .route(&path("/api/live"), get(live))
@@ -354,6 +357,15 @@ async fn running(State(console): Shared, request: Extensions) -> Answer {
     let _turn = console.lists.acquire().await;
     let list = console.client.admin().queries(restricted_to(&request).as_deref()).await;
     Answer(list.map(|list| json::queries(&list)))
+}
+
+async fn statements(State(console): Shared, request: Extensions) -> Answer {
+    let _turn = console.lists.acquire().await;
+    let list = console.client.admin().statement_costs(restricted_to(&request).as_deref()).await;
+    Answer(list.map(|mut list| {
+        list.statements.truncate(STATEMENTS_LISTED_MAX);
+        json::statements(&list)
+    }))
 }
 
 /// A page of another site can send `DELETE` only with a permission, which it never gets.

@@ -13,7 +13,8 @@ import { chromium } from "playwright-core";
 
 const { BIN = "", CHROMIUM, DIAGNOSIS_PORT = "", PAGES_DIR } = process.env;
 const QUIET = ["quic", "background-networking", "component-update", "sync"].map((what) => `--disable-${what}`);
-const PAGES = ["overview", "charts", "charts/1", "load", "ranges", "ranges/1", "nodes", "operations", "totals", "query", "running", "settings"];
+const PAGES = ["overview", "charts", "charts/1", "load", "ranges", "ranges/1", "nodes", "operations", "totals", "query", "running",
+    "statements", "backups", "settings"];
 const META = ["--meta", `127.0.0.1:${DIAGNOSIS_PORT}`];
 /** The time from a fault to its sentence on the page. */
 const NOTICED_MS = 15_000;
@@ -83,6 +84,7 @@ async function start(t, options) {
     };
     return {
         page,
+        dir,
         nodes,
         errors,
         sees,
@@ -186,7 +188,7 @@ test("a blocked transaction is named with its key", async (t) => {
 });
 
 test("HTML in keys, values and column names stays text, and every page fits", async (t) => {
-    const { page, errors, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 2");
+    const { page, dir, errors, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 2");
     const digits = "12345678901234567.25";
     run("put", `text/${HTML}`, HTML + "x".repeat(300));
     for (const [key, value] of [[`<i>x${"y".repeat(200)}/1`, digits], ["b/1", "1"], ["b/2", "2"]]) run("put", `shop/${key}`, value);
@@ -214,6 +216,16 @@ test("HTML in keys, values and column names stays text, and every page fits", as
     await isText();
     await ask(`SELECT FROM ${HTML}`);
     await sees("[role=alert]", /./);
+    await isText();
+
+    await open("statements");
+    await sees("#statements td", `AS "${HTML}" FROM text`);
+    await isText();
+    await open("backups");
+    await sees("#backups", "No complete backup");
+    run("backup", "follow", `${dir}/<i>copies`, "--once");
+    await sees("#backups", /has the rows of .*\((now|\d+ s ago)\)/);
+    await sees("#backups tr", /<i>copies.*continuous.*\((now|\d+ s ago)\)/);
     await isText();
 
     for (const name of PAGES) {
@@ -273,7 +285,7 @@ test("a live query waits for a range without a quorum, but ends with a wrong sta
     assert.ok(await page.isDisabled("button:text('Stop')"));
 });
 
-test("a user who is no administrator gets only the pages Query and Running", async (t) => {
+test("a user who is no administrator gets only the pages Query, Running and Statements", async (t) => {
     const { page, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 1");
     let refused = 0;
     // What a cluster with certificates answers to such a user.
@@ -288,7 +300,7 @@ test("a user who is no administrator gets only the pages Query and Running", asy
     await sees("#result td", "700");
     await open("ranges");
     await sleep(4000);
-    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query", "Running"]);
+    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query", "Running", "Statements"]);
     assert.equal(await page.locator("[role=alert]").count(), 0);
     assert.equal(refused, 1);
 });

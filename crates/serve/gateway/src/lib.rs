@@ -21,6 +21,7 @@ mod responses;
 mod running;
 mod spans;
 mod sql;
+mod statement_costs;
 mod streams;
 mod watches;
 mod write_kind;

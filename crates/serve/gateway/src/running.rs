@@ -3,8 +3,10 @@
 //! They are stopped with a failed condition, because no client of any release repeats a request after that.
 
 use crate::error::GatewayError;
+use crate::statement_costs::StatementCosts;
 use isotherm_client::{ErrorKind, QueryId, QueryTag};
 use isotherm_net::Role;
+use isotherm_proto::internal::StatementCost;
 use isotherm_transport::Principal;
 use isotherm_types::activity::Activity;
 use isotherm_types::limits::{QUERIES_LISTED_MAX, QUERY_TAG_BYTES_MAX, cut_to};
@@ -58,6 +60,7 @@ struct State {
     /// The ids that were logged in this period.
     logged: BTreeSet<u64>,
     unlogged: u64,
+    costs: StatementCosts,
 }
 
 impl State {
@@ -132,7 +135,15 @@ impl RunningQueries {
         state.registered += 1;
         let (number, time_max, user_share) = (state.registered, state.time_max, state.user_share);
         state.entries.insert(number, entry.clone());
-        Running { all: self.clone(), number, entry, time_max, user_share, is_logged }
+        Running {
+            all: self.clone(),
+            number,
+            entry,
+            time_max,
+            user_share,
+            is_logged,
+            rows_read: Mutex::new(None),
+        }
     }
 
     /// The queries of `user`, or of all, as far as `sender` may see them, and whether there are more.
@@ -145,6 +156,11 @@ impl RunningQueries {
         entries.retain(|entry| seen.insert((entry.tag.id, entry.tag.user.clone())));
         let queries = entries.iter().take(QUERIES_LISTED_MAX).map(|entry| entry.tag()).collect();
         (queries, entries.len() > QUERIES_LISTED_MAX)
+    }
+
+    /// The costs of the ended statements of `user`, or of all, as far as `sender` may see them.
+    pub fn costs(&self, sender: &Principal, user: Option<String>) -> Vec<StatementCost> {
+        self.0.lock().costs.of(user_of(sender, Role::Admin, user).as_deref())
     }
 
     /// Cancels a query that [`Self::list`] would show, now or later. Returns whether it was running here.
@@ -178,12 +194,19 @@ pub struct Running {
     time_max: Option<Duration>,
     user_share: Option<f64>,
     is_logged: bool,
+    /// `None` for a part of a query, and for a statement that was refused.
+    rows_read: Mutex<Option<u64>>,
 }
 
 impl Running {
     /// Its tag, with its present age.
     pub(crate) fn tag(&self) -> QueryTag {
         self.entry.tag()
+    }
+
+    /// Notes the rows that a statement has read so far. From the first call on, its cost is counted however it ends.
+    pub(crate) fn note_rows_read(&self, rows: u64) {
+        *self.rows_read.lock() = Some(rows);
     }
 
     /// Its user and that user's share of the places, if there is a limit.
@@ -223,6 +246,10 @@ impl Drop for Running {
     fn drop(&mut self) {
         let mut state = self.all.0.lock();
         state.entries.remove(&self.number);
+        if let Some(rows) = *self.rows_read.get_mut() {
+            let Entry { tag, arrived, .. } = &*self.entry;
+            state.costs.add(&tag.user, &tag.text, arrived.elapsed(), rows);
+        }
         let Some(log) = state.log.filter(|_| self.is_logged) else { return };
         let Some(unlogged) = state.admit_to_log(self.entry.tag.id, self.entry.age_ms()) else {
             return;
@@ -271,7 +298,12 @@ mod tests {
         assert!(all.cancel(1, &ada, None));
         assert_eq!(running.each_ref().map(is_stopped), [true, true, false]);
         assert!(all.cancel(2, &admin, None));
+        running[0].note_rows_read(5);
         drop(running);
+        let runs = |by: &Principal| -> u64 {
+            all.costs(by, Some("ada".to_owned())).iter().map(|cost| cost.runs).sum()
+        };
+        assert_eq!([&ada, &admin, &bob].map(runs), [1, 1, 0]);
         assert!(ids(&admin, None).is_empty());
         assert!(is_stopped(&all.register(of_ada(1), &ada, true)), "a retry");
     }

@@ -210,6 +210,7 @@ impl SqlRun {
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Option<T>, GatewayError> {
         let running = self.running.clone();
+        running.note_rows_read(self.work.rows);
         tokio::select! {
             biased;
             error = running.stopped() => Err(error),
@@ -268,6 +269,7 @@ impl SqlRun {
             read.iter_mut()
                 .flat_map(|read| read.work.drain(..))
                 .for_each(|work| self.work.add(work));
+            self.running.note_rows_read(self.work.rows);
             let (mut cursor, waiting) = (self.cursor.take().ok_or_else(interrupted)?, Arc::new(()));
             let caller = Arc::downgrade(&waiting);
             let mut held = self.rows_memory.take();

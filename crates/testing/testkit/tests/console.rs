@@ -81,6 +81,7 @@ async fn every_process_serves_the_console() {
         }
         let largest = &json(http(Member::Node(0)), "/api/indexes/letters")["largest"][0];
         assert_eq!(largest.to_string(), r#"{"name":"62","results":[["sum","3"]],"rows":2}"#);
+        statements_add_up(&script, http(Member::Meta(0)));
         live_state_follows_the_cluster(http(Member::Node(0)));
         let deadline = Instant::now() + Duration::from_secs(60);
         while json(http(Member::Node(0)), "/api/load/0")["columns"].as_array().unwrap().is_empty() {
@@ -89,6 +90,28 @@ async fn every_process_serves_the_console() {
         }
         console_command_needs_the_printed_address(&script);
     });
+}
+
+fn statements_add_up(script: &Script, address: SocketAddr) {
+    let sql = "SELECT _value FROM shop";
+    assert_eq!(script.run(&["put", "shop/1", "7"]).code, 0);
+    for _ in 0..3 {
+        assert_eq!(script.run(&["sql", sql]).code, 0);
+    }
+    // A node may count a run just after its response.
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        let list = json(address, "/api/statements");
+        let cost = &list["statements"][0];
+        if cost["text"] == sql
+            && cost["runs"].as_u64() >= Some(3)
+            && cost["rows_read"].as_u64() >= Some(3)
+        {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{list}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 /// Reads two states of the stream that the page listens to.
