@@ -152,6 +152,18 @@ struct FileForm {
     /// Names in records: as in the header, or in lower case with _ for spaces
     #[arg(long, help_heading = FORM)]
     field_names: Option<FieldNames>,
+    /// Store a column of records as text or number, such as zip=text. Can be repeated
+    #[arg(long, help_heading = FORM, value_name = "COLUMN=TYPE")]
+    r#type: Vec<tables::NamedType>,
+    /// Format of dates in records, such as '%d/%m/%Y', or 'paid=%d/%m/%Y' for one column. Can be repeated
+    #[arg(long, help_heading = FORM, value_name = "FORMAT")]
+    date_format: Vec<tables::DateFormat>,
+    /// Add empty cells to rows that are shorter than the header
+    #[arg(long, help_heading = FORM)]
+    fill_rows: bool,
+    /// JSON field whose array has the rows, such as data.items
+    #[arg(long, help_heading = FORM, value_name = "FIELD")]
+    rows_at: Option<String>,
 }
 
 const FORM: &str = "Form of the file";
@@ -254,6 +266,10 @@ impl Import {
             ("--thousands", form.thousands.is_some()),
             ("--total-row", form.total_row.is_some()),
             ("--field-names", form.field_names.is_some()),
+            ("--type", !form.r#type.is_empty()),
+            ("--date-format", !form.date_format.is_empty()),
+            ("--fill-rows", form.fill_rows),
+            ("--rows-at", form.rows_at.is_some()),
         ];
         flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
     }
@@ -270,6 +286,9 @@ impl Import {
             return Err(Failure::usage(
                 "{} in --key-template is text: leave out --hex and --base64",
             ));
+        }
+        if !(self.record || (form.r#type.is_empty() && form.date_format.is_empty())) {
+            return Err(Failure::usage("--type and --date-format need --record"));
         }
         let choice = |yes: bool, no: bool| (yes || no).then_some(yes);
         Ok(tables::Options {
@@ -301,6 +320,11 @@ impl Import {
             decimal: form.decimal,
             thousands: form.thousands,
             skip_total: form.total_row.map(|total| total == TotalRow::Skip),
+            fill_rows: form.fill_rows,
+            rows_at: form.rows_at.clone(),
+            types: form.r#type.clone(),
+            date_formats: form.date_format.clone(),
+            survey: tables::Survey::default(),
         })
     }
 }

@@ -43,7 +43,8 @@ pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> R
     shown?;
     let rest = if rows + bad.count < lines_max { "" } else { ", and the rest was not read" };
     let rows = output::count(rows as usize, "row");
-    let repeated = repeated::clause(keys);
+    let repeated = repeated::clause(&keys);
+    source::show_types(&keys);
     output::stderr_line(&format!("dry run: {rows}{rest}{repeated}; nothing was written"));
     bad.result()
 }

@@ -61,7 +61,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         return redis::run(global, &args, url).await;
     }
     let mut options = args.options(global.encoding())?;
-    let input = source::open(&args.file, &options)?;
+    let input = source::open(&args.file, &mut options)?;
     if args.dry_run {
         let input = input.map_err(|error| source::failure(&error))?;
         return dry_run::run(global, input, &options, args.file.is_file());
@@ -159,7 +159,8 @@ fn stop_for(global: &Global, error: &io::Error, written: Written) -> Result<(), 
     // Scripts get the summary, in which the problem counts as a bad line.
     if global.format() == Format::Json {
         let has_rows = written.rows > 0;
-        let keys = Summary { repeated: 0, may_repeat_more: has_rows, is_numbered: has_rows };
+        let keys =
+            Summary { may_repeat_more: has_rows, is_numbered: has_rows, ..Summary::default() };
         print(global, &Written { bad: written.bad + 1, ..written }, keys)?;
     }
     Err(source::failure(error))
@@ -177,10 +178,14 @@ fn print(global: &Global, written: &Written, keys: Summary) -> Result<(), Failur
             if let Some(id) = written.import_id.filter(|_| keys.is_numbered) {
                 summary["import_id"] = output::digits(id);
             }
+            if !keys.columns.is_empty() {
+                summary["columns"] = json!(keys.columns);
+            }
             output::json(&summary)
         }
         Format::Table => {
-            let repeated = repeated::clause(keys);
+            let repeated = repeated::clause(&keys);
+            source::show_types(&keys);
             output::line(&format!("{rows} rows in {seconds:.1} s, {per_s:.0} rows/s{repeated}"))
         }
     }

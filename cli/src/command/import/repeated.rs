@@ -3,7 +3,7 @@
 use isotherm_tables::Summary;
 
 /// The end of a summary; empty if it is certain that no key was repeated.
-pub fn clause(keys: Summary) -> String {
+pub fn clause(keys: &Summary) -> String {
     const WHAT: &str = "of them repeated a key, and only the last row of a key is kept";
     match (keys.repeated, keys.may_repeat_more) {
         (0, false) => String::new(),

@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use isotherm_tables::Options;
+use isotherm_tables::{ColumnType, Options, Pipe, Summary};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -10,10 +10,10 @@ use std::path::Path;
 pub type Input = Box<dyn Read + Send>;
 
 /// Fails if the file cannot be opened. The inner error is a problem of its content, which is checked if the file can be
-/// read twice.
-pub fn open(path: &Path, options: &Options) -> Result<io::Result<Input>, Failure> {
+/// read twice. Then `options` also get the types of its columns.
+pub fn open(path: &Path, options: &mut Options) -> Result<io::Result<Input>, Failure> {
     if path.as_os_str() == "-" {
-        return Ok(Ok(Box::new(io::stdin())));
+        return Ok(Ok(pipe(io::stdin(), options)));
     }
     if path.to_string_lossy().contains("://") && !path.exists() {
         // The message does not repeat it, because it may have a password.
@@ -23,12 +23,25 @@ pub fn open(path: &Path, options: &Options) -> Result<io::Result<Input>, Failure
     }
     let mut file = File::open(path)
         .map_err(|e| Failure::usage(format!("cannot read {}: {e}", path.display())))?;
-    if path.is_file()
-        && let Err(error) = isotherm_tables::check(&mut file, options)
-    {
+    if !path.is_file() {
+        return Ok(Ok(pipe(file, options)));
+    }
+    options.survey = isotherm_tables::survey(&mut file, options)?;
+    if let Err(error) = isotherm_tables::check(&mut file, options) {
         return Ok(Err(error));
     }
     Ok(Ok(Box::new(file)))
+}
+
+/// Only records wait for a sample.
+fn pipe(input: impl Read + Send + 'static, options: &Options) -> Input {
+    if options.record { Box::new(Pipe::new(input)) } else { Box::new(input) }
+}
+
+pub fn show_types(summary: &Summary) {
+    if let Some(line) = ColumnType::line(&summary.columns) {
+        output::stderr_line(&line);
+    }
 }
 
 pub fn failure(error: &io::Error) -> Failure {

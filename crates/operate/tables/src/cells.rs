@@ -1,19 +1,26 @@
 //! Builds a key and a value from the cells of a row, and warns about cells that may mean something else.
 
+use crate::columns::{find_column, position_of};
+use crate::evidence::{Choice, Evidence};
 use crate::fields::Fields;
 use crate::header::Layout;
 use crate::message::{listed, quoted, utf8};
-use crate::numbers::{Numbers, is_decorated};
-use crate::options::CellEncoding;
+use crate::numbers::Numbers;
+use crate::options::{CellEncoding, Options};
 use crate::sink::{Parsed, Sink};
+use crate::typing::{Cell, Stored, TypedColumn};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 
 pub struct Cells<'a> {
     layout: &'a Layout,
     numbers: Numbers,
     /// The names in a record; empty for a column without one.
     names: Vec<String>,
+    /// The types that flags have set, by position.
+    named: BTreeMap<usize, Choice>,
+    columns: Vec<TypedColumn>,
 }
 
 /// The name in a record of a column that has none.
@@ -60,6 +67,32 @@ fn rename_repeated(names: &mut [String], line: u64, sink: &mut Sink<'_>) {
     }
 }
 
+fn named_types(options: &Options, names: &[String]) -> Result<BTreeMap<usize, Choice>, String> {
+    let types = options
+        .types
+        .iter()
+        .map(|it| (&it.column, if it.is_number { Choice::Number } else { Choice::Text }));
+    let formats = options.date_formats.iter().enumerate();
+    let formats = formats.filter_map(|(at, it)| Some((it.column.as_ref()?, Choice::Formatted(at))));
+    let mut named = BTreeMap::new();
+    for (column, choice) in types.chain(formats) {
+        let at = match position_of(column.strip_prefix("column_").unwrap_or(column)) {
+            Some(at) if names.is_empty() => at,
+            None if names.is_empty() => {
+                return Err(format!(
+                    "the file has no header: select {} by its number",
+                    quoted(column)
+                ));
+            }
+            _ => find_column(names, column)?,
+        };
+        if named.insert(at, choice).is_some() {
+            return Err(format!("the type of the column {} is given twice", quoted(column)));
+        }
+    }
+    Ok(named)
+}
+
 fn push_string(json: &mut Vec<u8>, text: &str) -> Result<(), String> {
     // Checked early, because escapes make a text up to six times as long.
     if json.len() + text.len() > VALUE_BYTES_MAX {
@@ -73,10 +106,41 @@ impl<'a> Cells<'a> {
     pub fn new(layout: &'a Layout, line: u64, sink: &mut Sink<'_>) -> Result<Self, String> {
         let names =
             if sink.options.record { record_names(layout, line, sink)? } else { Vec::new() };
-        Ok(Self { layout, numbers: Numbers::new(sink.options, layout.dialect.separator), names })
+        let numbers = Numbers::new(sink.options, layout.dialect.separator);
+        let named = named_types(sink.options, &names)?;
+        Ok(Self { layout, numbers, names, named, columns: Vec::new() })
     }
 
-    pub fn row(&self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Parsed {
+    pub fn has_named_type(&self, at: usize) -> bool {
+        self.named.contains_key(&at)
+    }
+
+    /// Chooses the type of the next column.
+    pub fn add_column(&mut self, evidence: &Evidence) {
+        let at = self.columns.len();
+        let name = self.names.get(at).map_or("", String::as_str);
+        self.columns.push(TypedColumn::new(at, name, self.named.get(&at).copied(), evidence));
+    }
+
+    /// Adds the types to the summary.
+    pub fn finish(self, sink: &mut Sink<'_>) {
+        for (at, format) in sink.options.date_formats.iter().enumerate() {
+            if !self.columns.iter().any(|column| column.choice() == Choice::Formatted(at)) {
+                sink.warn_of_file(&format!(
+                    "--date-format {} fits no column",
+                    quoted(&format.text)
+                ));
+            }
+        }
+        for (at, column) in self.columns.into_iter().enumerate() {
+            let name = self.names.get(at).filter(|name| !name.is_empty()).cloned();
+            if name.is_some() || column.choice() != Choice::Open {
+                sink.summary.columns.push(column.described(name.unwrap_or_else(|| unnamed(at))));
+            }
+        }
+    }
+
+    pub fn row(&mut self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Parsed {
         let (options, columns) = (sink.options, &self.layout.columns);
         for at in &columns.key {
             self.check_edges(number, fields, *at, sink);
@@ -91,7 +155,7 @@ impl<'a> Cells<'a> {
         let text = utf8(fields.get(at))?;
         self.check_edges(number, fields, at, sink);
         if options.cells == CellEncoding::Text {
-            self.check_number(number, text, at, sink);
+            Cell { line: number, at, text, sink }.check_marks(&self.numbers);
             if self.numbers.is_named
                 && let Some(plain) = self.numbers.read(text)
             {
@@ -101,7 +165,15 @@ impl<'a> Cells<'a> {
         Ok((key, options.cells.decode(text)?))
     }
 
-    fn record(&self, number: u64, fields: &Fields, sink: &mut Sink<'_>) -> Result<Vec<u8>, String> {
+    fn record(
+        &mut self,
+        number: u64,
+        fields: &Fields,
+        sink: &mut Sink<'_>,
+    ) -> Result<Vec<u8>, String> {
+        while self.columns.len() < fields.count() {
+            self.add_column(&Evidence::default());
+        }
         let mut json = vec![b'{'];
         for (at, field) in fields.iter().enumerate() {
             let name = self.names.get(at).filter(|name| !name.is_empty());
@@ -118,29 +190,14 @@ impl<'a> Cells<'a> {
             json.push(b':');
             let text = utf8(field)?;
             self.check_edges(number, fields, at, sink);
-            self.check_number(number, text, at, sink);
-            if let Some(plain) =
-                self.numbers.read(text).or_else(|| self.numbers.read_fraction(text))
-            {
-                json.extend_from_slice(plain.as_bytes());
-                continue;
-            }
-            push_string(&mut json, text)?;
-            if sink.is_new(("number", at)) && is_decorated(text) {
-                let why = "is no plain number: it is stored as text, which sums leave out";
-                sink.warn(("number", at), number, field, why);
+            match self.columns[at].store(number, text, &self.numbers, sink) {
+                Stored::AsWritten => push_string(&mut json, text)?,
+                Stored::Number(plain) => json.extend_from_slice(plain.as_bytes()),
+                Stored::Time(time) => write!(json, "\"{time}\"").map_err(|e| e.to_string())?,
             }
         }
         json.push(b'}');
         Ok(json)
-    }
-
-    fn check_number(&self, number: u64, text: &str, at: usize, sink: &mut Sink<'_>) {
-        if sink.is_new(("marks", at))
-            && let Some(why) = self.numbers.doubt(text)
-        {
-            sink.warn(("marks", at), number, text.as_bytes(), &why);
-        }
     }
 
     fn check_edges(&self, number: u64, fields: &Fields, at: usize, sink: &mut Sink<'_>) {

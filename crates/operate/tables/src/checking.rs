@@ -17,7 +17,7 @@ const CHUNKS_MAX: usize = 256;
 /// Plain text is parsed up to its first row only. Other files can fail at their last byte, and are parsed to the end.
 pub fn check(file: &mut (impl Read + Seek), options: &Options) -> io::Result<()> {
     let has_defaults = options.charset.is_none() && options.skip_lines.is_none();
-    let is_plain = has_defaults && is_plain_text(file)?;
+    let is_plain = has_defaults && options.rows_at.is_none() && is_plain_text(file)?;
     file.rewind()?;
     let mut foreign = None;
     let send = |line: Line| match line {

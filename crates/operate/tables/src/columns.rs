@@ -105,7 +105,7 @@ impl Columns {
 }
 
 /// The exact spelling of a name takes precedence.
-fn find_column(names: &[String], column: &str) -> Result<usize, String> {
+pub fn find_column(names: &[String], column: &str) -> Result<usize, String> {
     let missing =
         |shown: &str| format!("there is no column {shown}; the columns are {}", listed(names));
     if let Some(at) = position_of(column) {

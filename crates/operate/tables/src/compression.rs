@@ -90,7 +90,7 @@ impl<R: Read> Read for Explained<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let name = self.name;
         self.inner.read(into).map_err(|error| {
-            if error.raw_os_error().is_some() {
+            if error.raw_os_error().is_some() || error.kind() == io::ErrorKind::Interrupted {
                 error
             } else if error.to_string().contains("too much memory") {
                 problem("the zstd window is above 128 MiB: unpack the file with zstd -d --long=31")

@@ -61,6 +61,11 @@ impl Fields {
         (0..self.count()).map(move |at| self.get(at))
     }
 
+    /// Adds empty fields until there are `count`.
+    pub fn fill_to(&mut self, count: usize) {
+        self.ends.resize(count.max(self.count()), (self.bytes.len(), false));
+    }
+
     /// Number of fields with more than spaces.
     pub fn filled(&self) -> usize {
         self.iter().filter(|field| !field.trim_ascii().is_empty()).count()

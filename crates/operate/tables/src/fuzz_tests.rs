@@ -10,7 +10,10 @@ const SAMPLES: [&str; 4] = [
     "{\"key\":\"a\",\"value\":{\"b\":[1]}}\n{\"key_base64\":\"YQ==\",\"value\":null}\n",
     r#"{"key":"a","hash_fields":[{"name":"b","value_base64":"YQ=="}]}"#,
 ];
-const RECORD_SAMPLES: [&str; 3] = [
+const RECORD_SAMPLES: [&str; 6] = [
+    "key,a,b\n1e5,1/13/24 1:05:00.5 PM +02:00,Tue 5th Sept 2024\n07,2024年1月2日\n",
+    r#"{"a":{"b":[{"key":1}]}}"#,
+    "b=%d %b %Y %I:%M:%S.%f %p%z",
     "sep=;\rTitle\r\rKey; Sum\ra; 1.300,5\rTotal; 007\r",
     "[\n{\"key\": 1, \"b\": [\"\\\" \"]},\n{\"key\": 2}]",
     "{key}/{{{2}}}",
@@ -64,6 +67,12 @@ fn every_record_of_any_file_is_json() {
         let mut lines = lines_of(records(), input);
         lines.extend(lines_of(Options { thousands, skip_total: Some(true), ..records() }, input));
         lines.extend(lines_of(Options { key_template, ..records() }, b"key,b\n1,2\n"));
+        let date_formats = String::from_utf8_lossy(input).parse().into_iter().collect();
+        let dated = b"key,b\n1,5 Mar 2024 1:05:00.5 PM+02\n";
+        lines.extend(lines_of(Options { date_formats, ..records() }, dated));
+        lines.extend(lines_of(Options { rows_at: Some("a.b".to_owned()), ..records() }, input));
+        let types = "1=number".parse().into_iter().collect();
+        lines.extend(lines_of(Options { types, fill_rows: true, ..records() }, input));
         for line in lines {
             if let Line::Row(_, _, value, _) = line {
                 assert!(serde_json::from_slice::<IgnoredAny>(&value).is_ok(), "{value:?}");

@@ -4,6 +4,7 @@
 //! order of their fields.
 
 use crate::json_hash::{self, HASH_FIELDS};
+use crate::json_wrapper;
 use crate::message::{listed, quoted, utf8};
 use crate::options::{CellEncoding, Options};
 use crate::sink::{Sink, Typed};
@@ -51,6 +52,26 @@ impl<'a> Objects<'a> {
 
     pub fn row(&self, number: u64, text: &[u8], sink: &mut Sink<'_>) -> Typed {
         sink.row += 1;
+        let row = self.key_and_value(number, text, sink);
+        // An object that has the selected key is meant as a row, whatever arrays it has.
+        if sink.row == 1
+            && (row.is_err() || sink.summary.is_numbered)
+            && self.options.rows_at.is_none()
+        {
+            if matches!(text.trim_ascii(), [b'{', .., b'[' | b'{' | b',']) {
+                sink.warn(
+                    ("wrapper", 0),
+                    number,
+                    text,
+                    &format!("begins an object of several lines: {}", json_wrapper::ADVICE),
+                );
+            }
+            sink.if_single = json_wrapper::advice(text);
+        }
+        row
+    }
+
+    fn key_and_value(&self, number: u64, text: &[u8], sink: &mut Sink<'_>) -> Typed {
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(format!("not a JSON object: {}", quoted(text)));
         }

@@ -5,13 +5,12 @@
 use crate::file_lines::LINE_BYTES_MAX;
 use crate::input::Input;
 use crate::json_object::{Objects, compact};
+use crate::json_wrapper::{ADVICE, Items};
 use crate::message::problem;
 use crate::sink::Sink;
-use serde::Deserializer;
-use serde::de::{Error, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Error};
 use serde_json::value::RawValue;
 use std::cell::Cell;
-use std::fmt;
 use std::io::{self, Read};
 
 /// Whether a file with this beginning is an array of objects.
@@ -28,6 +27,7 @@ pub fn read(input: Input<'_>, in_array: bool, skipped: u64, sink: &mut Sink<'_>)
     let counted = Counted { input: io::BufReader::new(input), progress: &progress };
     let mut parser = serde_json::Deserializer::from_reader(counted);
     let (objects, mut count) = (Objects::new(sink.options), 0_u64);
+    let rows_at = sink.options.rows_at.as_deref();
     let mut send = |raw: &RawValue| {
         let text = raw.get().as_bytes();
         let breaks = memchr::memchr_iter(b'\n', text).count() as u64;
@@ -43,8 +43,19 @@ pub fn read(input: Input<'_>, in_array: bool, skipped: u64, sink: &mut Sink<'_>)
         sink.send_typed(number, row);
         sink.is_open
     };
-    let parsed: serde_json::Result<()> = if in_array {
-        Deserializer::deserialize_seq(&mut parser, Items(send)).and_then(|()| parser.end())
+    let parsed: serde_json::Result<()> = if let Some(path) = rows_at {
+        // Several responses can follow each other.
+        loop {
+            if let Err(error) = (Items { path, send: &mut send }).deserialize(&mut parser) {
+                break Err(error);
+            }
+            match parser.end() {
+                Err(error) if error.is_syntax() => {}
+                ended => break ended,
+            }
+        }
+    } else if in_array {
+        Items { path: "", send: &mut send }.deserialize(&mut parser).and_then(|()| parser.end())
     } else {
         parser.into_iter::<Box<RawValue>>().try_for_each(|raw| {
             let raw = raw?;
@@ -60,6 +71,8 @@ pub fn read(input: Input<'_>, in_array: bool, skipped: u64, sink: &mut Sink<'_>)
 fn explained(error: serde_json::Error) -> io::Error {
     if error.is_io() {
         error.into()
+    } else if error.is_data() {
+        problem(format!("--rows-at leads to no array: {error}"))
     } else if error.is_eof() {
         problem(format!("the JSON is truncated: {error}"))
     } else if error.to_string().contains("unicode") {
@@ -85,32 +98,15 @@ impl<R: Read> Read for Counted<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let Progress { line, bytes } = self.progress;
         if bytes.get() > LINE_BYTES_MAX {
-            let why = format!("line {}: an item is longer than {LINE_BYTES_MAX} bytes", line.get());
+            let why = format!(
+                "line {}: an item is longer than {LINE_BYTES_MAX} bytes: {ADVICE}",
+                line.get()
+            );
             return Err(problem(why));
         }
         let count = self.input.read(into)?;
         bytes.set(bytes.get() + count);
         line.set(line.get() + into[..count].iter().filter(|byte| **byte == b'\n').count() as u64);
         Ok(count)
-    }
-}
-
-/// Calls a function for the items of an array, until it returns `false`.
-struct Items<F>(F);
-
-impl<'de, F: FnMut(&RawValue) -> bool> Visitor<'de> for Items<F> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an array")
-    }
-
-    fn visit_seq<S: SeqAccess<'de>>(mut self, mut items: S) -> Result<(), S::Error> {
-        while let Some(raw) = items.next_element::<Box<RawValue>>()? {
-            if !(self.0)(&raw) {
-                return Err(S::Error::custom("stopped"));
-            }
-        }
-        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::file_lines::{FileLines, too_long};
 use crate::json_object::Objects;
+use crate::json_wrapper::ADVICE;
 use crate::sink::Sink;
 use std::io;
 
@@ -13,6 +14,7 @@ pub fn read(mut file: FileLines<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
         let Some(line) = file.next_line()? else { break };
         if line.is_cut {
             sink.row += 1;
+            sink.if_single = Some(ADVICE.to_owned());
             sink.send(line.number, Err(too_long()));
         } else if !line.text.trim_ascii().is_empty() {
             let row = objects.row(line.number, line.text, sink);

@@ -22,7 +22,10 @@ pub fn read(
     let sink = &mut Sink::new(options, &mut send, &mut note);
     let input = compression::unpack(buffered(input), sink)?;
     let (head, input) = peek(charset::decode(input, sink)?, |_| true)?;
-    let named = options.format.or(options.format_by_name);
+    let named = options
+        .format
+        .or(options.format_by_name)
+        .or(options.rows_at.as_ref().map(|_| Format::Jsonl));
     let last = last_numbered(options);
     let ends =
         options.line_ends.unwrap_or_else(|| line_ends(&head, named.unwrap_or(Format::Tsv), last));
@@ -41,8 +44,18 @@ pub fn read(
     if format == Format::Jsonl && (options.decimal.is_some() || options.thousands.is_some()) {
         return Err(problem("the file is JSON, and --decimal and --thousands are for CSV and TSV"));
     }
+    if format == Format::Jsonl && !(options.types.is_empty() && options.date_formats.is_empty()) {
+        return Err(problem(
+            "JSON keeps its own types: leave out --type and --date-format, and use CAST or strptime in SQL",
+        ));
+    }
+    if format != Format::Jsonl && options.rows_at.is_some() {
+        return Err(problem("--rows-at is for JSON: leave it out, or use --format jsonl"));
+    }
     let is_array = json_stream::is_array(&head);
-    if format == Format::Jsonl && (is_array || head.trim_ascii() == b"{") {
+    if options.rows_at.is_some() {
+        json_stream::read(input, is_array, skipped, sink)?;
+    } else if format == Format::Jsonl && (is_array || head.trim_ascii() == b"{") {
         sink.recognized(if is_array { "a JSON array" } else { "indented JSON objects" });
         json_stream::read(input, is_array, skipped, sink)?;
     } else {

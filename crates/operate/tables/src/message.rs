@@ -3,7 +3,7 @@
 use std::io;
 
 const CHARS_MAX: usize = 60;
-const NAMES_MAX: usize = 30;
+pub const NAMES_MAX: usize = 30;
 
 pub const NOT_UTF8: &str = "it is not UTF-8: name the encoding of the file, such as --encoding \
                             windows-1252; binary data needs --hex or --base64";
@@ -18,7 +18,8 @@ pub fn utf8(bytes: &[u8]) -> Result<&str, String> {
     std::str::from_utf8(bytes).map_err(|_| NOT_UTF8.to_owned())
 }
 
-fn excerpt(text: &str) -> String {
+/// The beginning of a text.
+pub fn excerpt(text: &str) -> String {
     let mut chars = text.chars();
     let mut shown: String = chars.by_ref().take(CHARS_MAX).flat_map(char::escape_debug).collect();
     shown.extend(chars.next().map(|_| '…'));

@@ -103,13 +103,23 @@ pub fn is_decorated(text: &str) -> bool {
         && SPELLINGS.iter().any(|marks| converted(bare.trim(), marks.0, marks.1).is_some())
 }
 
+/// Whether a person would read the text as a number.
+pub fn resembles_number(text: &str) -> bool {
+    if text.len() > DOUBTED_BYTES_MAX || text.bytes().any(|byte| byte.is_ascii_alphabetic()) {
+        return false;
+    }
+    let bare = text.trim().trim_start_matches(['+', '\'']);
+    is_decorated(bare) || SPELLINGS.iter().any(|marks| converted(bare, marks.0, marks.1).is_some())
+}
+
 /// How the numbers of a file are written.
 pub struct Numbers {
     decimal: char,
     thousands: Option<char>,
     /// Whether a flag names a mark.
     pub is_named: bool,
-    warns: bool,
+    /// Whether a cell with other marks gets a warning.
+    pub warns: bool,
     /// Whether `1.300` may be 1300: files have semicolons where the comma is the decimal mark.
     doubts_points: bool,
 }
@@ -137,8 +147,24 @@ impl Numbers {
         }
     }
 
-    /// The same for a number such as `.25`, to which JSON needs a zero added.
-    pub fn read_fraction(&self, text: &str) -> Option<Cow<'static, str>> {
+    /// The same, and also for a number such as `.25`, to which JSON needs a zero added.
+    pub fn read_in_record<'t>(&self, text: &'t str) -> Option<Cow<'t, str>> {
+        self.read(text).or_else(|| self.read_fraction(text))
+    }
+
+    /// The same for a number such as `007` or `+41`.
+    pub fn read_padded(&self, text: &str) -> Option<String> {
+        let text = text.trim();
+        let sign = if text.starts_with('-') { "-" } else { "" };
+        let mut digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+        while let [b'0', b'0'..=b'9', ..] = digits.as_bytes() {
+            digits = &digits[1..];
+        }
+        let plain = self.read_in_record(digits).filter(|plain| !plain.starts_with('-'))?;
+        Some(format!("{sign}{plain}"))
+    }
+
+    fn read_fraction(&self, text: &str) -> Option<Cow<'static, str>> {
         let (sign, rest) = text.split_at(usize::from(text.starts_with('-')));
         let plain = format!("{sign}0.{}", rest.strip_prefix(self.decimal)?);
         is_number(&plain).then_some(Cow::Owned(plain))

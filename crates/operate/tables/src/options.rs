@@ -1,7 +1,9 @@
 //! What the user has said about a file.
 
+use crate::evidence::Survey;
 use crate::message::quoted;
 use crate::template::KeyTemplate;
+use crate::type_flags::{DateFormat, NamedType};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -53,6 +55,16 @@ pub struct Options {
     pub thousands: Option<Thousands>,
     /// Whether a last row with a name such as Total is left out.
     pub skip_total: Option<bool>,
+    /// Whether a row with too few cells gets empty ones at its end.
+    pub fill_rows: bool,
+    /// The field of a JSON object whose array has the rows, with points between nested names.
+    pub rows_at: Option<String>,
+    /// Types of columns in records.
+    pub types: Vec<NamedType>,
+    /// Formats of dates in records.
+    pub date_formats: Vec<DateFormat>,
+    /// What [`survey`](crate::survey) has found. By default, the first rows decide the types.
+    pub survey: Survey,
 }
 
 impl Options {

@@ -1,16 +1,15 @@
 //! Decides which lines of a CSV or TSV file are rows.
 
 use crate::cells::Cells;
+use crate::evidence::{Source, Survey, TOTALS};
 use crate::fields::{Fields, SEPARATORS};
 use crate::file_lines::FileLines;
 use crate::header::{self, Layout};
 use crate::message::{problem, quoted};
 use crate::options::Format;
+use crate::sample;
 use crate::sink::{Parsed, Sink};
 use std::io;
-
-/// Names of a last row that adds up the others.
-const TOTALS: [&str; 7] = ["Total", "Totals", "Grand total", "Subtotal", "Sum", "Summe", "Gesamt"];
 
 /// Limits for the footnotes below a total, which may be held back with it.
 const FOOTNOTES_MAX: usize = 10;
@@ -20,9 +19,17 @@ const FOOTNOTE_BYTES_MAX: usize = 1 << 10;
 pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io::Result<()> {
     let Some(layout) = header::layout(&mut file, format, sink)? else { return Ok(()) };
     let header_line = file.position().lines;
-    let cells = Cells::new(&layout, header_line, sink)
+    let mut cells = Cells::new(&layout, header_line, sink)
         .map_err(|why| problem(format!("line {header_line}: {why}")))?;
     let options = sink.options;
+    if options.record {
+        let evidence = sample::gather(&mut file, &layout, options, |at| cells.has_named_type(at))?;
+        if options.survey.0 == Source::ThisReading {
+            sink.summary.survey = Survey(Source::Known(evidence));
+            return Ok(());
+        }
+        evidence.iter().for_each(|column| cells.add_column(column));
+    }
     let mut shape = Shape { layout: &layout, rows: 0, first_count: 0, title: None };
     let mut fields = Fields::default();
     // Line and name of the previous row if it is named like a total, not counting footnotes.
@@ -52,6 +59,9 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
             total = name.map(|name| (number, name));
             footnotes = 0;
         }
+        if options.fill_rows {
+            fields.fill_to(layout.header.count().min(layout.columns.least));
+        }
         sink.row += 1;
         let row = parsed.and_then(|()| {
             shape.check(number, &fields, sink)?;
@@ -66,6 +76,7 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
     for (number, row) in held.into_iter().skip(1) {
         sink.send(number, row);
     }
+    cells.finish(sink);
     match (total.filter(|_| sink.is_open), options.skip_total) {
         (Some((number, name)), None) => {
             let why = "names the last row, so sums may count twice: `--total-row skip` leaves it \
@@ -198,6 +209,12 @@ impl Shape<'_> {
             return "it is a code fence of Markdown: remove the line".to_owned();
         }
         let why = format!("it has {count} of {} columns", self.layout.columns.least);
+        if self.layout.header.count() > 0
+            && (count > 1 || (self.rows > 0 && self.layout.columns.least == 2))
+        {
+            let cell = if count > 1 { String::new() } else { format!(", {}", quoted(first)) };
+            return format!("{why}{cell}: if its last cells are empty, use --fill-rows");
+        }
         if count > 1 {
             return why;
         }

@@ -1,6 +1,8 @@
 //! Checks the rows of all formats, and passes them and the messages to the caller.
 
+use crate::column_type::ColumnType;
 use crate::duplicates::SeenKeys;
+use crate::evidence::Survey;
 use crate::message::quoted;
 use crate::options::{CellEncoding, Charset, Options};
 use bytes::Bytes;
@@ -29,8 +31,8 @@ impl Line {
     }
 }
 
-/// What is known about the keys of a file after its last row.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// What is known about a file after its last row.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Number of rows that have the key of an earlier row.
     pub repeated: u64,
@@ -38,6 +40,10 @@ pub struct Summary {
     pub may_repeat_more: bool,
     /// Whether keys contain the numbers of their rows.
     pub is_numbered: bool,
+    /// The types of the columns, if a table was read as records.
+    pub columns: Vec<ColumnType>,
+    /// The result of a reading for [`survey`](crate::survey).
+    pub survey: Survey,
 }
 
 /// The key without the prefix and the value, or the error of a bad line.
@@ -63,7 +69,9 @@ pub struct Sink<'a> {
     pub row: u64,
     /// `None` if the keys cannot repeat.
     seen: Option<SeenKeys>,
-    summary: Summary,
+    pub summary: Summary,
+    /// The advice for the case that the first row remains the only one.
+    pub if_single: Option<String>,
     /// The named encoding, until the first text beyond ASCII has put it to the test.
     untested_charset: Option<Charset>,
 }
@@ -86,6 +94,7 @@ impl<'a> Sink<'a> {
             row: 0,
             seen: (!are_unique).then(SeenKeys::default),
             summary: Summary::default(),
+            if_single: None,
             untested_charset: options.charset.filter(|_| options.cells == CellEncoding::Text),
         }
     }
@@ -108,6 +117,19 @@ impl<'a> Sink<'a> {
             self.recognized.push(what.to_owned());
             (self.note)(&format!("recognized: {what}"));
         }
+    }
+
+    /// The same for a column, of which there can be too many to name.
+    pub fn recognized_in(&mut self, topic: Topic, what: &str) {
+        if self.is_new(topic) {
+            self.warned.push(topic);
+            self.recognized(what);
+        }
+    }
+
+    /// Warns about the whole file.
+    pub fn warn_of_file(&mut self, why: &str) {
+        (self.note)(&format!("warning: {why}"));
     }
 
     /// Whether a warning would still be shown.
@@ -138,10 +160,12 @@ impl<'a> Sink<'a> {
 
     pub fn finish(&mut self) -> Summary {
         if self.sent == 0 {
-            (self.note)("warning: the file has no rows");
+            self.warn_of_file("the file has no rows");
+        } else if let Some(advice) = self.if_single.take().filter(|_| self.sent == 1) {
+            self.warn_of_file(&format!("the whole file is one row: {advice}"));
         }
         let may_repeat_more = self.seen.as_ref().is_some_and(SeenKeys::may_have_missed);
-        Summary { may_repeat_more, ..self.summary }
+        Summary { may_repeat_more, ..std::mem::take(&mut self.summary) }
     }
 
     fn test_charset(&mut self, number: u64, text: &[u8]) {

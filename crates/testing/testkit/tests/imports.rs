@@ -29,7 +29,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["types"]),
     // Reads files, and does not know where the rows go.
-    ("isotherm-tables", &["types", "values"]),
+    ("isotherm-tables", &["plan", "types", "values"]),
     // Pure functions: no clock, no thread, no network.
     ("isotherm-scheduler", &["types"]),
     // Knows no store, because the load generator for PostgreSQL uses it too.

@@ -34,6 +34,11 @@ async fn two_commands_give_the_sums_of_a_table_by_group() {
     let (_cluster, script) = started().await;
     let done = import(&script, "orders.csv --key order_id --record --prefix orders/", ORDERS);
     assert!(done.code == 0 && done.err.is_empty(), "{done:?}");
+    let columns = &done.json()["columns"];
+    assert!(columns[0]["type"] == "text" && columns[3]["type"] == "number", "{columns}");
+    let line = "t.csv --record --type a=text --date-format %d/%m/%Y --fill-rows --dry-run";
+    let dry = import(&script, line, b"a,b,c\n1,2/3/2024,4\n5,6/7/2024\n");
+    assert!(dry.code == 0 && dry.err.contains("types: a text, b date, c number"), "{dry:?}");
     let line = "aggregate --prefix orders/ --fn sum --value json:amount --group-by json:region";
     let sums = script.run(&words(line)).json();
     let groups = sums["groups"].as_array().unwrap().iter();

@@ -12,6 +12,7 @@ mod problems;
 mod records;
 mod resemblance;
 mod round_trips;
+mod types;
 
 use crate::{Format, Line, Options, read};
 use std::io::{Read, Write};

@@ -83,3 +83,35 @@ fn repeated_name_gets_a_suffix_that_no_other_column_has() {
     let row = r#"1={"id":1,"a":2,"a_3":3,"a_2":4,"a_4":5}"#;
     expect(of_csv("id"), "id,a,a,a_2,a\n1,2,3,4,5\n", &[row], "column 3 is stored as \"a_3\"");
 }
+
+#[test]
+fn short_rows_are_filled_on_request() {
+    let file = "id,a,b\n1,2\n";
+    let bad = "line 2: it has 2 of 3 columns: if its last cells are empty, use --fill-rows";
+    expect(of_csv("id"), file, &[bad], "");
+    expect(Options { fill_rows: true, ..of_csv("id") }, file, &[r#"1={"id":1,"a":2,"b":""}"#], "");
+}
+
+#[test]
+fn rows_are_taken_from_a_wrapped_array_on_request() {
+    let page = r#"{"n":2,"data":{"items":[{"id":1}]},"next":[]}"#;
+    let numbered = Options { record: true, ..piped() };
+    expect(numbered, page, &[&format!("0-0000000001={page}")], "--rows-at data.items ");
+    let named = Options { format: Some(Format::Jsonl), ..record_by("n") };
+    expect(named, page, &[&format!("2={page}")], "");
+
+    let at = |path: &str| Options { rows_at: Some(path.to_owned()), ..record_by("id") };
+    let next = page.replace('1', "2");
+    for pages in [format!("{page}\n{next}\n"), format!("[{page},{next}]")] {
+        expect(at("data.items"), pages, &[r#"1={"id":1}"#, r#"2={"id":2}"#], "");
+    }
+    let cut = format!("{page}{{");
+    for (path, file, why) in [
+        ("data", page, "such as items"),
+        ("n", page, "--rows-at"),
+        ("data.items", &cut, "truncated"),
+    ] {
+        let error = crate::check(&mut std::io::Cursor::new(file), &at(path)).unwrap_err();
+        assert!(error.to_string().contains(why), "{error}");
+    }
+}

@@ -1,0 +1,61 @@
+//! What the user can say about the type of a column.
+
+use isotherm_plan::value::{Time, TimeFormat};
+use std::str::FromStr;
+
+/// The start of the year 1000, in days since 1970.
+const YEAR_1000: i64 = -354_285;
+
+/// Parsed from `COLUMN=text` or `COLUMN=number`.
+#[derive(Debug, Clone)]
+pub struct NamedType {
+    pub(crate) column: String,
+    pub(crate) is_number: bool,
+}
+
+impl FromStr for NamedType {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.rsplit_once('=') {
+            Some((column, name @ ("text" | "number"))) if !column.is_empty() => {
+                Ok(Self { column: column.to_owned(), is_number: name == "number" })
+            }
+            _ => Err(
+                "write COLUMN=text or COLUMN=number; for dates use --date-format 'COLUMN=%d/%m/%Y'",
+            ),
+        }
+    }
+}
+
+/// Parsed from `COLUMN=FORMAT`, or from a format alone, which is for all columns that it fits.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DateFormat {
+    pub(crate) column: Option<String>,
+    pub(crate) text: String,
+    format: TimeFormat,
+}
+
+impl DateFormat {
+    pub(crate) fn read(&self, text: &str) -> Option<Time> {
+        // `%Y` would take the 24 of `1/2/24` for the year 24.
+        let time = self.format.parse(text.as_bytes())?;
+        (time.days() >= YEAR_1000 || text.contains(&time.to_string()[..4])).then_some(time)
+    }
+}
+
+impl FromStr for DateFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (column, text) = text
+            .rsplit_once('=')
+            .map_or((None, text), |(name, text)| (Some(name.to_owned()), text));
+        let format = TimeFormat::new(text.as_bytes())?;
+        if text.contains("%M") && !["%H", "%I", "%-H", "%-I"].iter().any(|hour| text.contains(hour))
+        {
+            return Err("%M is the minute: write %m for the month".to_owned());
+        }
+        Ok(Self { column, text: text.to_owned(), format })
+    }
+}
